@@ -25,7 +25,7 @@ it('prints only the trust file on stdout, and the remaining steps on stderr', ()
         `${key} --revoke --accept-data-loss`,
         0,
         /^log log\/2\+\S+\npast log\+\S+ 1 \S+ revoked\nquorum none\n$/,
-        /qed key confirm.*Delete the old archive/s,
+        /qed key confirm.*any archive that is no longer used/s,
       ],
     ] as const) {
       const line = `recover -p ${cluster.path}/a --trust ${cluster.path}/log_key.pem.pub ${flags}`;

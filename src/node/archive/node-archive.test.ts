@@ -1,93 +1,131 @@
-import { memoryFiles } from '../../../testutils/fakes/memory-files.ts';
-import { clientOf, withApi } from '../../../testutils/fixtures/api-client.ts';
-import { silent } from '../../../testutils/fixtures/silent-logger.ts';
-import { withTestServer } from '../../../testutils/fixtures/test-server.ts';
+import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
+import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
+import { payloadRequest } from '../../../testutils/fixtures/records.ts';
+import { newKey, recoverIn } from '../../../testutils/fixtures/recovery.ts';
+import { add, codeOf, isReady, withTestCluster } from '../../../testutils/fixtures/servers.ts';
+import { manifestIn, storeContains } from '../../../testutils/fixtures/store-contents.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { COPY_MARK, MANIFEST } from '../../archive/object-names.ts';
 import { QedError } from '../../base/errors.ts';
-import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
-import { createNodeArchive } from './node-archive.ts';
+import { eraseEvents } from '../../features/erasure/service.ts';
+import { type Server } from '../../server/server.ts';
 
-it('waits for the first published snapshot without reporting a failure', () =>
-  withApi({}, async (api) => {
-    const {
-      node,
-      metrics: { registry },
-    } = api;
-    await clientOf(api).add('a');
-    const archive = createNodeArchive({
-      files: memoryFiles(),
-      everyMs: 5,
-      node,
-      logger: silent,
-      now: Date.now,
-      registry,
-    });
-    let polls = 0;
-    archive.start(() => {
-      if (polls++ < 3) throw new QedError('busy', 'this node has no published snapshot yet');
-      return node.reader.latest().signedSnapshot.checkpoint;
-    });
-    await until('the event is archived', () => archive.size() === 1);
-    await archive.close();
-    expect(await registry.metrics()).toContain('qed_archive_failures_total 0');
+function newArchive() {
+  const store = memoryObjectStore();
+  const reaches = (size: number) =>
+    until(`${size} events are archived`, () => manifestIn(store)?.size === size);
+  return { store, reaches, options: { archive: { store, everyMs: 20 }, segmentLength: 256 } };
+}
+
+async function addMany(server: Server, length: number): Promise<void> {
+  await until('the node is ready', () => isReady(server));
+  const { events, eventDigests } = payloadRequest(
+    Array.from({ length }, (_, at) => `event ${at} of ${length}`),
+  );
+  await server.node.writer.add({ key: undefined, events, eventDigests });
+}
+
+async function metric({ addresses }: Server, name: string): Promise<number> {
+  const text = await (await fetch(`http://${addresses.metricsAddr}/metrics`)).text();
+  return Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]);
+}
+
+it('publishes segments and the tail, purges the tail, and resumes after an outage', () =>
+  withTestCluster(async ({ start }) => {
+    const { store, reaches, options } = newArchive();
+    const server = await start('a', options);
+    await addMany(server, 300);
+    await add(server, 'a secret');
+    await reaches(301);
+    expect(manifestIn(store)).toMatchObject({ catalog: [{ end: 256 }], tail: [{ first: 256 }] });
+    expect(storeContains(store, 'a secret')).toBe(true);
+    expect(await metric(server, 'qed_archive_failures_total')).toBe(0);
+
+    store.onCall = () => 'lost';
+    await eraseEvents(server.node, { ranges: [[300, 300]], reason: 'on request' });
+    await until(
+      'the outage is reported',
+      async () => (await metric(server, 'qed_archive_failures_total')) > 0,
+    );
+    store.onCall = undefined;
+    await reaches(302);
+    await until('the payload is purged', () => !storeContains(store, 'a secret'));
+    expect(storeContains(store, 'event 299 of')).toBe(true);
   }));
 
-it('shows a next that is newer than the checkpoint to the rollback check', () =>
-  withApi({}, async (api) => {
-    const { node, metrics } = api;
-    const files = memoryFiles();
-    const latest = () => node.reader.latest().signedSnapshot.checkpoint;
-    for (const path of ['checkpoint', 'next']) {
-      await clientOf(api).add(path);
-      files.content.set(path, encodeUtf8(latest()));
-    }
-    const { registry } = metrics;
-    const archive = createNodeArchive({ files, everyMs: 5, node, logger: silent, now: Date.now, registry });
-    expect(await archive.mirror.checkpoint()).toBe(decodeUtf8(files.content.get('next')!));
-    // A file that cannot be decoded must not disable the check.
-    files.content.set('checkpoint', Uint8Array.of(0xff));
-    expect(await archive.mirror.checkpoint()).toBe(latest());
+it('remembers the floor across a restart, and reports a rollback without writing', () =>
+  withTestCluster(async ({ start, stop }) => {
+    const { store, reaches, options } = newArchive();
+    let server = await start('a', options);
+    await addMany(server, 1);
+    await reaches(1);
+    const old = store.content.get(MANIFEST)!;
+    await addMany(server, 300);
+    await stop(server);
+    const latest = store.content.get(MANIFEST)!;
+    const names = [...store.content.set(MANIFEST, old).keys()];
+    server = await start('a', options);
+    await addMany(server, 2);
+    await until('it is reported', async () => (await metric(server, 'qed_archive_failures_total')) > 0);
+    await until('the size is reported', async () => (await metric(server, 'qed_archived_events')) === 1);
+    expect([...store.content.keys()]).toEqual(names);
+    store.content.set(MANIFEST, latest);
+    await reaches(303);
   }));
 
-it('reports a rollback of the archive while the log is idle', () =>
-  withApi({}, async (api) => {
-    const { node, metrics } = api;
-    const { registry } = metrics;
-    const files = memoryFiles();
-    const latest = () => node.reader.latest().signedSnapshot.checkpoint;
-    await clientOf(api).add('a');
-    const old = encodeUtf8(latest());
-    await clientOf(api).add('b');
-    let time = Date.now();
-    const now = (): number => (time += 60_000);
-    const archive = createNodeArchive({ files, everyMs: 5, node, logger: silent, now, registry });
-    const reports = (size: number) => async () =>
-      (await registry.getSingleMetricAsString('qed_archived_events')).endsWith(` ${size}`);
-    archive.start(latest);
-    try {
-      await until('the events are archived', reports(2));
-      files.content.set('checkpoint', old);
-      await until('the rollback is reported', reports(1));
-      expect(await registry.metrics()).not.toContain('qed_archive_failures_total 0');
-      files.content.set('checkpoint', encodeUtf8(latest()));
-      await until('the archive is whole again', reports(2));
-    } finally {
-      await archive.close();
-    }
+it.each(['intact', 'corrupt'])(
+  'prevents a rolled-back node from signing a fork if the manifest is %s',
+  (state) =>
+    withTestCluster(async ({ start, stop, copy, restore }) => {
+      const { store, options } = newArchive();
+      async function appendOnce(count: number): Promise<void> {
+        const server = await start('a', options);
+        await addMany(server, count);
+        await stop(server);
+      }
+      await appendOnce(1);
+      await copy('a');
+      await appendOnce(state === 'intact' ? 2 : 255);
+      await restore('a');
+      if (state === 'corrupt') store.content.set(MANIFEST, Uint8Array.of(0xff));
+      const server = await start('a', options);
+      await until('the rollback is detected', () => codeOf(server) === 'head-rollback');
+      expect((await add(server, 'payment')).code).toBe('head-rollback');
+    }),
+);
+
+it('starts during an outage, but not on a copy, an unsafe store or the archive of another key', () =>
+  withTestCluster(async (cluster) => {
+    const { store, options } = newArchive();
+    store.onCall = () => 'lost';
+    await cluster.stop(await cluster.start('a', options));
+    store.onCall = ({ method }) =>
+      method === 'checkWritable'
+        ? Promise.reject(new QedError('store-failed', 'no conditional writes'))
+        : undefined;
+    expect(await codeOfPromise(cluster.start('a', options))).toBe('store-failed');
+    expect(store.content.size).toBe(0);
+    store.onCall = undefined;
+    const server = await cluster.start('a', options);
+    await addMany(server, 1);
+    await cluster.stop(server);
+    await expect(cluster.start('b', { ...options, ...newKey(cluster) })).rejects.toThrow('another log');
+    store.content.set(COPY_MARK, new Uint8Array(0));
+    await expect(cluster.start('a', options)).rejects.toThrow('is a copy');
   }));
 
-it('refuses to start on the archive of another log, but starts during an outage', async () => {
-  const files = memoryFiles();
-  const start = (origin: string, through = files) =>
-    withTestServer(({ vkey }) => Promise.resolve(vkey), {
-      origin,
-      archive: { files: through, everyMs: 60_000 },
-    });
-  const vkey = await start('one', {
-    ...files,
-    get: () => Promise.reject(new QedError('unreachable', 'down')),
-  });
-  files.content.set('log.vkey', encodeUtf8(`${vkey}\n`));
-  await start('one');
-  await expect(start('other')).rejects.toMatchObject({ code: 'archive-foreign' });
-});
+it('keeps its archive across a key change', () =>
+  withTestCluster(async (cluster) => {
+    const { store, reaches, options } = newArchive();
+    const server = await cluster.start('a', options);
+    await addMany(server, 300);
+    await cluster.stop(server);
+    const before = manifestIn(store)!;
+    await recoverIn(cluster, 'a', { archive: store, isDryRun: true });
+    expect(manifestIn(store)).toEqual(before);
+    expect((await recoverIn(cluster, 'a', { archive: store })).warnings).toEqual([]);
+    await cluster.start('a', { ...options, ...newKey(cluster) });
+    await reaches(301);
+    expect(manifestIn(store)!.catalog).toEqual(before.catalog);
+    expect(manifestIn(store)!.checkpoint).toMatch(/^log\/2\n/);
+  }));

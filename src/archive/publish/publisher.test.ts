@@ -1,0 +1,220 @@
+import { memoryObjectStore, type MemoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
+import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
+import { publishedLogOf, publishLog } from '../../../testutils/fixtures/publish-log.ts';
+import { payloadRequest } from '../../../testutils/fixtures/records.ts';
+import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { manifestIn } from '../../../testutils/fixtures/store-contents.ts';
+import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { encodeManifest, objectsOf, openManifest, parseManifest, replaceObjects } from '../manifest.ts';
+import { checkpointName, COPY_MARK, MANIFEST, parseObjectName } from '../object-names.ts';
+import { splitRange } from './extend.ts';
+import { handOverArchive } from './hand-over.ts';
+import { Publisher, type PublishedLog } from './publisher.ts';
+import { createSchedule } from './schedule.ts';
+
+const SIZES = [10, 200, 300, 301];
+const log = signedLog(
+  SIZES.map((size, at) =>
+    payloadRequest(Array.from({ length: size - (SIZES[at - 1] ?? 0) }, (_, i) => `event ${at}.${i}`)),
+  ),
+);
+const other = signedLog([payloadRequest(['other'])], { seed: 2, origin: 'example.org/other' });
+const STRAY = 'state/0-0-0000000000000000';
+
+function setUp(more: Partial<PublishedLog> = {}, store = memoryObjectStore()) {
+  let size = 300;
+  const source = {
+    ...publishedLogOf(log, { segmentLength: 256 }),
+    checkpoint: () => log.signedSnapshot(size - 1).checkpoint,
+    ...more,
+  };
+  const publisher = new Publisher(store, source);
+  function publish(to = size) {
+    size = to;
+    return publisher.publish();
+  }
+  return { store, source, publisher, publish };
+}
+
+function expectOnlyReferenced(store: MemoryObjectStore, { contents }: Publisher): void {
+  const referenced = [...manifestIn(store)!.catalog, ...objectsOf(contents!)].map(({ name }) => name);
+  expect([...store.content.keys()].filter(parseObjectName).sort()).toEqual(referenced.sort());
+}
+
+it('splits the tail by the binary digits of its length', () => {
+  const { segments, tail } = splitRange({ first: 2048, end: 3 * 2048 + 1024 + 256 + 7 }, 2048);
+  expect(segments.map(({ first }) => first)).toEqual([2048, 4096]);
+  expect(tail.map(({ first, end }) => end - first)).toEqual([1024, 256, 7]);
+});
+
+it('publishes a trickle with three writes, and deletes what it replaces', async () => {
+  const { store, publisher, publish } = setUp();
+  for (const size of [10, 200, 300]) await publish(size);
+  expect(store.content.has(checkpointName(200, log.trust.log))).toBe(true);
+  store.calls.length = 0;
+  await publish(301);
+  expect(store.calls.map(({ method }) => method)).toEqual(['create', 'create', 'swap', 'remove', 'remove']);
+  expect(manifestIn(store)).toMatchObject({ size: 301, purged: 301, epoch: 1, catalog: [{ end: 256 }] });
+  expectOnlyReferenced(store, publisher);
+  expect(await publish(200)).toBe('unchanged');
+});
+
+it('publishes a long log in steps', async () => {
+  const long = signedLog([4_000, 200].map((length) => Array.from({ length }, () => new Uint8Array(32))));
+  const publisher = new Publisher(memoryObjectStore(), publishedLogOf(long, { segmentLength: 256 }));
+  expect([await publisher.publish(), publisher.contents?.size]).toEqual(['partial', 4_000]);
+  expect([await publisher.publish(), publisher.contents?.size]).toEqual(['published', 4_200]);
+});
+
+it('makes one request a minute while the log is idle, and then notices a rollback', async () => {
+  const { store, source, publisher, publish } = setUp();
+  await publish(10);
+  const old = store.content.get(MANIFEST)!;
+  await publish(300);
+  let time = 0;
+  const round = createSchedule({ publisher, log: source, everyMs: 5_000, monotonic: () => time });
+  await round();
+  store.calls.length = 0;
+  for (; time < 600_000; time += 10_000) await round();
+  expect(store.calls).toHaveLength(9);
+  store.content.set(MANIFEST, old);
+  expect([await codeOfPromise(round()), await codeOfPromise(round())]).toEqual(['busy', 'head-rollback']);
+});
+
+it('recovers from a timeout of any request that took effect', async () => {
+  for (let failAt = 1, hasFailed = true; hasFailed; failAt++) {
+    const { store, publisher, publish } = setUp();
+    await publish(10);
+    store.calls.length = 0;
+    store.onCall = () => (store.calls.length === failAt ? 'done' : undefined);
+    hasFailed = await publish(300).then(
+      () => false,
+      () => true,
+    );
+    store.onCall = undefined;
+    await publish(300);
+    await publisher.sweep();
+    expect(manifestIn(store)?.size).toBe(300);
+    expectOnlyReferenced(store, publisher);
+  }
+});
+
+it.each<[string, string, (store: MemoryObjectStore) => unknown, Partial<PublishedLog>?]>([
+  ['a copy', 'archive-foreign', ({ content }) => content.set(COPY_MARK, new Uint8Array(0))],
+  ['the archive of another key', 'archive-foreign', () => undefined, { signer: other.signer }],
+  [
+    'an archive that is ahead',
+    'archive-foreign',
+    () => undefined,
+    { isPrefix: () => Promise.resolve(false) },
+  ],
+  ['a manifest below the floor', 'head-rollback', () => undefined, { readFloor: () => Promise.resolve(99) }],
+  ['a corrupt manifest', 'archive-damaged', ({ content }) => (content.get(MANIFEST)![28]! ^= 1)],
+  ['objects without a manifest', 'archive-damaged', ({ content }) => content.delete(MANIFEST)],
+  [
+    'an empty location after an eviction',
+    'archive-damaged',
+    ({ content }) => content.clear(),
+    { hasEvicted: () => Promise.resolve(true) },
+  ],
+])('writes nothing to %s', async (...[, code, prepare, more]) => {
+  const store = memoryObjectStore();
+  await publishLog(store, log, { batches: 1 });
+  prepare(store);
+  store.calls.length = 0;
+  expect(await codeOfPromise(setUp(more, store).publish())).toBe(code);
+  expect(store.calls.filter(({ method }) => method !== 'get' && method !== 'list')).toEqual([]);
+});
+
+it('sweeps only its own names, and nothing from a damaged archive or a longer log', async () => {
+  const { store, publisher, publish } = setUp();
+  const { content } = store;
+  await publish();
+  for (const name of [STRAY, 'notes.txt']) content.set(name, Uint8Array.of(1));
+  store.oldVersions.set('payloads/0000000000000000-0-0-0000000000000000', [Uint8Array.of(1)]);
+  const ahead = checkpointName(900, log.trust.log);
+  content.set(ahead, encodeUtf8(log.signer.signCheckpoint({ size: 900, root: new Uint8Array(32) })));
+  expect(await codeOfPromise(publisher.sweep())).toBe('archive-foreign');
+  content.delete(ahead);
+  const { name } = objectsOf(publisher.contents!)[0]!;
+  const bytes = content.get(name)!;
+  content.delete(name);
+  expect(await codeOfPromise(publisher.sweep())).toBe('archive-damaged');
+  expect(content.has(STRAY)).toBe(true);
+  content.set(name, bytes);
+  await publisher.sweep();
+  expect([content.has(STRAY), content.has('notes.txt'), store.oldVersions.size]).toEqual([false, true, 0]);
+});
+
+it('keeps a sealed object unless its replacement reads back', async () => {
+  const { store, publisher, publish } = setUp();
+  await publish();
+  const old = publisher.contents!.segments[0]!.objects[1]!;
+  const update = publisher.update(async ({ upload }) => {
+    const { name } = await upload(old, store.content.get(old.name)!);
+    store.content.get(name)![0]! ^= 1;
+    return (latest) => replaceObjects(latest, [old.name], [{ ...old, name }]);
+  });
+  expect(await codeOfPromise(update)).toBe('archive-damaged');
+  expect(store.content.has(old.name)).toBe(true);
+});
+
+it('publishes and sweeps during an update, which fails only after a takeover', async () => {
+  const { store, publisher, publish } = setUp();
+  await publish();
+  const updateAround = (interruption: () => void) =>
+    publisher.update(async ({ upload }) => {
+      const parts = [await upload('state', Uint8Array.of(1))];
+      await upload('state', encodeUtf8('unused'));
+      interruption();
+      await publish(301);
+      await publisher.sweep();
+      return (latest) => ({ ...latest, snapshots: [...latest.snapshots, { size: 300, parts }] });
+    });
+  await updateAround(() => store.content.set(STRAY, Uint8Array.of(1)));
+  expectOnlyReferenced(store, publisher);
+  expect(await codeOfPromise(updateAround(() => publisher.release()))).toBe('busy');
+  expect(manifestIn(store)).toMatchObject({ size: 301, epoch: 2, snapshots: [{ size: 300 }] });
+  expectOnlyReferenced(store, publisher);
+});
+
+it('rebuilds a lost manifest from existing objects', async () => {
+  const { store, publisher, publish } = setUp();
+  await publish();
+  const { segments } = publisher.contents!;
+  store.content.delete(MANIFEST);
+  await publisher.rebuild(() => Promise.resolve({ segments, purged: 0 }));
+  await publish();
+  await publisher.sweep();
+  expect(publisher.contents).toMatchObject({ size: 300, segments });
+  expectOnlyReferenced(store, publisher);
+});
+
+it('hands an archive over to a new key, which excludes the old one', async () => {
+  const { store, source, publish } = setUp();
+  await publish();
+  const { sequence } = manifestIn(store)!;
+  store.content.set(COPY_MARK, new Uint8Array(0));
+  const options = { ...source, signer: other.signer, oldKeys: [log.trust.log], floor: sequence };
+  const behind = { ...options, isPrefix: () => Promise.resolve(false) };
+  expect(await codeOfPromise(handOverArchive(store, behind))).toBe('archive-foreign');
+  await handOverArchive(store, options);
+  expect(openManifest(store.content.get(MANIFEST)!, [other.trust.log])).toMatchObject({
+    sequence: sequence + 1,
+    epoch: 2,
+  });
+  expect([await codeOfPromise(publish(301)), await codeOfPromise(publish(301))]).toEqual([
+    'busy',
+    'archive-foreign',
+  ]);
+  expect(await setUp({ signer: other.signer }, store).publish(301)).toBe('published');
+});
+
+it('rejects a manifest with a gap, another size or a name outside the archive', async () => {
+  const { store, publish } = setUp();
+  await publish();
+  const manifest = manifestIn(store)!;
+  const catalog = [{ ...manifest.catalog[0]!, name: '../secret' }];
+  for (const change of [{ catalog: [] }, { tail: [] }, { tail: [], size: 256 }, { catalog }])
+    expect(() => parseManifest(encodeManifest({ ...manifest, ...change }, log.signer))).toThrow('corrupt');
+});
