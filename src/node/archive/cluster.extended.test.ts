@@ -1,5 +1,7 @@
 import { createServer, type Socket } from 'node:net';
-import { memoryFiles } from '../../../testutils/fakes/memory-files.ts';
+import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
+import { manifestIn } from '../../../testutils/fixtures/store-contents.ts';
+import { archiveFiles } from '../../archive/open-archive.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { add, anyPort, joining, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
@@ -8,9 +10,9 @@ import { auditArchive } from '../../../testutils/fixtures/audit-archive.ts';
 
 it('archives bare digests promptly, also while a follower hangs', () =>
   withTestCluster(async ({ start, stop }) => {
-    const files = memoryFiles();
+    const store = memoryObjectStore();
     const address = { host: '127.0.0.1', port: await freePort() };
-    const leader = await start('a', { storeEvents: true, archive: { files, everyMs: 50 } });
+    const leader = await start('a', { storeEvents: true, archive: { store, everyMs: 50 } });
     await start('b', { storeEvents: true, ...joining(leader) });
     const follower = await start('c', {
       storeEvents: true,
@@ -22,7 +24,7 @@ it('archives bare digests promptly, also while a follower hangs', () =>
         key: undefined,
         eventDigests: seededRandom(count).bytes(32 * count),
       });
-      const size = () => Number(new TextDecoder().decode(files.content.get('checkpoint')).split('\n')[1]);
+      const size = () => manifestIn(store)?.size ?? 0;
       await until('the digests are archived', () => size() >= versionFirst + count);
     }
     await add(leader, 'stored');
@@ -38,6 +40,9 @@ it('archives bare digests promptly, also while a follower hangs', () =>
       hung.close();
       for (const socket of sockets) socket.destroy();
     }
-    const { payloads } = await auditArchive({ files, log: leader.node.identity.signer.verifier });
+    const { payloads } = await auditArchive({
+      files: archiveFiles(store),
+      log: leader.node.identity.signer.verifier,
+    });
     expect(payloads).toEqual({ present: 1, erased: 0, expired: 0, withheld: 0 });
   }));
