@@ -20,7 +20,7 @@ import { parseLine } from '../../src/gossip/snapshots.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { sinkError, type Sink } from './sink.ts';
-import { tryLock } from '../../src/archive/untrusted-paths.ts';
+import { tryLock } from '../../src/archive/store/untrusted-paths.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 
 const TABLE = `

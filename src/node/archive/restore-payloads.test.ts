@@ -32,8 +32,6 @@ async function add({ node }: Server, text: string): Promise<number> {
 
 const archivedSize = (store: MemoryObjectStore): number => manifestIn(store)?.size ?? 0;
 
-it('\n')[1] ?? 0);
-
 it('restores payloads except erased ones, and never writes to the archive', () =>
   withTempDir(async (directory) => {
     const store = memoryObjectStore();
