@@ -33,3 +33,18 @@ export function decoding<Value>(damage: Damage, decode: () => Value): Value {
     throw new DamageError(damage, String(fieldOf(error, 'message')));
   }
 }
+
+/** Runs the task for every item, and only then throws the first damage that it met. */
+export async function despiteDamage<Item>(
+  items: Iterable<Item> | AsyncIterable<Item>,
+  task: (item: Item) => Promise<void>,
+): Promise<void> {
+  let damage: DamageError | undefined;
+  for await (const item of items) {
+    await task(item).catch((error: unknown) => {
+      if (!(error instanceof DamageError)) throw error;
+      damage ??= error;
+    });
+  }
+  if (damage) throw damage;
+}

@@ -15,11 +15,8 @@ function segmentLengthForTests(): number | undefined {
 }
 
 /** A missing file or a bad sector is damage to the block, not a failure of the disk. */
-function unreadable(path: string, error: unknown): undefined {
-  const code = fieldOf(error, 'code');
-  if (code !== 'ENOENT' && code !== 'EIO') throw diskError(`read ${path}`, error);
-  return undefined;
-}
+const isUnreadable = (error: unknown): boolean =>
+  ['ENOENT', 'EIO'].some((code) => fieldOf(error, 'code') === code);
 
 /** Has its own descriptor, because the cache may close one while the read is in flight. */
 async function readRange(disk: Disk, path: string, position: number, length: number) {
@@ -28,7 +25,8 @@ async function readRange(disk: Disk, path: string, position: number, length: num
     reader = disk.openReader(path);
     return await reader.read(position, length);
   } catch (error) {
-    return unreadable(path, error);
+    if (isUnreadable(error)) return undefined;
+    throw diskError(`read ${path}`, error);
   } finally {
     reader?.close();
   }
@@ -81,7 +79,8 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
       try {
         return readerOf(name).readSync(position, length);
       } catch (error) {
-        return unreadable(pathOf(name), error);
+        if (isUnreadable(error)) return undefined;
+        throw diskError(`read ${pathOf(name)}`, error);
       }
     },
     read: (name, position, length) => readRange(disk, pathOf(name), position, length),

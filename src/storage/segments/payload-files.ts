@@ -8,6 +8,7 @@ import { isIntact } from '../sealed/codec.ts';
 import { type VersionRange } from '../sealed/object.ts';
 import { OBJECT_BYTES } from '../sealed/payloads-object.ts';
 import { type Store, type Write } from '../store.ts';
+import { type Changes } from './changes.ts';
 import {
   del,
   EMPTY,
@@ -75,6 +76,7 @@ interface PayloadFilesParts {
   readonly store: Store;
   readonly files: SegmentFiles;
   readonly rewrites: Rewrites;
+  readonly changes: Changes;
   readonly sealed: SealedFiles;
 }
 
@@ -84,6 +86,7 @@ export class PayloadFiles {
   readonly #store: Store;
   readonly #files: SegmentFiles;
   readonly #rewrites: Rewrites;
+  readonly #changes: Changes;
   readonly #sealed: SealedFiles;
   readonly #pages = new Lru<number, readonly (Block & PayloadBlock)[]>(CACHE_PAGES);
   /** Pages that are being replaced. The Store shows a write before its commit switches readers. */
@@ -93,10 +96,11 @@ export class PayloadFiles {
   readonly #active = new Map<string, PayloadFile>();
   #nextId = 0;
 
-  constructor({ store, files, rewrites, sealed }: PayloadFilesParts) {
+  constructor({ store, files, rewrites, changes, sealed }: PayloadFilesParts) {
     this.#store = store;
     this.#files = files;
     this.#rewrites = rewrites;
+    this.#changes = changes;
     this.#sealed = sealed;
   }
 
@@ -157,19 +161,25 @@ export class PayloadFiles {
   async remove(
     id: number,
     { drops, onLost, isDamaged = false }: Removal,
-  ): Promise<{ dropped: number[]; rest: PayloadFile | undefined }> {
+  ): Promise<{ count: number; rest: PayloadFile | undefined }> {
     const file = await this.#rewrites.indexLock.run(() => this.#deactivate(this.#byId.get(id)!));
     const survivors = new Map<PayloadBlock, readonly number[]>();
-    const dropped: number[] = [];
+    const changed: number[] = [];
+    let count = 0;
     for (const block of this.blocksOf([file])) {
-      const kept: number[] = [];
-      for (const version of block.versions) (drops(version, file) ? dropped : kept).push(version);
+      const kept = block.versions.filter((version) => !drops(version, file));
+      count += block.versions.length - kept.length;
+      if (kept.length < block.versions.length) changed.push(block.first);
       if (kept.length > 0) survivors.set(block, kept);
     }
-    if (dropped.length === 0 && !isDamaged) return { dropped, rest: file };
+    if (count === 0 && !isDamaged) return { count, rest: file };
     const copy = survivors.size > 0 ? await this.#copy(file, survivors, onLost) : undefined;
-    await this.#rewrites.commit(() => [this.#index(copy ? [copy] : [], [file])]);
-    return { dropped, rest: copy?.file };
+    await this.#rewrites
+      .commit(() => [this.#index(copy ? [copy] : [], [file])])
+      .finally(() => {
+        for (const version of changed) this.#changes.record(version);
+      });
+    return { count, rest: copy?.file };
   }
 
   async #writeGroup(deadline: number, rows: NewPayload[]): Promise<Appended> {

@@ -3,6 +3,7 @@
 import { ByteWriter } from '../../base/bytes.ts';
 import { Lru } from '../../base/lru.ts';
 import { encodeU64 } from '../../crypto/encoding.ts';
+import { despiteDamage } from '../sealed/damage.ts';
 import { type Absences, type VersionRange } from '../sealed/object.ts';
 import { isExpired, type Revision } from '../sealed/revise.ts';
 import { type Store } from '../store.ts';
@@ -71,6 +72,11 @@ interface PayloadsParts {
   readonly changes: Changes;
   /** Rewrites the files of a segment if it is sealed and local. */
   readonly revise: (first: number, revision: Omit<Revision, 'absences'>) => Promise<void>;
+}
+
+interface PurgePass {
+  readonly jobs: readonly Uint8Array[];
+  readonly versions: ReadonlySet<number>;
 }
 
 const countOf = ({ payloads }: SealedSegment): number =>
@@ -176,9 +182,9 @@ export class Payloads implements PayloadSegments {
   }
 
   purge(): Promise<void> {
-    return this.#parts.rewrites.run(async () => {
-      while ((await this.#purgeSome()) === PURGE_JOBS);
-    });
+    return this.#parts.rewrites.run(() =>
+      despiteDamage(this.#purgePasses(), (pass) => this.#purgeSome(pass)),
+    );
   }
 
   discardDamaged(version: number): Promise<void> {
@@ -203,19 +209,21 @@ export class Payloads implements PayloadSegments {
     return this.#parts.rewrites.run(async () => {
       let deleted = 0;
       for (const { id } of this.#expiredFiles(before, holds)) {
-        const { dropped, rest } = await this.#remove(id, { drops });
+        const { count, rest } = await this.#remove(id, { drops });
         if (rest && revision !== undefined && hasExpired(rest, before)) this.#held.set(rest, revision);
-        deleted += dropped.length;
+        deleted += count;
         if (signal?.aborted) return deleted;
       }
-      for (const segment of this.#expiredSegments(before, holds)) {
+      let isStopped = false;
+      await despiteDamage(this.#expiredSegments(before, holds), async (segment) => {
+        if (isStopped) return;
         await this.#revise(segment.first, { expiry: { before, isHeld: holds?.isHeld ?? (() => false) } });
         const rest = this.#parts.sealed.at(segment.first)!;
         for (const file of rest.payloads)
           if (revision !== undefined && isExpired(file.descriptor, before)) this.#held.set(file, revision);
         deleted += countOf(segment) - countOf(rest);
-        if (signal?.aborted) break;
-      }
+        isStopped = signal?.aborted ?? false;
+      });
       return deleted;
     });
   }
@@ -299,29 +307,34 @@ export class Payloads implements PayloadSegments {
     };
   }
 
-  async #purgeSome(): Promise<number> {
-    const jobs: Uint8Array[] = [];
-    const versions = new Set<number>();
-    for await (const [key, row] of this.#store.range({ ...rangeOf(ROW.purge), limit: PURGE_JOBS })) {
-      jobs.push(key);
-      for (const version of readVersions(readerOf(row))) versions.add(version);
+  async *#purgePasses(): AsyncGenerator<PurgePass> {
+    for (let from = keyOf(ROW.purge); ;) {
+      const jobs: Uint8Array[] = [];
+      const versions = new Set<number>();
+      for await (const [key, row] of this.#store.range({ ...rangeOf(ROW.purge), from, limit: PURGE_JOBS })) {
+        jobs.push(key);
+        for (const version of readVersions(readerOf(row))) versions.add(version);
+      }
+      yield { jobs, versions };
+      if (jobs.length < PURGE_JOBS) return;
+      from = keyOf(ROW.purge, lastNumberOf(jobs.at(-1)!) + 1);
     }
+  }
+
+  async #purgeSome({ jobs, versions }: PurgePass): Promise<void> {
     for (const id of new Set(Array.from(versions, (version) => this.#files.find(version)?.file)))
       if (id !== undefined) await this.#remove(id, { drops: (version) => versions.has(version) });
-    for (const first of new Set(Array.from(versions, (version) => this.#parts.sealed.firstOf(version))))
-      await this.#revise(first, {});
+    const segments = new Set(Array.from(versions, (version) => this.#parts.sealed.firstOf(version)));
+    await despiteDamage(segments, (first) => this.#revise(first, {}));
     this.#buffer.add(jobs.map(del));
     await this.#buffer.flush({ durable: false });
     this.#purgeJobs -= jobs.length;
-    return jobs.length;
   }
 
-  async #remove(id: number, removal: Omit<Removal, 'onLost'>): ReturnType<PayloadFiles['remove']> {
-    const result = await this.#files
+  #remove(id: number, removal: Omit<Removal, 'onLost'>): ReturnType<PayloadFiles['remove']> {
+    return this.#files
       .remove(id, { ...removal, onLost: (versions) => this.markLost(versions) })
       .finally(() => (this.#cache = createCache()));
-    for (const version of result.dropped) this.#parts.changes.record(version);
-    return result;
   }
 
   #revise(first: number, revision: Pick<Revision, 'expiry' | 'damaged'>): Promise<void> {

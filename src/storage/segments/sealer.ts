@@ -3,6 +3,7 @@
 import { assert } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type Codec } from '../sealed/codec.ts';
+import { despiteDamage } from '../sealed/damage.ts';
 import {
   readBlock,
   type Absences,
@@ -63,9 +64,12 @@ export class Sealer implements SealedSegments {
 
   async seal(signal?: AbortSignal): Promise<void> {
     const { entries, changes } = this.#parts;
-    const { size } = entries;
-    while (this.end + this.segmentLength <= size && !signal?.aborted) await this.#settle(this.end);
-    for (const first of changes.unsettled()) if (!signal?.aborted) await this.#settle(first);
+    const due = changes.unsettled();
+    for (let first = this.end; first + this.segmentLength <= entries.size; first += this.segmentLength)
+      due.push(first);
+    await despiteDamage(due, async (first) => {
+      if (first <= this.end && !signal?.aborted) await this.#settle(first);
+    });
   }
 
   /** Only within a rewrite. */
@@ -78,8 +82,9 @@ export class Sealer implements SealedSegments {
       absences: await this.absences(segment),
     });
     if (payloads === segment.payloads) return;
-    await rewrites.commit(() => [sealed.plan([{ ...segment, payloads }])]);
-    changes.record(first);
+    await rewrites
+      .commit(() => [sealed.plan([{ ...segment, payloads }])])
+      .finally(() => changes.record(first));
   }
 
   async install(...[first, added, removed = []]: Parameters<SealedSegments['install']>): Promise<void> {
