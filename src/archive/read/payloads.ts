@@ -1,0 +1,52 @@
+// Reads payloads and tombstones from the payloads objects of an archive.
+import { equalBytes } from '../../crypto/encoding.ts';
+import { type PayloadItem } from '../../replay/log-source.ts';
+import { DamageError, type Damage } from '../../storage/sealed/damage.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
+import { type PayloadBlock } from '../../storage/segments/payload-block.ts';
+import { bundleEnd, CHUNK_BYTES } from '../chunks.ts';
+import { type ArchivedObject } from '../manifest.ts';
+import { type View } from './entries.ts';
+
+/** Stops at the end of the bundle, or after about a chunk. Payloads in `skipped` are left out. */
+export async function readPayloadItems(
+  view: View,
+  from: number,
+  to: number,
+  skipped: readonly Damage[],
+): Promise<PayloadItem[]> {
+  const part = await view.partAt(from);
+  const end = Math.min(to, bundleEnd(from), part.end);
+  const items: PayloadItem[] = Array.from({ length: end - from }, () => undefined);
+
+  function isWanted(name: string, range: VersionRange): boolean {
+    const [first, stop] = [Math.max(range.first, from), Math.min(range.end, end)];
+    return first < stop && !skipped.some((one) => one.name === name && one.first <= first && one.end >= stop);
+  }
+
+  const blocks: { readonly object: ArchivedObject; readonly block: PayloadBlock }[] = [];
+  for (const object of part.objects) {
+    if (object.kind !== 'payloads' || !isWanted(object.name, object)) continue;
+    const index = await view.objects.payloadsIndex(object);
+    for (const block of index.blocks(from, end)) if (isWanted(object.name, block)) blocks.push({ object, block });
+    for (let version = from; version < end && index.erased.size > 0; version++) {
+      const erasedBy = index.erased.get(version);
+      if (erasedBy !== undefined) items[version - from] = { erasedBy };
+    }
+  }
+
+  let bytes = 0;
+  for (const { object, block } of blocks.sort((a, b) => a.block.first - b.block.first)) {
+    if (bytes >= CHUNK_BYTES && block.first > from) return items.slice(0, block.first - from);
+    bytes += block.plainBytes;
+    const rowOf = await view.objects.read(object, block);
+    for (const version of block.versions.filter((one) => one >= from && one < end)) {
+      const [row, other] = [rowOf(version), items[version - from]];
+      // Neither a tombstone nor a duplicate may hide stored bytes from an audit.
+      if (other && 'payload' in other && !equalBytes(other.payload, row.payload))
+        throw new DamageError(block, `version ${version} has two different payloads`);
+      items[version - from] = { payload: row.payload, labels: row.labels, tenant: row.tenant };
+    }
+  }
+  return items;
+}
