@@ -69,7 +69,10 @@ export async function openFiles(
   flags: LocationFlags,
   network?: ProcessContext['network'],
 ): Promise<Files> {
-  if (!isUrl(target)) return openWritable(target, flag, flags);
+  if (!isUrl(target)) {
+    const { archiveFiles } = await import('../../src/archive/open-archive.ts');
+    return archiveFiles(await openStoreAt(target, flag));
+  }
   const { openHttpFiles } = await import('../../src/archive/http-files.ts');
   const { nodeTransport } = await import('../../src/client/transport/transport-node.ts');
   const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']) });

@@ -8,7 +8,6 @@ import { createLogger, logOption, readListenAddress, waitForShutdown } from '../
 import { usage } from '../cli/flags.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { software } from '../version/version.ts';
-import { checkArchiveFormat } from '../../src/archive/format-file.ts';
 
 const options = {
   trust: { ...trustOption, describe: `${trustOption.describe}, to verify the checkpoint at startup` },
@@ -50,7 +49,6 @@ export const serve: Command<typeof options> = {
     const { formatAddress, listen } = await import('../../src/http/listen.ts');
     const { readHead } = await import('../../src/archive/signed-notes.ts');
     const files = await openFiles(target, 'ARCHIVE', {});
-    await checkArchiveFormat(files);
     if (flags.trust !== undefined) await readHead(files, readTrust(flags.trust), 'saved');
     const app = await buildMirror({ files, eventKeys, logger: createLogger(flags.log) });
     const address = await listen(app, wanted);

@@ -19,6 +19,8 @@ import { TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath, parseTilePath } from '../trees/history/tlog-tiles.ts';
 
 export const PRIVATE = 'private';
+/** The size of a served chunk. The last item may exceed it. */
+export const CHUNK_BYTES = 1024 * 1024;
 
 export interface ChunkType<Item> {
   readonly name: string;

@@ -1,17 +1,13 @@
-// Serves an archive over HTTP on the same paths as a node. Unlike a static web server, it also
-// reconstructs partial tiles that were cleaned up.
+// Serves an archive over HTTP on the same paths as a node.
 import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
 import { QedError } from '../base/errors.ts';
-import { parseTilePath } from '../trees/history/tlog-tiles.ts';
 import { type ApiKey } from '../http/auth.ts';
 import { createApp, OCTETS, type App } from '../http/create-server.ts';
 import { requestSeconds } from '../http/metrics.ts';
 import { type Files } from '../storage/archive-files.ts';
-import { readTile } from '../replay/tile-reader.ts';
-import { HEADERS, parseChunkPath, PAYLOADS, PRIVATE } from './chunks.ts';
-import { CUTOFF } from './cutoff-file.ts';
-import { FORMAT } from './format-file.ts';
+import { PRIVATE } from './chunks.ts';
+import { CHECKPOINT } from './signed-notes.ts';
 
 export interface MirrorOptions {
   readonly files: Files;
@@ -33,30 +29,22 @@ export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptio
     corsOrigins: ['*'],
   });
 
-  for (const name of ['checkpoint', 'next', 'log.vkey', FORMAT])
-    app.get(`/${name}`, { config }, async (_request, reply) => {
-      const { bytes } = (await files.get(name)) ?? missing(name);
-      return reply.header('content-type', TEXT).header('cache-control', 'no-cache').send(bytes);
-    });
+  app.get(`/${CHECKPOINT}`, { config }, async (_request, reply) => {
+    const { bytes } = (await files.get(CHECKPOINT)) ?? missing(CHECKPOINT);
+    return reply.header('content-type', TEXT).header('cache-control', 'no-cache').send(bytes);
+  });
   app.get('/tile/*', { config }, async (request, reply) => {
     const path = request.url.split('?', 1)[0]!.slice(1);
-    const name = parseTilePath(path);
-    const bytes = (name && (await readTile({ files }, name))) ?? missing(path);
+    const { bytes } = (await files.get(path)) ?? missing(path);
     return reply.header('content-type', OCTETS).header('cache-control', CACHE_IMMUTABLE).send(bytes);
   });
   if (eventKeys.length > 0)
     app.get(`/${PRIVATE}/*`, { config: { scope: 'read-private' } }, async (request, reply) => {
       const path = request.url.split('?', 1)[0]!.slice(1);
-      // The folder could link to any directory of this machine, so only known files are served.
-      const { bytes } =
-        (path === CUTOFF || isChunkPath(path) ? await files.get(path) : undefined) ?? missing(path);
+      const { bytes } = (await files.get(path)) ?? missing(path);
       return reply.header('content-type', OCTETS).header('cache-control', 'no-store').send(bytes);
     });
   return app;
-}
-
-function isChunkPath(path: string): boolean {
-  return (parseChunkPath(HEADERS, path) ?? parseChunkPath(PAYLOADS, path)) !== undefined;
 }
 
 function missing(path: string): never {

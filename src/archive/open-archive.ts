@@ -14,7 +14,13 @@ import { type Contents, type Manifest, type Part } from './manifest.ts';
 import { MANIFEST } from './object-names.ts';
 import { serveChunk, type PrivateReaders } from './private-reader.ts';
 import { readHeaderItems, renderTile, type View } from './read/entries.ts';
-import { fixedLayout, manifestLoader, readCatalogPage, readManifest, type LoadLayout } from './read/layout.ts';
+import {
+  fixedLayout,
+  manifestLoader,
+  readCatalogPage,
+  readManifest,
+  type LoadLayout,
+} from './read/layout.ts';
 import { ObjectReader } from './read/object-reader.ts';
 import { readPayloadItems } from './read/payloads.ts';
 import { PendingErasures } from './read/pending-erasures.ts';
@@ -144,11 +150,17 @@ export async function openArchive(store: ObjectStore, log: Verifier): Promise<Ma
 }
 
 function mayBeOutdated(error: unknown): boolean {
-  return error instanceof QedError && ['block-damaged', 'archive-damaged', 'header-missing'].includes(error.code);
+  return (
+    error instanceof QedError && ['block-damaged', 'archive-damaged', 'header-missing'].includes(error.code)
+  );
 }
 
 function changesTooFast({ name }: ObjectStore): QedError {
-  return new QedError('busy', `cannot read ${name}: its manifest changed during each of ${ATTEMPTS_MAX} attempts`, {
-    hint: 'Retry, or read from a node.',
-  });
+  return new QedError(
+    'busy',
+    `cannot read ${name}: its manifest changed during each of ${ATTEMPTS_MAX} attempts`,
+    {
+      hint: 'Retry, or read from a node.',
+    },
+  );
 }

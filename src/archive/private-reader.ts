@@ -5,6 +5,7 @@ import { corruptFile, type Files } from '../storage/archive-files.ts';
 import { prefetchChunks, type Scan } from './chunk-prefetch.ts';
 import {
   bundleEnd,
+  CHUNK_BYTES,
   chunkPath,
   encodeChunk,
   findChunk,
@@ -19,9 +20,6 @@ export interface PrivateReaders {
   readonly headers: HeaderReader;
   readonly payloads: PayloadReader;
 }
-
-/** The size of a served chunk. The last item may exceed it. */
-export const CHUNK_BYTES = 1024 * 1024;
 
 export const NO_PAYLOADS: PayloadReader = {
   items: (from, to) => Promise.resolve(Array.from({ length: to - from }, () => undefined)),

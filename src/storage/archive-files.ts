@@ -49,16 +49,16 @@ export function checkPath(path: string): void {
   assert(PATH.test(path), `invalid archive path ${JSON.stringify(path)}`);
 }
 
-const REPLACE = 'Replace the file from an intact copy, or archive to a new location.';
+const REPLACE = 'Use another node or copy. To repair an archive, run qed archive repair.';
 
-export function corruptFile({ name }: Files, path: string, reason: string): QedError {
+export function corruptFile({ name }: Pick<Files, 'name'>, path: string, reason: string): QedError {
   return new QedError('archive-damaged', `${path} of ${name} is corrupt: ${reason}`, { hint: REPLACE });
 }
 
-export function missingFile({ name }: Files, path: string): QedError {
+export function missingFile({ name }: Pick<Files, 'name'>, path: string): QedError {
   if (path === 'checkpoint')
     return new QedError('not-found', `there is no archive at ${name}: it has no checkpoint`, {
-      hint: 'Check the location. If files were lost, recreate them from a node with qed archive sync.',
+      hint: 'Check the location. If its manifest was lost, use qed archive repair or qed archive restore --replay.',
     });
   return new QedError('archive-damaged', `${path} of ${name} is missing`, { hint: REPLACE });
 }

@@ -16,7 +16,10 @@ export interface View extends Layout {
 }
 
 /** Renders every width that the tile has had. Undefined for a tile beyond the archive. */
-export async function renderTile(view: View, { level, index, width }: TileName): Promise<Uint8Array | undefined> {
+export async function renderTile(
+  view: View,
+  { level, index, width }: TileName,
+): Promise<Uint8Array | undefined> {
   const span = level === 'entries' ? 1 : TILE_WIDTH ** level;
   const first = index * TILE_WIDTH * span;
   if (first + width * span > view.size) return undefined;

@@ -65,7 +65,9 @@ export class ObjectReader {
     const pieces: Uint8Array[] = [];
     for (let at = block.offset - (block.offset % WINDOW_BYTES); at < end; at += WINDOW_BYTES) {
       const wanted = Math.min(WINDOW_BYTES, length - at);
-      const window = await this.#windows(`${name} ${at}`, wanted, () => this.#store.getRange(name, at, wanted));
+      const window = await this.#windows(`${name} ${at}`, wanted, () =>
+        this.#store.getRange(name, at, wanted),
+      );
       if (!window) return decodeBlock(block, undefined);
       pieces.push(window.subarray(Math.max(0, block.offset - at), end - at));
     }

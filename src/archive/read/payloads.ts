@@ -28,7 +28,8 @@ export async function readPayloadItems(
   for (const object of part.objects) {
     if (object.kind !== 'payloads' || !isWanted(object.name, object)) continue;
     const index = await view.objects.payloadsIndex(object);
-    for (const block of index.blocks(from, end)) if (isWanted(object.name, block)) blocks.push({ object, block });
+    for (const block of index.blocks(from, end))
+      if (isWanted(object.name, block)) blocks.push({ object, block });
     for (let version = from; version < end && index.erased.size > 0; version++) {
       const erasedBy = index.erased.get(version);
       if (erasedBy !== undefined) items[version - from] = { erasedBy };

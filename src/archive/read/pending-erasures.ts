@@ -48,17 +48,27 @@ export class PendingErasures {
 
 /** Stops at the end of the bundle. Malformed events are left to the replay to report. */
 async function erasuresFrom(view: View, from: number): Promise<Erasure[]> {
-  const { first, entries, headers, systemPayloads } = await view.objects.bundle(await view.partAt(from), from);
+  const { first, entries, headers, systemPayloads } = await view.objects.bundle(
+    await view.partAt(from),
+    from,
+  );
   return [...systemPayloads].flatMap(([version, payload]) => {
-    if (version < from || entries[(version - first) * ENTRY_BYTES + ENTRY_KIND_AT] !== KIND.erasure) return [];
+    if (version < from || entries[(version - first) * ENTRY_BYTES + ENTRY_KIND_AT] !== KIND.erasure)
+      return [];
     const [erasure, header] = [erasureEvent.decode(payload), decodeHeader(headers[version - first]!)];
-    return erasure && header ? { version, ranges: erasure.ranges, tenantId: Uint8Array.from(header.tenantId) } : [];
+    return erasure && header
+      ? { version, ranges: erasure.ranges, tenantId: Uint8Array.from(header.tenantId) }
+      : [];
   });
 }
 
 function checkBound(erasures: Erasure[]): Erasure[] {
   if (erasures.reduce((sum, { ranges }) => sum + ranges.length, 0) <= RANGES_MAX) return erasures;
-  throw new QedError('busy', `cannot read payloads: the archive has over ${RANGES_MAX} erased ranges to purge`, {
-    hint: 'Retry once the leader has purged them.',
-  });
+  throw new QedError(
+    'busy',
+    `cannot read payloads: the archive has over ${RANGES_MAX} erased ranges to purge`,
+    {
+      hint: 'Retry once the leader has purged them.',
+    },
+  );
 }

@@ -59,7 +59,7 @@ export function tileBytes(view: HistoryView, name: TileName): Uint8Array {
   if (width > widthOf(view.history.size, bundle ? 0 : level, index)) {
     throw new QedError('version-unknown', `The log has no ${formatTilePath(name)} yet.`);
   }
-  if (bundle) return prefixed(bundleEntries(view, index).subarray(0, width * ENTRY_BYTES));
+  if (bundle) return encodeEntryBundle(bundleEntries(view, index).subarray(0, width * ENTRY_BYTES));
   return hashesOf(view, level, index).subarray(0, width * DIGEST_BYTES);
 }
 
@@ -76,7 +76,8 @@ function hashesOf({ history, reader }: HistoryView, level: number, index: number
   return readStored(reader, tileKey(level, index), STORED_TILE_BYTES);
 }
 
-function prefixed(entries: Uint8Array): Uint8Array {
+/** The C2SP encoding of concatenated entries. */
+export function encodeEntryBundle(entries: Uint8Array): Uint8Array {
   const count = entries.length / ENTRY_BYTES;
   const bundle = new Uint8Array(count * (LENGTH_BYTES + ENTRY_BYTES));
   for (let i = 0; i < count; i++) {
