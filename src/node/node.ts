@@ -6,6 +6,7 @@
 //
 // After a failed write the node rejects appends but still serves reads. After detecting corruption
 // it rejects both.
+import { type ObjectStore } from '../archive/store/object-store.ts';
 import { type ListProof, type ListRequest } from '../protocol/proofs/list-proof.ts';
 import { type IncrementalProof, type MembershipProof, type Snapshot } from '../protocol/proofs/proof.ts';
 import { type MembershipsProof } from '../protocol/proofs/multiproof.ts';
@@ -89,6 +90,8 @@ export interface NodeOptions {
   readonly limits?: Partial<ProposerLimits>;
   /** Client events per second and tenant that this node accepts. Default: no limit. */
   readonly tenantRateMax?: number | undefined;
+  /** Supplies evicted segments. */
+  readonly archive?: { readonly store: ObjectStore } | undefined;
   /** Disk space for segments. Older ones are evicted to the archive. Default: no limit. */
   readonly cacheBytes?: number | undefined;
   /** Milliseconds between two comparisons of the digests of all nodes. */

@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { handOverArchive } from '../archive/publish/hand-over.ts';
+import { remoteSegments } from '../archive/remote-segments.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { writeFileAtomic } from '../base/atomic-file.ts';
 import { assert, QedError } from '../base/errors.ts';
@@ -123,7 +124,8 @@ async function run(context: Context): Promise<RecoveryReport> {
   try {
     const openHyper = hyperOnDisk(join(path, 'hyper'), context.memory);
     const files = diskFiles(disk, join(path, 'segments'));
-    state = await openStateMachine({ tables: TABLES, store, files, hash, openHyper, durable: false });
+    const remote = context.archive && remoteSegments(context.archive);
+    state = await openStateMachine({ tables: TABLES, store, files, remote, hash, openHyper, durable: false });
     const saved = savedPlan(context);
     const { plan, term } = saved
       ? { plan: saved, term: undefined }

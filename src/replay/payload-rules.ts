@@ -1,17 +1,17 @@
 // Accounts for every stored payload: present, erased with proof, expired, or withheld.
 import { QedError } from '../base/errors.ts';
 import { Lru } from '../base/lru.ts';
-import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { type Header } from '../protocol/header.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { followsRules } from '../protocol/label-rules/derive.ts';
-import { hasLabelDigest, labelDigest } from '../protocol/labels.ts';
+import { labelDigest } from '../protocol/labels.ts';
+import { payloadProblem } from '../protocol/named-payload.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { erasureCovers, erasureEvent } from '../protocol/system-events/erasure.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { effectiveRules } from '../protocol/system-events/label-rules.ts';
-import { eventDigestOf, isTenantName, tenantIdOf, type Tenant } from '../protocol/tenant.ts';
+import { isTenantName, type Tenant } from '../protocol/tenant.ts';
 import { createTenantCache } from '../protocol/tenant-cache.ts';
 import { invalidItem, readEvent, type ReplayedEvent } from './events.ts';
 import { falseDerivedLabels } from './header-rules.ts';
@@ -199,23 +199,6 @@ function createAbsenceCheck(options: PayloadCheckOptions) {
       `the payload at version ${version} is withheld`,
     );
   };
-}
-
-export function payloadProblem(
-  hash: Hash,
-  { header, eventDigest }: Pick<ReplayedEvent, 'header' | 'eventDigest'>,
-  item: NamedPayload,
-  tenant: Tenant | undefined,
-): string | undefined {
-  if (tenant?.name !== item.tenant || !equalBytes(tenantIdOf(tenant), header.tenantId))
-    return 'has a tenant name that does not match its header';
-  if (!equalBytes(eventDigestOf(hash, item.payload, tenant), eventDigest)) return 'does not match its entry';
-  const { given, derived } = header;
-  const isLabel = (name: string, at: number) =>
-    hasLabelDigest(hash, name, tenant, (given[at] ?? derived[at - given.length]!).labelDigest);
-  return item.labels.length === given.length + derived.length && item.labels.every(isLabel)
-    ? undefined
-    : 'has label names that do not match its header';
 }
 
 function hasDerivedLabels(

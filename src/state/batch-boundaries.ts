@@ -10,7 +10,9 @@ export function findBatchBoundaries(
   entries: StateMachine['entries'],
 ): Pick<StateMachine, 'batchStart' | 'batchEnd'> {
   const indexDigestOf = (version: number): Promise<Uint8Array> =>
-    Promise.resolve(entries.entries(version, version + 1).subarray(ENTRY_INDEX_AT, ENTRY_HEADER_AT));
+    entries.loadHeaders([version], () =>
+      entries.entries(version, version + 1).subarray(ENTRY_INDEX_AT, ENTRY_HEADER_AT),
+    );
 
   /** An exponential search towards `limit`, so that a small batch needs only nearby entries. */
   async function search(version: number, limit: number): Promise<number> {

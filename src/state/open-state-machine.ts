@@ -222,7 +222,11 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     return {
       ...noop,
       write: () => writeBuffer.add([{ type: 'put', key: FLOOR_KEY, value: encodeU64(sequence) }]),
-      commit: () => void (archiveFloor = sequence),
+      commit() {
+        archiveFloor = sequence;
+        // The floor rises whenever sealed objects are replaced.
+        options.remote?.invalidate();
+      },
     };
   }
 

@@ -35,12 +35,15 @@ export async function openStorage(options: StateMachineOptions) {
     write: (...args) => (torn ? Promise.reject(writeFailed(torn.cause)) : store.write(...args)),
   };
   const systemPayload = (version: number) => readSystemEvent(segments.writeBuffer, version)?.payload;
+  let content: Awaited<ReturnType<typeof openContent>> | undefined;
   const segments: Segments = await openSegments({
     store: guarded,
     hash,
     files,
     segmentLength,
     systemPayload,
+    remote: options.remote,
+    tenantOf: (name) => content?.tenantOf(name),
   });
   const flusher = createFlusher(segments.writeBuffer, options.durable ?? true);
 
@@ -56,7 +59,8 @@ export async function openStorage(options: StateMachineOptions) {
   }
 
   try {
-    return { ...flusher, ...(await openContent(options, segments, flusher)), atomically };
+    content = await openContent(options, segments, flusher);
+    return { ...flusher, ...content, atomically };
   } catch (error) {
     await segments.close();
     throw error;

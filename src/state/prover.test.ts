@@ -24,6 +24,7 @@ import { verifyReceipt } from '../../testutils/fixtures/verify-receipt.ts';
 import { formatReceipt } from '../protocol/proofs/receipt.ts';
 import { signSnapshot } from '../protocol/proofs/sign-snapshot.ts';
 import { seekKey } from './balloon-rows.ts';
+import { draftChain } from './chains/chain-prover.ts';
 import { createProver } from './prover.ts';
 
 const { signer, trust } = signedLog([]);
@@ -116,6 +117,18 @@ it.each([1, 64, 65, 129])('counts from every position of a chain of %i', async (
   await append(log, payloadRequest(repeated(length, 'x')));
   for (let from = 1; from <= length + 1; from++)
     expect((await chain({ from, limit: 0 })).count).toBe(length + 1 - from);
+});
+
+it('finds a page of 50 and both its bounds in at most 66 rounds of reads', () => {
+  const { state } = signedLog([payloadRequest(repeated(400, 'x'))]);
+  for (const order of ['asc', 'desc'] as const) {
+    for (let from = 0; from < 140; from += 13) {
+      for (const to of [undefined, from + 9, 257, 300, 386]) {
+        const rounds = [...draftChain(state, { order, from, to, limit: 50 })];
+        expect(rounds.length).toBeLessThanOrEqual(66);
+      }
+    }
+  }
 });
 
 it('reads the shortest chain, with payloads only for matches', async () => {

@@ -19,6 +19,7 @@ import { type QedError } from '../base/errors.ts';
 import { HISTORY_PREFIX } from '../trees/history/store-layout.ts';
 import { type PayloadStore } from './payloads.ts';
 import type { BalloonEvent, OpenedHyper, OpenHyper } from './hyper-disk/open-hyper.ts';
+import { type RemoteSegments } from '../storage/cold/fetch-blocks.ts';
 import { type Store, type Write } from '../storage/store.ts';
 import { type Table, type TableType } from './table.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
@@ -39,6 +40,8 @@ export interface StateMachineOptions {
   readonly files?: SegmentFiles | undefined;
   /** For a new log. Only tests change the default. */
   readonly segmentLength?: number | undefined;
+  /** Supplies evicted segments. */
+  readonly remote?: RemoteSegments | undefined;
   readonly hash: Hash;
   /** Must be the same on all nodes of a log, at every start. */
   readonly tables: readonly TableType[];

@@ -3,7 +3,7 @@ import { equalBytes } from '../../crypto/encoding.ts';
 import { decodeHeader } from '../../protocol/header.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { isTenantName } from '../../protocol/tenant.ts';
-import { payloadProblem } from '../../replay/payload-rules.ts';
+import { payloadProblem } from '../../protocol/named-payload.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { type NodeContext } from '../node.ts';
 

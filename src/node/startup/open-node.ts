@@ -6,6 +6,7 @@ import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
+import { remoteSegments } from '../../archive/remote-segments.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { isNewLog } from '../../consensus/embedded/cluster.ts';
@@ -143,6 +144,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       openHyper,
       files: diskFiles(nodeDisk, join(path, 'segments')),
       segmentLength: options.segmentLength,
+      remote: options.archive && remoteSegments(options.archive.store),
       durable: false,
       onEvent,
     });

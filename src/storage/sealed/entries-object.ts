@@ -59,7 +59,9 @@ export interface EncodedBundle extends BundleSummary {
 export interface EntriesIndex {
   readonly summary: (version: number) => BundleSummary;
   /** Decoding verifies everything in it against the `root` of its summary. */
-  readonly bundle: (version: number) => Block<Bundle & { readonly tile: Uint8Array }>;
+  readonly bundle: (
+    version: number,
+  ) => Block<Bundle & { readonly tile: Uint8Array; readonly runs: readonly PackedRun[] }>;
   /** Up to 32 entries. Decoding this and the following parts checks only their checksums. */
   readonly run: (version: number) => Block<PackedRun>;
   /** The leaf hashes. Those of a full bundle are followed by inner nodes: see `storedTile`. */
@@ -208,13 +210,14 @@ function bundleBlock(
 ): ReturnType<EntriesIndex['bundle']> {
   const [{ offset }, last] = [index.run(first), index.systemPayloads(first)];
   function parse(bytes: Uint8Array) {
+    // Copies, so that a cached run does not retain its bundle.
     const part = <Value>(block: Block<Value>): Value =>
-      block.parse(bytes.subarray(block.offset - offset).subarray(0, block.length));
+      block.parse(new Uint8Array(bytes.subarray(block.offset - offset).subarray(0, block.length)));
     const entries = new Uint8Array((end - first) * ENTRY_BYTES);
     const headers: Uint8Array[] = [];
-    for (const [from, to] of split(first, end, BLOCK_EVENTS)) {
-      const run = part(index.run(from));
-      for (let version = from; version < to; version++) {
+    const runs = Array.from(split(first, end, BLOCK_EVENTS), ([from]) => part(index.run(from)));
+    for (const run of runs) {
+      for (let version = run.first; version < run.end; version++) {
         headers.push(run.header(version));
         run.copyEntry(version, entries, (version - first) * ENTRY_BYTES);
       }
@@ -223,7 +226,7 @@ function bundleBlock(
     const matches = equalBytes(actual, root) && equalBytes(tile, part(index.tile(first)));
     if (!matches || readU64(entries, ENTRY_TIME_AT) !== time)
       throw new Error('the entries do not match their hashes');
-    const bundle = { first, entries, headers, systemPayloads: part(last), tile };
+    const bundle = { first, entries, headers, systemPayloads: part(last), tile, runs };
     checkSystemPayloads(hash, bundle);
     return bundle;
   }

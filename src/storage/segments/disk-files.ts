@@ -18,7 +18,19 @@ function segmentLengthForTests(): number | undefined {
 const isUnreadable = (error: unknown): boolean =>
   ['ENOENT', 'EIO'].some((code) => fieldOf(error, 'code') === code);
 
-/** Has its own descriptor, because the cache may close one while the read is in flight. */
+/** Delays closing until no read is in flight, because the descriptor could be reused. */
+function sharedReader(reader: DiskReader): DiskReader {
+  let users = 1;
+  function release(): void {
+    if (--users === 0) reader.close();
+  }
+  function read(position: number, length: number): Promise<Uint8Array> {
+    users += 1;
+    return reader.read(position, length).finally(release);
+  }
+  return { ...reader, read, close: release };
+}
+
 async function readRange(disk: Disk, path: string, position: number, length: number) {
   let reader: DiskReader | undefined;
   try {
@@ -40,7 +52,7 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
 
   function readerOf(name: string): DiskReader {
     if (isClosed) throw new QedError('store-closed', `the segments in ${directory} are closed`);
-    return readers.get(name, () => disk.openReader(pathOf(name)));
+    return readers.get(name, () => sharedReader(disk.openReader(pathOf(name))));
   }
 
   async function attempt<Result>(verb: string, name: string, work: () => Promise<Result>): Promise<Result> {
@@ -84,6 +96,13 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
       }
     },
     read: (name, position, length) => readRange(disk, pathOf(name), position, length),
+    async readShared(name, position, length) {
+      try {
+        return await readerOf(name).read(position, length);
+      } catch (error) {
+        return unreadable(pathOf(name), error);
+      }
+    },
     write: (name, position, bytes) =>
       attempt('write', name, async () => {
         await modify(name, (file) => file.write(bytes, position));

@@ -9,8 +9,9 @@ import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { tileKey } from '../../trees/history/store-layout.ts';
+import { EntryLoader, type LoaderParts } from '../cold/entry-loader.ts';
 import { frame, unframe } from '../sealed/codec.ts';
-import { type VersionRange } from '../sealed/object.ts';
+import { type Block, type VersionRange } from '../sealed/object.ts';
 import { type Store, type Write } from '../store.ts';
 import {
   allocateEntry,
@@ -36,18 +37,13 @@ import {
 } from './layout.ts';
 import { type IndexChange } from './rewrites.ts';
 import { type SealedFiles } from './sealed-files.ts';
-import { readBlockSync, type SealedReads } from './sealed-reads.ts';
 import { type EntrySegments, type JoinedHeaders, type SegmentFiles } from './types.ts';
 
-const CACHE_BYTES = 8 * 1024 * 1024;
 const CACHE_PAGES = 4096;
 
-interface EntriesParts {
+interface EntriesParts extends LoaderParts {
   readonly store: Store;
-  readonly files: SegmentFiles;
   readonly hash: Hash;
-  readonly sealed: SealedFiles;
-  readonly reads: SealedReads;
 }
 
 export class Entries implements EntrySegments {
@@ -55,9 +51,8 @@ export class Entries implements EntrySegments {
   readonly #files: SegmentFiles;
   readonly #hash: Hash;
   readonly #sealed: SealedFiles;
-  readonly #reads: SealedReads;
+  readonly #loader: EntryLoader;
   readonly #pages = new Lru<number, Uint8Array>(CACHE_PAGES);
-  readonly #blocks = new Lru<number, PackedRun>(CACHE_BYTES, { weigh: (run) => run.memoryBytes });
   /** Rows that are being deleted. The Store shows a write before its commit switches readers. */
   readonly #previous = new Map<string, Uint8Array | undefined>();
   /** The events from `#flushed` on. */
@@ -67,12 +62,13 @@ export class Entries implements EntrySegments {
   /** Appended since the last cut. */
   pendingBytes = 0;
 
-  constructor({ store, files, hash, sealed, reads }: EntriesParts) {
+  constructor(parts: EntriesParts) {
+    const { store, files, hash, sealed } = parts;
     this.#store = store;
     this.#files = files;
     this.#hash = hash;
     this.#sealed = sealed;
-    this.#reads = reads;
+    this.#loader = new EntryLoader(parts, (version) => this.#unsealedBlock(version));
     const size = store.get(keyOf(ROW.size));
     this.#flushed = size ? readerOf(size).u64() : 0;
   }
@@ -125,20 +121,20 @@ export class Entries implements EntrySegments {
     return this.#runOf(version).kind(version);
   }
 
-  versionsAround(): readonly [number, number] {
-    return [0, this.size];
+  versionsAround(time: number): readonly [number, number] {
+    return this.#loader.versionsAround(time, this.size);
   }
 
-  async load<Result>(_versions: readonly number[], read: () => Result): Promise<Result> {
-    return read();
+  load<Result>(versions: readonly number[], read: () => Result): Promise<Result> {
+    return this.#loader.load(this.#flushedAmong(versions), true, read);
   }
 
   loadHeaders<Result>(versions: readonly number[], read: () => Result): Promise<Result> {
-    return this.load(versions, read);
+    return this.#loader.load(this.#flushedAmong(versions), false, read);
   }
 
-  isEvicted(): boolean {
-    return false;
+  isEvicted(version: number): boolean {
+    return this.#sealed.at(version)?.isLocal === false;
   }
 
   /** Unpacks each header only once. */
@@ -156,7 +152,7 @@ export class Entries implements EntrySegments {
   /** A level-0 tile that sealing has removed from the Store. */
   sealedTile(page: number): Uint8Array | undefined {
     const first = page * TILE_WIDTH;
-    return first < this.#sealed.end ? this.#reads.tile(first) : this.#previous.get(tileKey(0, page).join());
+    return first < this.#sealed.end ? this.#loader.tile(first) : this.#previous.get(tileKey(0, page).join());
   }
 
   fileOf(version: number): string {
@@ -170,7 +166,7 @@ export class Entries implements EntrySegments {
     for (const { key } of rows) this.#previous.set(key.join(), this.#store.get(key));
     const commit = (): void => {
       this.#previous.clear();
-      this.forget();
+      this.forget('unsealed');
     };
     return { rows, obsolete: [this.fileOf(first)], commit };
   }
@@ -195,12 +191,12 @@ export class Entries implements EntrySegments {
       if (bytes.length !== block.length) throw corrupt(`the location of entry ${block.first} is wrong`);
       await this.#files.write(this.fileOf(block.first), block.offset, bytes);
     }
-    this.forget();
+    this.forget('unsealed');
   }
 
   /** Drops the cached blocks, after their file was replaced. */
-  forget(): void {
-    this.#blocks.clear();
+  forget(part: 'sealed' | 'unsealed'): void {
+    this.#loader.forget(part);
     this.#lastRead = undefined;
   }
 
@@ -257,7 +253,7 @@ export class Entries implements EntrySegments {
     if (last && version >= last.first && version < last.end) return last;
     if (!isSize(version) || version >= this.size)
       assert(false, `no version ${version} in ${this.size} entries`);
-    this.#lastRead = version < this.#flushed ? this.#flushedRun(version) : this.#pendingRun(version);
+    this.#lastRead = version < this.#flushed ? this.#loader.run(version) : this.#pendingRun(version);
     return this.#lastRead;
   }
 
@@ -271,23 +267,15 @@ export class Entries implements EntrySegments {
     return this.#pending[low]!;
   }
 
-  #flushedRun(version: number): PackedRun {
-    if (version < this.#sealed.end)
-      return this.#blocks.get(version - (version % BLOCK_EVENTS), () => this.#reads.run(version));
+  #flushedAmong(versions: readonly number[]): number[] {
+    return versions.filter((version) => version < this.#flushed && isSize(version));
+  }
+
+  #unsealedBlock(version: number): Block<PackedRun> {
     const { first, end, offset, length } = this.#locate(version);
-    return this.#blocks.get(first, () => {
-      const parse = (bytes: Uint8Array) =>
-        new PackedRun(this.#hash, unframe(this.#files, bytes, first), first, end);
-      return readBlockSync(this.#files, {
-        name: this.fileOf(first),
-        kind: 'entries',
-        first,
-        end,
-        offset,
-        length,
-        parse,
-      });
-    });
+    const parse = (bytes: Uint8Array) =>
+      new PackedRun(this.#hash, unframe(this.#files, bytes, first), first, end);
+    return { name: this.fileOf(first), kind: 'entries', first, end, offset, length, parse };
   }
 
   #endOf(version: number): number {

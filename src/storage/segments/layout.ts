@@ -30,6 +30,8 @@ export const ROW = {
   unsettled: 9,
   /** The number in the name of the next sealed file. */
   nextSealedFile: 10,
+  /** first version → the footer of an evicted segment's entries. */
+  evictedFooter: 11,
 } as const;
 
 export const EMPTY: Uint8Array = new Uint8Array(0);

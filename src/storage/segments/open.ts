@@ -7,6 +7,9 @@
 import { encodeU64 } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { leafTileOf } from '../../trees/history/store-layout.ts';
+import { type TenantOf } from '../../protocol/tenant-cache.ts';
+import { NO_REMOTE, type RemoteSegments } from '../cold/fetch-blocks.ts';
+import { PayloadLoader } from '../cold/payload-loader.ts';
 import { type Store } from '../store.ts';
 import { createWriteBuffer } from '../write-buffer.ts';
 import { Changes } from './changes.ts';
@@ -16,7 +19,6 @@ import { PayloadFiles } from './payload-files.ts';
 import { Payloads } from './payloads.ts';
 import { Rewrites } from './rewrites.ts';
 import { filesOf, SealedFiles } from './sealed-files.ts';
-import { SealedReads } from './sealed-reads.ts';
 import { Sealer } from './sealer.ts';
 import { storeFiles } from './store-files.ts';
 import { type SegmentFiles, type Segments } from './types.ts';
@@ -28,6 +30,9 @@ export interface SegmentsOptions {
   readonly files?: SegmentFiles | undefined;
   /** For a new log: a power of two from 256 to 65,536, the default. */
   readonly segmentLength?: number | undefined;
+  readonly remote?: RemoteSegments | undefined;
+  /** For verifying the payloads that `remote` returns. */
+  readonly tenantOf?: TenantOf;
   /** Sealing copies the payloads of system events, which are rows of the caller. */
   readonly systemPayload?: (version: number) => Uint8Array | undefined;
 }
@@ -40,6 +45,8 @@ export async function openSegments({
   files = storeFiles(store),
   segmentLength = files.segmentLength,
   systemPayload = () => undefined,
+  remote = NO_REMOTE,
+  tenantOf = () => undefined,
 }: SegmentsOptions): Promise<Segments> {
   const { checksum, compress, decompress, pause } = files;
   const codec = { hash, checksum, compress, decompress, pause };
@@ -48,13 +55,13 @@ export async function openSegments({
   const sealed = new SealedFiles(files);
   const rewrites = new Rewrites(store, buffer, files);
   const changes = new Changes(buffer, sealed, (): number => entries.size);
-  const reads = new SealedReads(codec, files, sealed);
-  const parts = { store, hash, codec, files, buffer, sealed, rewrites, changes, reads };
+  const parts = { store, hash, codec, files, buffer, sealed, rewrites, changes, remote };
   const entries = new Entries(parts);
   const payloadFiles = new PayloadFiles(parts);
   const payloads: Payloads = new Payloads({
     ...parts,
     payloadFiles,
+    loader: new PayloadLoader({ ...parts, entries, tenantOf }),
     revise: (...args) => sealer.revise(...args),
   });
   const sealer = new Sealer({ ...parts, entries, payloads, payloadFiles, systemPayload });

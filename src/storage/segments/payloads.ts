@@ -4,6 +4,7 @@ import { ByteWriter } from '../../base/bytes.ts';
 import { Lru } from '../../base/lru.ts';
 import { encodeU64 } from '../../crypto/encoding.ts';
 import { despiteDamage } from '../sealed/damage.ts';
+import { copyOf, type Location, type PayloadLoader } from '../cold/payload-loader.ts';
 import { type Absences, type VersionRange } from '../sealed/object.ts';
 import { isExpired, type Revision } from '../sealed/revise.ts';
 import { type Store } from '../store.ts';
@@ -23,22 +24,18 @@ import {
   writeVersions,
   type Written,
 } from './layout.ts';
-import { sizeOf, type PayloadBlock, type RowOf } from './payload-block.ts';
+import { sizeOf, type PayloadBlock } from './payload-block.ts';
 import { type PayloadFile, type PayloadFiles, type Removal } from './payload-files.ts';
 import { type Rewrites } from './rewrites.ts';
 import { type SealedFiles } from './sealed-files.ts';
-import { readBlockSync, type SealedReads } from './sealed-reads.ts';
 import {
   type Holds,
   type NewPayload,
   type PayloadSegments,
   type SealedSegment,
-  type SegmentFiles,
   type StoredPayload,
 } from './types.ts';
 
-/** The decompressed blocks that one read retains. */
-const READ_BLOCKS = 64;
 /** The number of erasures that one pass over the files applies. */
 const PURGE_JOBS = 100;
 const CACHE_BYTES = 40 * 1024 * 1024;
@@ -56,18 +53,12 @@ const encodeVersions = (versions: Iterable<number>): Uint8Array =>
 const hasExpired = ({ expiresAt }: { readonly expiresAt: number }, before: number): boolean =>
   expiresAt > 0 && expiresAt <= before;
 
-/** A copy does not retain the rest of its block. */
-function copyOf({ version, payload, labels, tenant }: StoredPayload): StoredPayload {
-  return { version, payload: new Uint8Array(payload), labels, tenant };
-}
-
 interface PayloadsParts {
   readonly store: Store;
   readonly buffer: WriteBuffer;
-  readonly files: SegmentFiles;
   readonly payloadFiles: PayloadFiles;
   readonly sealed: SealedFiles;
-  readonly reads: SealedReads;
+  readonly loader: PayloadLoader;
   readonly rewrites: Rewrites;
   readonly changes: Changes;
   /** Rewrites the files of a segment if it is sealed and local. */
@@ -99,6 +90,7 @@ export class Payloads implements PayloadSegments {
   #lastErased = -1;
   #lastWithheldPage = -1;
   #purgeJobs = 0;
+  #erasures = 0;
   /** Added since the last cut. */
   pendingBytes = 0;
 
@@ -133,27 +125,29 @@ export class Payloads implements PayloadSegments {
     return this.#isStored(version) && !this.#isErased(version);
   }
 
-  // eslint-disable-next-line @typescript-eslint/require-await -- reports corruption by rejecting
   async read(versions: readonly number[], bytesMax = Infinity): Promise<(StoredPayload | undefined)[]> {
     const isSparse = Math.abs(versions.at(-1)! - versions[0]!) >= 2 * versions.length;
-    // Events with different lifetimes alternate between blocks.
-    const blocks = new Lru<PayloadBlock, RowOf>(READ_BLOCKS);
-    const load = (version: number): StoredPayload | undefined => {
-      this.#parts.reads.checkLocal(version);
-      const found = this.#find(version);
-      if (!found || !('parse' in found)) return found && copyOf(found);
-      return blocks.peekOrLoad(found, () => readBlockSync(this.#parts.files, found))(version);
-    };
-    const results: (StoredPayload | undefined)[] = [];
+    // A removal during the read replaces the cache, and with it whatever is added below.
+    const cache = this.#cache;
+    const locate = (version: number) => this.#locate(version);
+    const erasuresBefore = this.#erasures;
+    const rows: (StoredPayload | undefined)[] = [];
     let bytes = 0;
-    for (const version of versions) {
-      const found = this.#isErased(version) ? undefined : (this.#cache.peek(version) ?? load(version));
-      const row = found && isSparse ? this.#cache.peekOrLoad(version, () => copyOf(found)) : found;
-      results.push(row);
-      bytes += row ? sizeOf(row) : 0;
-      if (bytes >= bytesMax) break;
-    }
-    return results;
+    do {
+      for (const row of await this.#parts.loader.read(
+        versions.slice(rows.length),
+        bytesMax - bytes,
+        locate,
+      )) {
+        rows.push(row);
+        bytes += row ? sizeOf(row) : 0;
+        if (bytes >= bytesMax) break;
+      }
+    } while (rows.length < versions.length && bytes < bytesMax);
+    return rows.map((row) => {
+      if (!row || (this.#erasures > erasuresBefore && this.#isErased(row.version))) return undefined;
+      return isSparse && !this.#isEvicted(row.version) ? cache.peekOrLoad(row.version, () => row) : row;
+    });
   }
 
   erase(versions: readonly number[], by: number): void {
@@ -169,6 +163,7 @@ export class Payloads implements PayloadSegments {
     this.#buffer.add(fresh.map((version) => put(keyOf(ROW.erased, version), encodeU64(by))));
     this.#buffer.add([put(keyOf(ROW.purge, fresh[0]!), encodeVersions(fresh))]);
     this.#purgeJobs += 1;
+    this.#erasures += 1;
     this.clearWithheld(fresh);
   }
 
@@ -285,11 +280,9 @@ export class Payloads implements PayloadSegments {
     };
   }
 
-  /** The block of a flushed, local payload. Only an unsettled segment has unsealed files. */
+  /** The block of a flushed, local payload. */
   blockOf(version: number): PayloadBlock | undefined {
-    const { sealed, changes, reads } = this.#parts;
-    const isSettled = version < sealed.end && changes.isSettled(sealed.firstOf(version));
-    return (isSettled ? undefined : this.#files.find(version)) ?? reads.findPayload(version);
+    return this.#unsealedBlock(version) ?? this.#parts.loader.findLocal(version);
   }
 
   /** Fixes the content of the next flush, and returns the function that writes it. */
@@ -364,6 +357,22 @@ export class Payloads implements PayloadSegments {
     const isNew = version > this.#lastStored && pageOf(version) > this.#lastStoredPage;
     if (isNew && version >= this.#parts.sealed.end) return undefined;
     return this.#pending.get(version) ?? this.#flushing.get(version) ?? this.blockOf(version);
+  }
+
+  #locate(version: number): Location | 'sealed' {
+    if (this.#isErased(version)) return undefined;
+    // Expiry in the archive does not drop the cache.
+    if (this.#isEvicted(version)) return 'sealed';
+    const buffered = this.#pending.get(version) ?? this.#flushing.get(version);
+    const found = buffered ? copyOf(buffered) : (this.#cache.peek(version) ?? this.#unsealedBlock(version));
+    return found ?? (version < this.#parts.sealed.end ? 'sealed' : undefined);
+  }
+
+  /** Only an unsettled segment has unsealed files. */
+  #unsealedBlock(version: number): PayloadBlock | undefined {
+    const { sealed, changes } = this.#parts;
+    const isSettled = version < sealed.end && changes.isSettled(sealed.firstOf(version));
+    return isSettled ? undefined : this.#files.find(version);
   }
 
   #isEvicted(version: number): boolean {

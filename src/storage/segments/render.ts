@@ -20,14 +20,15 @@ import { type Entries } from './entries.ts';
 import { corrupt, pageOf, split } from './layout.ts';
 import { retainRows, type CompressedRows, type PayloadBlock } from './payload-block.ts';
 import { type Payloads } from './payloads.ts';
-import { type SealedReads } from './sealed-reads.ts';
+import { type SealedFiles } from './sealed-files.ts';
+import { checkLocal } from '../cold/entry-loader.ts';
 import { type SegmentFiles } from './types.ts';
 
 export interface RendererParts {
   readonly codec: Codec;
   readonly files: SegmentFiles;
   readonly buffer: WriteBuffer;
-  readonly reads: SealedReads;
+  readonly sealed: SealedFiles;
   readonly entries: Entries;
   readonly payloads: Payloads;
   readonly systemPayload: (version: number) => Uint8Array | undefined;
@@ -39,7 +40,7 @@ const PAUSE_EVENTS = 4096;
 const CACHE_BYTES = 24 * 1024 * 1024;
 
 export function createRenderer(parts: RendererParts) {
-  const { codec, files, reads, payloads } = parts;
+  const { codec, files, sealed, payloads } = parts;
   const bundles = new Lru<number, EncodedBundle>(CACHE_BYTES, {
     weigh: ({ frames }) => frames.reduce((sum, { length }) => sum + length, 0),
   });
@@ -67,7 +68,7 @@ export function createRenderer(parts: RendererParts) {
     const isCopied = new Uint8Array(end - first);
     const isWanted = (version: number): boolean => isCopied[version - first] === 0 && !erased.has(version);
     for (let version = first; version < end; version++) {
-      reads.checkLocal(version);
+      checkLocal(sealed, version);
       const block = isWanted(version) ? payloads.blockOf(version) : undefined;
       if (!block) continue;
       const versions = block.versions.filter(isWanted);

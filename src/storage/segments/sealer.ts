@@ -4,7 +4,9 @@ import { assert } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type Codec } from '../sealed/codec.ts';
 import { despiteDamage } from '../sealed/damage.ts';
+import { entriesFooter } from '../sealed/entries-object.ts';
 import {
+  decodeBlock,
   readBlock,
   type Absences,
   type Descriptor,
@@ -16,15 +18,14 @@ import {
 import { encodePayloadsObjects, payloadsFooter } from '../sealed/payloads-object.ts';
 import { revisePayloads, type Revision } from '../sealed/revise.ts';
 import { type Changes } from './changes.ts';
-import { groupBy } from './layout.ts';
+import { groupBy, keyOf, put, ROW } from './layout.ts';
 import { type PayloadFile, type PayloadFiles } from './payload-files.ts';
 import { createRenderer, type RendererParts } from './render.ts';
 import { type Rewrites } from './rewrites.ts';
-import { checkSegmentLength, type SealedFiles } from './sealed-files.ts';
+import { checkSegmentLength } from './sealed-files.ts';
 import { type SealedSegment, type SealedSegments } from './types.ts';
 
 interface SealerParts extends RendererParts {
-  readonly sealed: SealedFiles;
   readonly payloadFiles: PayloadFiles;
   readonly rewrites: Rewrites;
   readonly changes: Changes;
@@ -102,7 +103,7 @@ export class Sealer implements SealedSegments {
       // Durable before the new files, so that a crash cannot leave erased payloads in them.
       changes.record(first);
       await rewrites.commit(() => [sealed.plan([segment])]);
-      this.#parts.entries.forget();
+      this.#parts.entries.forget('sealed');
     });
     await this.#settle(first);
   }
@@ -111,8 +112,13 @@ export class Sealer implements SealedSegments {
     const { sealed, rewrites } = this.#parts;
     return rewrites.run(async () => {
       if (sealed.at(this.evictedEnd) !== segment || !this.isSettled(segment.first)) return false;
+      // With the footer at hand, reading an evicted entry takes one request.
+      const footer = entriesFooter(this.codec, segment.entries);
+      const bytes = await segment.entries.read(footer.offset, footer.length);
+      decodeBlock(footer, bytes);
+      if (!this.isSettled(segment.first)) return false;
+      this.#parts.buffer.add([put(keyOf(ROW.evictedFooter, segment.first), bytes)]);
       await rewrites.commit(() => [sealed.plan([{ ...segment, isLocal: false, payloads: [] }])]);
-      this.#parts.entries.forget();
       return true;
     });
   }

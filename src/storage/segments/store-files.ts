@@ -52,6 +52,7 @@ export function storeFiles(store: Store): SegmentFiles {
     },
     readSync,
     read: (...range) => Promise.resolve(readSync(...range)),
+    readShared: (...range) => Promise.resolve(readSync(...range)),
     write(name, position, bytes) {
       const end = position + bytes.length;
       return replaceTail(name, position, concat(bytes, readSync(name, end, Math.max(0, sizeOf(name) - end))));

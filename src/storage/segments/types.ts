@@ -194,6 +194,8 @@ export interface SegmentFiles extends BlockCodec {
   /** Returns fewer bytes only at the end of the file, and undefined if it is missing or unreadable. */
   readSync(name: string, position: number, length: number): Uint8Array | undefined;
   read(name: string, position: number, length: number): Promise<Uint8Array | undefined>;
+  /** Faster than `read`, but it keeps the file open and so may not notice its loss. */
+  readShared(name: string, position: number, length: number): Promise<Uint8Array | undefined>;
   /**
    * `position` is at most the size of the file; 0 creates it. Like `truncate` and `remove`, it
    * survives any crash that a later write to the Store survives.

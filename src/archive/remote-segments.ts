@@ -1,0 +1,117 @@
+// A node's reads of evicted segments. They are cached only in memory, so a scan displaces no local
+// segment. The manifest serves only to find objects: the node verifies what it reads from them.
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { QedError } from '../base/errors.ts';
+import { Lru } from '../base/lru.ts';
+import { concatAll } from '../crypto/encoding.ts';
+import { type NamedObject, type RemoteSegments } from '../storage/cold/fetch-blocks.ts';
+import { split } from '../storage/segments/layout.ts';
+import { decodeCatalogPage, parseManifest, type Manifest, type Part } from './manifest.ts';
+import { MANIFEST } from './object-names.ts';
+import { type ObjectStore } from './store/object-store.ts';
+
+/** A request queues only some of its GETs at a time, so requests take turns. */
+const REQUEST_GETS_MAX = 64;
+export const GETS_MAX = 2 * REQUEST_GETS_MAX;
+const QUEUED_GETS_MAX = 4096;
+/** A scan reads whole aligned windows, whose transfer takes about as long as a round trip. */
+const WINDOW_BYTES = 4 * 1024 * 1024;
+const CACHED_WINDOWS = 16;
+const CACHED_CATALOG_PAGES = 16;
+
+/** Sends no request until the first read. */
+export function remoteSegments(store: Pick<ObjectStore, 'name' | 'get' | 'getRange'>): RemoteSegments {
+  const manifests = new Lru<string, Promise<Manifest>>(1);
+  const pages = new Lru<string, Promise<Part[]>>(CACHED_CATALOG_PAGES);
+  const windows = new Lru<string, Promise<Uint8Array | undefined>>(CACHED_WINDOWS);
+  const getRange = limited(store.getRange);
+
+  async function getWhole(name: string): Promise<Uint8Array> {
+    const found = await store.get(name);
+    if (!found) throw new QedError('archive-damaged', `${name} is missing`);
+    return found.bytes;
+  }
+
+  async function find(first: number): Promise<NamedObject[]> {
+    const { catalog } = await shared(manifests, MANIFEST, async () =>
+      parseManifest(await getWhole(MANIFEST)),
+    );
+    const ref = catalog.find(({ end }) => first < end);
+    const page =
+      ref && (await shared(pages, ref.name, async () => decodeCatalogPage(await getWhole(ref.name), ref)));
+    const segment = page?.find((part) => part.first === first);
+    if (!segment) throw new QedError('archive-damaged', 'the manifest does not list that segment');
+    return segment.objects.map((descriptor) => ({ name: descriptor.name, descriptor }));
+  }
+
+  /** The cached manifest may precede the segment, or name a page that was replaced. */
+  async function objects(first: number): Promise<NamedObject[]> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await find(first);
+      } catch (cause) {
+        if (!(cause instanceof QedError) || cause.code !== 'archive-damaged') throw cause;
+        manifests.clear();
+        if (attempt === 3)
+          throw new QedError(
+            'store-failed',
+            `cannot find version ${first} in ${store.name}: ${cause.message}`,
+            {
+              hint: 'Check --archive, or run qed archive repair.',
+            },
+          );
+      }
+    }
+  }
+
+  async function read(name: string, offset: number, length: number, isScan: boolean) {
+    const pieces = Array.from(split(offset, offset + length, WINDOW_BYTES), ([from, to]) => {
+      const start = from - (from % WINDOW_BYTES);
+      return { key: `${start} ${name}`, start, from: from - start, to: to - start };
+    });
+    if (!isScan && pieces.some(({ key }) => !windows.peek(key))) return getRange(name, offset, length);
+    const parts = await Promise.all(
+      pieces.map(async ({ key, start, from, to }) =>
+        (await shared(windows, key, () => getRange(name, start, WINDOW_BYTES)))?.subarray(from, to),
+      ),
+    );
+    // Otherwise a long walk through cached bytes would never yield to appends.
+    await nextTurn();
+    return parts.every((part) => part !== undefined) ? concatAll(parts) : undefined;
+  }
+
+  function invalidate(isDamaged = false): void {
+    manifests.clear();
+    if (isDamaged) windows.clear();
+  }
+
+  return { concurrency: REQUEST_GETS_MAX, objects, read, invalidate };
+}
+
+/** Concurrent callers share one request. A failure is not cached. */
+function shared<Value>(cache: Lru<string, Promise<Value>>, key: string, load: () => Promise<Value>) {
+  return cache.get(key, () =>
+    load().catch((error: unknown) => {
+      cache.delete(key);
+      throw error;
+    }),
+  );
+}
+
+function limited(getRange: ObjectStore['getRange']): ObjectStore['getRange'] {
+  const waiting: (() => void)[] = [];
+  let running = 0;
+  return async (...range) => {
+    if (waiting.length === QUEUED_GETS_MAX)
+      throw new QedError('busy', 'too many queued reads of the archive', { hint: 'Retry later.' });
+    if (running < GETS_MAX) running += 1;
+    else await new Promise<void>((resolve) => waiting.push(resolve));
+    try {
+      return await getRange(...range);
+    } finally {
+      const next = waiting.shift();
+      if (next) next();
+      else running -= 1;
+    }
+  };
+}

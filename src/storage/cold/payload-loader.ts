@@ -1,0 +1,170 @@
+// Reads flushed payloads. Those of evicted segments are verified against their entries.
+import { assert } from '../../base/errors.ts';
+import { Lru } from '../../base/lru.ts';
+import { decodeHeader } from '../../protocol/header.ts';
+import { payloadProblem } from '../../protocol/named-payload.ts';
+import { type TenantOf } from '../../protocol/tenant-cache.ts';
+import { isTenantName } from '../../protocol/tenant.ts';
+import { DamageError } from '../sealed/damage.ts';
+import { type Block } from '../sealed/object.ts';
+import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
+import { groupBy } from '../segments/layout.ts';
+import { sizeOf, type PayloadBlock } from '../segments/payload-block.ts';
+import { type EntrySegments, type StoredPayload } from '../segments/types.ts';
+import { type LoaderParts } from './entry-loader.ts';
+import { BlockFetch, localReader, readBlockSync, relocating, type NamedObject } from './fetch-blocks.ts';
+
+/** One takes up to about 80 KiB. */
+const CACHED_FOOTERS = 256;
+
+interface PayloadLoaderParts extends LoaderParts {
+  readonly entries: EntrySegments;
+  readonly tenantOf: TenantOf;
+}
+
+/** A payload in memory, its block, or undefined if there is none. */
+export type Location = StoredPayload | PayloadBlock | undefined;
+/** `sealed` leaves the search to the footers of the segment. */
+type Locate = (version: number) => Location | 'sealed';
+
+/** A copy does not retain the rest of its block. */
+export function copyOf({ version, payload, labels, tenant }: StoredPayload): StoredPayload {
+  return { version, payload: new Uint8Array(payload), labels, tenant };
+}
+
+export class PayloadLoader {
+  readonly #parts: PayloadLoaderParts;
+  readonly #indexes = new Lru<string, PayloadsIndex>(CACHED_FOOTERS);
+
+  constructor(parts: PayloadLoaderParts) {
+    this.#parts = parts;
+  }
+
+  /** May block on the disk. Undefined also for a version that is evicted or not sealed. */
+  findLocal(version: number): PayloadBlock | undefined {
+    const { sealed, files } = this.#parts;
+    for (const file of sealed.at(version)?.payloads ?? []) {
+      if (!mayContain(file, version)) continue;
+      const index = this.#indexes.peekOrLoad(file.name, () => readBlockSync(files, this.#footerOf(file)));
+      const block = index.block(version);
+      if (block) return block;
+    }
+    return undefined;
+  }
+
+  /** Reads a prefix of the versions, of at least one and about `bytesMax`. */
+  read(
+    versions: readonly number[],
+    bytesMax: number,
+    locate: Locate,
+  ): Promise<(StoredPayload | undefined)[]> {
+    const { files, remote, entries } = this.#parts;
+    return relocating(remote, async () => {
+      const isEvicted = versions.map((version) => entries.isEvicted(version));
+      const fetches = [new BlockFetch(localReader(files)), new BlockFetch(remote)] as const;
+      const locations = prefixOf(await this.#locateAll(versions, locate, fetches), bytesMax);
+      const rows = locations.map((found) => (isBlock(found) ? undefined : found));
+      const toVerify: (readonly [StoredPayload, PayloadBlock])[] = [];
+      for (const { block, slots } of groupByBlock(locations)) {
+        fetches[isEvicted[slots[0]!] ? 1 : 0].add(block, (rowOf) => {
+          for (const i of slots) {
+            const row = rowOf(versions[i]!);
+            rows[i] = slots.length < block.versions.length ? copyOf(row) : row;
+            if (isEvicted[i]) toVerify.push([rows[i], block]);
+          }
+        });
+      }
+      await Promise.all(fetches.map((fetch) => fetch.run()));
+      await entries.loadHeaders(
+        toVerify.map(([{ version }]) => version),
+        () => {
+          for (const [row, block] of toVerify) this.#verify(row, block);
+        },
+      );
+      return rows;
+    });
+  }
+
+  /** Looks at local state in one tick, so that a payload cannot move between two lookups. */
+  async #locateAll(
+    versions: readonly number[],
+    locate: Locate,
+    [local, archive]: readonly [BlockFetch, BlockFetch],
+  ): Promise<Location[]> {
+    const { sealed, remote } = this.#parts;
+    const known = versions.map(locate);
+    const locations = known.map((found) => (found === 'sealed' ? undefined : found));
+    const unknown = [...known.keys()].filter((i) => known[i] === 'sealed');
+    const segments = Array.from(
+      groupBy(unknown, (i) => sealed.firstOf(versions[i]!)),
+      ([first, slots]) => ({ ...sealed.at(first)!, slots }),
+    );
+    for (const { first, isLocal, payloads, slots } of segments) {
+      for (const object of isLocal ? payloads : await remote.objects(first)) {
+        const inside = slots.filter((i) => mayContain(object, versions[i]!));
+        const search = (index: PayloadsIndex): void => {
+          this.#indexes.peekOrLoad(object.name, () => index);
+          for (const i of inside) locations[i] ??= index.block(versions[i]!);
+        };
+        const index = this.#indexes.peek(object.name);
+        if (index) search(index);
+        else if (inside.length > 0) (isLocal ? local : archive).add(this.#footerOf(object), search);
+      }
+    }
+    await Promise.all([local.run(), archive.run()]);
+    return locations;
+  }
+
+  #footerOf({ name, descriptor }: NamedObject): Block<PayloadsIndex> {
+    assert(descriptor.kind === 'payloads', 'expected a payloads object');
+    return payloadsFooter(this.#parts.codec, { name, descriptor });
+  }
+
+  #verify(row: StoredPayload, block: PayloadBlock): void {
+    const { codec, entries, tenantOf } = this.#parts;
+    const { version } = row;
+    const header = decodeHeader(entries.header(version))!;
+    const eventDigest = entries.eventDigests(version, version + 1);
+    const tenant = isTenantName(row.tenant) ? tenantOf(row.tenant) : undefined;
+    const problem = payloadProblem(codec.hash, { header, eventDigest }, row, tenant);
+    if (problem !== undefined) throw new DamageError(block, `the payload of version ${version} ${problem}`);
+  }
+}
+
+const isBlock = (location: Location): location is PayloadBlock =>
+  location !== undefined && 'parse' in location;
+
+function mayContain({ descriptor }: NamedObject, version: number): boolean {
+  return (
+    descriptor.kind === 'payloads' &&
+    descriptor.count > 0 &&
+    descriptor.first <= version &&
+    version < descriptor.end
+  );
+}
+
+/** Estimates a payload's size as the average of its block. */
+function prefixOf(locations: Location[], bytesMax: number): Location[] {
+  let bytes = 0;
+  for (const [i, found] of locations.entries()) {
+    if (found) bytes += isBlock(found) ? found.plainBytes / found.versions.length : sizeOf(found);
+    if (bytes >= bytesMax) return locations.slice(0, i + 1);
+  }
+  return locations;
+}
+
+/** Two lookups can return different objects for one block. */
+function groupByBlock(locations: readonly Location[]) {
+  const groups = new Map<string, { block: PayloadBlock; slots: number[] }>();
+  let group: { block: PayloadBlock; slots: number[] } | undefined;
+  for (const [i, block] of locations.entries()) {
+    if (!isBlock(block)) continue;
+    if (group?.block !== block) {
+      const key = `${block.offset} ${block.name}`;
+      group = groups.get(key) ?? { block, slots: [] };
+      groups.set(key, group);
+    }
+    group.slots.push(i);
+  }
+  return groups.values();
+}
