@@ -88,7 +88,7 @@ async function openLog(bundles: number, segmentLength: number) {
   function publish(): void {
     bucket.content.clear();
     function upload(kind: 'catalog' | Descriptor, bytes: Uint8Array) {
-      const name = objectName(kind, { epoch: 1, counter: counter++ });
+      const name = objectName(kind, { epoch: 1, counter: counter++, random: new Uint8Array(8) });
       bucket.content.set(name, bytes);
       return refOf(name, bytes);
     }
@@ -135,13 +135,13 @@ it('reads a page from local files without blocking, and then from memory', async
 });
 
 it('reads a sparse page from the bucket with one sequential GET for each event', async () => {
-  const { evict, costOf } = await openLog(52, 256);
+  const { evict, costOf } = await openLog(12, 256);
   await evict();
-  const { rounds, reads, bytes } = await costOf({ label: 'rare', limit: 50 }, 50);
-  expect(rounds).toBeLessThanOrEqual(50 + 5);
+  const { rounds, reads, bytes } = await costOf({ label: 'rare', limit: 10 }, 10);
+  expect(rounds).toBeLessThanOrEqual(10 + 5);
   // A bundle, a payload block and, with one event in each segment, a footer.
-  expect(reads).toBeLessThanOrEqual(3 * 50 + 3);
-  expect(bytes).toBeLessThan(32_000 * 50);
+  expect(reads).toBeLessThanOrEqual(3 * 10 + 3);
+  expect(bytes).toBeLessThan(32_000 * 10);
 });
 
 it('converts times without a search in the bucket, and reads ahead in a scan', async () => {

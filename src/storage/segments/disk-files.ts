@@ -100,7 +100,8 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
       try {
         return await readerOf(name).read(position, length);
       } catch (error) {
-        return unreadable(pathOf(name), error);
+        if (isUnreadable(error)) return undefined;
+        throw diskError(`read ${pathOf(name)}`, error);
       }
     },
     write: (name, position, bytes) =>
