@@ -139,8 +139,9 @@ it('reads a sparse page from the bucket with one sequential GET for each event',
   await evict();
   const { rounds, reads, bytes } = await costOf({ label: 'rare', limit: 10 }, 10);
   expect(rounds).toBeLessThanOrEqual(10 + 5);
-  // A bundle, a payload block and, with one event in each segment, a footer.
-  expect(reads).toBeLessThanOrEqual(3 * 10 + 3);
+  // A bundle, a payload block and, in these tiny segments, a footer for each event. Also the
+  // manifest, the catalog, the first event of the chain and the last of the log.
+  expect(reads).toBeLessThanOrEqual(3 * 10 + 4);
   expect(bytes).toBeLessThan(32_000 * 10);
 });
 
