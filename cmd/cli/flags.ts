@@ -54,7 +54,7 @@ export function readPolicy(path: string | undefined, flag: string): Policy | und
   return path === undefined ? undefined : parsePolicy(readText(path, flag), ignored);
 }
 
-const UNITS = { M: 2 ** 20, G: 2 ** 30 } as const;
+const UNITS = { M: 2 ** 20, G: 2 ** 30, T: 2 ** 40 } as const;
 
 /** For commands that maintain a hyper tree. */
 export const memoryOption = {
@@ -66,13 +66,15 @@ export const memoryOption = {
 } as const;
 
 /** Reads a size such as 512M or 4G. */
-export function readMemory(text: string | undefined): number | undefined {
+export function readSize(text: string | undefined, flag: string): number | undefined {
   if (text === undefined) return undefined;
-  const [, digits, unit] = /^([0-9]{1,6})([MG])$/.exec(text) ?? [];
+  const [, digits, unit] = /^([0-9]{1,6})([MGT])$/.exec(text) ?? [];
   const bytes = Number(digits) * UNITS[unit as keyof typeof UNITS];
   if (bytes >= 64 * UNITS.M) return bytes;
-  throw usage('--memory: expected a size of at least 64M, such as 512M or 4G');
+  throw usage(`${flag}: expected a size of at least 64M, such as 512M or 4G`);
 }
+
+export const readMemory = (text: string | undefined): number | undefined => readSize(text, '--memory');
 
 export function readCount(count: number, flag: string): number {
   if (Number.isSafeInteger(count) && count > 0) return count;

@@ -27,6 +27,7 @@ import {
   memoryOption,
   readPolicy,
   readSeconds,
+  readSize,
   readText,
   readUrls,
   splitList,
@@ -170,6 +171,11 @@ export const startOptions = {
     default: 5,
     describe: 'Seconds between publications to the archive while events arrive',
   },
+  'cache-size': {
+    type: 'string',
+    describe: 'Disk space for events, such as 100G; older events are then stored only in --archive',
+    defaultDescription: 'keep all events',
+  },
   'bootstrap-from': {
     type: 'string',
     describe: 'Archive from which a new node fetches entries instead of from its peers',
@@ -217,6 +223,7 @@ export async function readNodeOptions(flags: StartFlags) {
     origin: flags.origin,
     nodeId: flags['node-id'],
     memory: readMemory(flags.memory),
+    cacheBytes: readCacheSize(flags),
     etcd: readEtcd(flags),
     witnesses: await readWitnesses(flags),
     mirrors: await readMirrors(flags),
@@ -274,6 +281,11 @@ async function readMirrors(flags: StartFlags): Promise<ServerOptions['mirrors']>
       return text === undefined ? undefined : (JSON.parse(text) as unknown);
     },
   }));
+}
+
+function readCacheSize({ archive, 'cache-size': size }: StartFlags): number | undefined {
+  if (size !== undefined && archive === undefined) throw usage('--cache-size requires --archive');
+  return readSize(size, '--cache-size');
 }
 
 async function readArchive(flags: StartFlags): Promise<ServerOptions['archive']> {

@@ -33,14 +33,14 @@ export function scopeOf(
 
 /** Like `scopeOf`, for versions that may be evicted. */
 export async function loadScope(
-  entries: Pick<EntrySegments, 'header' | 'kind' | 'time' | 'load'>,
+  entries: Pick<EntrySegments, 'header' | 'kind' | 'time' | 'loadHeaders'>,
   named: readonly number[],
   tenantId: Uint8Array,
 ): Promise<ErasureScope> {
   const parts: ErasureScope[] = [];
   for (let at = 0; at < named.length; at += LOAD_VERSIONS) {
     const versions = named.slice(at, at + LOAD_VERSIONS);
-    parts.push(await entries.load(versions, () => scopeOf(entries, versions, tenantId)));
+    parts.push(await entries.loadHeaders(versions, () => scopeOf(entries, versions, tenantId)));
   }
   return {
     covered: parts.flatMap(({ covered }) => covered),

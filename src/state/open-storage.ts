@@ -8,6 +8,7 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { openSegments } from '../storage/segments/open.ts';
+import { readLocal } from '../storage/segments/read-local.ts';
 import { type Segments } from '../storage/segments/types.ts';
 import { type Range, type Store } from '../storage/store.ts';
 import { type WriteBuffer } from '../storage/write-buffer.ts';
@@ -77,11 +78,12 @@ async function openContent(
   const { size } = readState(writeBuffer);
   if (size !== entries.size) throw corrupt(`the segments hold ${entries.size} of ${size} entries`);
   const history = openView(hash, segments.history);
-  let view = await loadView(hash, store, isLogged);
+  let view = await loadView(hash, store, (event) => readLocal(entries, event.version, () => isLogged(event)));
   const tables = await openTables(options.tables, { get: writeBuffer.get, range }, hash);
   const hyperStore = await openHyper(history, {
     persist: () => flush({ durable: true }),
     readHeaders: (from, to) => headerRunOf(entries.headers(from, to), entries.entries(from, to)),
+    entries,
     onEvent,
   });
   const balloon = Balloon.open(history, hyperStore.hyper, hyperStore.index);

@@ -14,6 +14,7 @@ import {
   type Segments,
   type StoredPayload,
 } from '../storage/segments/types.ts';
+import { readLocal } from '../storage/segments/read-local.ts';
 import { type Effect } from './applied-records.ts';
 import { type Balloon } from './balloon.ts';
 import { type AppendRequest } from './request.ts';
@@ -77,10 +78,13 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     writeBuffer.add([{ type: 'put', key: PURGE_GENERATION_KEY, value: encodeU64(purgeGeneration) }]);
   }
 
+  /** True if in doubt, which costs only a purge. */
   function isGone(version: number | undefined): boolean {
     if (version === undefined) return false;
     if (payloads.erasedBy(version) !== undefined) return true;
-    return !payloads.has(version) && readU64(entries.header(version), HEADER_EXPIRES_AT) !== 0;
+    const hasExpired = () =>
+      !payloads.has(version) && readU64(entries.header(version), HEADER_EXPIRES_AT) !== 0;
+    return view().policies.size > 0 && (readLocal(entries, version, hasExpired) ?? true);
   }
 
   function repeatsGone({ eventDigests, events, tenants = [] }: AppendRequest): boolean {

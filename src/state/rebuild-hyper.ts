@@ -25,23 +25,23 @@ export interface TreeReplay {
   readonly tree: HyperTree;
   /** The offset of the tree's root in an entry. */
   readonly rootAt: number;
-  /** Adds some more whole batches. */
-  readonly step: () => void;
+  /** Adds about this many more events, up to the end of a batch. */
+  readonly step: (events?: number) => void;
 }
 
 export function hyperReplay(view: HistoryView, tree: HyperTree): TreeReplay {
-  function step(): void {
+  function step(events = REPLAY_EVENTS): void {
     const from = tree.version;
-    tree.stage(eventDigests(view, from, batchBoundary(view, from + REPLAY_EVENTS)), from);
+    tree.stage(eventDigests(view, from, batchBoundary(view, from + events)), from);
     tree.commit();
   }
   return { name: 'hyper tree', tree, rootAt: ENTRY_HYPER_AT, step };
 }
 
 export function indexReplay(view: HistoryView, index: LabelIndex, readHeaders: ReadHeaders): TreeReplay {
-  function step(): void {
+  function step(events = REPLAY_HEADERS): void {
     const from = index.tree.version;
-    const to = batchBoundary(view, from + REPLAY_HEADERS);
+    const to = batchBoundary(view, from + events);
     const run = readHeaders(from, to);
     if (run.ends.length !== to - from)
       throw new QedError('store-corrupt', `the headers of versions ${from} to ${to - 1} are incomplete`);

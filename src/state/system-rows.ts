@@ -67,11 +67,11 @@ export async function* readSystemEvents(
   for await (const { number, value } of rowsOf(rows, EVENT, { from, to })) yield decodeRow(number, value);
 }
 
-/** `isLogged` compares a row with its entry, if the entries are available. */
+/** `isLogged` compares a row with its entry, if that is available. Rows also have checksums. */
 export async function loadView(
   hash: Hash,
   rows: TableRows,
-  isLogged?: (event: SystemRow) => boolean,
+  isLogged?: (event: SystemRow) => boolean | undefined,
 ): Promise<LogView> {
   let view = EMPTY_VIEW;
   for await (const { number } of rowsOf(rows, CONFIGURATION)) {

@@ -112,6 +112,19 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot delete erased or expired payloads'
           runbook: docs/guides/operations.md#qedpurgefailing
+      - alert: QedArchiveTaskFailing
+        expr: qed_archive_task_failing > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The {{ $labels.task }} task of {{ $labels.instance }} is failing'
+          runbook: docs/guides/operations.md#qedarchivetaskfailing
+      - alert: QedErasureUnpurged
+        expr: qed_unpurged_erasure_seconds > 86400
+        labels: { severity: warning }
+        annotations:
+          summary: 'The archive still contains payloads that were erased over a day ago'
+          runbook: docs/guides/operations.md#qederasureunpurged
       - alert: QedTreeMemoryLow
         expr: qed_tree_keys_per_gib > 150e6
         for: 15m

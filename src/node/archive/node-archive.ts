@@ -13,6 +13,7 @@ import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
 import { startPublishLoop, type PublishLoop } from './publish-loop.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation } from './startup-checks.ts';
+import { startTiering } from './tiering.ts';
 
 export interface ArchiveConfig {
   readonly store: ObjectStore;
@@ -81,6 +82,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       const { monotonic = () => performance.now() } = context;
       const round = createSchedule({ publisher, log, everyMs, monotonic });
       loop = startPublishLoop({ ...options, publisher, round });
+      tasks.push(startTiering({ ...options, publisher }));
     },
     size: () => progress().size,
     purged: () => progress().purged,

@@ -19,6 +19,7 @@ import {
 import { payloadsFooter, readPayloads } from '../../storage/sealed/payloads-object.ts';
 import { type Node, type NodeContext } from '../node.ts';
 import { payloadMatches } from '../read/payload-matches.ts';
+import { payloadsOf } from './archived-objects.ts';
 
 type Context = Pick<NodeContext, 'state' | 'hash'>;
 
@@ -77,12 +78,9 @@ async function* sealedObjects(
 
 async function fillWithheld(context: Context, store: ObjectStore, part: Part): Promise<void> {
   const withheld = new Set((await context.state.sealed.absences(part)).withheld);
-  for (const descriptor of part.objects) {
-    if (withheld.size === 0 || descriptor.kind !== 'payloads') continue;
-    const { name } = descriptor;
-    const read = (offset: number, length: number) => store.getRange(name, offset, length);
-    await copyPayloads(context, { name, descriptor, read }, withheld).catch(ignoreDamage);
-  }
+  if (withheld.size === 0) return;
+  for (const source of payloadsOf(store, part))
+    await copyPayloads(context, source, withheld).catch(ignoreDamage);
 }
 
 async function copyPayloads(

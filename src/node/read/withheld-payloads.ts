@@ -4,6 +4,7 @@ import { repeat, sleep } from '../../base/sleep.ts';
 import { decodeHeader } from '../../protocol/header.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { heldSince, outlivesExpiry } from '../../protocol/system-events/retention.ts';
+import { type NewPayload } from '../../storage/segments/types.ts';
 import { type Node, type NodeContext, type Reader, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
 import { payloadMatches } from './payload-matches.ts';
@@ -12,6 +13,7 @@ const RETRY_MS = 10_000;
 const BACKOFF_MS_MAX = 3_600_000;
 /** The versions that one request may span. Peers also return the payloads that are not missing. */
 const SPAN = 256;
+const FIND_BYTES = 16 * 1024 * 1024;
 
 export function withheldPayloadService({ expiryCutoff }: Node, context: NodeContext): Service {
   const { log, health, metrics, onEvent } = context;
@@ -43,33 +45,82 @@ export async function fetchWithheld(
   fetchPage: PeerPayloads,
   signal: AbortSignal,
 ): Promise<number> {
-  const { payloads, entries } = state;
+  const { payloads } = state;
   let missing = 0;
   for (let from = 0; !signal.aborted;) {
     const marked = await payloads.withheld(from, SPAN);
     if (marked.length === 0) break;
-    const owedAt = (time: number) => marked.filter((version) => isOwed(state, version, time));
-    const isExpiryDue = owedAt(now() - SKEW_MS).length < marked.length;
+    const isExpiryDue = (await owedAmong(state, marked, now() - SKEW_MS)).length < marked.length;
     // A cleared payload is never fetched again.
-    const versions = isExpiryDue ? owedAt(await expiryCutoff(signal)) : marked;
+    const versions = isExpiryDue ? await owedAmong(state, marked, await expiryCutoff(signal)) : marked;
     payloads.clearWithheld(marked.filter((version) => !versions.includes(version)));
     from = marked.at(-1)! + 1;
     if (versions.length === 0) continue;
-    const first = versions[0]!;
-    const { rows, next } = await fetchPage(
-      first,
-      versions.findLast((version) => version < first + SPAN)! + 1,
-    );
-    for (const version of versions.filter((one) => one < next)) {
-      const { expiresAt } = decodeHeader(entries.header(version))!;
-      const row = rows.find((one) => one.version === version && payloadMatches({ hash, state }, one));
-      if (row) payloads.add([{ ...row, time: entries.time(version), expiresAt }]);
-      else missing += 1;
-    }
+    const { rows, next } = await fetchSpan({ hash, state }, fetchPage, versions);
+    payloads.add(rows);
+    missing += versions.filter((version) => version < next).length - rows.length;
     await state.flush();
     from = next;
   }
   return missing;
+}
+
+/** Looks on this node and its peers for those of the ascending versions that are still owed. */
+export async function findPayloads(
+  { state, hash, now }: Pick<NodeContext, 'state' | 'hash' | 'now'>,
+  fetchPage: PeerPayloads,
+  versions: readonly number[],
+): Promise<NewPayload[]> {
+  const fetchAnywhere: PeerPayloads = async (from, to) => {
+    const local = await state.payloads.page(from, to, FIND_BYTES);
+    const { rows, next } = await fetchPage(from, local.next);
+    return { rows: [...local.rows, ...rows], next };
+  };
+  const found: NewPayload[] = [];
+  for (let rest = versions, bytes = 0; rest.length > 0 && bytes < FIND_BYTES;) {
+    const end = rest[0]! + SPAN;
+    const owed = await owedAmong(
+      state,
+      rest.filter((version) => version < end),
+      now() - SKEW_MS,
+    );
+    const { rows, next } =
+      owed.length > 0 ? await fetchSpan({ state, hash }, fetchAnywhere, owed) : { rows: [], next: end };
+    found.push(...rows);
+    for (const { payload } of rows) bytes += payload.length;
+    rest = rest.filter((version) => version >= next);
+  }
+  return found;
+}
+
+/** Makes one request, and returns the verified payloads of the versions before `next`. */
+async function fetchSpan(
+  context: Pick<NodeContext, 'state' | 'hash'>,
+  fetchPage: PeerPayloads,
+  versions: readonly number[],
+): Promise<{ readonly rows: NewPayload[]; readonly next: number }> {
+  const { entries } = context.state;
+  const first = versions[0]!;
+  const page = await fetchPage(first, versions.findLast((version) => version < first + SPAN)! + 1);
+  const covered = versions.filter((version) => version < page.next);
+  const rows = await entries.loadHeaders(covered, () =>
+    covered.flatMap((version) => {
+      const { expiresAt } = decodeHeader(entries.header(version))!;
+      const row = page.rows.find((one) => one.version === version && payloadMatches(context, one));
+      return row ? [{ ...row, time: entries.time(version), expiresAt }] : [];
+    }),
+  );
+  return { rows, next: page.next };
+}
+
+function owedAmong(
+  state: NodeContext['state'],
+  versions: readonly number[],
+  time: number,
+): Promise<number[]> {
+  return state.entries.loadHeaders(versions, () =>
+    versions.filter((version) => isOwed(state, version, time)),
+  );
 }
 
 /** False once a missing payload has expired. Call after an import, when all holds are known. */

@@ -18,7 +18,7 @@ import { formatTime } from './clock-skew.ts';
 export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotonic' | 'metrics' | 'onEvent'> {
   /** The file for the saved time. */
   readonly path: string | undefined;
-  readonly state: Pick<StateMachine, 'balloon' | 'entries' | 'view'>;
+  readonly state: Pick<StateMachine, 'balloon' | 'entries' | 'sealed' | 'view'>;
   readonly peers: () => readonly Peer[];
   readonly isCaughtUp: () => boolean;
 }
@@ -42,7 +42,7 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
   /** A restored or new node has no saved time. Later entries may be dated by the wrong clock. */
   function findReference(): boolean {
     if (!hasReference && state.entries.size > 0) {
-      const time = state.entries.time(0);
+      const time = state.sealed.at(0)?.entries.descriptor.time ?? state.entries.time(0);
       guard.resume(read(), { trusted: time, timestamp: time, isMonotonic: false });
       hasReference = true;
     }

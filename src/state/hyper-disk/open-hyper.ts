@@ -7,10 +7,14 @@ import { existsSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { QedError } from '../../base/errors.ts';
+import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
+import { type EntrySegments } from '../../storage/segments/types.ts';
 import { type HistoryView } from '../../trees/history/reader.ts';
 import { shareMemory } from '../../trees/hyper/memory-shares.ts';
 import { type HyperTree } from '../../trees/hyper/tree.ts';
 import { LabelIndex } from '../chains/label-index.ts';
+import { versionsFrom } from '../payloads.ts';
 import { checkRoot, hyperReplay, indexReplay, type ReadHeaders, type TreeReplay } from '../rebuild-hyper.ts';
 import { type HyperTuning, quarantine, TreeStore } from './tree-store.ts';
 
@@ -23,6 +27,8 @@ export type BalloonEvent =
 export interface OpenHyperOptions {
   /** Null for a replica without headers, whose index stays empty. */
   readonly readHeaders: ReadHeaders | null;
+  /** Needed to rebuild a tree from evicted entries. */
+  readonly entries?: Pick<EntrySegments, 'isEvicted' | 'load'>;
   /** Makes all entries and headers in the trees durable. */
   readonly persist: () => Promise<void>;
   readonly onEvent: (event: BalloonEvent) => void;
@@ -57,6 +63,9 @@ const TUNING: HyperTuning = {
   retryMs: 30_000,
 };
 
+/** Evicted events per step. With the rest of the last batch, they must fit into one load. */
+const EVICTED_STEP = 6_000;
+
 /** Interval between rebuild progress reports. */
 const PROGRESS_INTERVAL_MS = 5_000;
 
@@ -83,6 +92,8 @@ export function hyperOnDisk(path: string, memory = memoryByDefault(), tuning = T
         return trees;
       } catch (error) {
         await trees.stop();
+        // Unreadable entries say nothing about the image.
+        if (error instanceof QedError && error.kind === 'unavailable') throw error;
         if (!imaged.delete(trees.recovering)) throw error;
         const why = error instanceof Error ? error.message : String(error);
         options.onEvent({ kind: 'image-corrupt', why, aside: quarantine(trees.recovering) });
@@ -135,11 +146,15 @@ class StoredTrees implements OpenedHyper {
   /** Replays the trees in step, so that neither takes the other's share of memory. */
   async recover(): Promise<void> {
     const { size } = this.#view.history;
-    for (const one of this.#trees) this.#advance(one, () => one.store.load(size));
+    for (const one of this.#trees) {
+      this.recovering = one.store.path;
+      one.store.load(size);
+      await this.#reading(one.tree.version - 1, 1, () => checkRoot(this.#view, one));
+    }
     this.#shareMemory();
     let reportedAt = performance.now();
     while (this.#oldest.tree.version < size) {
-      this.#advance(this.#oldest, this.#oldest.step);
+      await this.#advance(this.#oldest);
       await this.maintain();
       // Yield so that a response from a leaf writer can be handled.
       await nextTurn();
@@ -155,10 +170,18 @@ class StoredTrees implements OpenedHyper {
     return this.#trees.reduce((a, b) => (b.tree.version < a.tree.version ? b : a));
   }
 
-  #advance(one: StoredTree, change: () => void): void {
+  #advance(one: StoredTree): Promise<void> {
     this.recovering = one.store.path;
-    change();
-    checkRoot(this.#view, one);
+    return this.#reading(one.tree.version, EVICTED_STEP + BATCH_EVENTS_MAX, (isEvicted) => {
+      one.step(isEvicted ? EVICTED_STEP : undefined);
+      checkRoot(this.#view, one);
+    });
+  }
+
+  async #reading(first: number, count: number, read: (isEvicted: boolean) => void): Promise<void> {
+    const { entries } = this.#options;
+    if (entries?.isEvicted(first)) await entries.load(versionsFrom(first, count), () => read(true));
+    else read(false);
   }
 
   #shareMemory(): void {

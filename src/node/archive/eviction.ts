@@ -1,0 +1,147 @@
+// Deletes the oldest local segments while they exceed the cache size. The archive then has the only
+// copy, so a segment goes only after it was read back under a manifest that the floor protects.
+import { isDeepStrictEqual } from 'node:util';
+import { decodeCatalogPage, type Part } from '../../archive/manifest.ts';
+import { MANIFEST } from '../../archive/object-names.ts';
+import { openOwnManifest, REPAIR_HINT } from '../../archive/publish/ownership.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { QedError } from '../../base/errors.ts';
+import { sleep } from '../../base/sleep.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { SKEW_MS } from '../../protocol/limits.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { readBlock, readObject } from '../../storage/sealed/object.ts';
+import { payloadsFooter } from '../../storage/sealed/payloads-object.ts';
+import { filesOf } from '../../storage/segments/sealed-files.ts';
+import { type SealedSegment, type StoredPayload } from '../../storage/segments/types.ts';
+import { type Node } from '../node.ts';
+import { isOwed } from '../read/withheld-payloads.ts';
+import { download, payloadsOf, rowsIn, storedSource } from './archived-objects.ts';
+
+export interface EvictionOptions {
+  readonly node: Pick<Node, 'identity' | 'archiveFloor' | 'clock'>;
+  readonly state: StateMachine;
+  readonly store: ObjectStore;
+  readonly cacheBytes: number;
+}
+
+/** The pause after writing images, in multiples of the time that they took. */
+const IMAGE_PAUSE = 9;
+
+/** Returns early if a segment is not published yet, or changes meanwhile. */
+export async function evictExcess(options: EvictionOptions, signal: AbortSignal): Promise<void> {
+  const { state, cacheBytes } = options;
+  const local = state.sealed.all().filter(({ isLocal }) => isLocal);
+  let bytes = local.reduce((sum, segment) => sum + bytesOf(segment), 0);
+  let imagingMs = 0;
+  for (const segment of local) {
+    // Opening reads the last entry of each image and all later ones.
+    if (bytes <= cacheBytes || segment.end >= state.balloon.size) break;
+    if (!(await isArchived(options, segment)) || signal.aborted) break;
+    if (segment.end >= state.imagedSize()) imagingMs += await writeImages(state, segment.end);
+    if (!(await state.sealed.evict(segment))) break;
+    bytes -= bytesOf(segment);
+  }
+  if (imagingMs > 0) await sleep(IMAGE_PAUSE * imagingMs, signal);
+}
+
+function bytesOf(segment: SealedSegment): number {
+  return filesOf(segment).reduce((sum, { descriptor }) => sum + descriptor.length, 0);
+}
+
+/** Returns the milliseconds that it took. */
+async function writeImages(state: StateMachine, after: number): Promise<number> {
+  const start = performance.now();
+  await state.imageTrees();
+  if (state.imagedSize() <= after) throw new QedError('store-failed', 'cannot write the tree images');
+  return performance.now() - start;
+}
+
+async function isArchived(options: EvictionOptions, segment: SealedSegment): Promise<boolean> {
+  const { node, state } = options;
+  const isCurrent = () => state.sealed.at(segment.first) === segment && state.sealed.isSettled(segment.first);
+  if (!isCurrent()) return false;
+  // Before the manifest, so that a rollback in between cannot pass.
+  const floor = await node.archiveFloor.read();
+  try {
+    const part = await findPart(options, segment.first, floor);
+    if (part) await compare(options, segment, part);
+    return part !== undefined;
+  } catch (error) {
+    // A purge may have replaced the files on either side.
+    if (!isCurrent() || (await node.archiveFloor.read()) !== floor) return false;
+    throw error;
+  }
+}
+
+async function findPart(
+  { node, store }: EvictionOptions,
+  first: number,
+  floor: number,
+): Promise<Part | undefined> {
+  async function read(name: string): Promise<Uint8Array> {
+    const stored = await store.get(name);
+    if (!stored) throw damaged(`${name} is missing`);
+    return stored.bytes;
+  }
+  if (floor === 0) return undefined;
+  const manifest = openOwnManifest(await read(MANIFEST), [node.identity.signer.verifier], store.name);
+  if (manifest.sequence < floor) throw damaged('the manifest was rolled back');
+  const page = manifest.catalog.find(({ end }) => end > first);
+  if (!page || manifest.floor > floor) return undefined;
+  return decodeCatalogPage(await read(page.name), page).find((part) => part.first === first);
+}
+
+/** Throws unless the archive has the same entries, and every payload that this node must keep. */
+async function compare(options: EvictionOptions, segment: SealedSegment, part: Part): Promise<void> {
+  const { node, state, store } = options;
+  const { codec } = state.sealed;
+  const entries = part.objects.find(({ sha256 }) => equalBytes(sha256, segment.entries.descriptor.sha256));
+  if (!entries)
+    throw damaged(`the archived entries from version ${segment.first} differ from the local ones`);
+  await readObject(codec, storedSource(store, entries));
+
+  const { files, versions } = await matchPayloads(options, segment, part);
+  // The archive may have expired a payload before a hold stopped this node from doing so.
+  const time = (node.clock.expiryTime() ?? 0) - SKEW_MS;
+  for (const file of segment.payloads.filter((one) => !files.has(one))) {
+    for (const block of (await readBlock(file, payloadsFooter(codec, file))).blocks()) {
+      const missing = block.versions.find(
+        (version) => !versions.has(version) && isOwed(state, version, time),
+      );
+      if (missing !== undefined) throw damaged(`the archive lacks the payload of version ${missing}`);
+    }
+  }
+}
+
+/** The local files that the archive has byte for byte, and the versions in its other objects. */
+async function matchPayloads({ state, store }: EvictionOptions, segment: SealedSegment, part: Part) {
+  const files = new Set<SealedSegment['payloads'][number]>();
+  const versions = new Set<number>();
+  for (const object of payloadsOf(store, part)) {
+    const file = segment.payloads.find(({ descriptor }) =>
+      equalBytes(descriptor.sha256, object.descriptor.sha256),
+    );
+    if (file) {
+      await download(object);
+      files.add(file);
+      continue;
+    }
+    for await (const rows of rowsIn(object)) {
+      const local = await state.payloads.read(rows.map(({ version }) => version));
+      const wrong = local.find((row, i) => row && !isSame(row, rows[i]!));
+      if (wrong) throw damaged(`version ${wrong.version} in ${object.name} differs from the local payload`);
+      for (const { version } of rows) versions.add(version);
+    }
+  }
+  return { files, versions };
+}
+
+function isSame(one: StoredPayload, other: StoredPayload): boolean {
+  const hasSameNames = one.tenant === other.tenant && isDeepStrictEqual(one.labels, other.labels);
+  return hasSameNames && equalBytes(one.payload, other.payload);
+}
+
+function damaged(message: string): QedError {
+  return new QedError('archive-damaged', message, { hint: REPAIR_HINT });
+}

@@ -1,0 +1,214 @@
+// Applies erasure and expiry to the sealed segments of the archive, and adds withheld payloads. It
+// rewrites the archive's own objects: local files may be evicted, or lack payloads that it has.
+// Each segment is one commit, so a new leader repeats no rewrite.
+import { replaceObjects, type ArchivedObject, type Contents, type Part } from '../../archive/manifest.ts';
+import { type Publisher } from '../../archive/publish/publisher.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { QedError } from '../../base/errors.ts';
+import { SKEW_MS } from '../../protocol/limits.ts';
+import { type LogView } from '../../protocol/system-events/index.ts';
+import { holdOn } from '../../protocol/system-events/retention.ts';
+import { DEFAULT_TENANT_ID, tenantIdOf } from '../../protocol/tenant.ts';
+import { namedVersions } from '../../state/erasure-scope.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { nodeCodec } from '../../storage/sealed/codec-node.ts';
+import { DamageError } from '../../storage/sealed/damage.ts';
+import { type EncodedObject } from '../../storage/sealed/object.ts';
+import { encodePayloadsObjects } from '../../storage/sealed/payloads-object.ts';
+import { isExpired, revisePayloads, type Revision } from '../../storage/sealed/revise.ts';
+import { groupBy } from '../../storage/segments/layout.ts';
+import { compressRows, deadlineOf } from '../../storage/segments/payload-block.ts';
+import { type NewPayload } from '../../storage/segments/types.ts';
+import { type Node } from '../node.ts';
+import { absencesIn, download, payloadsOf, rowsIn, type PayloadsSource } from './archived-objects.ts';
+
+export interface RewriterOptions extends Pick<Node, 'expiryCutoff'> {
+  readonly state: StateMachine;
+  readonly store: ObjectStore;
+  readonly publisher: Pick<Publisher, 'contents' | 'update'>;
+  readonly now: () => number;
+  /** Returns verified copies of some of these payloads. */
+  readonly findPayloads: (versions: readonly number[]) => Promise<readonly NewPayload[]>;
+}
+
+interface Change extends Pick<Revision, 'expiry'> {
+  readonly found?: readonly NewPayload[];
+  /** Checked at the commit. */
+  readonly isAllowed?: () => boolean;
+}
+
+/** Its methods do nothing unless this node is the writer, and reject with `busy` after a race. */
+export class PayloadRewriter {
+  readonly #options: RewriterOptions;
+  /** The names of expired objects that have only held payloads, under these holds. */
+  #held = { holds: '', names: new Set<string>() };
+
+  constructor(options: RewriterOptions) {
+    this.#options = options;
+  }
+
+  /** Applies all published erasures together, so that each object is rewritten once. */
+  async erase(signal: AbortSignal): Promise<void> {
+    const { state, publisher } = this.#options;
+    const { purged = 0, size = 0 } = publisher.contents ?? {};
+    if (purged >= size) return;
+    // One update around all rewrites, which fails if the archive is taken over in between.
+    await publisher.update(async () => {
+      const affected = new Set<number>();
+      for await (const { kind, payload } of state.systemEvents(purged, size))
+        for (const version of namedVersions(kind, payload))
+          affected.add(version - (version % state.sealed.segmentLength));
+      await this.#forEach(
+        ({ first }) => affected.has(first),
+        (part) => this.#rewrite(part, {}),
+        signal,
+      );
+      return (latest) => ({ ...latest, purged: Math.max(latest.purged, size) });
+    });
+  }
+
+  async expire(signal: AbortSignal): Promise<void> {
+    const { state, now } = this.#options;
+    if (state.view.policies.size === 0 || holdOn(state.view, DEFAULT_TENANT_ID)) return;
+    const holds = holdsIn(state.view);
+    if (holds !== this.#held.holds) this.#held = { holds, names: new Set() };
+    const time = now() - SKEW_MS;
+    const isDue = (object: ArchivedObject): boolean =>
+      object.kind === 'payloads' && isExpired(object, time) && !this.#held.names.has(object.name);
+    await this.#forEach(
+      ({ objects }) => objects.some(isDue),
+      (part) => this.#expire(part, signal),
+      signal,
+    );
+  }
+
+  /** Returns the number of payloads that the archive lacks and no node could supply. */
+  async fill(signal: AbortSignal): Promise<number> {
+    const { store, findPayloads } = this.#options;
+    let missing = 0;
+    await this.#forEach(
+      ({ objects }) => objects.some((object) => object.kind === 'payloads' && object.withheld > 0),
+      async (part) => {
+        const { withheld } = await absencesIn(payloadsOf(store, part));
+        const found = await findPayloads(withheld);
+        if (found.length > 0) await this.#rewrite(part, { found });
+        else missing += withheld.length;
+      },
+      signal,
+    );
+    return missing;
+  }
+
+  /** A damaged segment does not delay the others. */
+  async #forEach(
+    isDue: (part: Part) => boolean,
+    change: (part: Part) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    let damage: DamageError | undefined;
+    for (const { first } of this.#options.publisher.contents?.segments.filter(isDue) ?? []) {
+      signal.throwIfAborted();
+      const part = this.#partAt(first);
+      try {
+        await change(part);
+      } catch (error) {
+        if (this.#partAt(first) !== part) throw conflict();
+        if (!(error instanceof DamageError)) throw error;
+        damage ??= error;
+      }
+    }
+    if (damage) throw damage;
+  }
+
+  async #expire(part: Part, signal: AbortSignal): Promise<void> {
+    const { state, store, expiryCutoff } = this.#options;
+    const { holds, names } = this.#held;
+    const before = await expiryCutoff(signal);
+    if (before === 0) throw new QedError('no-leader', 'expiry needs a quorum and a confirmed clock');
+    const { view } = state;
+    // Readers of the archive must see the end of a hold before its payloads disappear.
+    const { size } = this.#contents();
+    if (holdsIn(view) !== holds || view.policies.values().some(({ version }) => version >= size))
+      throw conflict();
+    const expired = (of: Part) =>
+      payloadsOf(store, of).filter(({ descriptor }) => isExpired(descriptor, before));
+    const held = new Set<number>();
+    for (const object of holds === '' ? [] : expired(part))
+      for await (const rows of rowsIn(object))
+        for (const { version, tenant } of rows)
+          if (holdOn(view, tenantIdOf(state.tenantOf(tenant)))) held.add(version);
+    await this.#rewrite(part, {
+      expiry: { before, isHeld: (version) => held.has(version) },
+      isAllowed: () => holdsIn(state.view) === holds,
+    });
+    // An object that was replaced is examined once more, and then stays as it is.
+    if (this.#partAt(part.first) === part) for (const { name } of expired(part)) names.add(name);
+  }
+
+  #rewrite(part: Part, { expiry, found = [], isAllowed = () => true }: Change): Promise<void> {
+    const { state, store, publisher } = this.#options;
+    return publisher.update(async ({ upload }) => {
+      const { size } = this.#contents();
+      const objects = payloadsOf(store, part).map(authenticated);
+      const before = await absencesIn(objects);
+      const published = [...(await state.sealed.absences(part)).erased].filter(([, by]) => by < size);
+      const erased = new Map([...before.erased, ...published]);
+      const filled = new Set(found.map(({ version }) => version));
+      const withheld = before.withheld.filter((version) => !erased.has(version) && !filled.has(version));
+
+      const old: string[] = [];
+      const uploaded: ArchivedObject[] = [];
+      async function add({ descriptor, bytes }: EncodedObject): Promise<void> {
+        uploaded.push({ ...descriptor, name: (await upload(descriptor, bytes)).name });
+      }
+      for await (const { removed, added } of revisePayloads(nodeCodec, objects, {
+        absences: { erased, withheld },
+        expiry,
+      })) {
+        if (removed) old.push(removed.name);
+        if (added) await add(added);
+      }
+      const kept = found.filter(({ version }) => !erased.has(version));
+      for (const [deadline, rows] of groupBy(kept, deadlineOf))
+        for await (const object of encodePayloadsObjects(nodeCodec, compressRows(nodeCodec, rows), deadline))
+          await add(object);
+      return (latest) => {
+        if (!latest.segments.includes(part) || !isAllowed()) throw conflict();
+        return old.length + uploaded.length > 0 ? replaceObjects(latest, old, uploaded) : latest;
+      };
+    });
+  }
+
+  #contents(): Contents {
+    const { contents } = this.#options.publisher;
+    if (!contents) throw conflict();
+    return contents;
+  }
+
+  #partAt(first: number): Part {
+    const part = this.#contents().segments[first / this.#options.state.sealed.segmentLength];
+    if (!part) throw conflict();
+    return part;
+  }
+}
+
+/** Changes whenever a hold begins or ends. Empty without holds. */
+function holdsIn({ policies }: LogView): string {
+  return policies
+    .values()
+    .flatMap(({ hold, version }) => (hold ? [version] : []))
+    .join();
+}
+
+/** Blocks have only checksums, and the next manifest must not sign a copy of forged ones. */
+function authenticated(source: PayloadsSource): PayloadsSource {
+  return {
+    ...source,
+    read: async (offset, length) =>
+      (offset < source.descriptor.footerOffset ? await download(source) : source).read(offset, length),
+  };
+}
+
+function conflict(): QedError {
+  return new QedError('busy', 'the archive or a hold changed during a rewrite');
+}

@@ -1,0 +1,113 @@
+// Runs eviction on every node and the rewrites of the archive on its writer, and reports on them.
+import { type FastifyBaseLogger } from 'fastify';
+import { Gauge } from 'prom-client';
+import { type Publisher } from '../../archive/publish/publisher.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { waitAtMost } from '../../base/clock.ts';
+import { fieldOf } from '../../base/json.ts';
+import { backoffMs } from '../../base/retry.ts';
+import { repeat, sleep } from '../../base/sleep.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
+import { createPeerPayloads } from '../read/peer-payloads.ts';
+import { findPayloads } from '../read/withheld-payloads.ts';
+import { evictExcess } from './eviction.ts';
+import { PayloadRewriter } from './payload-rewriter.ts';
+
+export interface TieringOptions {
+  readonly node: Node;
+  readonly context: NodeContext;
+  readonly store: ObjectStore;
+  readonly publisher: Publisher;
+  readonly everyMs: number;
+  readonly logger: FastifyBaseLogger;
+}
+
+/** In publishing intervals: a minute and an hour by default. */
+const [RETRY_INTERVALS_MAX, FILL_INTERVALS_MAX] = [12, 720];
+/** A client may be waiting for its erasure. The check needs no I/O. */
+const ERASURE_POLL_MS = 250;
+const GRACE_MS = 10_000;
+
+export function startTiering(options: TieringOptions): BackgroundTask {
+  const { node, context, store, publisher, everyMs, logger } = options;
+  const { state, health, now, cacheBytes, metrics } = context;
+  const fetchPage = createPeerPayloads(context.log, () => performance.now());
+  const rewriter = new PayloadRewriter({
+    state,
+    store,
+    publisher,
+    now,
+    expiryCutoff: node.expiryCutoff,
+    findPayloads: (versions) => findPayloads(context, fetchPage, versions),
+  });
+  const failing = new Gauge({
+    name: 'qed_archive_task_failing',
+    help: '1 if the last attempt failed, by task: eviction, or erasure, expiry or backfill in the archive.',
+    labelNames: ['task'] as const,
+    registers: [metrics.registry],
+  });
+  registerProgress(options);
+  const backoff = (attempt: number, intervals: number): number =>
+    backoffMs(attempt, { initialMs: everyMs, maxMs: intervals * everyMs });
+
+  function start(task: string, pollMs: number, run: (signal: AbortSignal) => Promise<void>) {
+    let failures = 0;
+    return repeat(pollMs, async (signal) => {
+      if (!health.status().isStateUsable) return;
+      try {
+        await run(signal);
+        failures = 0;
+        failing.set({ task }, 0);
+      } catch (error) {
+        if (signal.aborted || fieldOf(error, 'code') === 'busy') return;
+        failing.set({ task }, 1);
+        logger.error({ err: health.reportReadError(error) }, `${task} failed for ${store.name}; retrying`);
+        await sleep(backoff(failures++, RETRY_INTERVALS_MAX), signal);
+      }
+    });
+  }
+
+  let misses = 0;
+  const stops = [
+    start('erasure', Math.min(ERASURE_POLL_MS, everyMs), (signal) => rewriter.erase(signal)),
+    start('expiry', everyMs, (signal) => rewriter.expire(signal)),
+    start('backfill', everyMs, async (signal) => {
+      if ((await rewriter.fill(signal)) === 0) misses = 0;
+      else await sleep(backoff(misses++, FILL_INTERVALS_MAX), signal);
+    }),
+  ];
+  if (cacheBytes !== undefined)
+    stops.push(
+      start('eviction', everyMs, (signal) => evictExcess({ node, state, store, cacheBytes }, signal)),
+    );
+  return { close: () => waitAtMost(GRACE_MS, Promise.all(stops.map((stop) => stop()))) };
+}
+
+function registerProgress({ node, context: { state, metrics, now }, publisher }: TieringOptions): void {
+  const registers = [metrics.registry];
+  /** Remembered, because the writer has no contents during an outage. */
+  let purged: number | undefined;
+
+  async function unpurgedMs(): Promise<number> {
+    purged = node.cluster.status().isLeader ? (publisher.contents?.purged ?? purged) : undefined;
+    if (purged === undefined || purged >= state.balloon.size) return 0;
+    for await (const { kind, time } of state.systemEvents(purged, state.balloon.size))
+      if (kind === KIND.erasure) return Math.max(0, now() - time);
+    return 0;
+  }
+
+  const evicted: Gauge = new Gauge({
+    name: 'qed_evicted_events',
+    help: 'Events that this node reads from the archive.',
+    registers,
+    collect: () => evicted.set(state.sealed.evictedEnd),
+  });
+  const unpurged: Gauge = new Gauge({
+    name: 'qed_unpurged_erasure_seconds',
+    help: 'Age of the oldest erasure that is not yet applied to the archive. 0 on followers.',
+    registers,
+    // A failed database must not fail the whole scrape.
+    collect: async () => unpurged.set((await unpurgedMs().catch(() => NaN)) / 1000),
+  });
+}
