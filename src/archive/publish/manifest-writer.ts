@@ -259,7 +259,7 @@ export class ManifestWriter {
   #checkFloor({ sequence }: Manifest, floor: number): void {
     if (sequence >= floor) return;
     const message = `the manifest of ${this.#options.location} is outdated: its sequence is ${sequence}, but ${floor} was published`;
-    throw new QedError('head-rollback', message, { hint: REPAIR_HINT });
+    throw new QedError('archive-damaged', message, { hint: REPAIR_HINT });
   }
 
   *#checkPrefix(note: string | Uint8Array): Steps<void> {

@@ -78,7 +78,7 @@ it('makes one request a minute while the log is idle, and then notices a rollbac
   for (; time < 600_000; time += 10_000) await round();
   expect(store.calls).toHaveLength(9);
   store.content.set(MANIFEST, old);
-  expect([await codeOfPromise(round()), await codeOfPromise(round())]).toEqual(['busy', 'head-rollback']);
+  expect([await codeOfPromise(round()), await codeOfPromise(round())]).toEqual(['busy', 'archive-damaged']);
 });
 
 it('recovers from a timeout of any request that took effect', async () => {
@@ -108,7 +108,12 @@ it.each<[string, string, (store: MemoryObjectStore) => unknown, Partial<Publishe
     () => undefined,
     { isPrefix: () => Promise.resolve(false) },
   ],
-  ['a manifest below the floor', 'head-rollback', () => undefined, { readFloor: () => Promise.resolve(99) }],
+  [
+    'a manifest below the floor',
+    'archive-damaged',
+    () => undefined,
+    { readFloor: () => Promise.resolve(99) },
+  ],
   ['a corrupt manifest', 'archive-damaged', ({ content }) => (content.get(MANIFEST)![28]! ^= 1)],
   ['objects without a manifest', 'archive-damaged', ({ content }) => content.delete(MANIFEST)],
   [

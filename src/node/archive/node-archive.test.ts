@@ -69,6 +69,7 @@ it('remembers the floor across a restart, and reports a rollback without writing
     await until('it is reported', async () => (await metric(server, 'qed_archive_failures_total')) > 0);
     await until('the size is reported', async () => (await metric(server, 'qed_archived_events')) === 1);
     expect([...store.content.keys()]).toEqual(names);
+    expect(isReady(server)).toBe(true);
     store.content.set(MANIFEST, latest);
     await reaches(303);
   }));
