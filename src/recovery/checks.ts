@@ -127,7 +127,7 @@ export async function checkEtcd(
   }
 }
 
-/** Reads all data, because the other nodes will copy it from this one. */
+/** Reads all local data, because the other nodes will copy it from this one. */
 export async function scanData(state: StateMachine, now: number): Promise<string[]> {
   const { balloon, entries, payloads } = state;
   // The list of withheld payloads would miss those that were deleted while the clock was ahead.
@@ -137,7 +137,7 @@ export async function scanData(state: StateMachine, now: number): Promise<string
     payloads.erasedBy(version) === undefined &&
     isOwed(state, version, now - SKEW_MS);
   let missing = 0;
-  for (let from = 0; from < balloon.size;) {
+  for (let from = state.sealed.evictedEnd; from < balloon.size;) {
     const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
     entries.headerBytes(from, next);
     const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));

@@ -135,7 +135,9 @@ async function run(context: Context): Promise<RecoveryReport> {
       await carryOut(plan, state, context);
       warnings.push(...(await takeOverArchive(state, context)));
     }
-    return { ...plan, warnings, term, time: plan.cut > 0 ? state.entries.time(plan.cut - 1) : undefined };
+    const [{ entries }, last] = [state, plan.cut - 1];
+    const time = last < 0 ? undefined : await entries.loadHeaders([last], () => entries.time(last));
+    return { ...plan, warnings, term, time };
   } finally {
     await (state ?? store).close();
   }
