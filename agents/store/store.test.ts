@@ -285,7 +285,7 @@ describe('an audit that compares a store', () => {
       const { statusCode, rawPayload } = await app.inject({ method: 'GET', url: `/${path}` });
       return statusCode === 404 ? undefined : { bytes: rawPayload, tag: '' };
     }
-    const others = [{ files: { ...files, get: read }, paths: ['checkpoint'], publishes: true }];
+    const others = [{ files: { ...files, get: read }, isCompared: true, publishes: true }];
     const { checks } = await audit({
       files,
       others,

@@ -53,6 +53,7 @@ export const restoreCommand: Command<typeof options> = {
         log,
         hash,
         onProgress,
+        onDamage: ({ message }) => context.err(`Warning: ${message}`),
       });
       bar.stop();
       const { size, note, before, payloads } = restored;

@@ -1,27 +1,26 @@
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { openSqliteSink } from '../../agents/publisher/sqlite-sink.ts';
-import { createArchiver } from '../../src/archive/archiver.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { recoveryEvent } from '../../src/protocol/system-events/recovery.ts';
 import { systemRequest } from '../../src/state/request.ts';
 import { continueTrust } from '../../src/verify/trust.ts';
 import { salt } from '../../testutils/fixtures/replay-inputs.ts';
-import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
+import { publishLog } from '../../testutils/fixtures/publish-log.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { openWritable } from '../archive/locations.ts';
+import { openStoreAt } from '../archive/locations.ts';
 import { addAudit } from './audit.ts';
 
 const logOf = (...events: string[]) => signedLog(events.map((event) => payloadRequest([event])));
 
 async function archive(directory: string, event: string, log = logOf(event)) {
   const path = join(directory, event);
-  const files = await openWritable(path, '--to', {});
-  await createArchiver({ source: filesOfLog(log), files, log: log.trust.log, hash }).advance();
-  await files.close();
+  const store = await openStoreAt(path, '--to');
+  await publishLog(store, log);
+  await store.close();
   return { path, vkey: log.signer.vkey };
 }
 

@@ -1,44 +1,26 @@
 // A node that catches up takes its entries from an archive, and only the rest from its peers.
-import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { applyRecord } from '../../testutils/fixtures/records.ts';
 import { signSnapshot } from '../protocol/proofs/sign-snapshot.ts';
 import { nativeVerify as verify, privateKeyFromSeed } from '../crypto/ed25519-node.ts';
-import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { createLogSigner } from '../crypto/signer.ts';
-import { parseTilePath, tileBytes } from '../trees/history/tlog-tiles.ts';
 import { createCatchUpServer } from '../node/catch-up/catch-up-server.ts';
 import { catchUp } from '../node/catch-up/catch-up.ts';
 import { type Peer } from '../consensus/peers/peer.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { openMemoryStore } from '../storage/memory.ts';
-import { createArchiver } from './archiver.ts';
+import { archiveFiles } from './open-archive.ts';
+import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
+import { type ArchivedObject } from './manifest.ts';
 import { createBootstrap } from './bootstrap.ts';
-import { type Files } from '../storage/archive-files.ts';
 import { TABLES } from '../features/tables.ts';
-import { FORMAT, FORMAT_CONTENT } from './format-file.ts';
 
 const signer = createLogSigner('example.org/log', privateKeyFromSeed(new Uint8Array(32).fill(1)));
 const log = signer.verifier;
 const open = (): Promise<StateMachine> =>
   openStateMachine({ tables: TABLES, store: openMemoryStore(), hash, durable: false });
-
-function filesOf({ balloon }: StateMachine): Files {
-  return {
-    name: 'node',
-    async get(path) {
-      await Promise.resolve();
-      if (path === 'checkpoint')
-        return { bytes: encodeUtf8(signSnapshot(balloon, balloon.size - 1, signer).checkpoint), tag: '' };
-      if (path === FORMAT) return { bytes: FORMAT_CONTENT, tag: '' };
-      const tile = parseTilePath(path);
-      return tile && { bytes: tileBytes(balloon.view, tile), tag: '' };
-    },
-    close: () => Promise.resolve(),
-  };
-}
 
 function peerOf(state: StateMachine, requested: string[]): Peer {
   const sign = (version: number) => signSnapshot(state.balloon, version, signer);
@@ -62,20 +44,26 @@ it('prefers the archive and falls back to peers if it is corrupt', async () => {
     }
   };
   await add(20);
-  const files = memoryFiles();
-  await createArchiver({ source: filesOf(state), files, log, hash, scope: 'public' }).advance();
+  const store = memoryObjectStore();
   const archivedSize = state.balloon.size;
+  const part = { first: 0, end: archivedSize, objects: [] as ArchivedObject[] };
+  for await (const { descriptor, bytes } of state.sealed.render(part)) {
+    store.content.set(descriptor.kind, bytes);
+    part.objects.push({ ...descriptor, name: descriptor.kind });
+  }
+  const { checkpoint } = signSnapshot(state.balloon, archivedSize - 1, signer);
+  const contents = { checkpoint, size: archivedSize, purged: archivedSize, segments: [], tail: [part] };
   await add(5);
 
   for (const isCorrupt of [false, true]) {
-    if (isCorrupt) files.content.get('tile/entries/001')![7]! ^= 1;
+    if (isCorrupt) store.content.get('entries')![7]! ^= 1;
     const requested: string[] = [];
     const failures: unknown[] = [];
     const fresh = await open();
     await catchUp({
       state: fresh,
       peers: [peerOf(state, requested)],
-      archived: createBootstrap(files, log, (error) => failures.push(error)),
+      archived: createBootstrap(archiveFiles(store, contents), log, (error) => failures.push(error)),
       index: 1,
       log,
       hash,

@@ -1,20 +1,12 @@
-// Private data is stored in chunks, grouped like entries into bundles of 256 versions:
+// Private data is served in chunks, grouped like entries into bundles of 256 versions:
 //
 //   private/headers/<N>/<slot>     headers and system payloads of bundle N, from <slot> on
 //   private/payloads/<N>/<slot>    client payloads with their names, or tombstones
 //
-// An archive's chunks are contiguous and created exclusively, so each version is in exactly one.
-// A node serves a chunk for any slot.
+// A chunk may start at any slot, and may end before its bundle does.
 import { ByteWriter, tryDecode, type ByteReader } from '../base/bytes.ts';
 import { decodeUtf8, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { type HeaderItem, type PayloadItem } from '../replay/log-source.ts';
-import {
-  corruptFile,
-  missingFile,
-  type File,
-  type Files,
-  type WritableFiles,
-} from '../storage/archive-files.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath, parseTilePath } from '../trees/history/tlog-tiles.ts';
 
@@ -115,105 +107,4 @@ export function parseChunkPath<Item>(type: ChunkType<Item>, path: string): numbe
   const [, bundle = '', slot] = /^\w+\/\w+\/(.+)\/(\d{1,3})$/.exec(path) ?? [];
   const version = (parseTilePath(`tile/0/${bundle}`)?.index ?? NaN) * TILE_WIDTH + Number(slot);
   return Number.isSafeInteger(version) && chunkPath(type, version) === path ? version : undefined;
-}
-
-export interface Chunk<Item> {
-  readonly path: string;
-  readonly first: number;
-  /** Undefined if the file is missing. */
-  readonly items: readonly Item[] | undefined;
-}
-
-/** The chunk that contains a version, or the missing one at which the search ended. */
-export async function findChunk<Item>(
-  files: Files,
-  type: ChunkType<Item>,
-  version: number,
-  prefetched?: Promise<File | undefined>,
-): Promise<Chunk<Item>> {
-  async function read(first: number, fetched?: Promise<File | undefined>): Promise<Chunk<Item>> {
-    const path = chunkPath(type, first);
-    const file = await (fetched ?? files.get(path));
-    const items = file && decodeChunk(type, file.bytes, bundleEnd(first) - first);
-    if (file && !items) throw corruptFile(files, path, 'malformed chunk');
-    return { path, first, items };
-  }
-  let chunk = await read(version, prefetched);
-  if (!chunk.items && version > bundleStart(version)) chunk = await read(bundleStart(version));
-  while (chunk.items && chunk.first + chunk.items.length <= version)
-    chunk = await read(chunk.first + chunk.items.length);
-  return chunk;
-}
-
-export interface ChunkUpdate<Item> {
-  /** [from, to) is within one bundle. */
-  readonly from: number;
-  readonly to: number;
-  /** Called again if another archiver modifies the chunk. */
-  readonly itemAt: (version: number, stored: Item | undefined) => Item;
-  /**
-   * A missing chunk before this version is an error: a new one could shadow its successors, and
-   * erasures would then miss them. By default, no chunk is created.
-   */
-  readonly createFrom?: number | undefined;
-  /** Throws if a stored chunk must not be rewritten with these items. */
-  readonly checkRewrite?: (first: number, items: readonly Item[], stored: readonly Item[]) => Promise<void>;
-}
-
-/** Appends or changes items, with conditional writes. Unchanged chunks are not written. */
-export async function updateChunks<Item>(
-  files: WritableFiles,
-  type: ChunkType<Item>,
-  update: ChunkUpdate<NoInfer<Item>>,
-): Promise<void> {
-  const { from, to, itemAt, createFrom = Infinity, checkRewrite } = update;
-  // A chunk may have been lost, so a new one must end where a stored one starts.
-  const paths = createFrom < to ? await listFolder(files, type, from) : [];
-  const starts = paths.map((path) => parseChunkPath(type, path) ?? 0);
-  for (let at = bundleStart(from); at < to;) {
-    const first = at;
-    const path = chunkPath(type, first);
-    const end = Math.min(bundleEnd(first), ...starts.filter((start) => start > first));
-    const file = await files.get(path);
-    const stored = file && decodeChunk(type, file.bytes, end - first);
-    if (file && !stored) throw corruptFile(files, path, 'malformed chunk');
-    if (!stored && first < Math.max(from, createFrom)) throw missingFile(files, path);
-    const items =
-      stored?.map((item, i) => (first + i >= from && first + i < to ? itemAt(first + i, item) : item)) ??
-      Array.from({ length: Math.min(to, end) - first }, (_, i) => itemAt(first + i, undefined));
-    const bytes = first + items.length > from ? encodeChunk(type, items) : undefined;
-    if (bytes && !(file && equalBytes(bytes, file.bytes))) {
-      if (stored) await checkRewrite?.(first, items, stored);
-      if (!(await files.put(path, bytes, file ? { tag: file.tag } : 'new'))) continue;
-    }
-    at += items.length;
-  }
-}
-
-/** The files in the folder of a version's chunk that a scan from the first chunk does not reach. */
-export async function strayFiles<Item>(
-  files: Files,
-  type: ChunkType<Item>,
-  version: number,
-): Promise<string[]> {
-  // Listed first, so that a chunk that is added meanwhile is not reported.
-  const paths = new Set(await listFolder(files, type, version));
-  for (let at = bundleStart(version); at < bundleEnd(version) && paths.has(chunkPath(type, at));) {
-    const { path, first, items } = await findChunk(files, type, at);
-    if (!items) break;
-    paths.delete(path);
-    at = first + items.length;
-  }
-  return [...paths];
-}
-
-/** The files in the folder of a version's chunk. Empty for an HTTP location, which has no lists. */
-async function listFolder<Item>(
-  files: Files & Partial<Pick<WritableFiles, 'list'>>,
-  type: ChunkType<Item>,
-  version: number,
-): Promise<string[]> {
-  const paths: string[] = [];
-  for await (const path of files.list?.(chunkPath(type, version).replace(/\d+$/, '')) ?? []) paths.push(path);
-  return paths;
 }

@@ -1,10 +1,10 @@
-import { filesOfLog, memoryFiles } from '../../testutils/fakes/memory-files.ts';
+import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
-import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { singleKey } from '../http/auth.ts';
-import { createArchiver } from './archiver.ts';
-import { cleanUp } from './clean-up.ts';
+import { archiveFiles } from './open-archive.ts';
+import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
+import { publishLog } from '../../testutils/fixtures/publish-log.ts';
 import { buildMirror } from './mirror-server.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 
@@ -12,24 +12,16 @@ const random = seededRandom(3);
 const log = signedLog([200, 300].map((size) => Array.from({ length: size }, () => random.bytes(32))));
 
 it('serves immutable files like a node, and private files only with a key', async () => {
-  const files = memoryFiles();
-  const trust = log.trust.log;
-  for (const published of [1, 2])
-    await createArchiver({ source: filesOfLog(log, published), files, log: trust, hash }).advance();
-  await cleanUp(files, trust, Date.now());
+  const store = memoryObjectStore();
+  await publishLog(store, log);
+  const files = archiveFiles(store);
   const node = filesOfLog(log);
   const key = 'a key that is long enough for everybody';
   for (const eventKeys of [undefined, [], [singleKey(key)]]) {
     const app = await buildMirror({ files, eventKeys, logger: silent });
     const get = (url: string, headers = {}) =>
       app.inject({ url, headers: { host: 'mirror.example', ...headers } });
-    for (const path of [
-      'format',
-      'checkpoint',
-      'tile/0/000',
-      'tile/entries/001.p/244',
-      'tile/entries/000.p/200',
-    ]) {
+    for (const path of ['checkpoint', 'tile/0/000', 'tile/entries/001.p/244', 'tile/entries/000.p/200']) {
       const { statusCode, rawPayload } = await get(`/${path}`);
       expect([path, statusCode]).toEqual([path, 200]);
       expect(new Uint8Array(rawPayload)).toEqual((await node.get(path))!.bytes);
@@ -45,10 +37,11 @@ it('serves immutable files like a node, and private files only with a key', asyn
 });
 
 it('serves only chunks as private files', async () => {
-  const files = memoryFiles();
-  await createArchiver({ source: filesOfLog(log), files, log: log.trust.log, hash }).advance();
+  const store = memoryObjectStore();
+  await publishLog(store, log);
+  const files = archiveFiles(store);
   const foreign = ['key.pem', 'private/key.pem'];
-  for (const path of foreign) await files.put(path, Buffer.from('secret\n'), 'new');
+  for (const path of foreign) await store.create(path, Buffer.from('secret\n'));
   const key = 'a key that is long enough for everybody';
   const app = await buildMirror({ files, eventKeys: [singleKey(key)], logger: silent });
   const statuses: number[] = [];

@@ -67,7 +67,7 @@ export function archiveFiles(store: ObjectStore, contents?: Omit<Contents, 'snap
       }
     }
     const corruptionError = (kind: string) => (_version: number, reason: string) =>
-      Promise.resolve(corruptFile(store, `an object in ${kind}/`, reason));
+      corruptFile(store, `an object in ${kind}/`, reason);
     return {
       headers: {
         items: (from, to) => readAt(from, (view) => readHeaderItems(view, from, to)),

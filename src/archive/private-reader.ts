@@ -1,4 +1,4 @@
-// Reads and serves the private files of a log. Archives, mirrors and nodes use the same paths.
+// Reads and serves the private files of a log. Mirrors and nodes use the same paths.
 import { QedError } from '../base/errors.ts';
 import { type HeaderReader, type PayloadReader } from '../replay/log-source.ts';
 import { corruptFile, type Files } from '../storage/archive-files.ts';
@@ -8,11 +8,10 @@ import {
   CHUNK_BYTES,
   chunkPath,
   encodeChunk,
-  findChunk,
+  decodeChunk,
   HEADERS,
   parseChunkPath,
   PAYLOADS,
-  strayFiles,
   type ChunkType,
 } from './chunks.ts';
 
@@ -34,11 +33,15 @@ export function openPrivateReaders(files: Files, scan?: Scan): PrivateReaders {
     const getInScan = scan && prefetchChunks((first) => files.get(chunkPath(type, first)), scan);
     return {
       async items(from: number, to: number) {
-        const { first, items, path } = await findChunk(files, type, from, getInScan?.(from, to));
-        return items?.slice(from - first, to - first) ?? onMissing(from, Math.min(to, bundleEnd(from)), path);
+        const path = chunkPath(type, from);
+        const file = await (getInScan ? getInScan(from, to) : files.get(path));
+        if (!file) return onMissing(from, Math.min(to, bundleEnd(from)), path);
+        const items = decodeChunk(type, file.bytes, bundleEnd(from) - from);
+        if (!items) throw corruptFile(files, path, 'malformed chunk');
+        return items.slice(0, to - from);
       },
-      corruptionError: async (version: number, reason: string) =>
-        corruptFile(files, (await findChunk(files, type, version)).path, reason),
+      corruptionError: (version: number, reason: string) =>
+        corruptFile(files, chunkPath(type, version), reason),
     };
   }
   return {
@@ -51,10 +54,7 @@ export function openPrivateReaders(files: Files, scan?: Scan): PrivateReaders {
         },
       );
     }),
-    payloads: {
-      ...readerOf(PAYLOADS, NO_PAYLOADS.items),
-      strayFiles: (version) => strayFiles(files, PAYLOADS, version),
-    },
+    payloads: readerOf(PAYLOADS, NO_PAYLOADS.items),
   };
 }
 

@@ -10,7 +10,7 @@ import { type Tree } from '../replay/tile-reader.ts';
 import { readEntries, tileSource } from '../replay/tile-source.ts';
 import { ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
-import { bundleEnd, bundleStart, parseChunkPath, PAYLOADS } from './chunks.ts';
+import { bundleEnd, bundleStart } from './chunks.ts';
 import { type PrivateReaders } from './private-reader.ts';
 
 /** What a copy includes. Each scope includes the previous one. */
@@ -109,34 +109,19 @@ export async function* erasedBy(
   }
 }
 
-/**
- * Throws if the source still has a payload that this event erases, or may have one. `withheld` is
- * the count that the caller will report.
- */
-export async function checkErased(source: PrivateSource, event: ReplayedEvent, withheld = 0): Promise<void> {
+/** Throws if the source still has a payload that this event erases. */
+export async function checkErased(source: PrivateSource, event: ReplayedEvent): Promise<void> {
   const { payloads } = source;
   for await (const versions of erasedBy(source, event)) {
-    const [first, to] = [versions[0]!, versions.at(-1)! + 1];
-    async function checkFrom(from: number): Promise<number> {
+    const to = versions.at(-1)! + 1;
+    for (let from = versions[0]!; from < to;) {
       const items = await payloads.items(from, to);
       const found = versions.find((version) => 'payload' in (items[version - from] ?? {}));
-      if (found === undefined) return from + items.length;
-      const reason = `the payload at version ${found} is still stored, although version ${event.version} erases it`;
-      throw await invalidItem(payloads, from, 'erasure-mismatch', reason);
+      if (found !== undefined) {
+        const reason = `the payload at version ${found} is still stored, although version ${event.version} erases it`;
+        throw invalidItem(payloads, found, 'erasure-mismatch', reason);
+      }
+      from += items.length;
     }
-    const paths = (await payloads.strayFiles?.(first)) ?? [];
-    const starts = new Set([first, ...paths.map((path) => parseChunkPath(PAYLOADS, path) ?? first)]);
-    for (let at = bundleStart(first); at < to; at = await checkFrom(at)) starts.delete(at);
-    // A scan misses chunks that overlap others. Without a list, only a direct read finds one.
-    for (const start of starts) if (start < to) await checkFrom(start);
-    // A missing chunk makes the later ones stray. The withheld count then names the cause.
-    if (paths.length > 0 && withheld === 0)
-      throw new QedError(
-        'busy',
-        `cannot confirm the erasure at version ${event.version}: ${JSON.stringify(paths[0])} is not in the sequence of chunks`,
-        {
-          hint: 'If a chunk is missing, archive to a new location. Otherwise move this file out of the archive.',
-        },
-      );
   }
 }

@@ -1,4 +1,4 @@
-// The signed notes at the top of an archive.
+// Reads the checkpoint of an archive, mirror or node.
 import { QedError } from '../base/errors.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeUtf8 } from '../crypto/encoding.ts';
@@ -7,7 +7,6 @@ import { openHead, type Head, type HeadUse } from '../verify/head.ts';
 import { type TrustRoot } from '../verify/trust.ts';
 
 export const CHECKPOINT = 'checkpoint';
-export const NEXT = 'next';
 
 export async function readNote(files: Files, path: string): Promise<string | undefined> {
   const file = await files.get(path);
@@ -33,7 +32,7 @@ export async function readHead(files: Files, trust: TrustRoot, use: HeadUse): Pr
   }
 }
 
-export function textOf({ bytes }: File, path: string): string {
+function textOf({ bytes }: File, path: string): string {
   const text = decodeUtf8(bytes);
   if (text !== undefined) return text;
   throw new QedError('note-malformed', `${path} is not UTF-8`);

@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { archiveFiles } from '../archive/open-archive.ts';
 import { handOverArchive } from '../archive/publish/hand-over.ts';
 import { remoteSegments } from '../archive/remote-segments.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
@@ -208,7 +209,7 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context)
     throw new QedError('node-mismatch', `cannot recover ${path}: the node stopped during a catch-up`, {
       hint: 'Recover another node, or use --from with an archive.',
     });
-  const archive = context.from ?? context.archive;
+  const archive = context.from ?? (context.archive && archiveFiles(context.archive));
   const heads = await fetchHeads(trustRoot, { ...context, archive });
   const checkTree = async (): Promise<string[]> => [
     ...(await checkLineage(trustRoot, vkey, treeOf(state))),

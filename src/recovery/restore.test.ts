@@ -1,20 +1,18 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOf as codeOfCall } from '../../testutils/fixtures/error-code.ts';
-import { filesOfLog, memoryFiles, type MemoryFiles } from '../../testutils/fakes/memory-files.ts';
 import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
-import { signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
 import { erasureOf, secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { QedError } from '../base/errors.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { hyperOnDisk } from '../state/hyper-disk/open-hyper.ts';
-import { createArchiver } from '../archive/archiver.ts';
-import { cleanUp } from '../archive/clean-up.ts';
+import { archiveFiles } from '../archive/open-archive.ts';
+import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
+import { publishLog } from '../../testutils/fixtures/publish-log.ts';
 import { restore, type RestoreOptions } from './restore.ts';
 import { stateOf } from '../node/startup/directory-state.ts';
 import { TABLES } from '../features/tables.ts';
@@ -36,25 +34,14 @@ const batches = [
 ];
 const log = signedLog(batches, { timeOf: (index) => 1_000 * Math.ceil(index / 2) });
 const { trust } = log;
-const size = log.balloon.size;
 
-const archiverOf = (of: SignedLog, files: MemoryFiles, published = of.snapshots.length) =>
-  createArchiver({ source: filesOfLog(of, published), files, log: of.trust.log, hash });
-
-async function archived(published?: number): Promise<MemoryFiles> {
-  const files = memoryFiles();
-  await archiverOf(log, files, published).advance();
-  return files;
+async function published(of = log, count?: number) {
+  const store = memoryObjectStore();
+  await publishLog(store, of, { batches: count });
+  return store;
 }
 
-/** All files are there, and the checkpoint is still that of the third batch. */
-async function archivedUpToCheckpoint(): Promise<MemoryFiles> {
-  const files = await archived(3);
-  const checkpoint = files.content.get('checkpoint')!;
-  await archiverOf(log, files).advance();
-  files.content.set('checkpoint', checkpoint);
-  return files;
-}
+const archived = async (count?: number) => archiveFiles(await published(log, count));
 
 const inDirectory = (work: (options: Omit<RestoreOptions, 'files'>) => Promise<void>): Promise<void> =>
   withTempDir((path) => work({ tables: TABLES, path: join(path, 'data'), log: trust.log, hash }));
@@ -90,48 +77,16 @@ async function rootsIn(path: string): Promise<unknown> {
 describe(`restoring, seed ${seed}`, () => {
   it('reaches the signed state despite repeated interruptions', () =>
     inDirectory(async (options) => {
-      const files = await archived();
+      const store = await published();
       let runs = 0;
       for (let isDone = false; !isDone; runs += 1) {
-        let left = 12 + 10 * runs + random.below(5);
-        const get: MemoryFiles['get'] = (path) =>
-          left-- > 0 ? files.get(path) : Promise.reject(new QedError('unreachable', 'the store is gone'));
-        isDone = (await codeOf(restore({ ...options, files: { ...files, get } }))) === 'accepted';
+        let left = 4 + 3 * runs + random.below(3);
+        store.onCall = () => (left-- > 0 ? undefined : 'lost');
+        isDone = (await codeOf(restore({ ...options, files: archiveFiles(store) }))) === 'accepted';
         expect(stateOf(options.path) === 'read-only').toBe(isDone);
       }
       expect(runs).toBeGreaterThan(1);
       expect(await rootsIn(options.path)).toMatchObject(log.snapshots.at(-1)!);
-    }));
-
-  it('restores an archive whose partial tiles were cleaned up', () =>
-    inDirectory(async (options) => {
-      const files = await archived(1);
-      await archiverOf(log, files, 3).advance();
-      expect(await cleanUp(files, trust.log, Date.now())).toBeGreaterThan(0);
-      await restore({ ...options, files });
-      expect(await rootsIn(options.path)).toMatchObject(log.snapshots[2]!);
-    }));
-
-  it.each(['tile/entries/000', 'tile/0/000'])('keeps the partial tiles of a corrupt %s', async (path) => {
-    const files = memoryFiles();
-    const small = signedLog([200, 100].map((count) => Array.from({ length: count }, () => random.bytes(32))));
-    for (const published of [1, 2]) await archiverOf(small, files, published).advance();
-    files.content.set(path, Uint8Array.of(0));
-    expect(await codeOf(cleanUp(files, small.trust.log, Date.now()))).toBe('archive-damaged');
-    expect(files.content.has(`${path}.p/200`)).toBe(true);
-  });
-
-  it('includes the pending checkpoint of a crashed archiver if its files are complete', () =>
-    inDirectory(async (options) => {
-      const files = await archivedUpToCheckpoint();
-      expect(await restore({ ...options, files })).toMatchObject({ size, signed: size });
-    }));
-
-  it('reports the signed size if the pending files are incomplete', () =>
-    inDirectory(async (options) => {
-      const files = await archivedUpToCheckpoint();
-      files.content.delete('tile/entries/005');
-      expect(await restore({ ...options, files })).toMatchObject({ size: 323, signed: size });
     }));
 
   it('can be repeated after it has completed', () =>
@@ -153,29 +108,30 @@ describe(`restoring, seed ${seed}`, () => {
 
   it('rejects an archive with a modified byte', () =>
     inDirectory(async (options) => {
-      const files = await archived();
-      files.content.get('tile/entries/004')![1_000]! ^= 4;
-      expect(await codeOf(restore({ ...options, files }))).toBe('archive-damaged');
+      const store = await published();
+      [...store.content].find(([name]) => name.startsWith('entries/'))![1][1_000]! ^= 4;
+      expect(await codeOf(restore({ ...options, files: archiveFiles(store) }))).toBe('block-damaged');
       expect(stateOf(options.path) === 'read-only').toBe(false);
     }));
 });
 
-it('reports a corrupt pending checkpoint, but not a stale one', () =>
+it('counts damaged payloads as withheld, and fetches them when it is repeated', () =>
   inDirectory(async (options) => {
-    const files = await archived(2);
-    const next = files.content.get('next')!;
-    const isCorrupt = async (bytes: Uint8Array): Promise<boolean> => {
-      files.content.set('next', bytes);
-      return (await restore({ ...options, files })).hasCorruptCheckpoint;
-    };
-    expect(await isCorrupt(next)).toBe(false);
-    expect(await isCorrupt(encodeUtf8(log.signedSnapshot(2).checkpoint))).toBe(false);
-    const resized = next.with(next.indexOf(0x0a) + 1, 0x31);
-    for (const bytes of [new Uint8Array(0), Uint8Array.of(0xff), next.subarray(0, 40), resized])
-      expect(await isCorrupt(bytes)).toBe(true);
+    const store = await published(signedLog([payloadRequest(['kept', 'x'.repeat(20_000), 'kept too'])]));
+    const [name, bytes] = [...store.content].find(([one]) => one.startsWith('payloads/'))!;
+    const messages: string[] = [];
+    const onDamage = ({ message }: Error) => messages.push(message);
+    for (const payloads of [
+      { present: 2, withheld: 1 },
+      { present: 1, withheld: 0 },
+    ]) {
+      bytes[5]! ^= 1;
+      expect(await restore({ ...options, files: archiveFiles(store), onDamage })).toMatchObject({ payloads });
+    }
+    expect(messages).toEqual([expect.stringContaining(name)]);
   }));
 
-it('stops at a given head, although the archive has no tiles of that size', () =>
+it('stops at a given head', () =>
   inDirectory(async (options) => {
     await restore({ ...options, files: await archived(3), head: log.signedSnapshot(302).checkpoint });
     expect(await rootsIn(options.path)).toMatchObject(log.snapshots[1]!);
@@ -184,14 +140,9 @@ it('stops at a given head, although the archive has no tiles of that size', () =
 it('counts a payload as withheld, and not also as erased, if its erasure is not restored', () =>
   inDirectory(async (options) => {
     const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2), payloadRequest(['last'])];
-    const archive = (count: number) => archiverOf(signedLog(all.slice(0, count)), files).advance();
-    const files = memoryFiles();
-    await archive(2);
-    const checkpoint = files.content.get('checkpoint')!;
-    for (const count of [3, 4]) await archive(count);
-    files.content.set('checkpoint', checkpoint);
-    files.content.delete('private/headers/000/4');
-    expect(await restore({ ...options, files })).toMatchObject({
+    const files = archiveFiles(await published(signedLog(all)));
+    const head = signedLog(all).signedSnapshot(2).checkpoint;
+    expect(await restore({ ...options, files, head })).toMatchObject({
       size: 3,
       payloads: { present: 1, erased: 0, expired: 0, withheld: 1 },
     });

@@ -30,6 +30,7 @@ import { tileSource } from '../replay/tile-source.ts';
 import { openNewestTree } from '../archive/newest-tree.ts';
 import { type PayloadCounts, emptyCounts, raiseWithheld } from '../replay/payload-rules.ts';
 import { CHECKPOINT, readNote } from '../archive/signed-notes.ts';
+import { isArchiveFiles } from '../archive/open-archive.ts';
 import { NO_PAYLOADS, openPrivateReaders } from '../archive/private-reader.ts';
 import { createAccounting, eventsIn, type PrivateSource } from '../archive/private-source.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
@@ -50,6 +51,7 @@ export interface RestoreOptions {
   readonly head?: string | undefined;
   readonly disk?: Disk | undefined;
   readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
+  readonly onDamage?: ((error: QedError) => void) | undefined;
   readonly onEvent?: ((event: BalloonEvent) => void) | undefined;
 }
 
@@ -70,7 +72,10 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
   const target = await readTarget(given);
   const tree = await openTree({ files, hash, checkpoint: target });
   const source = {
-    ...openPrivateReaders(files),
+    // One bad block must not prevent a recovery. Its payloads count as withheld.
+    ...(isArchiveFiles(files)
+      ? files.readers((error) => given.onDamage?.(error))
+      : openPrivateReaders(files)),
     ...(given.skipsPayloads && { payloads: NO_PAYLOADS }),
     hash,
     tree,

@@ -40,7 +40,7 @@ export async function readWellFormed(
     for (const item of items) {
       const at = (version - from) * ENTRY_BYTES;
       if (!equalBytes(hash.digest(item.header), entries.subarray(at + ENTRY_HEADER_AT, at + ENTRY_KIND_AT)))
-        throw await invalidItem(
+        throw invalidItem(
           reader,
           version,
           'header-mismatch',
@@ -61,7 +61,7 @@ export async function readWellFormed(
       const eventDigest = entries.subarray(at, at + ENTRY_HYPER_AT);
       const payload = kind === KIND.client ? undefined : (item.payload ?? missingSystemPayload(version));
       if (payload && !equalBytes(hash.digest(payload), eventDigest))
-        throw await invalidItem(
+        throw invalidItem(
           reader,
           version,
           'payload-mismatch',
@@ -97,13 +97,13 @@ export async function readEvent(
 }
 
 /** The error for unsigned data that contradicts the log. It implicates only the source. */
-export async function invalidItem(
+export function invalidItem(
   reader: Pick<HeaderReader, 'corruptionError'>,
   version: number,
   code: ErrorCode,
   reason: string,
-): Promise<QedError> {
-  return (await reader.corruptionError?.(version, reason)) ?? new QedError(code, reason);
+): QedError {
+  return reader.corruptionError?.(version, reason) ?? new QedError(code, reason);
 }
 
 function missingSystemPayload(version: number): never {

@@ -35,7 +35,7 @@ export interface HeaderReader {
   /** One item per version for a non-empty prefix of [from, to). Also reads beyond the head. */
   readonly items: (from: number, to: number) => Promise<readonly HeaderItem[]>;
   /** The error for an invalid item, if the source can name the file. */
-  readonly corruptionError?: (version: number, reason: string) => Promise<QedError>;
+  readonly corruptionError?: (version: number, reason: string) => QedError;
 }
 
 /** A client event's payload with its label and tenant names. */
@@ -48,9 +48,7 @@ export interface PayloadReader {
   /** One item per version for a non-empty prefix of [from, to). */
   readonly items: (from: number, to: number) => Promise<readonly PayloadItem[]>;
   /** The error for an invalid payload, if the source can name the file. */
-  readonly corruptionError?: (version: number, reason: string) => Promise<QedError>;
-  /** The files in a version's folder that a scan does not reach, if the source can list them. */
-  readonly strayFiles?: (version: number) => Promise<readonly string[]>;
+  readonly corruptionError?: (version: number, reason: string) => QedError;
 }
 
 /** Everything except the heads, `tree` and `provenEntry` is untrusted. */

@@ -90,22 +90,13 @@ export function createPayloadCheck(options: PayloadCheckOptions): PayloadCheck {
   let secret: Uint8Array | undefined;
   const tenantOf = createTenantCache(hash, () => secret);
 
-  /** Synchronous unless it fails, because awaiting every payload is slow. */
-  const checkPresent = (
-    event: ReplayedEvent,
-    item: NamedPayload,
-    config?: LogView,
-  ): Outcome | Promise<never> => {
+  /** Synchronous, because awaiting every payload is slow. */
+  const checkPresent = (event: ReplayedEvent, item: NamedPayload, config?: LogView): Outcome => {
     const { version } = event;
     const tenant = isTenantName(item.tenant) ? tenantOf(item.tenant) : undefined;
     const problem = payloadProblem(hash, event, item, tenant);
     if (problem !== undefined)
-      return invalidItem(
-        reader,
-        version,
-        'payload-mismatch',
-        `the payload at version ${version} ${problem}`,
-      ).then((error) => Promise.reject(error));
+      throw invalidItem(reader, version, 'payload-mismatch', `the payload at version ${version} ${problem}`);
     return !config || hasDerivedLabels(hash, event, item, tenant, config)
       ? 'present'
       : falseDerivedLabels(version);
@@ -130,7 +121,7 @@ export function createPayloadCheck(options: PayloadCheckOptions): PayloadCheck {
         if (!isOwed(event)) {
           if (item && options.rejectsExtraItems) {
             const reason = `version ${event.version} has a payload or tombstone, but its event stores none`;
-            throw await invalidItem(reader, event.version, 'payload-mismatch', reason);
+            throw invalidItem(reader, event.version, 'payload-mismatch', reason);
           }
           accepted.push(undefined);
           continue;
@@ -182,7 +173,7 @@ function createAbsenceCheck(options: PayloadCheckOptions) {
     if (erasure) {
       if (!erasureCovers(erasure, { version, kind, tenantId: header.tenantId })) {
         const reason = `the payload at version ${version} is marked as erased, but version ${erasure.version} does not erase it`;
-        const error = await invalidItem(source.payloads ?? {}, version, 'erasure-mismatch', reason);
+        const error = invalidItem(source.payloads ?? {}, version, 'erasure-mismatch', reason);
         return { kind: 'violation', rule: 'unlogged-erasure', version, error };
       }
     }

@@ -59,8 +59,6 @@ export interface TreeOptions {
   readonly hash: Hash;
   /** Must already be verified. */
   readonly checkpoint: Pick<Checkpoint, 'size' | 'root'>;
-  /** A later size whose partial tiles can substitute for deleted ones. */
-  readonly laterSize?: number | undefined;
 }
 
 const PREFETCH = 16;
@@ -169,7 +167,7 @@ export async function openTree(options: TreeOptions): Promise<Tree> {
       'archive-damaged',
       `the tiles of ${files.name} do not match the signed root at size ${size}`,
       {
-        hint: 'Several files are corrupt or belong to another log. Create a new archive in another location.',
+        hint: 'Several files are corrupt or belong to another log. Use another node or copy.',
       },
     );
   }
@@ -206,16 +204,14 @@ export function widthAt(size: number, level: number, index: number): number {
 }
 
 /**
- * Falls back to the prefix of a wider tile if a partial tile was deleted. Undefined if neither
+ * Falls back to the prefix of the full tile if a partial tile was deleted. Undefined if neither
  * exists.
  */
 export async function readTile(
-  { files, laterSize = 0 }: Pick<TreeOptions, 'files' | 'laterSize'>,
+  { files }: Pick<TreeOptions, 'files'>,
   { level, index, width }: TileName,
 ): Promise<Uint8Array | undefined> {
-  const later = widthAt(laterSize, level === 'entries' ? 0 : level, index);
-  for (const one of new Set([width, TILE_WIDTH, later])) {
-    if (one < width) continue;
+  for (const one of new Set([width, TILE_WIDTH])) {
     const bytes = (await files.get(formatTilePath({ level, index, width: one })))?.bytes;
     if (bytes === undefined) continue;
     if (one === width) return bytes;

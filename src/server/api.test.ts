@@ -1014,7 +1014,6 @@ describe('API documentation', () => {
       'GET /checkpoint',
       'GET /events',
       'GET /events/{version}',
-      'GET /format',
       'GET /gateways',
       'GET /gateways/{range}',
       'GET /healthcheck',

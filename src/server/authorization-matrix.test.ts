@@ -38,7 +38,7 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
     get: '/checkpoint /snapshots /snapshots/latest /snapshots/:version',
     post: '/proofs/incremental /proofs/label',
   },
-  { allowed: AUDITORS, group: 'proofs', get: '/events /tile/* /format' },
+  { allowed: AUDITORS, group: 'proofs', get: '/events /tile/*' },
   {
     allowed: [...AUDITORS, 'acme', 'globex'],
     group: 'proofs',

@@ -4,6 +4,7 @@
 import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
 import { createBootstrap } from '../archive/bootstrap.ts';
+import { archiveFiles } from '../archive/open-archive.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
 import { type Access } from '../http/auth.ts';
@@ -150,7 +151,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
   let publishing: Publishing | undefined;
   let archive: NodeArchive | undefined;
   const ports = await reservePorts(options);
-  const bootstrap = options.bootstrapFrom ?? options.archive?.store;
+  const bootstrap = options.bootstrapFrom ?? (options.archive && archiveFiles(options.archive.store));
   const archiving: NodeFeature = {
     service(opened, context) {
       archive = options.archive && createNodeArchive({ ...options.archive, node: opened, context, logger });

@@ -1,12 +1,10 @@
 // An in-memory archive with fault injection and read tracking.
-import { encodeHex, encodeU64, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { parseTilePath, tileBytes } from '../../src/trees/history/tlog-tiles.ts';
 import { checkPath, type Files, type WritableFiles } from '../../src/storage/archive-files.ts';
 import { type SignedLog } from '../fixtures/signed-log.ts';
-import { CUTOFF } from '../../src/archive/cutoff-file.ts';
-import { FORMAT, FORMAT_CONTENT } from '../../src/archive/format-file.ts';
 import { serveChunk } from '../../src/archive/private-reader.ts';
 import { readersOf } from '../fixtures/replay-inputs.ts';
 
@@ -77,8 +75,6 @@ export function filesOfLog(
       await Promise.resolve();
       const { version } = snapshots[batches - 1]!;
       if (path === 'checkpoint') return { bytes: encodeUtf8(signedSnapshot(version).checkpoint), tag: '' };
-      if (path === FORMAT) return { bytes: FORMAT_CONTENT, tag: '' };
-      if (path === CUTOFF) return { bytes: encodeU64(Number.MAX_SAFE_INTEGER), tag: '' };
       const tile = parseTilePath(path);
       const bytes = tile ? tileBytes(balloon.view, tile) : await serveChunk(readers, balloon.size, path);
       return bytes && { bytes, tag: '' };

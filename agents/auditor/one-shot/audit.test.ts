@@ -1,7 +1,8 @@
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ForgedHyperTree, forgeries } from '../../../testutils/adversarial/forgeries/forged-hyper-tree.ts';
 import { withTime, forgedLog } from '../../../testutils/adversarial/forgeries/forged-log.ts';
-import { filesOfLog, memoryFiles } from '../../../testutils/fakes/memory-files.ts';
+import { filesOfLog } from '../../../testutils/fakes/memory-files.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import {
   keyOfSeed,
@@ -12,7 +13,9 @@ import {
 } from '../../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { referenceHistory, referenceLeaf } from '../../../testutils/reference/history.ts';
-import { createArchiver } from '../../../src/archive/archiver.ts';
+import { archiveFiles } from '../../../src/archive/open-archive.ts';
+import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
+import { publishLog } from '../../../testutils/fixtures/publish-log.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
 import { concat, encodeBase64, encodeUtf8 } from '../../../src/crypto/encoding.ts';
@@ -143,66 +146,69 @@ describe('an audit', () => {
     });
   });
 
-  it('names a file that was changed, and one that is missing', async () => {
-    const files = memoryFiles();
-    await createArchiver({ source: filesOfLog(log), files, log: trust.log, hash }).advance();
-    expect((await auditFiles(files)).status).toBe('verified');
-    for (const path of ['log.vkey', 'next', 'checkpoint']) {
-      const bytes = files.content.get(path)!;
-      for (let turn = 0; turn < 2; turn += 1) {
-        const at = random.below(bytes.length);
-        files.content.set(path, bytes.with(at, bytes[at]! ^ 1));
-        const found = await auditFiles(files, {
-          isArchive: true,
-          publicOnly: true,
-          others: [{ files, paths: ['next'], publishes: false }],
-        }).then(
-          (audited) => complaints(audited)[0],
-          (error: unknown) => String(error),
-        );
-        expect(found).toContain(`${path} of memory`);
-      }
-      files.content.set(path, bytes);
+  /** Serves the log with one file modified, or missing if `at` is undefined. */
+  function damaged(of: SignedLog, path: string, at?: number): Files {
+    const files = filesOfLog(of);
+    async function get(wanted: string) {
+      const file = await files.get(wanted);
+      if (!file || wanted !== path) return file;
+      return at === undefined ? undefined : { ...file, bytes: file.bytes.with(at, file.bytes[at]! ^ 1) };
     }
-    for (const path of ['tile/entries/001', 'tile/0/001', 'tile/1/000.p/2']) {
-      const bytes = files.content.get(path)!;
-      files.content.set(path, bytes.with(60, bytes[60]! ^ 1));
-      expect(complaints(await auditFiles(files))[0]).toContain(`${path} of memory is corrupt`);
-      files.content.delete(path);
-      expect(complaints(await auditFiles(files))[0]).toContain(`${path} of memory is missing`);
-      files.content.set(path, bytes);
+    return { ...files, get };
+  }
+
+  it('names a file that was changed, and one that is missing', async () => {
+    const complaint = async (path: string, at?: number) =>
+      complaints(await auditFiles(damaged(log, path, at)))[0];
+    expect(await complaint('checkpoint', 30)).toContain('checkpoint of log');
+    for (const path of ['tile/entries/001', 'tile/0/001', 'tile/1/000.p/2'])
+      expect(await complaint(path, 60)).toContain(`${path} of log is corrupt`);
+    for (const path of ['tile/entries/001', 'tile/0/001'])
+      expect(await complaint(path)).toContain(`${path} of log is missing`);
+  });
+
+  const events = Array.from({ length: 300 }, (_, at) => encodeUtf8(`event ${at}`));
+  const stored = signedLog([payloadRequest(events), erasureOf(7)]);
+
+  it('verifies payloads against their entries', async () => {
+    expect((await auditLog(stored)).payloads).toEqual({ present: 299, erased: 1, expired: 0, withheld: 0 });
+    for (const path of ['private/headers/001/0', 'private/payloads/001/0']) {
+      expect(complaints(await auditFiles(damaged(stored, path, 25)))[0]).toContain(
+        `${path} of log is corrupt`,
+      );
+      const result = await auditFiles(damaged(stored, path));
+      expect(result.status).toBe('incomplete');
+      expect(complaints(result)[0]).toContain(
+        path.includes('payloads') ? 'payload-withheld' : `${path} of log is missing`,
+      );
     }
   });
 
-  it('verifies payloads against their entries', async () => {
-    const events = Array.from({ length: 300 }, (_, at) => encodeUtf8(`event ${at}`));
-    const ours = signedLog([
-      payloadRequest(events.slice(0, 100)),
-      payloadRequest(events.slice(100)),
-      erasureOf(7),
-    ]);
-    const files = memoryFiles();
-    await createArchiver({ source: filesOfLog(ours), files, log: trust.log, hash }).advance();
-    const right = await auditFiles(files);
-    expect(right.checks.map(({ message }) => message)).toContain(
-      '299 present, 1 erased, 0 expired, 0 withheld.',
-    );
-    const chunks = [...files.content].filter(
-      ([path, bytes]) => path.startsWith('private/') && bytes.length > 200,
-    );
-    expect(chunks.length).toBeGreaterThan(1);
-    for (const [path, bytes] of chunks) {
-      files.content.set(path, bytes.with(100, bytes[100]! ^ 1));
-      expect(complaints(await auditFiles(files))[0]).toContain(`${path} of memory is corrupt`);
-      files.content.delete(path);
-      const result = await auditFiles(files);
-      expect(result.status).toBe('incomplete');
-      expect(complaints(result)[0]).toContain(
-        path.includes('payloads') ? 'payload-withheld' : `${path} of memory is missing`,
-      );
-      files.content.set(path, bytes);
+  it('names a damaged object of an archive', async () => {
+    const store = memoryObjectStore();
+    await publishLog(store, stored, { segmentLength: 256 });
+    for (const [name, bytes] of new Map(store.content)) {
+      if (name.startsWith('checkpoints/')) continue;
+      store.content.set(name, bytes.with(10, bytes[10]! ^ 1));
+      expect(complaints(await auditFiles(archiveFiles(store))).join()).toContain(name);
+      store.content.set(name, bytes);
     }
   });
+
+  it('says that a purge is pending', async () => {
+    const store = memoryObjectStore();
+    for (const one of [signedLog([payloadRequest(events)]), stored])
+      await publishLog(store, one, { segmentLength: 256 });
+    const audited = await auditFiles(archiveFiles(store), { isArchive: true });
+    expect(audited).toMatchObject({ status: 'verified', payloads: { erased: 1 } });
+    expect(audited.notChecked.join()).toContain('erased since version 300, which is pending');
+  });
+
+  it('keeps its trees in a temporary directory without recording the audit', () =>
+    withTempDir(async (path) => {
+      expect(await auditLog(log, { temporaryPath: () => path })).toMatchObject({ status: 'verified' });
+      expect(readdirSync(path)).toEqual(['replica']);
+    }));
 
   it('resumes from the last audit and detects changes since', () =>
     withTempDir(async (directory) => {
@@ -227,11 +233,11 @@ describe('an audit', () => {
   it('rejects a wiped log', () =>
     withTempDir(async (statePath) => {
       const note = signText(`example.org/log\n0\n${encodeBase64(hash.digest(new Uint8Array(0)))}\n`);
-      const wiped = memoryFiles({ content: new Map([['checkpoint', encodeUtf8(note)]]) });
+      const wiped = memoryObjectStore(new Map([['checkpoint', encodeUtf8(note)]]));
       const options = { publicOnly: true } as const;
       expect(await auditFiles(wiped, options)).toMatchObject({ status: 'verified', size: 0 });
       expect((await auditLog(log, { ...options, statePath })).status).toBe('verified');
-      const others = [{ files: filesOfLog(log), paths: ['checkpoint'], publishes: false }];
+      const others = [{ files: filesOfLog(log), isCompared: true, publishes: false }];
       for (const [more, status] of [
         [{ statePath }, 'failed'],
         [{ others }, 'incomplete'],
@@ -243,17 +249,16 @@ describe('an audit', () => {
     }));
 
   it('does not list a comparison with its own checkpoints as verified', async () => {
-    const served = filesOfLog(log);
-    const files: Files = { ...served, get: (path) => served.get(path === 'next' ? 'checkpoint' : path) };
-    const audited = await auditFiles(files, { others: [{ files, paths: ['next'], publishes: false }] });
-    expect(audited).toMatchObject({ status: 'verified', heads: [{ relation: 'same' }] });
+    const files = filesOfLog(log);
+    const audited = await auditFiles(files, { others: [{ files, isCompared: false, publishes: false }] });
+    expect(audited).toMatchObject({ status: 'verified', heads: [] });
     expect(audited.checks.filter(({ name }) => name === 'compare')).toEqual([]);
   });
 
   it('compares external checkpoints', async () => {
     const fork = signedLog([...content.slice(0, 3), ...batches(40)]);
     const longer = signedLog([...content, ...batches(9)]);
-    const other = (of: SignedLog) => ({ files: filesOfLog(of), paths: ['checkpoint'], publishes: false });
+    const other = (of: SignedLog) => ({ files: filesOfLog(of), isCompared: true, publishes: false });
     expect((await auditLog(longer, { others: [other(log), other(longer)] })).status).toBe('verified');
     const truncated = await auditLog(log, { others: [other(longer)] });
     expect(truncated).toMatchObject({ status: 'incomplete', heads: [{ relation: 'ahead' }] });
@@ -278,7 +283,7 @@ describe('an audit', () => {
       get: () => Promise.reject(new QedError('unreachable', 'it is down')),
     };
     const audited = await auditLog(log, {
-      others: [{ files: silent, paths: ['checkpoint'], publishes: true }],
+      others: [{ files: silent, isCompared: true, publishes: true }],
     });
     expect(audited.status).toBe('incomplete');
   });
@@ -294,7 +299,7 @@ describe('an audit', () => {
         return Promise.resolve({ bytes: encodeUtf8(JSON.stringify({ snapshots })), tag: '' });
       },
     });
-    const others = (of: SignedLog) => [{ files: publisher(of), paths: [], publishes: true }];
+    const others = (of: SignedLog) => [{ files: publisher(of), isCompared: false, publishes: true }];
     const texts = (await auditLog(log, { others: others(log) })).checks.map(({ message }) => message);
     expect(texts.at(-1)).toBe('The audited history includes 8 snapshots listed by log.');
     const fork = signedLog([...content.slice(0, 5), ...batches(4)]);
@@ -312,8 +317,8 @@ describe('an audit', () => {
     const leaves = (from: number, to: number): Uint8Array =>
       concat(...entries.slice(from, to).map(referenceLeaf));
     const text = `example.org/log\n300\n${encodeBase64(reference.mth(0n, 300n))}\nanother line\n`;
-    const files = memoryFiles({
-      content: new Map([
+    const files = memoryObjectStore(
+      new Map([
         ['checkpoint', encodeUtf8(signText(text))],
         ['tile/entries/000', bundle(0, 256)],
         ['tile/entries/001.p/44', bundle(256, 300)],
@@ -321,7 +326,7 @@ describe('an audit', () => {
         ['tile/0/001.p/44', leaves(256, 300)],
         ['tile/1/000.p/1', reference.mth(0n, 256n)],
       ]),
-    });
+    );
     expect(complaints(await auditFiles(files))[0]).toContain('note-malformed');
     // Entries of another length must not switch off the map check.
     files.content.set('checkpoint', encodeUtf8(signText(text.replace('another line\n', ''))));
@@ -358,8 +363,6 @@ function signText(text: string): string {
 it('fails on a checkpoint of another key, unless it is only compared', async () => {
   const [own, other] = [1, 2].map((seed) => filesOfLog(signedLog(content.slice(0, 1), { seed })));
   expect(complaints(await auditFiles(other!))[0]).toContain('note-unsigned');
-  const files: Files = { ...other!, get: () => other!.get('checkpoint') };
-  const compare = async (path: string) =>
-    (await auditFiles(own!, { others: [{ files, paths: [path], publishes: false }] })).status;
-  expect([await compare('checkpoint'), await compare('next')]).toEqual(['incomplete', 'failed']);
+  const others = [{ files: other!, isCompared: true, publishes: false }];
+  expect((await auditFiles(own!, { others })).status).toBe('incomplete');
 });

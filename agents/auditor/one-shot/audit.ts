@@ -30,6 +30,9 @@ import { count, dateOf } from './format.ts';
 import { type PayloadCounts } from '../../../src/replay/payload-rules.ts';
 import { openPrivateReaders, type PrivateReaders } from '../../../src/archive/private-reader.ts';
 import { isAccessDenied, openReplayer, PRIVATE_CHECKS, READ_KEY_HINT, type AuditScope } from '../pass.ts';
+import { isArchiveFiles } from '../../../src/archive/open-archive.ts';
+import { readManifest } from '../../../src/archive/read/layout.ts';
+import { type Manifest } from '../../../src/archive/manifest.ts';
 import { readHead } from '../../../src/archive/signed-notes.ts';
 
 export interface Audit {
@@ -81,6 +84,7 @@ export interface AuditOptions extends AuditScope {
 /** What an audit has established so far. An error ends the audit but does not discard this. */
 interface Findings {
   target?: Head;
+  manifest?: Manifest;
   before?: SavedAudit | undefined;
   walked?: ReplayResult;
   /** The first version that was read. */
@@ -203,6 +207,12 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     const kept = checks.splice(0).filter(({ name }) => name === 'since' || name === 'recovery');
     checks.push(signed(target));
     if (policy) await attempt('policy', () => [checkQuorum(target, policy)]);
+    // The audit does not rely on this signature, but nodes that start from the archive do.
+    if (isArchiveFiles(files))
+      await attempt('manifest', async () => {
+        found.manifest = await readManifest(files.store, target.key);
+        return [];
+      });
     const tree = await openTree({ files, hash, checkpoint: target });
     const adopted = { hash, target, tree };
     const compared = await compareCheckpoints(observations, adopted);
@@ -265,13 +275,19 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
   const { replica } = replayer;
   const scan = new AbortController();
   try {
-    const readers = options.readers ?? openPrivateReaders(files, { end: tree.size, signal: scan.signal });
+    let damage: Check | undefined;
+    const readers =
+      options.readers ??
+      (isArchiveFiles(files)
+        ? files.readers((error) => (damage ??= errorCheck('payloads', error)))
+        : openPrivateReaders(files, { end: tree.size, signal: scan.signal }));
     const { before, timeline, changeIndex, checks } = found;
     const audited = (publicOnly || skipsPayloads ? before?.size : before?.payloadsSize) ?? 0;
     const first = (found.first = Math.min(audited, replica.size));
     const progress = { first, timeline, changeIndex, firstTime: before?.firstTime ?? undefined };
     found.walked = await replayLog(replayer, { ...options, ...progress, readers });
     checks.push(...found.walked.checks);
+    if (damage) checks.push(damage);
     if (found.walked.distinct === undefined) return;
     for (const other of context.others)
       if (other.publishes) checks.push(...(await comparePublished(other, context, replica.rootAt)));
@@ -337,7 +353,7 @@ async function resume(
 }
 
 /** What a reader must not conclude from the verdict. */
-function limitsOf(options: AuditOptions, { first, walked, target }: Findings): readonly string[] {
+function limitsOf(options: AuditOptions, { first, walked, target, manifest }: Findings): readonly string[] {
   const required = requiredChecks(options);
   const { trust } = options;
   const limits: string[] = [];
@@ -348,6 +364,11 @@ function limitsOf(options: AuditOptions, { first, walked, target }: Findings): r
     limits.push('payloads and the labels derived from them, because of --no-events');
   if (walked?.payloads && walked.payloads.erased + walked.payloads.expired > 0)
     limits.push('the labels derived from erased or expired payloads');
+  if (manifest && manifest.purged < manifest.size)
+    limits.push(
+      `the deletion of payloads that were erased since version ${manifest.purged}, which is pending`,
+    );
+  if (manifest?.snapshots.length) limits.push('the state snapshots of the archive');
   if (first > 0)
     limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
   if (required.includes('compare')) limits.push('whether compared sources have every published snapshot');

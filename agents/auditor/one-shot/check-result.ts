@@ -6,6 +6,7 @@ import { QedError } from '../../../src/base/errors.ts';
 export type CheckName =
   | 'signature'
   | 'policy'
+  | 'manifest'
   | 'since'
   | 'recovery'
   | 'entries'

@@ -134,7 +134,7 @@ async function describeRecovery(source: PrivateSource, version: number): Promise
 }
 
 /**
- * An archive deletes erased payloads before its checkpoint covers the erasure. A URL may lead to a
+ * An archive returns an erased payload only if its manifest claims the purge. A URL may lead to a
  * node that lags, so a payload that it still serves makes the result only incomplete.
  */
 async function checkPayloads(
@@ -145,7 +145,7 @@ async function checkPayloads(
 ): Promise<Check> {
   try {
     for (const version of erasures)
-      await checkErased(source, (await eventsIn(source, version, version + 1))[0]!, counts.withheld);
+      await checkErased(source, (await eventsIn(source, version, version + 1))[0]!);
     return payloadsCheck(counts);
   } catch (error) {
     const check = errorCheck('payloads', error);
