@@ -4,8 +4,8 @@ import { brotliCompressSync, brotliDecompressSync, constants, crc32 } from 'node
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { type Codec } from './codec.ts';
 
-/** Quality 1 makes audit events a fifth smaller, but takes almost twice the CPU time. */
-const COMPRESSION = { params: { [constants.BROTLI_PARAM_QUALITY]: 0 } };
+/** On blocks of 8 KiB, quality 1 is no slower than quality 0, and 6 % smaller. */
+const COMPRESSION = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 
 export const nodeCodec: Codec = {
   hash: nativeHash,

@@ -10,7 +10,7 @@ import { decodeBlock, parserOf, type Block } from '../sealed/object.ts';
 import { pageOf, type BlockLocation } from './layout.ts';
 import { type NewPayload, type StoredPayload } from './types.ts';
 
-export const BLOCK_BYTES = 16 * 1024;
+export const BLOCK_BYTES = 8 * 1024;
 /** Above the largest event with its names. Bounds the memory that a forged block can claim. */
 const PLAIN_BYTES_MAX = 4 * EVENT_BYTES_MAX;
 const [SECOND_MS, DAY_MS] = [1000, 86_400_000];
