@@ -64,6 +64,11 @@ async function verifyRows(
   const headers = segments.entries.headers(0, segments.entries.size).map((header) => Buffer.from(header));
   if (entries.length !== size * ENTRY) problems.push(`${entries.length} bytes of entries for ${size} events`);
   const leaves = chunks(entries, ENTRY).map((entry) => sha256(Buffer.of(0), entry));
+  for (let tile = 0; tile * WIDTH < segments.sealed.end; tile++) {
+    const name = `6800${u64(tile)}`;
+    if (stored.has(name)) problems.push(`sealed tile ${tile} is still in the database`);
+    stored.set(name, Buffer.from(segments.history.get(Buffer.from(name, 'hex'))!));
+  }
   const historyDigest = checkTiles(leaves, stored, problems).toString('hex');
   if (state && state.subarray(16, 48).toString('hex') !== historyDigest)
     problems.push('the stored history digest does not match');

@@ -7,6 +7,18 @@ import { type Codec } from './codec.ts';
 /** On blocks of 8 KiB, quality 1 is no slower than quality 0, and 6 % smaller. */
 const COMPRESSION = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 
+const [SLICE_MS_MIN, SLICE_MS_MAX] = [10, 100];
+let slice = { start: 0, end: 0 };
+
+/** Takes a third of a busy thread. With fixed slices, sealing would fall behind bulk appends. */
+async function pause(): Promise<void> {
+  const pausedAt = performance.now();
+  if (pausedAt >= slice.start && pausedAt < slice.end) return;
+  await nextTurn();
+  const start = performance.now();
+  slice = { start, end: start + Math.min(SLICE_MS_MAX, Math.max(SLICE_MS_MIN, (start - pausedAt) / 2)) };
+}
+
 export const nodeCodec: Codec = {
   hash: nativeHash,
   // zlib ignores the seed if an empty array has no memory.
@@ -15,5 +27,5 @@ export const nodeCodec: Codec = {
   // A single chunk avoids a copy.
   decompress: (bytes, bytesMax) =>
     brotliDecompressSync(bytes, { chunkSize: bytesMax + constants.Z_MIN_CHUNK, maxOutputLength: bytesMax }),
-  pause: () => nextTurn(),
+  pause,
 };

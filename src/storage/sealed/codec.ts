@@ -9,7 +9,7 @@ export interface BlockCodec {
   readonly compress: (bytes: Uint8Array) => Uint8Array;
   /** Throws if the result would exceed `bytesMax`. */
   readonly decompress: (bytes: Uint8Array, bytesMax: number) => Uint8Array;
-  /** Yields to the event loop during long computations. */
+  /** Call often during long computations. Yields to the event loop when that is due. */
   readonly pause: () => Promise<void>;
 }
 

@@ -32,8 +32,6 @@ import {
 /** Bounds the cost of erasing one payload. */
 export const OBJECT_BYTES = 8 * 1024 * 1024;
 export const NO_ABSENCES: Absences = { erased: new Map(), withheld: [] };
-/** The uncompressed bytes after which encoding yields to the event loop. */
-const PAUSE_BYTES = 2 * 1024 * 1024;
 
 export interface PayloadsIndex extends Absences {
   /** Undefined if the object has no payload of this version. */
@@ -89,7 +87,7 @@ export async function* encodePayloadsObjects(
   absences = NO_ABSENCES,
 ): AsyncGenerator<EncodedObject<PayloadsDescriptor>> {
   let content: CompressedRows[] = [];
-  let [length, work] = [0, 0];
+  let length = 0;
   for (const group of smallBlocksOf(blocks)) {
     if (length >= OBJECT_BYTES) {
       yield encodePayloadsObject(codec, content, deadline)!;
@@ -105,11 +103,8 @@ export async function* encodePayloadsObjects(
     for (const block of merged) {
       content.push(block);
       length += block.bytes.length;
-      work += Math.max(block.plainBytes, group.length * BLOCK_BYTES);
     }
-    if (work < PAUSE_BYTES) continue;
     await codec.pause();
-    work = 0;
   }
   const last = encodePayloadsObject(codec, content, deadline, absences);
   if (last) yield last;

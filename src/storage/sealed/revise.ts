@@ -34,8 +34,6 @@ export interface Replacement<Removed> {
   readonly added?: EncodedObject<PayloadsDescriptor> | undefined;
 }
 
-const PAUSE_BLOCKS = 128;
-
 export const isExpired = ({ deadline }: PayloadsDescriptor, before: number): boolean =>
   deadline > 0 && deadline <= before;
 
@@ -84,8 +82,8 @@ async function survivorsOf(
   const stays = (version: number): boolean =>
     !absences.erased.has(version) && (!isDue || expiry.isHeld(version));
   const survivors: Survivors = new Map();
-  for (const [i, block] of index.blocks().entries()) {
-    if (isDue && i % PAUSE_BLOCKS === 0) await codec.pause();
+  for (const block of index.blocks()) {
+    if (isDue) await codec.pause();
     const versions = block.versions.filter(stays);
     if (versions.length > 0) survivors.set(block, versions);
     isChanged ||= versions.length < block.versions.length;
@@ -104,7 +102,7 @@ async function copy(
     throw new DamageError({ ...descriptor, name }, 'it is missing or truncated');
   const blocks: CompressedRows[] = [];
   for (const [block, versions] of survivors) {
-    if (blocks.length % PAUSE_BLOCKS === 0) await codec.pause();
+    await codec.pause();
     const bytes = content.subarray(block.offset, block.offset + block.length);
     if (isIntact(codec, bytes, block.first)) blocks.push(...retainRows(codec, block, bytes, versions));
     else lose(block, versions);

@@ -42,8 +42,6 @@ import { type NewPayload, type SegmentFiles } from './types.ts';
 
 const CACHE_PAGES = 512;
 const CONCURRENT_FILES = 4;
-/** Each pause takes a turn of the event loop, which is slow under load. */
-const PAUSE_BLOCKS = 256;
 
 export interface PayloadFile extends VersionRange {
   readonly id: number;
@@ -189,7 +187,7 @@ export class PayloadFiles {
     const file = active ?? { id: this.#nextId++, first, end, length: 0, deadline, expiresAt: 0 };
     const encoded: CompressedRows[] = [];
     for (const block of splitIntoBlocks(rows)) {
-      if (encoded.length % PAUSE_BLOCKS === 0) await this.#files.pause();
+      await this.#files.pause();
       encoded.push(compressBlock(this.#files, block));
     }
     await this.#files.write(nameOf(file.id), file.length, concatAll(encoded.map(({ bytes }) => bytes)));
@@ -209,7 +207,7 @@ export class PayloadFiles {
     const content = await this.#files.read(name, 0, file.length);
     const encoded: CompressedRows[] = [];
     for (const [block, versions] of survivors) {
-      if (encoded.length % PAUSE_BLOCKS === 0) await this.#files.pause();
+      await this.#files.pause();
       const { offset, length, first } = block;
       // One unreadable sector fails the whole read, but must cost only its own block.
       const bytes =

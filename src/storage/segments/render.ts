@@ -34,8 +34,6 @@ export interface RendererParts {
   readonly systemPayload: (version: number) => Uint8Array | undefined;
 }
 
-/** About 20 ms of work. Shorter steps would fall behind bulk appends, which share the thread. */
-const PAUSE_EVENTS = 4096;
 /** Holds a typical segment, so that the growing tail and the seal encode each bundle only once. */
 const CACHE_BYTES = 24 * 1024 * 1024;
 
@@ -50,7 +48,7 @@ export function createRenderer(parts: RendererParts) {
     for (const [from, to] of split(first, end, TILE_WIDTH)) {
       const encode = () => verifiedBundle(parts, from, to);
       encoded.push(to - from === TILE_WIDTH ? bundles.get(from, encode) : encode());
-      if (to % PAUSE_EVENTS === 0) await codec.pause();
+      await codec.pause();
     }
     return encodeEntriesObject(codec, encoded);
   }

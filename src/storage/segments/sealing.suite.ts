@@ -28,6 +28,12 @@ export const TILES = [0, 256].map((first) => {
 /** The versions with payloads. Odd ones expire at this time. */
 export const STORED = sequence(0, SIZE / 25).map((i) => 25 * i);
 export const EXPIRY = 1000;
+export const HOLDS = { revision: 1, isHeld: (version: number) => version === 75 };
+
+export const totalsOf = ({ sealed }: Log, first: number) =>
+  (['count', 'erased', 'withheld'] as const).map((field) =>
+    sealed.at(first)!.payloads.reduce((sum, { descriptor }) => sum + descriptor[field], 0),
+  );
 
 /** Two full segments and a tail, flushed every `step` events. */
 export async function fullLog(step = SIZE, options: Parameters<typeof openOnFakeDisk>[0] = {}): Promise<Log> {

@@ -1,4 +1,3 @@
-import { breakWrite } from '../../../testutils/fakes/faulty-store.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import {
   openOnFakeDisk,
@@ -15,20 +14,26 @@ import { type Store } from '../store.ts';
 import { crashedCopy, type Log } from './crash.suite.ts';
 import { keyOf, put, ROW } from './layout.ts';
 import { filesOf } from './sealed-files.ts';
-import { entriesOf, expectContent, EXPIRY, fullLog, HEADERS, SIZE, STORED, TILES } from './sealing.suite.ts';
+import {
+  entriesOf,
+  expectContent,
+  EXPIRY,
+  fullLog,
+  HEADERS,
+  HOLDS,
+  SIZE,
+  STORED,
+  TILES,
+  totalsOf,
+} from './sealing.suite.ts';
 
 const DAMAGED = { code: 'block-damaged' };
-const HOLDS = { revision: 1, isHeld: (version: number) => version === 75 };
 const reopen = ({ disk, db }: Log) => openOnFakeDisk({ disk, db: crashedCopy(db, db.undo.length) });
 const without = (...versions: number[]) => STORED.filter((version) => !versions.includes(version));
 const flip = ({ disk }: Log, name: string, at: number) =>
   disk.corrupt(`${SEGMENTS}/${name}`, (bytes) => bytes.with(at, bytes.at(at)! ^ 1));
 const objectsOf = ({ sealed }: Log, first: number) =>
   Promise.all(filesOf(sealed.at(first)!).map((file) => readObject(sealed.codec, file)));
-const totalsOf = ({ sealed }: Log, first: number) =>
-  (['count', 'erased', 'withheld'] as const).map((field) =>
-    sealed.at(first)!.payloads.reduce((sum, { descriptor }) => sum + descriptor[field], 0),
-  );
 
 async function sealedLog(step?: number): Promise<Log> {
   const log = await fullLog(step);
@@ -206,50 +211,4 @@ it.each([1, 2, 3])('matches a model while sealing overlaps other changes, seed %
   await sealed.seal();
   const inFirst = (versions: number[]) => versions.filter((version) => version < 256).length;
   expect(totalsOf(log, 0)).toEqual([inFirst(present()), inFirst([...erased]), 0]);
-});
-
-describe('sealing, a late payload, a purge and an expiry', () => {
-  const FINAL = [0, 1, 75, ...STORED.filter((version) => version > 50 && version % 2 === 0)];
-
-  async function run({ sealed, payloads }: Log): Promise<void> {
-    await sealed.seal();
-    payloads.add(payloadsAt([1]));
-    payloads.erase([50], 599);
-    await payloads.purge();
-    await sealed.seal();
-    await payloads.expire(EXPIRY, HOLDS);
-  }
-
-  /** Injects fault 0, 1, 2 and so on, until a run no longer reaches it. */
-  async function expectRecoveries(open: (base: Log, fault: number) => Promise<Log>): Promise<void> {
-    const base = await fullLog();
-    for (let fault = 0; ; fault++) {
-      const random = seededRandom(fault);
-      const log = await open(
-        { ...base, disk: base.disk.restart('synced', random), db: crashedCopy(base.db, 0) },
-        fault,
-      );
-      const [outcome] = await Promise.allSettled([run(log)]);
-      if (outcome.status === 'fulfilled') return expect(fault).toBeGreaterThan(10);
-      expect(outcome.reason).toMatchObject({ code: 'store-failed' });
-      const db = crashedCopy(log.db, random.below(log.db.undo.length + 1));
-      const reopened = await openOnFakeDisk({ disk: log.disk.restart('any', random), db });
-      await run(reopened);
-      await expectContent(reopened, FINAL);
-      expect([await versionsOnDisk(reopened.disk), totalsOf(reopened, 0)]).toEqual([FINAL, [7, 1, 0]]);
-    }
-  }
-
-  it('survive a crash at each sync', () =>
-    expectRecoveries(async (base, fault) => {
-      const log = await openOnFakeDisk(base);
-      log.disk.faults = { failSync: log.disk.syncs + 1 + fault };
-      return log;
-    }));
-
-  it.each(['lost', 'done'] as const)('survive each failed write to the store that was %s', (kind) =>
-    expectRecoveries((base, fault) =>
-      openOnFakeDisk({ ...base, wrapStore: (store) => breakWrite(store, fault, kind, () => false) }),
-    ),
-  );
 });

@@ -75,7 +75,7 @@ export interface SealedSegments {
   ): Promise<void>;
   /** Deletes the files of the oldest local segment. False if it has changed or is not settled. */
   evict(segment: SealedSegment): Promise<boolean>;
-  /** Extends a log without unsealed entries by evicted segments. An empty log takes their length. */
+  /** Appends evicted segments to a fully sealed log. An empty log takes their length. */
   adopt(descriptors: readonly EntriesDescriptor[]): Promise<void>;
   /** Overwrites the unsealed blocks that lie within these verified entries. */
   repairUnsealed(first: number, entries: Uint8Array, headers: readonly Uint8Array[]): Promise<void>;
@@ -191,7 +191,7 @@ export interface SegmentFiles extends BlockCodec {
   readonly segmentLength?: number | undefined;
   /** The size of each file, by name. Must be the first call. */
   list(): Promise<Map<string, number>>;
-  /** Returns fewer bytes only at the end of the file, and undefined if it is missing or unreadable. */
+  /** Fewer bytes only at the end of the file. Undefined if it is missing or unreadable. */
   readSync(name: string, position: number, length: number): Uint8Array | undefined;
   read(name: string, position: number, length: number): Promise<Uint8Array | undefined>;
   /** Faster than `read`, but it keeps the file open and so may not notice its loss. */
