@@ -1,7 +1,7 @@
 // A log can hide a hold behind an old head until the auditor has accepted a missing payload as
 // expired. Such payloads are therefore checked against the policies that are replayed later.
 import { isHeldIn, withPolicy } from '../../src/archive/holds.ts';
-import { eventsAfter, type PrivateSource } from '../../src/archive/private-source.ts';
+import { eventsOfKind, type PrivateSource } from '../../src/archive/private-source.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { KIND } from '../../src/protocol/entry-kinds.ts';
 import { concatAll, encodeHex, encodeU64, readU64 } from '../../src/crypto/encoding.ts';
@@ -32,13 +32,12 @@ export function openExpiredPayloads(replica: AuditReplica, now: () => number) {
   let ahead = { size: replica.size, config: replica.config };
 
   async function readPolicies(source: PrivateSource, signal?: AbortSignal): Promise<void> {
-    const whole = { ...source, newestTree: () => Promise.resolve(source.tree) };
     if (ahead.size < replica.size) ahead = { size: replica.size, config: replica.config };
     while (ahead.size < source.tree.size) {
       signal?.throwIfAborted();
       const size = Math.min(source.tree.size, ahead.size + AUDIT_ENTRIES);
       let { config } = ahead;
-      for await (const [, event] of eventsAfter(whole, size, [KIND.retention], ahead.size))
+      for await (const event of eventsOfKind(source, KIND.retention, ahead.size, size))
         config = withPolicy(config, event);
       ahead = { size, config };
     }

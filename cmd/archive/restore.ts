@@ -1,6 +1,6 @@
 // qed archive restore: rebuilds the data directory of a node from an archive.
 import { resolve } from 'node:path';
-import { payloadOptions, locationOptions, readScope, openFiles } from './locations.ts';
+import { payloadOptions, locationOptions, openFiles } from './locations.ts';
 import { openProgressBar } from '../cli/progress-bar.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
@@ -63,7 +63,10 @@ export const restoreCommand: Command<typeof options> = {
       printVerdict(
         context,
         flags.json,
-        copyVerdict({ from: before, size, payloads, isReplayed: true }, readScope(flags)),
+        copyVerdict(
+          { from: before, size, payloads, isReplayed: true },
+          flags.events ? 'payloads' : 'headers',
+        ),
         {
           json: { path: resolve(path), size, checkpoint: note, payloads },
           heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,

@@ -1,81 +1,47 @@
-// Tampers with each file of an archive, then audits, copies and restores it.
+// Tampers with each object of an archive, then audits and restores it.
 // Invariant: a result is true of the real log or is not a success, and nothing yields evidence.
 import { join } from 'node:path';
 import { trustKey } from '../../src/verify/trust.ts';
 import { audit } from '../../agents/auditor/one-shot/audit.ts';
-import { createArchiver } from '../../src/archive/archiver.ts';
-import { openTileSource } from '../../src/node/archive/tile-source.ts';
+import { archiveFiles } from '../../src/archive/open-archive.ts';
+import { type Files } from '../../src/storage/archive-files.ts';
 import { restore } from '../../src/recovery/restore.ts';
-import { concatAll, decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
+import { decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-import { thresholdPolicy, type Policy } from '../../src/crypto/policy.ts';
-import { parseVkey, type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { hyperInMemory } from '../../src/state/hyper-disk/in-memory.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
-import { memoryFiles, type MemoryFiles } from '../../testutils/fakes/memory-files.ts';
-import { withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
+import { publishLog } from '../../testutils/fixtures/publish-log.ts';
+import { payloadRequest } from '../../testutils/fixtures/records.ts';
+import { erasureOf, readersOf } from '../../testutils/fixtures/replay-inputs.ts';
+import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { found } from '../../testutils/fixtures/wait-until.ts';
-import { eraseEvents } from '../../src/features/erasure/service.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import { type PayloadItem } from '../../src/replay/log-source.ts';
 import { type PayloadCounts, emptyCounts } from '../../src/replay/payload-rules.ts';
 import { itemOf } from '../../testutils/fixtures/archived-payloads.ts';
 import { diskFiles } from '../../src/storage/segments/disk-files.ts';
 import { nodeDisk } from '../../src/storage/disk.ts';
-import { decodeChunk, encodeChunk, PAYLOADS } from '../../src/archive/chunks.ts';
 import { versionsFrom } from '../../src/state/payloads.ts';
 import { KIND } from '../../src/protocol/entry-kinds.ts';
-import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { auditArchive } from '../../testutils/fixtures/audit-archive.ts';
 
-type Content = Map<string, Uint8Array>;
 type Mutation = readonly [description: string, bytes: Uint8Array | undefined];
 
-const honest = memoryFiles();
-const older: Content[] = [];
-/** The real payload counts at each size that was archived. */
-const truth = new Map<number, PayloadCounts>();
-let size = 0;
-let log: Verifier;
-let policy: Policy;
+const events = Array.from({ length: 265 }, (_, version) => `event ${version}`);
+const batches = [payloadRequest(events.slice(0, 5)), payloadRequest(events.slice(5)), erasureOf(2)];
+const signed = signedLog(batches);
+const { log } = signed.trust;
+const { size } = signed.balloon;
+const truth: PayloadCounts = { present: 264, erased: 1, expired: 0, withheld: 0 };
+const segmentLength = 256;
+const [honest, older] = [memoryObjectStore(), memoryObjectStore()];
 
-function archiveLog(): Promise<void> {
-  return withTestCluster(async ({ start }) => {
-    const { node, addresses } = await start('node', { storeEvents: true });
-    const location = { files: honest, log: node.identity.signer.verifier, hash };
-    let note: string | undefined;
-    const archiver = createArchiver({
-      ...location,
-      source: openTileSource(node, () => note),
-    });
-
-    async function append(count: number): Promise<void> {
-      const events = Array.from({ length: count }, (_, index) => encodeUtf8(`event ${size + index}`));
-      await node.writer.add({ key: undefined, eventDigests: concatAll(events.map(hash.digest)), events });
-    }
-
-    async function archive(present: number): Promise<void> {
-      older.push(new Map(honest.content));
-      size = node.reader.version! + 1;
-      note = await found('the checkpoint is published', async () => {
-        const text = await (await fetch(`http://${addresses.httpAddr}/checkpoint`)).text();
-        return text.includes(`\n${size}\n`) ? text : undefined;
-      });
-      await archiver.advance();
-      truth.set(size, { present, erased: 1, expired: 0, withheld: 0 });
-    }
-
-    await append(5);
-    await archive(4);
-    await append(260);
-    await eraseEvents(node, { ranges: [[2, 2]], reason: 'on request' });
-    await archive(264);
-    log = parseVkey(node.identity.signer.vkey);
-    policy = thresholdPolicy([parseVkey(node.identity.cosigner.vkey)], 1);
-  });
+async function archiveLog(): Promise<void> {
+  await publishLog(older, signedLog(batches.slice(0, 1)), { segmentLength });
+  await publishLog(honest, signed, { segmentLength });
 }
 
 function withoutOneSignature(text: string): string[] {
@@ -86,11 +52,12 @@ function* mutationsOf(path: string, bytes: Uint8Array): Generator<Mutation> {
   yield ['removed', undefined];
   yield ['emptied', new Uint8Array(0)];
   yield ['truncated', bytes.subarray(0, bytes.length >> 1)];
-  for (const content of older) if (content.has(path)) yield ['older version', content.get(path)];
-  // Files of another kind do not parse, so the checkpoint represents them all.
-  const kindOf = (name: string): string | undefined => /^(tile\/entries|tile|private\/\w+)\//.exec(name)?.[1];
-  for (const [other, substitute] of honest.content)
-    if (kindOf(other) === kindOf(path) || other === 'checkpoint') yield [`replaced by ${other}`, substitute];
+  for (const at of [0, bytes.length >> 1, bytes.length - 10])
+    yield [`byte ${at} modified`, bytes.with(at, bytes[at]! ^ 1)];
+  // Objects of another kind do not parse, so the manifest represents them all.
+  for (const [other, substitute] of [...honest.content, ...older.content])
+    if (other.split('/')[0] === path.split('/')[0] || other === 'manifest')
+      yield [`replaced by ${other}`, substitute];
   const text = decodeUtf8(bytes) ?? '';
   for (const changed of withoutOneSignature(text)) yield ['signature removed', encodeUtf8(changed)];
 }
@@ -105,34 +72,24 @@ const onProgress = (): void => undefined;
 /** Each resolves with what it claims on success, and with undefined or an error otherwise. */
 const operations = {
   async audit(files) {
-    const others = [{ files, paths: ['next'], publishes: false }];
     const result = await audit({
       files,
-      trust: trustKey(log, policy),
+      trust: trustKey(log),
       hash,
-      others,
+      others: [],
       isArchive: true,
       now: Date.now,
       onProgress,
     });
     expect(result.checks.filter(({ evidence }) => evidence)).toEqual([]);
     if (result.status !== 'verified') return undefined;
-    expect(result.note).toBe(decodeUtf8(honest.content.get('checkpoint')!));
+    expect(result.note).toBe(signed.signedSnapshot(size - 1).checkpoint);
     return result;
-  },
-  async archive(source) {
-    const files = memoryFiles();
-    const copy = await createArchiver({ source, files, log, hash }).advance();
-    if (!copy || copyVerdict(copy, 'payloads').status !== 'verified') return undefined;
-    // The copy is judged by its content: erasures are applied after payloads are counted.
-    const content = auditArchive({ files, log });
-    await expect(content).resolves.toMatchObject({ size: copy.size, payloads: { withheld: 0 } });
-    return content;
   },
   restore: (files) =>
     withTempDir(async (directory) => {
       const restored = await restore({ tables: TABLES, files, path: join(directory, 'data'), log, hash });
-      if (restored.signed > restored.size || restored.payloads.withheld > 0) return undefined;
+      if (restored.payloads.withheld > 0) return undefined;
       expect(restored.size).toBe(size);
       const store = await openLevelStore(join(directory, 'data', 'db'));
       const state = await openStateMachine({
@@ -153,22 +110,27 @@ const operations = {
       await state.close();
       return { size, payloads };
     }),
-} satisfies Record<string, (files: MemoryFiles) => Promise<Claim | undefined>>;
+} satisfies Record<string, (files: Files) => Promise<Claim | undefined>>;
 
-function isTrue({ size = -1, payloads }: Claim): boolean {
-  return truth.has(size) && JSON.stringify(payloads) === JSON.stringify(truth.get(size));
+function isTrue(claim: Claim): boolean {
+  return claim.size === size && JSON.stringify(claim.payloads) === JSON.stringify(truth);
 }
 
-function tampered(path: string, bytes: Uint8Array | undefined): MemoryFiles {
+function tampered(path: string, bytes: Uint8Array | undefined): Files {
   const content = new Map(honest.content);
   if (bytes) content.set(path, bytes);
   else content.delete(path);
-  return memoryFiles({ content });
+  return archiveFiles(memoryObjectStore(content));
 }
 
-function withItem(slot: number, item: PayloadItem): MemoryFiles {
-  const items = decodeChunk(PAYLOADS, honest.content.get('private/payloads/000/0')!)!;
-  return tampered('private/payloads/000/0', encodeChunk(PAYLOADS, items.with(slot, item)));
+/** A well-formed archive, as a malicious operator could publish it. */
+async function withItem(version: number, item: PayloadItem): Promise<Files> {
+  const store = memoryObjectStore();
+  const { headers, payloads } = readersOf(() => signed);
+  const items = async (from: number, to: number) =>
+    (await payloads.items(from, to)).map((one, at) => (from + at === version ? item : one));
+  await publishLog(store, signed, { segmentLength, readers: { headers, payloads: { items } } });
+  return archiveFiles(store);
 }
 
 /** Applies one in `stride` of the generated mutations, and all targeted ones. */
@@ -176,7 +138,7 @@ export function describeTampering(stride: number): void {
   beforeAll(archiveLog);
 
   describe.each(Object.entries(operations))('%s', (_name, operation) => {
-    async function outcome(files: MemoryFiles): Promise<'true' | 'false' | 'rejected'> {
+    async function outcome(files: Files): Promise<'true' | 'false' | 'rejected'> {
       try {
         const claim = await operation(files);
         return claim ? (isTrue(claim) ? 'true' : 'false') : 'rejected';
@@ -188,13 +150,13 @@ export function describeTampering(stride: number): void {
     }
 
     it('makes no false claim about a tampered archive', async () => {
-      const control = memoryFiles({ content: new Map(honest.content) });
-      expect(await operation(control)).toMatchObject({ size, payloads: truth.get(size) });
+      const control = memoryObjectStore(honest.content);
+      expect(await operation(archiveFiles(control))).toMatchObject({ size, payloads: truth });
       const falseClaims: string[] = [];
       let count = 0;
       // A file that the operation never reads cannot affect it.
       for (const [path, bytes] of honest.content) {
-        if (!control.reads.includes(path)) continue;
+        if (!control.calls.some(({ name }) => name === path)) continue;
         for (const [description, changed] of mutationsOf(path, bytes)) {
           if (changed && equalBytes(changed, bytes)) continue;
           if (count++ % stride !== 0) continue;
@@ -205,25 +167,23 @@ export function describeTampering(stride: number): void {
       expect(falseClaims).toEqual([]);
     });
 
-    it.each(['format', 'private/headers/000/0', 'private/payloads/000/0'])(
-      'rejects an archive without %s',
-      async (path) => {
-        expect(await outcome(tampered(path, undefined))).toBe('rejected');
-      },
-    );
+    it.each(['manifest', 'catalog', 'entries', 'payloads'])('rejects an archive without %s', async (kind) => {
+      const path = [...honest.content.keys()].find((name) => name.startsWith(kind))!;
+      expect(await outcome(tampered(path, undefined))).toBe('rejected');
+    });
 
     it('does not succeed without a stored payload', async () => {
-      expect(await outcome(withItem(1, undefined))).toBe('rejected');
+      expect(await outcome(await withItem(1, undefined))).toBe('rejected');
     });
 
     it('rejects a tombstone without a logged erasure', async () => {
-      const files = withItem(1, { erasedBy: 9 });
+      const files = await withItem(1, { erasedBy: 9 });
       expect(await outcome(files)).toBe('rejected');
     });
   });
 
   it('rejects an archive in which an erased payload has reappeared', async () => {
-    const files = withItem(2, itemOf('event 2'));
+    const files = await withItem(2, itemOf('event 2'));
     await expect(auditArchive({ files, log })).rejects.toMatchObject({ code: 'archive-damaged' });
   });
 }

@@ -1,4 +1,4 @@
-import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
+import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { add, isReady, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
@@ -6,7 +6,7 @@ import { addErase } from './erase.ts';
 
 it('reports a logged erasure that is not in the archive yet', () =>
   withTestCluster(async ({ start }) => {
-    const server = await start('a', { archive: { files: memoryFiles(), everyMs: 3_600_000 } });
+    const server = await start('a', { archive: { store: memoryObjectStore(), everyMs: 3_600_000 } });
     await until('it is ready', () => isReady(server));
     await add(server, 'secret');
     const words = ['erase', '--version', '0', '--reason', 'on request', '--wait', '0', '-k', OPERATOR_KEY];

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pino from 'pino';
-import { openDirectory } from '../../src/archive/directory.ts';
+import { openDirectory } from '../../src/archive/store/directory.ts';
 import { createClient } from '../../src/client/client.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { filesContaining } from '../../testutils/fixtures/files-containing.ts';
@@ -33,7 +33,7 @@ it('leaves no trace of a person or of the query, and passes the audit', () =>
     const [archive, proof] = [join(path, 'archive'), join(path, 'erased.json')];
     let serverLog = '';
     const server = await start('a', {
-      archive: { files: openDirectory(archive), everyMs: 20 },
+      archive: { store: openDirectory(archive), everyMs: 20 },
       logger: pino({ level: 'trace' }, { write: (line) => void (serverLog += line) }),
       logsAccess: true,
     });

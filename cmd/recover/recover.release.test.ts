@@ -3,6 +3,7 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { parseManifest } from '../../src/archive/manifest.ts';
 import { under } from '../../src/consensus/etcd/key-layout.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
@@ -129,7 +130,10 @@ async function deploy(processes: Processes, directory: string, settings: object 
       return added.parse(await (await fetch(`${url(host)}/events`, request)).json()).version;
     },
     archived: () =>
-      until('the archive has a checkpoint', () => existsSync(join(directory, 'archive/checkpoint'))),
+      until('the archive has a checkpoint', () => {
+        const path = join(directory, 'archive/manifest');
+        return existsSync(path) && parseManifest(readFileSync(path)).size > 0;
+      }),
   };
 }
 

@@ -1,39 +1,31 @@
 // The verdict on a copy of a log: an archive or a restored data directory.
 import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
 import { payloadsCheck, type PayloadCounts } from '../replay/payload-rules.ts';
-import { type CopyScope } from './private-source.ts';
+
+type CopyScope = 'headers' | 'payloads';
 
 export interface CopyResult {
   /** The first version that this run verified. */
   readonly from: number;
   readonly size: number;
   readonly payloads: PayloadCounts;
-  /** Why the copy may not be the whole log. */
-  readonly shortfall?: string | undefined;
-  /** Why the copy keeps expired payloads. */
-  readonly deferredExpiry?: string | undefined;
   /** The log was replayed, as by a restore. */
   readonly isReplayed?: boolean | undefined;
 }
 
 const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
-  public: ['headers and payloads, because of --public-only'],
   headers: ['payloads, because of --no-events'],
   payloads: [],
 };
 
 export function copyVerdict(
-  { from, size, payloads, shortfall, deferredExpiry, isReplayed }: CopyResult,
+  { from, size, payloads, isReplayed }: CopyResult,
   scope: CopyScope,
-  additional: readonly CheckResult[] = [],
 ): ScopedVerdict {
-  const message = `${size - from} entries${scope === 'public' ? '' : ' and headers'} match the signed checkpoint of size ${size}.`;
+  const message = `${size - from} entries and headers match the signed checkpoint of size ${size}.`;
   const verdict = decideVerdict<CheckResult>(scope === 'payloads' ? ['entries', 'payloads'] : ['entries'], [
     { name: 'entries', status: 'verified', message },
     ...(scope === 'payloads' ? [payloadsCheck(payloads)] : []),
-    ...incompleteIf('newest', shortfall),
-    ...incompleteIf('expiry', deferredExpiry),
-    ...additional,
   ]);
   const notChecked = [
     ...(from > 0 ? [`the first ${from} entries and their payloads, which an earlier run copied`] : []),
@@ -42,8 +34,4 @@ export function copyVerdict(
     `whether the log has more than ${size} entries`,
   ];
   return { ...verdict, notChecked };
-}
-
-function incompleteIf(name: string, reason: string | undefined): CheckResult[] {
-  return reason === undefined ? [] : [{ name, status: 'incomplete', message: `${reason}.` }];
 }

@@ -1,9 +1,7 @@
-// Verified access to the private data of a tree, for copies that do not replay the log.
-import { QedError } from '../base/errors.ts';
+// Verified access to the private data of a tree, without a replay.
 import { type Hash } from '../crypto/hash.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { erasureCovers, erasureEvent } from '../protocol/system-events/erasure.ts';
-import { tenantSecretEvent } from '../protocol/system-events/tenant-secret.ts';
 import { invalidItem, readEvents, type ReplayedEvent } from '../replay/events.ts';
 import { createPayloadCheck, type AccountingOptions, type OnPage } from '../replay/payload-rules.ts';
 import { type Tree } from '../replay/tile-reader.ts';
@@ -12,9 +10,6 @@ import { ENTRY_KIND_AT } from '../trees/history/entry.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
 import { bundleEnd, bundleStart } from './chunks.ts';
 import { type PrivateReaders } from './private-reader.ts';
-
-/** What a copy includes. Each scope includes the previous one. */
-export type CopyScope = 'public' | 'headers' | 'payloads';
 
 export interface PrivateSource extends PrivateReaders {
   readonly hash: Hash;
@@ -31,40 +26,20 @@ export async function eventsIn(
   return readEvents(headers, hash, from, await readEntries(tree, from, Math.min(to, tree.size)));
 }
 
-/** The events of each bundle in [from, to). */
-export async function* bundlesIn(
+/** The events of one kind in [from, to). */
+export async function* eventsOfKind(
   source: PrivateSource,
+  kind: number,
   from: number,
-  to = Infinity,
-): AsyncGenerator<readonly ReplayedEvent[]> {
-  for (let at = from; at < Math.min(to, source.tree.size); at = bundleEnd(at))
-    yield eventsIn(source, at, Math.min(to, bundleEnd(at)));
-}
-
-/** The events of these kinds in [size, laterSize), each with a source that has it. */
-export async function* eventsAfter(
-  older: PrivateSource,
-  laterSize: number,
-  kinds: readonly number[],
-  size: number,
-): AsyncGenerator<readonly [PrivateSource, ReplayedEvent]> {
-  if (laterSize <= size) return;
-  const tree = await older.newestTree?.();
-  if (!tree || tree.size < laterSize)
-    throw new QedError('archive-damaged', 'the newest tiles are missing, corrupt or from another history');
-  const source = { ...older, tree };
-  for await (const { name, entries } of tree.bundles(Math.floor(size / TILE_WIDTH), laterSize)) {
+  to: number,
+): AsyncGenerator<ReplayedEvent> {
+  for await (const { name, entries } of source.tree.bundles(Math.floor(from / TILE_WIDTH), to)) {
     for (const [slot, entry] of entries.entries()) {
       const version = name.index * TILE_WIDTH + slot;
-      if (version >= size && version < laterSize && kinds.includes(entry[ENTRY_KIND_AT]!))
-        yield [source, (await eventsIn(source, version, version + 1))[0]!];
+      if (version >= from && version < to && entry[ENTRY_KIND_AT] === kind)
+        yield* await eventsIn(source, version, version + 1);
     }
   }
-}
-
-export function tenantSecretIn(events: readonly ReplayedEvent[]): Uint8Array | undefined {
-  const payload = events.find(({ kind }) => kind === tenantSecretEvent.kind)?.payload;
-  return payload && tenantSecretEvent.decode(payload)?.secret;
 }
 
 /** Verifies and counts the payloads of consecutive events. Throws for a false tombstone. */

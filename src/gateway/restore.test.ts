@@ -2,8 +2,9 @@
 import { join } from 'node:path';
 import { joining, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { openDirectory } from '../archive/directory.ts';
-import { type WritableFiles } from '../storage/archive-files.ts';
+import { openDirectory } from '../archive/store/directory.ts';
+import { archiveFiles } from '../archive/open-archive.ts';
+import { type ObjectStore } from '../archive/store/object-store.ts';
 import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';
 import { createClient } from '../client/client.ts';
 import { fetchTransport, type Transport } from '../client/transport/transport.ts';
@@ -44,13 +45,13 @@ interface Loss {
 /** With `isProven`, the log also had "lost". Without, it never proved "archived" to the gateway. */
 function afterLoss({ isProven = true }: Scenario, work: (loss: Loss) => Promise<void>): Promise<void> {
   return withTestCluster(async (cluster) => {
-    const files = openDirectory(join(cluster.path, 'archive'));
+    const store = openDirectory(join(cluster.path, 'archive'));
     const rejected = (): Promise<never> => Promise.reject(new QedError('unreachable', 'connection refused'));
     let isStalled = false;
-    const put: WritableFiles['put'] = (...file) => (isStalled ? rejected() : files.put(...file));
+    const swap: ObjectStore['swap'] = (...file) => (isStalled ? rejected() : store.swap(...file));
     const server = await cluster.start('old', {
       ...open,
-      archive: { files: { ...files, put }, everyMs: 20 },
+      archive: { store: { ...store, swap }, everyMs: 20 },
     });
     const direct = transportTo(server);
     const hosts = new Map<string, Transport>();
@@ -60,7 +61,7 @@ function afterLoss({ isProven = true }: Scenario, work: (loss: Loss) => Promise<
     });
     let trust = server.node.identity.signer.vkey;
     async function recover(): Promise<Server> {
-      ({ trust } = await recoverIn(cluster, 'new', { from: files, acceptsDataLoss: true }));
+      ({ trust } = await recoverIn(cluster, 'new', { from: archiveFiles(store), acceptsDataLoss: true }));
       return cluster.start('new', { ...open, ...newKey(cluster) });
     }
     const settings: GatewayOptions = {
@@ -137,7 +138,7 @@ it('keeps a range and its receipts for the owner after a restore', () =>
 
 it('learns the archived size from a follower too', () =>
   withTestCluster(async ({ path, start }) => {
-    const archive = { files: openDirectory(join(path, 'archive')), everyMs: 20 };
+    const archive = { store: openDirectory(join(path, 'archive')), everyMs: 20 };
     const leader = await start('a', { archive });
     const follower = await start('b', { ...open, storeEvents: false, archive, ...joining(leader) });
     await createClient({ endpoints: [urlOf(follower)], trust: 'none', discover: false }).add('a');

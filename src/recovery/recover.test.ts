@@ -2,7 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
-import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
+import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
+import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
+import { archiveFiles } from '../archive/open-archive.ts';
 import {
   add,
   codeOf,
@@ -16,7 +18,6 @@ import {
 import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { restore } from './restore.ts';
-import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { nodeDisk } from '../storage/disk.ts';
 import { openWal } from '../consensus/wal/wal.ts';
@@ -187,13 +188,12 @@ describe('from a node', () => {
     withTestCluster(async (cluster) => {
       await oneEvent(cluster);
       await cluster.copy('a');
-      const files = memoryFiles();
-      const a = await cluster.start('a', { archive: { files, everyMs: 50 } });
+      const store = memoryObjectStore();
+      const a = await cluster.start('a', { archive: { store, everyMs: 50 } });
       const checkpoint = await append(a, 'two');
-      await until('it is published', () => Buffer.from(files.content.get('next') ?? []).includes('\n2\n'));
+      await until('it is published', () => manifestIn(store)?.size === 2);
       await cluster.stop(a);
-      files.content.delete('checkpoint');
-      for (const sources of [{ archive: files }, mirrorWith(checkpoint), mirrorWith('corrupt')])
+      for (const sources of [{ archive: store }, mirrorWith(checkpoint), mirrorWith('corrupt')])
         await expect(recoverIn(cluster, 'a.copy', sources)).rejects.toThrow('--accept-data-loss');
       // As after a crash on etcd, where only the outbox is written durably.
       await rm(join(cluster.path, 'a.copy/outbox'), { recursive: true });
@@ -252,20 +252,26 @@ describe('from a node', () => {
 
 describe('from an archive', () => {
   const archivedEvent = preparedOnce(async (cluster) => {
-    const archive = { files: memoryFiles(), everyMs: 50 };
+    const archive = { store: memoryObjectStore(), everyMs: 50 };
     const a = await cluster.start('a', { archive, storeEvents: true });
     await append(a, 'one');
     await cluster.stop(a);
-    return { content: archive.files.content, log: a.node.identity.signer.verifier };
+    return { content: archive.store.content, log: a.node.identity.signer.verifier };
   });
 
   async function archived(cluster: TestCluster) {
     const { content, log } = await archivedEvent(cluster);
-    const archive = { files: memoryFiles(), everyMs: 50 };
-    for (const [name, bytes] of content) archive.files.content.set(name, bytes);
+    const archive = { store: memoryObjectStore(), everyMs: 50 };
+    for (const [name, bytes] of content) archive.store.content.set(name, bytes);
     return {
       archive,
-      options: { tables: TABLES, files: archive.files, log, hash, path: join(cluster.path, 'new') },
+      options: {
+        tables: TABLES,
+        files: archiveFiles(archive.store),
+        log,
+        hash,
+        path: join(cluster.path, 'new'),
+      },
     };
   }
 
@@ -293,10 +299,11 @@ describe('from an archive', () => {
 
   it('reports missing payloads and signed entries', () =>
     withTestCluster(async (cluster) => {
-      const from = (await archived(cluster)).archive.files;
-      for (const name of from.content.keys()) if (name.includes('payloads')) from.content.delete(name);
-      from.content.set('next', encodeUtf8(await appendOnce(cluster, 'two')));
-      const { warnings } = await recoverIn(cluster, 'new', { from, isDryRun: true });
+      const { store } = (await archived(cluster)).archive;
+      for (const name of store.content.keys()) if (name.includes('payloads')) store.content.delete(name);
+      const from = archiveFiles(store);
+      const sources = mirrorWith(await appendOnce(cluster, 'two'));
+      const { warnings } = await recoverIn(cluster, 'new', { ...sources, from, isDryRun: true });
       expect(warnings.join()).toMatch(/shows 2 entries.*missing payloads/);
       await expect(recoverIn(cluster, 'new', { from })).rejects.toThrow('--accept-data-loss');
       expect(await readdir(cluster.path)).not.toContain('new');
@@ -304,7 +311,7 @@ describe('from an archive', () => {
 
   it("stops at the auditor's head after a theft, and keeps a tenant's events erasable", () =>
     withTestCluster(async (cluster) => {
-      const archive = { files: memoryFiles(), everyMs: 50 };
+      const archive = { store: memoryObjectStore(), everyMs: 50 };
       const a = await cluster.start('a', { archive });
       await append(a, 'one');
       const tenant = 'acme';
@@ -312,7 +319,7 @@ describe('from an archive', () => {
       const head = a.node.reader.latest().signedSnapshot.checkpoint;
       await append(a, 'forged');
       await cluster.stop(a);
-      const options = { ...consent, from: archive.files, isRevoked: true };
+      const options = { ...consent, from: archiveFiles(archive.store), isRevoked: true };
       await expect(recoverIn(cluster, 'new', options)).rejects.toThrow('revoked');
       const { trust } = await recoverIn(cluster, 'new', { ...options, head });
       expect(parseTrust(trust).past).toMatchObject([{ size: version + 1, isRevoked: true }]);
@@ -334,7 +341,7 @@ describe('from an archive', () => {
 
   it('starts a recovered node with --join-addr only if no cluster responds there', () =>
     withTestCluster(async (cluster) => {
-      await recoverIn(cluster, 'new', { ...consent, from: (await archived(cluster)).archive.files });
+      await recoverIn(cluster, 'new', { ...consent, from: (await archived(cluster)).options.files });
       const a = await cluster.start('a');
       const options = { ...newKey(cluster), ...joining(a) };
       expect(await codeOfPromise(cluster.start('new', options))).toBe('node-mismatch');
@@ -344,7 +351,7 @@ describe('from an archive', () => {
 
   it('uses --bootstrap-from to join a cluster, never to create one', () =>
     withTestCluster(async (cluster) => {
-      const bootstrapFrom = (await archived(cluster)).archive.files;
+      const bootstrapFrom = (await archived(cluster)).options.files;
       expect(await codeOfPromise(cluster.start('new', { bootstrapFrom }))).toBe('option-malformed');
       await append(
         await cluster.start('new', { bootstrapFrom, ...joining(await cluster.start('a')) }),

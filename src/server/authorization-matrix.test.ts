@@ -213,7 +213,7 @@ it('serves no entries to visitors while the node may lack the first logged key',
   withApi({ api: { access: administrators('root') } }, async ({ app, node }) => {
     Object.assign(node, { isCatchingUp: () => true });
     expect((await app.inject('/tile/entries/000')).statusCode).toBe(503);
-    expect((await app.inject({ url: '/format', headers: headersOf('local') })).statusCode).toBe(200);
+    expect((await app.inject({ url: '/events', headers: headersOf('local') })).statusCode).toBe(200);
   }));
 
 describe.each<[string, Partial<Access>, Group[]]>([

@@ -13,7 +13,9 @@ import {
   type TestCluster,
 } from '../../testutils/fixtures/servers.ts';
 import { etcdMissing, openEtcd, type TestEtcd } from '../../testutils/e2e/harness/etcd.ts';
-import { memoryFiles } from '../../testutils/fakes/memory-files.ts';
+import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
+import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
+import { archiveFiles } from '../archive/open-archive.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -230,10 +232,11 @@ itHere('stops serving reads on a removed node, and on one of a replaced cluster'
 itHere('continues on an empty etcd after a recovery, but not with --bootstrap-from', () =>
   withEtcd(async (cluster, etcd, on) => {
     const under = (prefix: string) => ({ ...on, etcd: { endpoints: [etcd.url], prefix } });
-    const files = memoryFiles();
-    const a = await cluster.start('a', { ...on, archive: { files, everyMs: 50 } });
+    const store = memoryObjectStore();
+    const files = archiveFiles(store);
+    const a = await cluster.start('a', { ...on, archive: { store, everyMs: 50 } });
     await untilAdded(a, 'one');
-    await until('it is archived', () => files.content.has('checkpoint'));
+    await until('it is archived', () => manifestIn(store)?.size === 1);
     await cluster.stop(a);
     expect(await codeOfPromise(cluster.start('b', { ...under('b'), bootstrapFrom: files }))).toBe(
       'option-malformed',
