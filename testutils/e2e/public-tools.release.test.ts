@@ -14,7 +14,7 @@ run_log() {
     example.org/audit/$1 "$(cat key-$1.pem.pub)" > logs.yaml
   '${omniwitness}' --private_key_path=witness.sec --additional_logs=logs.yaml --db_file=witness.db \\
     --listen=127.0.0.1:8080 --metrics_listen=127.0.0.1:8081 &
-  qed start -p data -y key-$1.pem --origin example.org/audit/$1 --witness-policy trust-$1.txt &
+  qed start -p data -y key-$1.pem --origin example.org/audit/$1 --witness-policy trust-$1.txt --archive archive-$1 &
   node=$!
   until curl -sf -o /dev/null http://127.0.0.1:8800/readyz; do kill -0 $node; sleep 0.1; done
   qed client add --event "event $1" --trust trust-$1.txt
@@ -22,6 +22,10 @@ run_log() {
   curl -sf http://127.0.0.1:8800/checkpoint
   '${fsck}' --storage_url=http://127.0.0.1:8800/ --public_key=key-$1.pem.pub --ui=false
   kill $(jobs -p); wait
+  qed archive serve archive-$1 --trust key-$1.pem.pub --http-addr 127.0.0.1:8800 &
+  until curl -sf -o /dev/null http://127.0.0.1:8800/checkpoint; do kill -0 $!; sleep 0.1; done
+  '${fsck}' --storage_url=http://127.0.0.1:8800/ --public_key=key-$1.pem.pub --ui=false
+  kill $!; wait
 }
 
 for n in 1 2; do qed generate keypair --origin example.org/audit/$n -o key-$n.pem; done
@@ -36,7 +40,7 @@ run_log 2
 `;
 
 itUnless(programs.includes(undefined) && 'install the programs of docs/guides/public-tools.md')(
-  'omniwitness cosigns and fsck verifies the log under both keys',
+  'omniwitness cosigns and fsck verifies the log and its archive under both keys',
   async () => {
     const out = await runOnFreePorts(script);
     for (const n of [1, 2])
