@@ -21,6 +21,7 @@ import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { TABLES } from '../features/tables.ts';
 import { type LocalTree } from '../node/safety/fork-guard.ts';
 import {
+  checkArchiveGiven,
   checkOwner,
   engineOf,
   etcdFolder,
@@ -127,6 +128,7 @@ async function run(context: Context): Promise<RecoveryReport> {
     const files = diskFiles(disk, join(path, 'segments'));
     const remote = context.archive && remoteSegments(context.archive);
     state = await openStateMachine({ tables: TABLES, store, files, remote, hash, openHyper, durable: false });
+    checkArchiveGiven(state, context);
     const saved = savedPlan(context);
     const { plan, term } = saved
       ? { plan: saved, term: undefined }

@@ -24,6 +24,16 @@ import { type AppendRequest } from './request.ts';
 const key = new Uint8Array(16).fill(1);
 const acme = tenantFromSecret(hash, new Uint8Array(32).fill(7), 'acme');
 
+it('rejects an erasure whose scope is missing, or exceeds the named versions', async () => {
+  const log = await openState();
+  await append(log, payloadRequest(['a', 'b']));
+  const scope = { covered: [0, 1], referencedTime: START };
+  expect((await append(log, { ...erasureRequest(0), scope })).reason).toContain('does not name');
+  const payload = recordBytes({ time: START, requests: [erasureRequest(0)] }, log.count);
+  await log.applyAll([{ index: log.position + 1, payload }]);
+  expect([log.count, log.balloon.size, log.payloads.erasedBy(0)]).toEqual([3, 2, undefined]);
+});
+
 it('applies the logged secret, policy and rules after a restart', async () => {
   const disk = memoryDisk();
   const first = await openState(disk);

@@ -94,7 +94,10 @@ it('rejects invalid lengths cheaply', () => {
 });
 
 const eventDigests = new Uint8Array(32);
-const erasure = payloadRequest(['{}'], { kind: KIND.erasure });
+const erasure = payloadRequest(['{}'], {
+  kind: KIND.erasure,
+  scope: { covered: [3, 2 ** 40], referencedTime: 9 },
+});
 
 it('accepts a system event that is alone', () => {
   expect(decodeRecord(recordBytes({ time: 1, requests: [erasure] })).requests).toEqual([erasure]);

@@ -13,7 +13,7 @@ import { anyNode, TENANTS, WRITER, type Context } from './context.ts';
 import { Deployment, NODES, post, TIMEOUT_MS } from './deployment.ts';
 import { checkKeys, createKey } from './key-operations.ts';
 import { DAY_MS, Model } from './model.ts';
-import { append, erase, OPERATIONS, type Operation } from './operations.ts';
+import { append, erase, evict, OPERATIONS, type Operation } from './operations.ts';
 import { list, QUERIES } from './queries.ts';
 
 export interface ModelRun {
@@ -67,6 +67,7 @@ async function play(context: Context, rounds: number): Promise<void> {
   model.setPolicy({ lifetime: 1 }, WRITER, undefined);
   while (!model.events.some(({ tenant, lifetime }) => tenant !== undefined && lifetime > 0))
     await append(context);
+  await evict(context);
   while (!model.events.some(({ erasure }) => erasure)) await erase(context);
   while (model.keys.all.length < TENANTS.length) await createKey(context);
   for (let round = 0; round < rounds; round++) {

@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openDirectory } from '../../src/archive/directory.ts';
+import { parseManifest } from '../../src/archive/manifest.ts';
+import { MANIFEST } from '../../src/archive/object-names.ts';
+import { archiveFiles } from '../../src/archive/open-archive.ts';
+import { openDirectory } from '../../src/archive/store/directory.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
 import { type Server } from '../../src/server/server.ts';
 import { isReady, joining, OPERATOR_KEY, type TestCluster } from '../fixtures/servers.ts';
@@ -12,6 +15,9 @@ import { until } from '../fixtures/wait-until.ts';
 
 export const NODES = ['a', 'b', 'c'] as const;
 export type NodeName = (typeof NODES)[number];
+/** These evict every segment that they can. The other node keeps all. */
+export const EVICTING: readonly NodeName[] = ['a', 'b'];
+export const SEGMENT_LENGTH = 256;
 export const TIMEOUT_MS = 30_000;
 
 export async function send(url: string, apiKey: string, body?: object) {
@@ -34,7 +40,7 @@ export class Deployment {
   readonly #etcdUrl: string | undefined;
   readonly #servers = new Map<NodeName, Server>();
   readonly #clients = new Map<string, Client>();
-  /** A recovery creates a new cluster, with its own key, directories and archive. */
+  /** A recovery creates a new cluster, with its own key and directories. */
   #generation = 0;
   /** The text of the trust file. */
   trust = '';
@@ -52,8 +58,9 @@ export class Deployment {
     return join(this.#cluster.path, name);
   }
 
+  /** Recoveries alternate between keeping the archive and starting a new one. */
   get archive(): string {
-    return this.path(`archive${this.#generation}`);
+    return this.path(`archive${Math.ceil(this.#generation / 2)}`);
   }
 
   get isEmbedded(): boolean {
@@ -89,10 +96,11 @@ export class Deployment {
   /** Replaces all nodes. The first recovers the previous archive, if any; the others catch up. */
   async bootstrap(): Promise<void> {
     await this.stop(...this.running);
-    const from = openDirectory(this.archive);
+    const from = archiveFiles(openDirectory(this.archive));
     const generation = ++this.#generation;
     if (generation > 1) {
-      const options = { from, trust: this.trust, acceptsDataLoss: true };
+      const kept = generation % 2 === 0 && { archive: openDirectory(this.archive), cacheBytes: 0 };
+      const options = { ...kept, from, trust: this.trust, acceptsDataLoss: true };
       this.trust = (await recoverIn(this.#cluster, `a${generation}`, options, generation)).trust;
     }
     await this.start('a');
@@ -115,7 +123,9 @@ export class Deployment {
     for (const name of names) {
       const server = await this.#cluster.start(`${name}${this.#generation}`, {
         ...newKey(this.#cluster, this.#generation),
-        archive: { files: openDirectory(this.archive), everyMs: 50 },
+        archive: { store: openDirectory(this.archive), everyMs: 50 },
+        segmentLength: SEGMENT_LENGTH,
+        cacheBytes: EVICTING.includes(name) ? 0 : undefined,
         monotonic: Date.now,
         ...(etcd ? { engine: 'etcd', etcd } : peers.length > 0 && joining(...peers)),
       });
@@ -137,10 +147,13 @@ export class Deployment {
   }
 
   async untilArchived(size: number): Promise<void> {
-    const files = openDirectory(this.archive);
+    const store = openDirectory(this.archive);
     await until(
       'the archive has all events',
-      async () => sizeOf(Buffer.from((await files.get('checkpoint'))?.bytes ?? []).toString()) >= size,
+      async () => {
+        const stored = await store.get(MANIFEST);
+        return stored !== undefined && parseManifest(stored.bytes).purged >= size;
+      },
       TIMEOUT_MS,
     );
   }

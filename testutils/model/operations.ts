@@ -8,7 +8,7 @@ import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { runCommand } from '../fixtures/run-client.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { anyNode, LABELS, TENANTS, WRITER, type Context } from './context.ts';
-import { NODES, TIMEOUT_MS } from './deployment.ts';
+import { EVICTING, NODES, SEGMENT_LENGTH, TIMEOUT_MS } from './deployment.ts';
 import { changeKeys, checkKeys } from './key-operations.ts';
 import { type ClientEvent, type Policy, type Tenant } from './model.ts';
 
@@ -26,6 +26,7 @@ export const OPERATIONS: readonly Operation[] = [
   { run: erase, count: 2, whileDegraded: true },
   { run: setRetention, count: 2, whileDegraded: true },
   { run: advanceClock, count: 1 },
+  { run: evict, count: 1 },
   { run: deliver, count: 1 },
   { run: catchUp, count: 1 },
   { run: restart, count: 1 },
@@ -49,18 +50,20 @@ function randomEvents({ random }: Context, length: number, isStored = true): Cli
   }));
 }
 
-export async function append(context: Context): Promise<void> {
+export async function append(context: Context, count?: number): Promise<void> {
   const { random, model, deployment } = context;
-  const isStored = random.chance(0.8);
+  const isStored = count !== undefined || random.chance(0.8);
   const key = random.pick([
     undefined,
     ...model.keys.having('active').filter(({ scopes }) => scopes.includes('append')),
   ]);
-  const events = randomEvents(context, random.pick([1, 1, 3, 8, 20, 130]), isStored).map((event) => ({
-    ...event,
-    tenant: key?.tenant ?? event.tenant,
-    writer: key?.name ?? WRITER,
-  }));
+  const events = randomEvents(context, count ?? random.pick([1, 1, 3, 8, 20, 130]), isStored).map(
+    (event) => ({
+      ...event,
+      tenant: key?.tenant ?? event.tenant,
+      writer: key?.name ?? WRITER,
+    }),
+  );
   context.trace(`  as ${key?.name ?? WRITER}`);
   const texts = events.map(({ text }) => text);
   const options = {
@@ -80,6 +83,19 @@ export async function append(context: Context): Promise<void> {
         ));
     assert.deepEqual({ versions, verified }, expected);
   }
+}
+
+/** Completes the open segment, so that all earlier events leave the disks of two nodes. */
+export async function evict(context: Context): Promise<void> {
+  const { model, deployment } = context;
+  const size = model.events.length;
+  await append(context, SEGMENT_LENGTH - (size % SEGMENT_LENGTH) + 1);
+  for (const name of EVICTING)
+    await until(
+      `${name} evicts version ${size}`,
+      () => deployment.server(name).node.reader.isEvicted(size),
+      TIMEOUT_MS,
+    );
 }
 
 export async function erase(context: Context): Promise<void> {

@@ -8,18 +8,20 @@ import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
+import { type Verifier } from '../../crypto/vkey.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { readBlock, readObject } from '../../storage/sealed/object.ts';
 import { payloadsFooter } from '../../storage/sealed/payloads-object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { type SealedSegment, type StoredPayload } from '../../storage/segments/types.ts';
-import { type Node } from '../node.ts';
+import { type ArchiveFloor, type NodeClock } from '../node.ts';
 import { isOwed } from '../read/withheld-payloads.ts';
 import { download, payloadsOf, rowsIn, storedSource } from './archived-objects.ts';
 
-export interface EvictionOptions {
-  readonly node: Pick<Node, 'identity' | 'archiveFloor' | 'clock'>;
+export interface EvictionOptions extends Pick<NodeClock, 'expiryTime'> {
+  readonly key: Verifier;
+  readonly readFloor: ArchiveFloor['read'];
   readonly state: StateMachine;
   readonly store: ObjectStore;
   readonly cacheBytes: number;
@@ -58,24 +60,24 @@ async function writeImages(state: StateMachine, after: number): Promise<number> 
 }
 
 async function isArchived(options: EvictionOptions, segment: SealedSegment): Promise<boolean> {
-  const { node, state } = options;
+  const { state, readFloor } = options;
   const isCurrent = () => state.sealed.at(segment.first) === segment && state.sealed.isSettled(segment.first);
   if (!isCurrent()) return false;
   // Before the manifest, so that a rollback in between cannot pass.
-  const floor = await node.archiveFloor.read();
+  const floor = await readFloor();
   try {
     const part = await findPart(options, segment.first, floor);
     if (part) await compare(options, segment, part);
     return part !== undefined;
   } catch (error) {
     // A purge may have replaced the files on either side.
-    if (!isCurrent() || (await node.archiveFloor.read()) !== floor) return false;
+    if (!isCurrent() || (await readFloor()) !== floor) return false;
     throw error;
   }
 }
 
 async function findPart(
-  { node, store }: EvictionOptions,
+  { key, store }: EvictionOptions,
   first: number,
   floor: number,
 ): Promise<Part | undefined> {
@@ -85,7 +87,7 @@ async function findPart(
     return stored.bytes;
   }
   if (floor === 0) return undefined;
-  const manifest = openOwnManifest(await read(MANIFEST), [node.identity.signer.verifier], store.name);
+  const manifest = openOwnManifest(await read(MANIFEST), [key], store.name);
   if (manifest.sequence < floor) throw damaged('the manifest was rolled back');
   const page = manifest.catalog.find(({ end }) => end > first);
   if (!page || manifest.floor > floor) return undefined;
@@ -94,7 +96,7 @@ async function findPart(
 
 /** Throws unless the archive has the same entries, and every payload that this node must keep. */
 async function compare(options: EvictionOptions, segment: SealedSegment, part: Part): Promise<void> {
-  const { node, state, store } = options;
+  const { state, store, expiryTime } = options;
   const { codec } = state.sealed;
   const entries = part.objects.find(({ sha256 }) => equalBytes(sha256, segment.entries.descriptor.sha256));
   if (!entries)
@@ -103,7 +105,7 @@ async function compare(options: EvictionOptions, segment: SealedSegment, part: P
 
   const { files, versions } = await matchPayloads(options, segment, part);
   // The archive may have expired a payload before a hold stopped this node from doing so.
-  const time = (node.clock.expiryTime() ?? 0) - SKEW_MS;
+  const time = (expiryTime() ?? 0) - SKEW_MS;
   for (const file of segment.payloads.filter((one) => !files.has(one))) {
     for (const block of (await readBlock(file, payloadsFooter(codec, file))).blocks()) {
       const missing = block.versions.find(

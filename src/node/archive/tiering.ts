@@ -77,10 +77,17 @@ export function startTiering(options: TieringOptions): BackgroundTask {
       else await sleep(backoff(misses++, FILL_INTERVALS_MAX), signal);
     }),
   ];
-  if (cacheBytes !== undefined)
-    stops.push(
-      start('eviction', everyMs, (signal) => evictExcess({ node, state, store, cacheBytes }, signal)),
-    );
+  if (cacheBytes !== undefined) {
+    const eviction = {
+      state,
+      store,
+      cacheBytes,
+      key: node.identity.signer.verifier,
+      readFloor: node.archiveFloor.read,
+      expiryTime: node.clock.expiryTime,
+    };
+    stops.push(start('eviction', everyMs, (signal) => evictExcess(eviction, signal)));
+  }
   return { close: () => waitAtMost(GRACE_MS, Promise.all(stops.map((stop) => stop()))) };
 }
 

@@ -217,3 +217,17 @@ async function moveWal(from: string, to: string): Promise<string> {
   }
   return to;
 }
+
+export function checkArchiveGiven(
+  { sealed }: Pick<StateMachine, 'sealed'>,
+  { path, archive }: { readonly path: string; readonly archive?: object | undefined },
+): void {
+  if (archive || sealed.evictedEnd === 0) return;
+  throw new QedError(
+    'option-malformed',
+    `cannot open ${path}: its first ${sealed.evictedEnd} events are only in the archive`,
+    {
+      hint: 'Pass the --archive that this node evicted them to.',
+    },
+  );
+}

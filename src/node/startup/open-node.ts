@@ -49,6 +49,7 @@ import { openHandshakeCounters } from '../safety/disk-rollback-detector.ts';
 import { composeNode, type NodeParts } from '../compose-node.ts';
 import { type Node, type NodeOptions } from '../node.ts';
 import {
+  checkArchiveGiven,
   checkEngine,
   checkOnlyWal,
   checkOwner,
@@ -149,6 +150,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       onEvent,
     });
     opened.push(() => state.close());
+    checkArchiveGiven(state, options);
     const { release, config } = options.listeners.raft;
     const context: StartupContext = {
       path,

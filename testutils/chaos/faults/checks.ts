@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import { dataPath, type Cluster, type ClusterNode, type Program } from '../../../cmd/cluster/local/layout.ts';
 import { until } from '../../../cmd/cluster/local/node-status.ts';
+import { remoteSegments } from '../../../src/archive/remote-segments.ts';
+import { openDirectory } from '../../../src/archive/store/directory.ts';
 import { type LoggedEvent } from '../../../src/verify/logged-event.ts';
 import { openLevelStore } from '../../../src/storage/level.ts';
 import { nodeDisk } from '../../../src/storage/disk.ts';
@@ -59,7 +61,11 @@ export async function checkErasure({ cluster, load }: FaultContext): Promise<str
   }).catch((error: unknown) => {
     if (files.length === 0) throw error;
   });
-  const controls = payloads(false).slice(0, 10);
+  // Earlier payloads may be evicted.
+  const controls = [
+    ...payloads(false).slice(-10),
+    ...load.spooled.slice(-1).map((text) => Buffer.from(text)),
+  ];
   // A match in the uncompressed WAL would not show that the search can read segments.
   const segments = cluster.nodes.map((node) => join(dataPath(cluster, node), 'segments'));
   return [
@@ -88,11 +94,13 @@ export async function auditArchive(
 /** Recomputes all trees from each database. The nodes must be stopped. */
 export async function checkDatabases(cluster: Cluster): Promise<string[]> {
   const problems: string[] = [];
+  const remote = remoteSegments(openDirectory(archivePath(cluster.directory)));
   const digests = new Set<string>();
   for (const node of cluster.nodes) {
     const store = await openLevelStore(join(dataPath(cluster, node), 'db'));
     const files = diskFiles(nodeDisk, join(dataPath(cluster, node), 'segments'));
-    const report = await verifyStore(store, Number.MAX_SAFE_INTEGER, files);
+    const report = await verifyStore(store, Number.MAX_SAFE_INTEGER, files, remote);
+    if (report.evicted === 0) problems.push(`${node.nodeId} evicted no segment`);
     digests.add(`${report.size} ${report.historyDigest}`);
     problems.push(
       ...report.problems.slice(0, 5).map((problem) => `the database of ${node.nodeId}: ${problem}`),

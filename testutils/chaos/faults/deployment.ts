@@ -1,5 +1,5 @@
-// The system under test: nodes with payload storage, an archive and a small memory limit, and a
-// gateway in front of them.
+// The system under test: nodes with payload storage, an archive, a small memory limit and tiny
+// segments that they evict at once, and a gateway in front of them.
 import {
   cpSync,
   mkdirSync,
@@ -27,7 +27,7 @@ const MEMORY_MINIMUM = /bytes\s*>=\s*64\s*\*\s*UNITS\s*\.\s*M/;
 export const PRELOADED_EVENTS = 14_000;
 
 /**
- * Copies the build and lowers the minimum of --memory in the copy. With the regular minimum, the
+ * Copies the build and removes the minimum of --memory and --cache-size in the copy. With it, the
  * hyper tree would not spill to disk before the log has about 700,000 entries.
  */
 export function installProgram(directory: string): Program {
@@ -40,13 +40,14 @@ export function installProgram(directory: string): Program {
   if (files.length === 0)
     throw new Error(`cannot lower the minimum of --memory: ${MEMORY_MINIMUM.source} not found`);
   for (const path of files)
-    writeFileSync(path, readFileSync(path, 'utf8').replace(MEMORY_MINIMUM, 'bytes > 0'));
+    writeFileSync(path, readFileSync(path, 'utf8').replace(MEMORY_MINIMUM, 'bytes >= 0'));
   return [process.execPath, join(dist, 'bin', 'qed.js')];
 }
 
 export function withAllFeatures(program: Program, directory: string): Program {
   const archive = [`QED_ARCHIVE=${archivePath(directory)}`, 'QED_ARCHIVE_EVERY=1'];
-  return ['env', 'QED_STORE_EVENTS=true', 'QED_MEMORY=1M', ...archive, ...program];
+  const eviction = ['TEST_SEGMENT_LENGTH=256', 'QED_CACHE_SIZE=0M'];
+  return ['env', 'QED_STORE_EVENTS=true', 'QED_MEMORY=1M', ...archive, ...eviction, ...program];
 }
 
 export const archivePath = (directory: string): string => join(directory, 'mount', 'archive');

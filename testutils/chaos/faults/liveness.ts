@@ -10,6 +10,8 @@ import {
   untilAgree,
   untilSettled,
 } from '../../../cmd/cluster/local/node-status.ts';
+import { parseManifest } from '../../../src/archive/manifest.ts';
+import { MANIFEST } from '../../../src/archive/object-names.ts';
 import { archivePath, type Gateway } from './deployment.ts';
 import { tryRequest } from './requests.ts';
 
@@ -61,9 +63,7 @@ export async function waitForCatchUp(cluster: Cluster, gateway: Gateway): Promis
 
 export async function waitForArchive(cluster: Cluster, version: number, limitMs: number): Promise<void> {
   await until({ what: `the archive reaches version ${version}`, ...RECOVERY, limitMs }, async () => {
-    const checkpoint = await readFile(join(archivePath(cluster.directory), 'checkpoint'), 'utf8').catch(
-      () => '',
-    );
-    return Number(checkpoint.split('\n')[1]) > version ? true : undefined;
+    const manifest = await readFile(join(archivePath(cluster.directory), MANIFEST)).catch(() => undefined);
+    return manifest && parseManifest(manifest).size > version ? true : undefined;
   });
 }
