@@ -4,12 +4,14 @@
 import { hash } from 'node:crypto';
 import { ReferenceHyper } from './hyper.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { type RemoteSegments } from '../../src/storage/cold/fetch-blocks.ts';
 import { openSegments } from '../../src/storage/segments/open.ts';
 import { type SegmentFiles, type Segments } from '../../src/storage/segments/types.ts';
 import { type Store } from '../../src/storage/store.ts';
 
 export interface StoreReport {
   readonly size: number;
+  readonly evicted: number;
   readonly appliedIndex: number;
   readonly eventDigests: readonly string[];
   /** The last version of each batch. */
@@ -22,8 +24,8 @@ type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 const ENTRY = 137;
 const WIDTH = 256;
-/** Requests, record ids, gateways, the purge flag, configuration markers and segment metadata. */
-const UNCHECKED_TABLES = ['bq', 'bi', 'bg', 'bl', 'Y', 'S', 'F'].map((prefix) =>
+/** Requests, record ids, gateways, purge flag, floor, configuration markers and segment metadata. */
+const UNCHECKED_TABLES = ['bq', 'bi', 'bg', 'bl', 'bf', 'Y', 'S', 'F'].map((prefix) =>
   Buffer.from(prefix).toString('hex'),
 );
 
@@ -31,10 +33,15 @@ const UNCHECKED_TABLES = ['bq', 'bi', 'bg', 'bl', 'Y', 'S', 'F'].map((prefix) =>
  * Compares the hyper tree only after every `hyperEvery` batches, because that is slow, and always
  * after the last one. Closes the store.
  */
-export async function verifyStore(store: Store, hyperEvery = 1, files?: SegmentFiles): Promise<StoreReport> {
+export async function verifyStore(
+  store: Store,
+  hyperEvery = 1,
+  files?: SegmentFiles,
+  remote?: RemoteSegments,
+): Promise<StoreReport> {
   let segments: Segments | undefined;
   try {
-    segments = await openSegments({ store, files, hash: nativeHash });
+    segments = await openSegments({ store, files, remote, hash: nativeHash });
     const rows: Row[] = [];
     for await (const row of store.range({})) rows.push(row);
     return await verifyRows(rows, segments, hyperEvery);
@@ -60,14 +67,18 @@ async function verifyRows(
 
   const state = take('bs');
   const size = state ? Number(state.readBigUInt64BE(8)) : 0;
-  const entries = Buffer.from(segments.entries.entries(0, segments.entries.size));
-  const headers = segments.entries.headers(0, segments.entries.size).map((header) => Buffer.from(header));
+  const { entries, headers } = await readEvents(segments);
   if (entries.length !== size * ENTRY) problems.push(`${entries.length} bytes of entries for ${size} events`);
   const leaves = chunks(entries, ENTRY).map((entry) => sha256(Buffer.of(0), entry));
   for (let tile = 0; tile * WIDTH < segments.sealed.end; tile++) {
     const name = `6800${u64(tile)}`;
     if (stored.has(name)) problems.push(`sealed tile ${tile} is still in the database`);
-    stored.set(name, Buffer.from(segments.history.get(Buffer.from(name, 'hex'))!));
+    stored.set(
+      name,
+      await segments.entries.load([tile * WIDTH], () =>
+        Buffer.from(segments.history.get(Buffer.from(name, 'hex'))!),
+      ),
+    );
   }
   const historyDigest = checkTiles(leaves, stored, problems).toString('hex');
   if (state && state.subarray(16, 48).toString('hex') !== historyDigest)
@@ -84,12 +95,29 @@ async function verifyRows(
     if (!UNCHECKED_TABLES.some((prefix) => key.startsWith(prefix))) problems.push(`unexpected row: ${key}`);
   return {
     size,
+    evicted: segments.sealed.evictedEnd,
     appliedIndex: state ? Number(state.readBigUInt64BE(0)) : 0,
     eventDigests: chunks(entries, ENTRY).map((entry) => entry.toString('hex', 0, 32)),
     batchEnds,
     historyDigest,
     problems,
   };
+}
+
+async function readEvents({ entries: source }: Segments) {
+  const bundles: Buffer[] = [];
+  const headers: Buffer[] = [];
+  for (let from = 0; from < source.size; from += WIDTH) {
+    const to = Math.min(from + WIDTH, source.size);
+    await source.load(
+      Array.from({ length: to - from }, (_, i) => from + i),
+      () => {
+        bundles.push(Buffer.from(source.entries(from, to)));
+        headers.push(...source.headers(from, to).map((header) => Buffer.from(header)));
+      },
+    );
+  }
+  return { entries: Buffer.concat(bundles), headers };
 }
 
 /**
