@@ -11,7 +11,6 @@ import { holdOn } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantIdOf } from '../../protocol/tenant.ts';
 import { namedVersions } from '../../state/erasure-scope.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { nodeCodec } from '../../storage/sealed/codec-node.ts';
 import { DamageError } from '../../storage/sealed/damage.ts';
 import { type EncodedObject } from '../../storage/sealed/object.ts';
 import { encodePayloadsObjects } from '../../storage/sealed/payloads-object.ts';
@@ -147,6 +146,7 @@ export class PayloadRewriter {
 
   #rewrite(part: Part, { expiry, found = [], isAllowed = () => true }: Change): Promise<void> {
     const { state, store, publisher } = this.#options;
+    const { codec } = state.sealed;
     return publisher.update(async ({ upload }) => {
       const { size } = this.#contents();
       const objects = payloadsOf(store, part).map(authenticated);
@@ -161,7 +161,7 @@ export class PayloadRewriter {
       async function add({ descriptor, bytes }: EncodedObject): Promise<void> {
         uploaded.push({ ...descriptor, name: (await upload(descriptor, bytes)).name });
       }
-      for await (const { removed, added } of revisePayloads(nodeCodec, objects, {
+      for await (const { removed, added } of revisePayloads(codec, objects, {
         absences: { erased, withheld },
         expiry,
       })) {
@@ -170,7 +170,7 @@ export class PayloadRewriter {
       }
       const kept = found.filter(({ version }) => !erased.has(version));
       for (const [deadline, rows] of groupBy(kept, deadlineOf))
-        for await (const object of encodePayloadsObjects(nodeCodec, compressRows(nodeCodec, rows), deadline))
+        for await (const object of encodePayloadsObjects(codec, compressRows(codec, rows), deadline))
           await add(object);
       return (latest) => {
         if (!latest.segments.includes(part) || !isAllowed()) throw conflict();
