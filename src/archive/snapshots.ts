@@ -1,0 +1,106 @@
+// State snapshots in an archive: when they are published, and how they are read.
+import { QedError } from '../base/errors.ts';
+import { type Verifier } from '../crypto/vkey.ts';
+import { exportSnapshot } from '../state/snapshot/export.ts';
+import { type SegmentSource } from '../state/snapshot/install.ts';
+import { type StateMachine } from '../state/state-machine.ts';
+import {
+  decodeCatalogPage,
+  matchesRef,
+  openManifest,
+  type Contents,
+  type Manifest,
+  type ObjectRef,
+  type Part,
+  type StateSnapshot,
+} from './manifest.ts';
+import { MANIFEST } from './object-names.ts';
+import { type Publisher } from './publish/publisher.ts';
+import { type ObjectStore } from './store/object-store.ts';
+
+const PART_BYTES = 64 * 1024 * 1024;
+/** For all snapshots together. The manifest lists each part, and its size is limited. */
+const PARTS_MAX = 4_096;
+
+/** After the log has grown by a sixteenth, and by at least a segment. */
+export function isSnapshotDue(
+  { size, snapshots }: Pick<Contents, 'size' | 'snapshots'>,
+  segmentLength: number,
+): boolean {
+  const last = snapshots.at(-1)?.size ?? 0;
+  return size - last >= Math.max(segmentLength, last / 16);
+}
+
+/** The previous snapshot stays, for readers that have begun to download it. */
+export function publishSnapshot(
+  publisher: Publisher,
+  state: StateMachine,
+  { untilArchived, signal }: { untilArchived: (size: number) => Promise<void>; signal?: AbortSignal },
+): Promise<void> {
+  return publisher.update(async ({ upload }) => {
+    const parts: ObjectRef[] = [];
+    let size = 0;
+    for await (const part of exportSnapshot(state, PART_BYTES)) {
+      signal?.throwIfAborted();
+      if (parts.length === PARTS_MAX)
+        throw new QedError('store-failed', `the state snapshot exceeds ${PARTS_MAX} parts`, {
+          hint: 'New nodes and restores replay the events after the last snapshot. Consider starting another log.',
+        });
+      parts.push(await upload('state', part.bytes));
+      size = part.size ?? size;
+    }
+    await untilArchived(size);
+    const fits = (other: StateSnapshot): boolean => other.parts.length + parts.length <= PARTS_MAX;
+    return (latest) => ({
+      ...latest,
+      snapshots: [...latest.snapshots.slice(-1).filter(fits), { size, parts }],
+    });
+  });
+}
+
+export interface ArchivedSnapshots {
+  /** Newest first. */
+  readonly snapshots: readonly { readonly size: number; readonly parts: AsyncIterable<Uint8Array> }[];
+  /** The end of the archive's sealed segments. */
+  readonly sealedEnd: number;
+  readonly segments: SegmentSource;
+}
+
+/** Rejects unless `log` has signed the manifest. That key must not be revoked. */
+export async function openSnapshots(store: ObjectStore, log: Verifier): Promise<ArchivedSnapshots> {
+  let page: { readonly name: string; readonly segments: readonly Part[] } | undefined;
+
+  async function readManifest(): Promise<Manifest> {
+    const stored = await store.get(MANIFEST);
+    if (!stored) throw new QedError('not-found', `there is no archive at ${store.name}: it has no manifest`);
+    return openManifest(stored.bytes, [log]);
+  }
+
+  async function read(ref: ObjectRef): Promise<Uint8Array> {
+    const stored = await store.get(ref.name);
+    if (stored && matchesRef(stored.bytes, ref)) return stored.bytes;
+    throw new QedError('archive-damaged', `${ref.name} of ${store.name} is ${stored ? 'corrupt' : 'missing'}`);
+  }
+
+  async function* readAll(refs: readonly ObjectRef[]): AsyncGenerator<Uint8Array> {
+    for (const ref of refs) yield await read(ref);
+  }
+
+  const { snapshots, catalog } = await readManifest();
+  return {
+    snapshots: snapshots.map(({ size, parts }) => ({ size, parts: readAll(parts) })).reverse(),
+    sealedEnd: catalog.at(-1)?.end ?? 0,
+    async segments(first) {
+      // Erasure and expiry replace objects during a long download.
+      const ref = (await readManifest()).catalog.find(({ end }) => first < end);
+      if (!ref) return [];
+      if (page?.name !== ref.name) page = { name: ref.name, segments: decodeCatalogPage(await read(ref), ref) };
+      const objects = page.segments.find((segment) => segment.first === first)?.objects ?? [];
+      return objects.map(({ name, ...descriptor }) => ({
+        name,
+        descriptor,
+        read: (offset, length) => store.getRange(name, offset, length),
+      }));
+    },
+  };
+}

@@ -1,0 +1,164 @@
+// Opens a node's state machine. A new member first installs a state snapshot, from the archive to
+// spare the cluster, or else from a peer. If there is none, its catch-up replays the whole log.
+import { openSnapshots, type ArchivedSnapshots } from '../../archive/snapshots.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { QedError } from '../../base/errors.ts';
+import { backoffMs } from '../../base/retry.ts';
+import { sleep } from '../../base/sleep.ts';
+import { type Peer } from '../../consensus/peers/peer.ts';
+import { type Verifier } from '../../crypto/vkey.ts';
+import { decodeHeader } from '../../protocol/header.ts';
+import { openStateMachine } from '../../state/open-state-machine.ts';
+import {
+  completeSnapshot,
+  prepareTarget,
+  unpackSnapshot,
+  type SnapshotTarget,
+} from '../../state/snapshot/install.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
+import { type NodeEvent } from '../node.ts';
+import { payloadMatches } from '../read/payload-matches.ts';
+import { createPeerPayloads } from '../read/peer-payloads.ts';
+import { fetchRange, fetchSnapshot, peerSegments } from './transfer.ts';
+
+export interface JoinSources {
+  /** Empty unless this node may need a snapshot. */
+  readonly peers: () => Promise<readonly Peer[]>;
+  readonly archive: ObjectStore | undefined;
+  /** The node reads evicted segments from `archive`, so it need not download them. */
+  readonly evicts: boolean;
+  readonly log: Verifier;
+  readonly signal: AbortSignal;
+  readonly onEvent: (event: NodeEvent) => void;
+}
+
+/** On etcd, the members learn of a new one only at their next poll. */
+const PEER_WAIT_MS = 5_000;
+const BACKOFF = { initialMs: 100, maxMs: 10_000 };
+
+export async function openJoinedState(target: SnapshotTarget, sources: JoinSources): Promise<StateMachine> {
+  const open = () => openStateMachine({ ...target, files: target.openFiles() });
+  const stage = await prepareTarget(target);
+  const peers = stage === 'occupied' ? [] : await sources.peers();
+  if (peers.length === 0) return open();
+  const found = await findPeer(peers, sources);
+  if (stage === 'empty' && (found?.range.end === 0 || !(await unpack(target, found, sources)))) return open();
+  const ordered = found ? [...new Set([found.peer, ...peers])] : peers;
+  await complete(target, ordered, sources);
+  const state = await open();
+  try {
+    await fetchTailPayloads(state, ordered[0]!);
+  } catch (error) {
+    await state.close();
+    throw error;
+  }
+  const { size } = state.balloon;
+  if (size > 0) sources.onEvent({ kind: 'snapshot-installed', size });
+  return state;
+}
+
+interface FoundPeer {
+  readonly peer: Peer;
+  readonly range: VersionRange;
+}
+
+function report(error: unknown, { signal, onEvent }: JoinSources): void {
+  signal.throwIfAborted();
+  onEvent({ kind: 'snapshot-failed', action: 'install', error });
+}
+
+/** The first that responds. */
+async function findPeer(peers: readonly Peer[], sources: JoinSources): Promise<FoundPeer | undefined> {
+  const deadline = performance.now() + PEER_WAIT_MS;
+  const done = new AbortController();
+  const signal = AbortSignal.any([sources.signal, done.signal]);
+
+  async function ask(peer: Peer): Promise<FoundPeer> {
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return { peer, range: await fetchRange(peer, signal) };
+      } catch (error) {
+        await sleep(backoffMs(attempt, BACKOFF), signal);
+        if (signal.aborted || performance.now() > deadline) throw error;
+      }
+    }
+  }
+
+  try {
+    return await Promise.any(peers.map(ask));
+  } catch (error) {
+    report((error as AggregateError).errors[0], sources);
+    return undefined;
+  } finally {
+    done.abort();
+  }
+}
+
+async function openArchived(sources: JoinSources): Promise<ArchivedSnapshots | undefined> {
+  try {
+    return sources.archive && (await openSnapshots(sources.archive, sources.log, sources.signal));
+  } catch (error) {
+    report(error, sources);
+    return undefined;
+  }
+}
+
+async function unpack(
+  target: SnapshotTarget,
+  found: FoundPeer | undefined,
+  sources: JoinSources,
+): Promise<boolean> {
+  const archived = await openArchived(sources);
+  const candidates = archived?.snapshots.map(({ parts }) => parts) ?? [];
+  // The segments that the peer has evicted must come from the archive.
+  if (found && (sources.evicts || found.range.first <= (archived?.sealedEnd ?? 0)))
+    candidates.push(fetchSnapshot(found.peer, sources.signal));
+  for (const parts of candidates) {
+    try {
+      await unpackSnapshot(target, parts);
+      return true;
+    } catch (error) {
+      report(error, sources);
+    }
+  }
+  return false;
+}
+
+/** Retries indefinitely, because a replay would need the same segments. */
+async function complete(target: SnapshotTarget, peers: readonly Peer[], sources: JoinSources): Promise<void> {
+  const { evicts, signal, onEvent } = sources;
+  const fromPeers = peers.map((peer) => peerSegments(peer, signal));
+  for (let attempt = 0; (await prepareTarget(target)) === 'unpacked'; attempt++) {
+    const archived = await openArchived(sources);
+    try {
+      await completeSnapshot(target, {
+        sources: archived ? [archived.segments, ...fromPeers] : fromPeers,
+        from: evicts && archived ? archived.sealedEnd : 0,
+        onProgress: (progress) => onEvent({ kind: 'catch-up-progress', ...progress }),
+      });
+    } catch (error) {
+      if (error instanceof QedError && ['store-closed', 'node-removed'].includes(error.code)) throw error;
+      report(error, sources);
+      await sleep(backoffMs(attempt, BACKOFF), signal);
+    }
+  }
+}
+
+/** Those that the peer does not supply stay withheld, and the running node fetches them. */
+async function fetchTailPayloads(state: StateMachine, peer: Peer): Promise<void> {
+  const { entries, payloads, sealed } = state;
+  const fetchPage = createPeerPayloads({ peers: () => [peer] }, () => performance.now());
+  for (let from = sealed.end; from < entries.size;) {
+    const { rows, next } = await fetchPage(from, entries.size);
+    for (const row of rows) {
+      const { version } = row;
+      if (version < from || version >= next || !payloadMatches({ hash: sealed.codec.hash, state }, row)) continue;
+      const { expiresAt } = decodeHeader(entries.header(version))!;
+      page.push({ ...row, time: entries.time(version), expiresAt });
+    }
+    payloads.add(page);
+    await state.flush();
+    from = next;
+  }
+}

@@ -1,0 +1,40 @@
+// Publishes state snapshots while this node writes the archive.
+import { type Publisher } from '../../archive/publish/publisher.ts';
+import { isSnapshotDue, publishSnapshot } from '../../archive/snapshots.ts';
+import { backoffMs } from '../../base/retry.ts';
+import { repeat, sleep } from '../../base/sleep.ts';
+import { type BackgroundTask, type NodeContext } from '../node.ts';
+
+const BACKOFF_MS_MAX = 6 * 3_600_000;
+
+export function startSnapshots(
+  publisher: Publisher,
+  { state, health, onEvent }: NodeContext,
+  everyMs: number,
+): BackgroundTask {
+  let failures = 0;
+
+  async function round(signal: AbortSignal): Promise<void> {
+    async function untilArchived(size: number): Promise<void> {
+      // If this node is no longer the writer, the commit fails.
+      while (publisher.contents && publisher.contents.size < size) {
+        await sleep(everyMs, signal);
+        signal.throwIfAborted();
+      }
+    }
+
+    const { contents } = publisher;
+    if (!contents || !health.status().isStateUsable) return;
+    if (!isSnapshotDue(contents, state.sealed.segmentLength)) return;
+    try {
+      await publishSnapshot(publisher, state, { untilArchived, signal });
+      failures = 0;
+    } catch (error) {
+      if (signal.aborted) return;
+      onEvent({ kind: 'snapshot-failed', action: 'publish', error: health.reportReadError(error) });
+      await sleep(backoffMs(failures++, { initialMs: everyMs, maxMs: BACKOFF_MS_MAX }), signal);
+    }
+  }
+
+  return { close: repeat(everyMs, round) };
+}
