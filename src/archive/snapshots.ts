@@ -67,16 +67,18 @@ export interface ArchivedSnapshots {
 }
 
 /** Rejects unless `log` has signed the manifest. That key must not be revoked. */
-export async function openSnapshots(store: ObjectStore, log: Verifier): Promise<ArchivedSnapshots> {
+export async function openSnapshots(store: ObjectStore, log: Verifier, signal?: AbortSignal): Promise<ArchivedSnapshots> {
   let page: { readonly name: string; readonly segments: readonly Part[] } | undefined;
 
   async function readManifest(): Promise<Manifest> {
+    signal?.throwIfAborted();
     const stored = await store.get(MANIFEST);
     if (!stored) throw new QedError('not-found', `there is no archive at ${store.name}: it has no manifest`);
     return openManifest(stored.bytes, [log]);
   }
 
   async function read(ref: ObjectRef): Promise<Uint8Array> {
+    signal?.throwIfAborted();
     const stored = await store.get(ref.name);
     if (stored && matchesRef(stored.bytes, ref)) return stored.bytes;
     throw new QedError('archive-damaged', `${ref.name} of ${store.name} is ${stored ? 'corrupt' : 'missing'}`);

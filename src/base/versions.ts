@@ -6,7 +6,7 @@ import { QedError } from './errors.ts';
 /** Entries, proofs and the archive, as defined in docs/reference/spec.md. */
 export const PROOF_VERSION = 2;
 /** The layout of a data directory, and of the keys in etcd. */
-const STORAGE_VERSION = 2;
+export const STORAGE_VERSION = 2;
 /**
  * Replicated records and peer requests. A release that adds or changes one raises this number, and
  * uses the change only once the cluster version has reached it (node/cluster-version.ts).

@@ -20,6 +20,8 @@ export type ClusterEvent =
 export interface NodeHooks {
   /** The database has applied everything up to this index. */
   readonly appliedIndex: number;
+  /** The node begins with a catch-up, without asking the engine for records. */
+  readonly isImporting?: boolean | undefined;
   /** The last applied record that appended entries. Undefined while the log is empty. */
   readonly lastRecord?: LastRecord | undefined;
   /** Handles peer requests. Resolves with undefined for an unknown path. */

@@ -32,6 +32,7 @@ import {
 import { startReadiness, type Readiness } from './readiness.ts';
 import { openPipeline, type Pipeline } from './write/pipeline.ts';
 import { createSnapshotSigner } from './read/snapshot-signer.ts';
+import { snapshotService } from './snapshot/transfer.ts';
 import { type Tracing } from './tracing.ts';
 import {
   type Node,
@@ -89,6 +90,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   });
   const log = await parts.openLog({
     appliedIndex: state.position,
+    isImporting: state.isImporting,
     flush: () => state.flush({ durable: true }),
     serve: (path) => servePeer(services, path),
     accepts: (record) => !!runtime.clocks && acceptsForwarded(runtime.clocks, record),
@@ -145,6 +147,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     clusterVersionService(context),
     sealingService(context),
   );
+  services.push(snapshotService(context));
   // Last, because it rejects any path while this node is catching up.
   services.push(catchUpService(context));
 

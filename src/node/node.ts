@@ -49,6 +49,9 @@ export type NodeEvent =
   /** Progress in fetching entries from a peer. */
   | { readonly kind: 'catch-up-progress'; readonly versions: number; readonly of: number }
   | { readonly kind: 'caught-up' }
+  | { readonly kind: 'snapshot-installed'; readonly size: number }
+  /** The node retries, uses another source or replays the log. */
+  | { readonly kind: 'snapshot-failed'; readonly action: 'install' | 'publish'; readonly error: unknown }
   /** Catch-up is retried. */
   | { readonly kind: 'catch-up-failed'; readonly error: unknown }
   /** Appends have stalled for this reason. Undefined when the reason no longer applies. */

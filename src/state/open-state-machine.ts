@@ -74,6 +74,10 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   const { store, hash, recordWindow = RECORD_WINDOW } = options;
   let clusterVersion = readU64(store.get(VERSION_KEY) ?? new Uint8Array(0)) ?? PEER_VERSION_MIN;
   checkClusterVersion(clusterVersion);
+  if (store.get(INSTALLING_KEY))
+    throw new QedError('node-mismatch', 'cannot open the database: a state snapshot is partly installed', {
+      hint: 'Repeat the interrupted command, with --join-addr if the node was joining.',
+    });
   const storage = await openStorage(options);
   const { writeBuffer, entries, balloon, hyperStore, tables, payloads, tenantOf, flush, range, durable } =
     storage;
@@ -431,6 +435,8 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     skipTo,
     prepare,
     prefetch: hyperStore.prefetch,
+    pinTreeFiles: hyperStore.pinTreeFiles,
+    rows: () => range({}),
     imagedSize: hyperStore.imagedSize,
     imageTrees: hyperStore.imageTrees,
     keysPerGib: hyperStore.keysPerGib,
@@ -485,8 +491,10 @@ export const storedPosition = (store: StateMachineOptions['store']): number =>
 const VERSION_KEY = Uint8Array.of(0x62, 0x76);
 const FLOOR_KEY = Uint8Array.of(0x62, 0x66);
 const POSITION_KEY = Uint8Array.of(0x62, 0x70);
-const IMPORTING_KEY = Uint8Array.of(0x62, 0x61);
-const DIVERGED_KEY = Uint8Array.of(0x62, 0x64);
+/** Set while a state snapshot is installed (snapshot/install.ts). */
+export const INSTALLING_KEY = Uint8Array.of(0x62, 0x6e);
+export const IMPORTING_KEY = Uint8Array.of(0x62, 0x61);
+export const DIVERGED_KEY = Uint8Array.of(0x62, 0x64);
 
 function readDivergence(text: Uint8Array | undefined): QedError | undefined {
   return text && diverged(decodeUtf8(text) ?? 'the stored reason is unreadable');

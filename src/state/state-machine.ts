@@ -188,5 +188,8 @@ export interface StateMachine extends Pick<OpenedHyper, 'imagedSize' | 'imageTre
   readonly batchEnd: (version: number) => Promise<number>;
   /** How many events the records up to `index` have added. Unknown before the start. */
   readonly eventsBy: (index: number) => number | undefined;
+  /** For state snapshots: all rows of the database after one record, and the files of the trees. */
+  readonly rows: () => ReturnType<Store['range']>;
+  readonly pinTreeFiles: OpenedHyper['pinTreeFiles'];
   readonly close: () => Promise<void>;
 }

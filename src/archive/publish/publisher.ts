@@ -1,11 +1,11 @@
 // Runs the publishing protocol (manifest-writer.ts) against a store. It has no timers. Uploads run
 // concurrently, so that a large one does not delay new events; commits run one at a time.
-import { randomBytes } from 'node:crypto';
+import { randomBytes, subtle } from 'node:crypto';
 import { QedError } from '../../base/errors.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { type LogSigner } from '../../crypto/signer.ts';
-import { refOf, type Contents, type ObjectRef, type Part } from '../manifest.ts';
+import { type Contents, type ObjectRef, type Part } from '../manifest.ts';
 import { checkpointName, type ObjectClass } from '../object-names.ts';
 import { type LockClass, type ObjectStore } from '../store/object-store.ts';
 import { runSteps, storeEffects, type Effects, type LogEffects, type Steps } from './effects.ts';
@@ -182,7 +182,10 @@ function newTenure() {
 
 function transactionOf(upload: Upload): Transaction {
   return {
-    upload: async (of, bytes) =>
-      refOf(await upload(of, bytes, typeof of === 'string' ? undefined : of.kind), bytes),
+    async upload(of, bytes) {
+      const name = await upload(of, bytes, typeof of === 'string' ? undefined : of.kind);
+      // In the thread pool, because hashing a part of a snapshot would stall appends.
+      return { name, length: bytes.length, sha256: new Uint8Array(await subtle.digest('SHA-256', bytes)) };
+    },
   };
 }

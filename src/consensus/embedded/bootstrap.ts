@@ -26,6 +26,8 @@ export interface BootstrapOptions {
   readonly start: 'found' | 'continue' | 'resume' | JoinResponse;
   /** The database has applied everything up to this index. */
   readonly appliedIndex: number;
+  /** The database is about to receive later records from a peer. */
+  readonly isImporting?: boolean | undefined;
 }
 
 const BOOTSTRAP_ID = 1;
@@ -45,7 +47,7 @@ const blank: Omit<MembershipSnapshot, 'id'> = {
 export async function loadMemberState(
   wal: WriteAheadLog,
   self: NodeRecord,
-  { directory, start, appliedIndex }: BootstrapOptions,
+  { directory, start, appliedIndex, isImporting = false }: BootstrapOptions,
 ): Promise<MembershipSnapshot> {
   if (!isEmpty(wal)) {
     const memberState = checkMemberState(wal, self, directory);
@@ -53,7 +55,7 @@ export async function loadMemberState(
     return memberState;
   }
   if (start === 'continue') return bootstrapCluster(wal, self, appliedIndex);
-  if (typeof start === 'object') return joinCluster(wal, start, appliedIndex);
+  if (typeof start === 'object') return joinCluster(wal, start, appliedIndex, isImporting);
   if (start === 'resume' || appliedIndex > 0)
     throw new QedError('store-corrupt', `cannot resume this node: no WAL found in ${directory}`, {
       hint: 'Check --raftpath, or rejoin the cluster with --join-addr. Creating a new log requires an empty --path.',
@@ -135,14 +137,15 @@ async function bootstrapCluster(
   return memberState;
 }
 
-/** The database may exist already, if only the log was lost. */
+/** The database may exist already: from a state snapshot, or if only the log was lost. */
 async function joinCluster(
   wal: WriteAheadLog,
   joined: JoinResponse,
   appliedIndex: number,
+  isCatchingUp: boolean,
 ): Promise<MembershipSnapshot> {
   const { id, members } = checkJoinResponse(JSON.parse(formatJson(joined)));
-  const memberState = { ...blank, id, seeds: members, floor: { database: appliedIndex, log: 0 } };
+  const memberState = { ...blank, id, isCatchingUp, seeds: members, floor: { database: appliedIndex, log: 0 } };
   await wal.append([], undefined, formatMemberState(memberState));
   return memberState;
 }

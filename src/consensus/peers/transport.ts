@@ -1,12 +1,13 @@
 // Peer transport: the server (peer-server.ts), an outbound stream per peer (peer-stream.ts) and
 // unary requests. Faults are injected at this layer (fault-injection.ts).
+import { type KeyObject } from 'node:crypto';
 import { request as httpRequest, type RequestOptions } from 'node:http';
 import { sleep } from '../../base/sleep.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { readLimited } from '../../base/read-limited.ts';
 import { QedError } from '../../base/errors.ts';
 import { createFaults, type Fault } from './fault-injection.ts';
-import { connectTo } from './mutual-tls.ts';
+import { connectTo, createCredentials } from './mutual-tls.ts';
 import { createConnectionPool } from './connection-pool.ts';
 import { type MemberRecord } from './members.ts';
 import { type FetchOptions, type Peer } from './peer.ts';
@@ -136,6 +137,12 @@ export function connectAs(
       sendOnce({ credentials, ownId }, to, what, stop),
     ),
   );
+}
+
+/** The peers of a member whose engine is not open yet. */
+export function connectToOthers(ownId: number, nodeKey: KeyObject, members: readonly MemberRecord[]): Peer[] {
+  const credentials = createCredentials(nodeKey);
+  return members.filter(({ id }) => id !== ownId).map((member) => connectAs(ownId, credentials, member));
 }
 
 function peerOf({ nodeId }: MemberRecord, request: (what: PeerRequest) => Promise<Uint8Array>): Peer {

@@ -10,6 +10,7 @@ import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
+import { startSnapshots } from '../snapshot/publish.ts';
 import { startPublishLoop, type PublishLoop } from './publish-loop.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation } from './startup-checks.ts';
@@ -81,6 +82,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       newest = published;
       const { monotonic = () => performance.now() } = context;
       const round = createSchedule({ publisher, log, everyMs, monotonic });
+      tasks.push(startSnapshots(publisher, context, everyMs));
       loop = startPublishLoop({ ...options, publisher, round });
       tasks.push(startTiering({ ...options, publisher }));
     },

@@ -17,6 +17,7 @@ import {
 } from '../../state/snapshot/install.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
+import { type NewPayload } from '../../storage/segments/types.ts';
 import { type NodeEvent } from '../node.ts';
 import { payloadMatches } from '../read/payload-matches.ts';
 import { createPeerPayloads } from '../read/peer-payloads.ts';
@@ -151,6 +152,7 @@ async function fetchTailPayloads(state: StateMachine, peer: Peer): Promise<void>
   const fetchPage = createPeerPayloads({ peers: () => [peer] }, () => performance.now());
   for (let from = sealed.end; from < entries.size;) {
     const { rows, next } = await fetchPage(from, entries.size);
+    const page: NewPayload[] = [];
     for (const row of rows) {
       const { version } = row;
       if (version < from || version >= next || !payloadMatches({ hash: sealed.codec.hash, state }, row)) continue;

@@ -13,6 +13,7 @@ import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engi
 import { type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
 import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
+import { type Peer } from '../../consensus/peers/peer.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import { stateOf } from './directory-state.ts';
@@ -20,14 +21,15 @@ import { hasIdentity, type Identity } from './identity.ts';
 import { type FoundCluster, type JoinContext, type JoinOptions } from './join.ts';
 import { COUNTERS_FILE } from '../safety/disk-rollback-detector.ts';
 
-/** The inputs for opening an engine, once the node's data is open. */
+/** The inputs for opening an engine, once the node's database is open. */
 export interface StartupContext {
   /** The data directory. */
   readonly path: string;
   readonly raftPath: string;
   readonly identity: Identity;
   readonly self: Self;
-  readonly state: StateMachine;
+  /** The applied index of the database. */
+  readonly position: number;
   /** host:port for other nodes. */
   readonly listen: string;
   readonly beforeListening: () => Promise<void>;
@@ -45,7 +47,9 @@ export interface StartupContext {
 
 /** An engine that is ready to be opened. */
 export interface EngineOpener {
-  readonly openLog: (hooks: NodeHooks) => Promise<ClusterEngine>;
+  readonly openLog: (hooks: NodeHooks, state: StateMachine) => Promise<ClusterEngine>;
+  /** The members from which an empty node should copy a state snapshot. */
+  readonly peers: () => Promise<readonly Peer[]>;
   /** The engine's local directory. */
   readonly folder: string;
   /** True for a new member, for which no peer has state. */

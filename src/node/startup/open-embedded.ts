@@ -1,6 +1,7 @@
 // Opens the embedded engine: bootstraps, joins or resumes a cluster.
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { openEmbeddedEngine, type EmbeddedEngineOptions } from '../../consensus/embedded/cluster.ts';
+import { connectToOthers } from '../../consensus/peers/transport.ts';
 import { isRestored, type StartupContext, type EngineOpener } from './data-directory.ts';
 import { stateOf, writeState } from './directory-state.ts';
 import { hasIdentity } from './identity.ts';
@@ -8,12 +9,16 @@ import { joinCluster } from './join.ts';
 
 export async function prepareEmbedded(context: StartupContext): Promise<EngineOpener> {
   const { raftPath, self, identity, listen, beforeListening } = context;
+  const { nodeKey, logKey } = identity;
   const start = await chooseStart(context);
   return {
     folder: raftPath,
     isNew: start !== 'resume',
+    peers() {
+      if (typeof start !== 'object') return Promise.resolve([]);
+      return Promise.resolve(connectToOthers(start.id, nodeKey, start.members));
+    },
     openLog(hooks) {
-      const { nodeKey, logKey } = identity;
       const own = { directory: raftPath, self, nodeKey, logKey, listen, beforeListening, start };
       return openEmbeddedEngine({ ...own, ...hooks });
     },

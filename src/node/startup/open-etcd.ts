@@ -16,6 +16,7 @@ import {
 } from '../../consensus/etcd/registration.ts';
 import { openEtcdEngine, type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
 import { dataLossError } from '../../consensus/etcd/record-reader.ts';
+import { connectToOthers } from '../../consensus/peers/transport.ts';
 import { QedError } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { nodeDisk } from '../../storage/disk.ts';
@@ -38,7 +39,7 @@ const PAUSE_MS = 1_000;
 const ID_BYTES = 16;
 
 export async function prepareEtcd(context: StartupContext): Promise<EngineOpener> {
-  const { path, etcd, self, identity, listen, beforeListening, state } = context;
+  const { path, etcd, self, identity, listen, beforeListening } = context;
   const { nodeKey } = identity;
   if (!etcd) throw new QedError('option-malformed', 'the etcd engine requires --etcd-endpoints');
   const target = etcdTarget(etcd, identity);
@@ -49,7 +50,13 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
   return {
     folder,
     isNew: !isResumed,
-    async openLog(hooks) {
+    async peers() {
+      const view = await inspectEtcd(target);
+      // While etcd has every record, the log is small.
+      if (!view || entered.life.base + view.compacted === 0) return [];
+      return connectToOthers(entered.id, nodeKey, view.members);
+    },
+    async openLog(hooks, state) {
       const own = { ...target, entered, self, nodeKey, listen, beforeListening };
       const unlock = await nodeDisk.lock(join(folder, 'lock'));
       try {
@@ -74,7 +81,7 @@ async function register(
   target: EtcdTarget,
   before: Registration | undefined,
 ): Promise<Registration> {
-  const { path, self, identity, state, joinContext } = context;
+  const { path, self, identity, position, joinContext } = context;
   const node = { ...self, nodeKey: publicKeyOf(identity.nodeKey) };
   // A node that was on etcd may lack acknowledged records, so only `recover` continues from it.
   // A node that has found a cluster waits for its log.
@@ -83,9 +90,9 @@ async function register(
     try {
       const life = await findEpoch(target);
       // An equal base means that an interrupted start of this directory bootstrapped the cluster.
-      if (life && isRestored(path) && life.base !== state.position) throw restoredCannotJoin(path, 'in etcd');
-      if (canBootstrap && !life && state.position === 0) context.checkBootstrap();
-      const entered = await registerInEtcd({ ...target, node, appliedIndex: state.position, canBootstrap });
+      if (life && isRestored(path) && life.base !== position) throw restoredCannotJoin(path, 'in etcd');
+      if (canBootstrap && !life && position === 0) context.checkBootstrap();
+      const entered = await registerInEtcd({ ...target, node, appliedIndex: position, canBootstrap });
       if (entered) {
         await writeRegistration(path, entered);
         return entered;

@@ -11,5 +11,6 @@ export const hyperInMemory: OpenHyper = (view, { onEvent, readHeaders }) =>
     imagedSize: () => 0,
     imageTrees: () => Promise.resolve(),
     keysPerGib: () => 0,
+    pinTreeFiles: () => ({ read: () => [], close: () => undefined }),
     close: () => Promise.resolve(),
   });

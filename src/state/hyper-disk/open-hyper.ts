@@ -16,6 +16,7 @@ import { type HyperTree } from '../../trees/hyper/tree.ts';
 import { LabelIndex } from '../chains/label-index.ts';
 import { versionsFrom } from '../payloads.ts';
 import { checkRoot, hyperReplay, indexReplay, type ReadHeaders, type TreeReplay } from '../rebuild-hyper.ts';
+import { INDEX_DIRECTORY, pinTreeFiles, type PinnedFiles } from './tree-files.ts';
 import { type HyperTuning, quarantine, TreeStore } from './tree-store.ts';
 
 /** Events that an operator should know about. */
@@ -52,6 +53,7 @@ export interface OpenedHyper {
   readonly imageTrees: () => Promise<void>;
   /** Keys in both trees per GiB of their memory limit. Inserts slow down as it grows. */
   readonly keysPerGib: () => number;
+  readonly pinTreeFiles: () => PinnedFiles;
   readonly close: () => Promise<void>;
 }
 
@@ -76,8 +78,6 @@ function memoryByDefault(): number {
 
 /** The rest of the budget is for copy-on-write during images, and for eviction buffers. */
 const TREES_SHARE = 2 / 3;
-
-const INDEX_DIRECTORY = 'index';
 
 /** Stores both trees under a directory. `memory` is their combined budget in bytes. */
 export function hyperOnDisk(path: string, memory = memoryByDefault(), tuning = TUNING): OpenHyper {
@@ -202,6 +202,8 @@ class StoredTrees implements OpenedHyper {
 
   readonly keysPerGib = (): number =>
     (this.hyper.size + this.index.tree.size) / (this.#options.memory / TREES_SHARE / 2 ** 30);
+
+  readonly pinTreeFiles = (): PinnedFiles => pinTreeFiles(this.#options.path);
 
   readonly close = async (): Promise<void> => {
     await Promise.all(this.#trees.map(({ store }) => store.close()));

@@ -160,7 +160,8 @@ async function downloadSegment(sealed: SealedSegments, sources: readonly Segment
 
 /** Opening compares the tiles and the last entry with the history digest, and both trees with it. */
 async function checkRoots(target: SnapshotTarget): Promise<void> {
-  const store: Store = { ...target.store, close: () => Promise.resolve() };
+  // The mark stays until the check has passed.
+  const store: Store = { ...target.store, get: (key) => (equalBytes(key, INSTALLING_KEY) ? undefined : target.store.get(key)), close: () => Promise.resolve() };
   try {
     await (await openStateMachine({ ...target, store, files: target.openFiles() })).close();
   } catch (error) {

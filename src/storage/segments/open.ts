@@ -37,7 +37,7 @@ export interface SegmentsOptions {
   readonly systemPayload?: (version: number) => Uint8Array | undefined;
 }
 
-const SEGMENT_NAME = /^\d+(-\d+)?\.(entries|payloads)$/;
+export const SEGMENT_NAME = /^\d+(-\d+)?\.(entries|payloads)$/;
 
 export async function openSegments({
   store,
