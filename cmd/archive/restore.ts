@@ -16,6 +16,11 @@ const options = {
   },
   path: { alias: 'p', type: 'string', default: './qed-data', describe: 'New data directory' },
   trust: { ...trustOption, demandOption: true },
+  download: {
+    type: 'boolean',
+    default: true,
+    describe: 'Download all segments; with --no-download the node reads old ones from --archive',
+  },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   ...payloadOptions,
   ...locationOptions,
@@ -27,7 +32,7 @@ export const restoreCommand: Command<typeof options> = {
   options,
   positional: (command) =>
     command.epilogue(
-      'Verifies every entry and rebuilds both trees. To resume an interrupted restore, repeat the command.\n\n' +
+      'Installs the newest state snapshot, and verifies and replays the later entries. To resume an interrupted restore, repeat the command.\n\n' +
         'An archive can lag behind its log, so the directory is read-only. To continue the log, use qed recover.\n\n' +
         'Exit codes: 0 restored, 1 rejected, 2 incomplete, 64 usage error.',
     ),
@@ -48,6 +53,7 @@ export const restoreCommand: Command<typeof options> = {
         tables: TABLES,
         files,
         skipsPayloads: !flags.events,
+        leavesSegments: !flags.download,
         now: context.now,
         path,
         log,
@@ -58,6 +64,7 @@ export const restoreCommand: Command<typeof options> = {
       bar.stop();
       const { size, note, before, payloads } = restored;
       const lines = [
+        ...restored.skipped.map((reason) => `ATTENTION: skipped a state snapshot: ${reason}.`),
         'The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.',
       ];
       printVerdict(

@@ -113,6 +113,15 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
     case 'catch-up-progress':
       logger.debug(`fetched ${event.versions} of ${event.of} events`);
       return;
+    case 'snapshot-installing':
+      logger.info('installing a state snapshot; the node starts serving afterwards');
+      return;
+    case 'snapshot-installed':
+      logger.info(`installed a state snapshot of ${event.size} events`);
+      return;
+    case 'snapshot-failed':
+      logger.warn({ err: event.error }, `could not ${event.action} a state snapshot`);
+      return;
     case 'caught-up':
       logger.info('caught up with the others');
       return;

@@ -28,7 +28,9 @@ export function copyVerdict(
     ...(scope === 'payloads' ? [payloadsCheck(payloads)] : []),
   ]);
   const notChecked = [
-    ...(from > 0 ? [`the first ${from} entries and their payloads, which an earlier run copied`] : []),
+    ...(from > 0
+      ? [`the first ${from} entries and their payloads, which an earlier run or a state snapshot supplied`]
+      : []),
     ...NOT_CHECKED[scope],
     ...(isReplayed ? [] : ['the map, labels and other rules that a restore also checks: use qed audit']),
     `whether the log has more than ${size} entries`,

@@ -4,18 +4,9 @@ import { type Verifier } from '../crypto/vkey.ts';
 import { exportSnapshot } from '../state/snapshot/export.ts';
 import { type SegmentSource } from '../state/snapshot/install.ts';
 import { type StateMachine } from '../state/state-machine.ts';
-import {
-  decodeCatalogPage,
-  matchesRef,
-  openManifest,
-  type Contents,
-  type Manifest,
-  type ObjectRef,
-  type Part,
-  type StateSnapshot,
-} from './manifest.ts';
-import { MANIFEST } from './object-names.ts';
+import { matchesRef, type Contents, type ObjectRef, type Part, type StateSnapshot } from './manifest.ts';
 import { type Publisher } from './publish/publisher.ts';
+import { readCatalogPage, readManifest } from './read/layout.ts';
 import { type ObjectStore } from './store/object-store.ts';
 
 const PART_BYTES = 64 * 1024 * 1024;
@@ -67,36 +58,37 @@ export interface ArchivedSnapshots {
 }
 
 /** Rejects unless `log` has signed the manifest. That key must not be revoked. */
-export async function openSnapshots(store: ObjectStore, log: Verifier, signal?: AbortSignal): Promise<ArchivedSnapshots> {
+export async function openSnapshots(
+  store: ObjectStore,
+  log: Verifier,
+  signal?: AbortSignal,
+): Promise<ArchivedSnapshots> {
   let page: { readonly name: string; readonly segments: readonly Part[] } | undefined;
-
-  async function readManifest(): Promise<Manifest> {
-    signal?.throwIfAborted();
-    const stored = await store.get(MANIFEST);
-    if (!stored) throw new QedError('not-found', `there is no archive at ${store.name}: it has no manifest`);
-    return openManifest(stored.bytes, [log]);
-  }
 
   async function read(ref: ObjectRef): Promise<Uint8Array> {
     signal?.throwIfAborted();
     const stored = await store.get(ref.name);
     if (stored && matchesRef(stored.bytes, ref)) return stored.bytes;
-    throw new QedError('archive-damaged', `${ref.name} of ${store.name} is ${stored ? 'corrupt' : 'missing'}`);
+    throw new QedError(
+      'archive-damaged',
+      `${ref.name} of ${store.name} is ${stored ? 'corrupt' : 'missing'}`,
+    );
   }
 
   async function* readAll(refs: readonly ObjectRef[]): AsyncGenerator<Uint8Array> {
     for (const ref of refs) yield await read(ref);
   }
 
-  const { snapshots, catalog } = await readManifest();
+  const { snapshots, catalog } = await readManifest(store, log);
   return {
     snapshots: snapshots.map(({ size, parts }) => ({ size, parts: readAll(parts) })).reverse(),
     sealedEnd: catalog.at(-1)?.end ?? 0,
     async segments(first) {
+      signal?.throwIfAborted();
       // Erasure and expiry replace objects during a long download.
-      const ref = (await readManifest()).catalog.find(({ end }) => first < end);
+      const ref = (await readManifest(store, log)).catalog.find(({ end }) => first < end);
       if (!ref) return [];
-      if (page?.name !== ref.name) page = { name: ref.name, segments: decodeCatalogPage(await read(ref), ref) };
+      if (page?.name !== ref.name) page = { name: ref.name, segments: await readCatalogPage(store, ref) };
       const objects = page.segments.find((segment) => segment.first === first)?.objects ?? [];
       return objects.map(({ name, ...descriptor }) => ({
         name,

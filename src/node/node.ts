@@ -49,6 +49,7 @@ export type NodeEvent =
   /** Progress in fetching entries from a peer. */
   | { readonly kind: 'catch-up-progress'; readonly versions: number; readonly of: number }
   | { readonly kind: 'caught-up' }
+  | { readonly kind: 'snapshot-installing' }
   | { readonly kind: 'snapshot-installed'; readonly size: number }
   /** The node retries, uses another source or replays the log. */
   | { readonly kind: 'snapshot-failed'; readonly action: 'install' | 'publish'; readonly error: unknown }

@@ -79,6 +79,8 @@ export interface RecoverOptions extends Omit<HeadSources, 'archive'>, Pick<Resto
   readonly acceptsDataLoss?: boolean | undefined;
   /** Reports the plan without requiring consent, and leaves the node's files untouched. */
   readonly isDryRun?: boolean | undefined;
+  /** If set, and `from` is `archive`, the segments of a state snapshot are not downloaded. */
+  readonly cacheBytes?: number | undefined;
   readonly memory?: number | undefined;
   readonly now: () => number;
 }
@@ -200,8 +202,21 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
     });
   const log = openHead(trustRoot, head ?? (await readCheckpoint(files)), 'stored').key;
   if (isRevokedKey(formatVkey(log), context) && head === undefined) throw headRequired();
-  const { now, disk, onProgress } = context;
-  await restore({ tables: TABLES, files, path, log, hash, head, now, disk, onProgress });
+  const { now, disk, memory, onProgress } = context;
+  const leavesSegments = context.cacheBytes !== undefined && context.archive?.name === files.name;
+  await restore({
+    tables: TABLES,
+    files,
+    path,
+    log,
+    hash,
+    head,
+    now,
+    disk,
+    memory,
+    leavesSegments,
+    onProgress,
+  });
 }
 
 async function planRecovery(state: StateMachine, vkey: string, context: Context) {

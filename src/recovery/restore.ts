@@ -1,6 +1,6 @@
-// Restores a data directory from an archive. Entries are read from verified tiles and replayed
-// with their headers, and must reproduce the links and roots of the log. An interrupted
-// restore can be resumed.
+// Restores a data directory from an archive. After the state snapshot, if any, entries are read from
+// verified tiles and replayed with their headers, and must reproduce the links and roots of the
+// log. An interrupted restore can be resumed.
 //
 // An archive contains no keys, record order or idempotency keys. The restored node bootstraps a new
 // cluster, which is read-only: only a recovery, under a new key, may append to the restored data.
@@ -35,6 +35,10 @@ import { NO_PAYLOADS, openPrivateReaders } from '../archive/private-reader.ts';
 import { createAccounting, eventsIn, type PrivateSource } from '../archive/private-source.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
 import { nodeDisk, type Disk } from '../storage/disk.ts';
+import { isArchiveFiles } from '../archive/open-archive.ts';
+import { remoteSegments } from '../archive/remote-segments.ts';
+import { type ObjectStore } from '../archive/store/object-store.ts';
+import { restoreSnapshot } from './restore-snapshot.ts';
 import { isOwed } from '../node/read/withheld-payloads.ts';
 
 export interface RestoreOptions {
@@ -49,6 +53,11 @@ export interface RestoreOptions {
   readonly hash: Hash;
   /** A checkpoint to restore instead of the archive's own, which is then not trusted. */
   readonly head?: string | undefined;
+  /** Ignores state snapshots. `head` and `skipsPayloads` imply it. */
+  readonly replays?: boolean | undefined;
+  /** The segments of a state snapshot stay in the archive, which the node then requires. */
+  readonly leavesSegments?: boolean | undefined;
+  readonly memory?: number | undefined;
   readonly disk?: Disk | undefined;
   readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
   readonly onDamage?: ((error: QedError) => void) | undefined;
@@ -59,8 +68,10 @@ export interface Restored {
   readonly size: number;
   /** The checkpoint that the data was verified against. */
   readonly note: string;
-  /** Events already imported by an interrupted restore. */
+  /** Events already imported by an interrupted restore, or from a state snapshot. */
   readonly before: number;
+  /** Why state snapshots could not be used. */
+  readonly skipped: readonly string[];
   /** Covers this run, and the payloads that an earlier run could not obtain. */
   readonly payloads: PayloadCounts;
 }
@@ -82,20 +93,11 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     newestTree: (version?: number) => openNewestTree({ files, log, hash }, tree, version),
   };
   const options = { ...given, source, counts: emptyCounts(), now: given.now ?? Date.now };
-  const wasComplete = await begin(path, vkey);
-  const store = await openLevelStore(join(path, 'db'));
-  const state = await openStateMachine({
-    tables: options.tables,
-    store,
-    files: diskFiles(given.disk ?? nodeDisk, join(path, 'segments')),
-    hash,
-    openHyper: hyperOnDisk(join(path, 'hyper')),
-    durable: false,
-    ...(options.onEvent ? { onEvent: options.onEvent } : {}),
-  }).catch(async (error: unknown) => {
-    await store.close();
-    throw error;
-  });
+  const replays = given.replays === true || given.skipsPayloads === true || given.head !== undefined;
+  const archive = !replays && isArchiveFiles(files) ? files.store : undefined;
+  const wasComplete = await begin(path, vkey, archive !== undefined);
+  const mark = (): Promise<void> => writeState(path, { ...readState(path), state: 'read-only', vkey });
+  const { state, isInstalled, skipped } = await openState(archive, options);
   let mismatch: string | undefined;
   try {
     const before = state.balloon.size;
@@ -104,18 +106,62 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
       throw new QedError('node-mismatch', `${path} ${mismatch}`, {
         hint: 'Pass an empty directory as --path.',
       });
+    if (isInstalled) options.counts.present += sealedPayloads(state);
     await importTree(target.note, state, options);
+    if (isInstalled)
+      options.counts.erased += (await state.sealed.absences({ first: 0, end: before })).erased.size;
     await importWithheld(before, state, options);
     await state.finishImport(state.balloon.appliedIndex, []);
     await recountOwed(options.counts, state, options.now());
     await state.payloads.removeErased();
-    await writeState(path, { state: 'read-only', vkey });
-    return { size: target.size, note: target.note, before, payloads: options.counts };
+    await mark();
+    return { size: target.size, note: target.note, before, skipped, payloads: options.counts };
   } finally {
     await state.close();
     // Nothing was imported, so the earlier restore is still complete.
-    if (wasComplete && mismatch !== undefined) await writeState(path, { state: 'read-only', vkey });
+    if (wasComplete && mismatch !== undefined) await mark();
   }
+}
+
+/** Installs a state snapshot of `archive` first. */
+async function openState(archive: ObjectStore | undefined, options: RestoreContext) {
+  const { path, log, tables, hash, leavesSegments, disk = nodeDisk, onEvent = () => undefined } = options;
+  const { size } = options.source.tree;
+  const store = await openLevelStore(join(path, 'db'));
+  const treesPath = join(path, 'hyper');
+  const target = {
+    tables,
+    store,
+    hash,
+    treesPath,
+    openHyper: hyperOnDisk(treesPath, options.memory),
+    openFiles: () => diskFiles(disk, join(path, 'segments')),
+    remote: archive && remoteSegments(archive),
+    durable: false,
+    onEvent,
+  };
+  try {
+    const snapshot =
+      archive &&
+      (await restoreSnapshot(target, {
+        archive,
+        log,
+        size,
+        leavesSegments,
+        onUnpacked: () => writeState(path, { ...readState(path)!, isFromSnapshot: true }),
+        onProgress: ({ versions }) => options.onProgress?.({ events: versions, of: size }),
+      }));
+    const state = await openStateMachine({ ...target, files: target.openFiles() });
+    return { state, isInstalled: false, skipped: [], ...snapshot };
+  } catch (error) {
+    await store.close();
+    throw error;
+  }
+}
+
+function sealedPayloads({ sealed }: StateMachine): number {
+  const files = sealed.all().flatMap(({ payloads }) => payloads);
+  return files.reduce((sum, { descriptor }) => sum + descriptor.count, 0);
 }
 
 /** Describes why the local events cannot be extended to `tree`. */
@@ -204,16 +250,18 @@ async function recountOwed(counts: PayloadCounts, state: StateMachine, time: num
  * Requires an empty directory, or a restore of the same log that no node has started on. A complete
  * restore is accepted too: it may have been killed before reporting success. Returns true for that.
  */
-async function begin(path: string, vkey: string): Promise<boolean> {
+async function begin(path: string, vkey: string, allowsSnapshot: boolean): Promise<boolean> {
   const known = readState(path);
   const isRestore = known?.state === 'restoring' || known?.state === 'read-only';
   const hint = 'Pass an empty directory as --path. Nothing was modified.';
   if (isRestore && known.vkey !== vkey)
     throw new QedError('node-mismatch', `${path} contains a restore of a different log`, { hint });
+  if (known?.isFromSnapshot && !allowsSnapshot)
+    throw new QedError('node-mismatch', `cannot replay into ${path}: it contains a state snapshot`, { hint });
   const foreign = isRestore ? ['node.json'] : ['db', 'node.json'];
   if (foreign.some((name) => existsSync(join(path, name))) || (await hasWal(join(path, 'raft'))))
     throw new QedError('node-mismatch', `${path} already contains node data`, { hint });
   await makeDirectory(path);
-  await writeState(path, { state: 'restoring', vkey });
+  await writeState(path, { state: 'restoring', vkey, isFromSnapshot: known?.isFromSnapshot });
   return known?.state === 'read-only';
 }

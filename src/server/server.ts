@@ -4,7 +4,7 @@
 import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
 import { createBootstrap } from '../archive/bootstrap.ts';
-import { archiveFiles } from '../archive/open-archive.ts';
+import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
 import { type Access } from '../http/auth.ts';
@@ -168,6 +168,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
       http: ports.http.config.address,
       management: ports.management.config.address,
     },
+    bootstrapStore: bootstrap && isArchiveFiles(bootstrap) ? bootstrap.store : undefined,
     isExistingLog: options.bootstrapFrom !== undefined,
     archived:
       bootstrap &&

@@ -78,7 +78,10 @@ export interface NextRecord {
 /** A batch from a peer. */
 export type PeerBatch = EncodedBatch;
 
-export interface StateMachine extends Pick<OpenedHyper, 'imagedSize' | 'imageTrees' | 'keysPerGib'> {
+export interface StateMachine extends Pick<
+  OpenedHyper,
+  'imagedSize' | 'imageTrees' | 'pinTreeFiles' | 'keysPerGib'
+> {
   /** Read-only. Modified only through `applyAll` and `importBatches`. */
   readonly balloon: Omit<
     Balloon,
@@ -188,8 +191,7 @@ export interface StateMachine extends Pick<OpenedHyper, 'imagedSize' | 'imageTre
   readonly batchEnd: (version: number) => Promise<number>;
   /** How many events the records up to `index` have added. Unknown before the start. */
   readonly eventsBy: (index: number) => number | undefined;
-  /** For state snapshots: all rows of the database after one record, and the files of the trees. */
+  /** All rows of the database, as of one record. */
   readonly rows: () => ReturnType<Store['range']>;
-  readonly pinTreeFiles: OpenedHyper['pinTreeFiles'];
   readonly close: () => Promise<void>;
 }

@@ -145,7 +145,13 @@ async function joinCluster(
   isCatchingUp: boolean,
 ): Promise<MembershipSnapshot> {
   const { id, members } = checkJoinResponse(JSON.parse(formatJson(joined)));
-  const memberState = { ...blank, id, isCatchingUp, seeds: members, floor: { database: appliedIndex, log: 0 } };
+  const memberState = {
+    ...blank,
+    id,
+    isCatchingUp,
+    seeds: members,
+    floor: { database: appliedIndex, log: 0 },
+  };
   await wal.append([], undefined, formatMemberState(memberState));
   return memberState;
 }

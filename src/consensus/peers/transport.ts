@@ -1,13 +1,12 @@
 // Peer transport: the server (peer-server.ts), an outbound stream per peer (peer-stream.ts) and
 // unary requests. Faults are injected at this layer (fault-injection.ts).
-import { type KeyObject } from 'node:crypto';
 import { request as httpRequest, type RequestOptions } from 'node:http';
 import { sleep } from '../../base/sleep.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { readLimited } from '../../base/read-limited.ts';
 import { QedError } from '../../base/errors.ts';
 import { createFaults, type Fault } from './fault-injection.ts';
-import { connectTo, createCredentials } from './mutual-tls.ts';
+import { connectTo } from './mutual-tls.ts';
 import { createConnectionPool } from './connection-pool.ts';
 import { type MemberRecord } from './members.ts';
 import { type FetchOptions, type Peer } from './peer.ts';
@@ -140,8 +139,11 @@ export function connectAs(
 }
 
 /** The peers of a member whose engine is not open yet. */
-export function connectToOthers(ownId: number, nodeKey: KeyObject, members: readonly MemberRecord[]): Peer[] {
-  const credentials = createCredentials(nodeKey);
+export function connectToOthers(
+  ownId: number,
+  credentials: TransportOptions['credentials'],
+  members: readonly MemberRecord[],
+): Peer[] {
   return members.filter(({ id }) => id !== ownId).map((member) => connectAs(ownId, credentials, member));
 }
 

@@ -44,12 +44,13 @@ export async function openJoinedState(target: SnapshotTarget, sources: JoinSourc
   const peers = stage === 'occupied' ? [] : await sources.peers();
   if (peers.length === 0) return open();
   const found = await findPeer(peers, sources);
-  if (stage === 'empty' && (found?.range.end === 0 || !(await unpack(target, found, sources)))) return open();
-  const ordered = found ? [...new Set([found.peer, ...peers])] : peers;
-  await complete(target, ordered, sources);
+  if (stage === 'empty' && found?.range.end === 0) return open();
+  sources.onEvent({ kind: 'snapshot-installing' });
+  if (stage === 'empty' && !(await unpack(target, found, sources))) return open();
+  await complete(target, peers, found, sources);
   const state = await open();
   try {
-    await fetchTailPayloads(state, ordered[0]!);
+    if (found) await fetchTailPayloads(state, found.peer);
   } catch (error) {
     await state.close();
     throw error;
@@ -127,15 +128,21 @@ async function unpack(
 }
 
 /** Retries indefinitely, because a replay would need the same segments. */
-async function complete(target: SnapshotTarget, peers: readonly Peer[], sources: JoinSources): Promise<void> {
+async function complete(
+  target: SnapshotTarget,
+  peers: readonly Peer[],
+  found: FoundPeer | undefined,
+  sources: JoinSources,
+): Promise<void> {
   const { evicts, signal, onEvent } = sources;
-  const fromPeers = peers.map((peer) => peerSegments(peer, signal));
+  const ordered = new Set(found ? [found.peer, ...peers] : peers);
+  const fromPeers = Array.from(ordered, (peer) => peerSegments(peer, signal));
   for (let attempt = 0; (await prepareTarget(target)) === 'unpacked'; attempt++) {
     const archived = await openArchived(sources);
     try {
       await completeSnapshot(target, {
         sources: archived ? [archived.segments, ...fromPeers] : fromPeers,
-        from: evicts && archived ? archived.sealedEnd : 0,
+        from: evicts ? Math.max(archived?.sealedEnd ?? 0, found?.range.first ?? 0) : 0,
         onProgress: (progress) => onEvent({ kind: 'catch-up-progress', ...progress }),
       });
     } catch (error) {
@@ -155,7 +162,8 @@ async function fetchTailPayloads(state: StateMachine, peer: Peer): Promise<void>
     const page: NewPayload[] = [];
     for (const row of rows) {
       const { version } = row;
-      if (version < from || version >= next || !payloadMatches({ hash: sealed.codec.hash, state }, row)) continue;
+      if (version < from || version >= next || !payloadMatches({ hash: sealed.codec.hash, state }, row))
+        continue;
       const { expiresAt } = decodeHeader(entries.header(version))!;
       page.push({ ...row, time: entries.time(version), expiresAt });
     }

@@ -73,7 +73,9 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
     return segment ? filesOf(segment) : [];
   }
 
-  async function serve([what, subject = '', detail = '']: readonly string[]): Promise<Uint8Array | undefined> {
+  async function serve([what, subject = '', detail = '']: readonly string[]): Promise<
+    Uint8Array | undefined
+  > {
     if (!isServing || state.isImporting || !health.status().isStateUsable)
       throw new QedError('busy', 'this node cannot serve a state snapshot now');
     const { size } = state.balloon;

@@ -32,6 +32,8 @@ const directoryState = z.strictObject({
   ]),
   /** The log key that the data belongs to. */
   vkey: z.string(),
+  /** The restore has relied on that key for a state snapshot. */
+  isFromSnapshot: z.boolean().optional(),
   /** Set once a recovery has passed its checks. An interrupted run resumes from it. */
   plan: recoveryPlan.optional(),
 });

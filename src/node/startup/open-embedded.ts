@@ -1,6 +1,7 @@
 // Opens the embedded engine: bootstraps, joins or resumes a cluster.
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { openEmbeddedEngine, type EmbeddedEngineOptions } from '../../consensus/embedded/cluster.ts';
+import { createCredentials } from '../../consensus/peers/mutual-tls.ts';
 import { connectToOthers } from '../../consensus/peers/transport.ts';
 import { isRestored, type StartupContext, type EngineOpener } from './data-directory.ts';
 import { stateOf, writeState } from './directory-state.ts';
@@ -16,7 +17,9 @@ export async function prepareEmbedded(context: StartupContext): Promise<EngineOp
     isNew: start !== 'resume',
     peers() {
       if (typeof start !== 'object') return Promise.resolve([]);
-      return Promise.resolve(connectToOthers(start.id, nodeKey, start.members));
+      const member = { ...self, id: start.id, nodeKey: publicKeyOf(nodeKey) };
+      const credentials = createCredentials(nodeKey, { member, logKey });
+      return Promise.resolve(connectToOthers(start.id, credentials, start.members));
     },
     openLog(hooks) {
       const own = { directory: raftPath, self, nodeKey, logKey, listen, beforeListening, start };

@@ -16,6 +16,7 @@ import {
 } from '../../consensus/etcd/registration.ts';
 import { openEtcdEngine, type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
 import { dataLossError } from '../../consensus/etcd/record-reader.ts';
+import { createCredentials } from '../../consensus/peers/mutual-tls.ts';
 import { connectToOthers } from '../../consensus/peers/transport.ts';
 import { QedError } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
@@ -51,10 +52,11 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
     folder,
     isNew: !isResumed,
     async peers() {
-      const view = await inspectEtcd(target);
+      // The engine reports why etcd is unavailable.
+      const view = await inspectEtcd(target).catch(() => undefined);
       // While etcd has every record, the log is small.
       if (!view || entered.life.base + view.compacted === 0) return [];
-      return connectToOthers(entered.id, nodeKey, view.members);
+      return connectToOthers(entered.id, createCredentials(nodeKey), view.members);
     },
     async openLog(hooks, state) {
       const own = { ...target, entered, self, nodeKey, listen, beforeListening };

@@ -14,8 +14,8 @@ import { type EtcdConfig, type Registration } from '../../consensus/etcd/etcd-en
 import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import { diskSpace, openDiskReserve, type DiskSpace } from '../../storage/disk-reserve.ts';
-import { VERIFIED_ROWS } from '../../state/state-machine.ts';
-import { openStateMachine, storedPosition } from '../../state/open-state-machine.ts';
+import { VERIFIED_ROWS, type StateMachine } from '../../state/state-machine.ts';
+import { storedPosition } from '../../state/open-state-machine.ts';
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
@@ -60,9 +60,13 @@ import {
   restoredCannotJoin,
   type StartupContext,
   type EngineName,
+  type EngineOpener,
 } from './data-directory.ts';
 import { prepareEmbedded } from './open-embedded.ts';
 import { checkStopped, REQUEST_FILE, setAside, startCleanup } from './rebuild.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { type Store } from '../../storage/store.ts';
+import { openJoinedState } from '../snapshot/join.ts';
 import { openTracing } from '../tracing.ts';
 import { type TableType } from '../../state/table.ts';
 import { diskFiles } from '../../storage/segments/disk-files.ts';
@@ -84,6 +88,8 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly isRebuilt?: boolean | undefined;
   /** True if the log already exists, so this node must not bootstrap an empty one. */
   readonly isExistingLog?: boolean | undefined;
+  /** Where a new member looks for a state snapshot. Default: the archive. */
+  readonly bootstrapStore?: ObjectStore | undefined;
   /** Ends the wait for a cluster to join. */
   readonly signal?: AbortSignal | undefined;
   /** Bytes of memory for the hyper tree and the label index. */
@@ -137,27 +143,13 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       throw new QedError('option-malformed', 'cannot verify that the cluster stores no payloads', {
         hint: 'Pass --no-store-events or --store-events.',
       });
-    const openHyper = hyperOnDisk(join(path, 'hyper'), options.memory);
-    const state = await openStateMachine({
-      tables: options.tables,
-      store,
-      hash: nativeHash,
-      openHyper,
-      files: diskFiles(nodeDisk, join(path, 'segments')),
-      segmentLength: options.segmentLength,
-      remote: options.archive && remoteSegments(options.archive.store),
-      durable: false,
-      onEvent,
-    });
-    opened.push(() => state.close());
-    checkArchiveGiven(state, options);
     const { release, config } = options.listeners.raft;
     const context: StartupContext = {
       path,
       raftPath,
       identity,
       self: { nodeId: identity.nodeId, ...addressesOf(identity, options) },
-      state,
+      position: storedPosition(store),
       listen: formatAddress(config.address),
       beforeListening: release,
       etcd,
@@ -171,8 +163,10 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     const opener = await (engine === 'etcd'
       ? (await loadEtcd()).prepareEtcd(context)
       : prepareEmbedded(context));
+    const state = await keep(openState(store, opener, identity, options));
+    checkArchiveGiven(state, options);
     async function openLog(hooks: NodeHooks): Promise<ClusterEngine> {
-      const log = await opener.openLog(hooks);
+      const log = await opener.openLog(hooks, state);
       saveIdentity(path, identity);
       if (!isReadOnly) await clearState(path);
       return log;
@@ -222,6 +216,31 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     for (const close of opened.reverse()) await close().catch(() => undefined);
     throw error;
   }
+}
+
+function openState(
+  store: Store,
+  { peers }: EngineOpener,
+  { signer }: Identity,
+  options: OpenNodeOptions,
+): Promise<StateMachine> {
+  const { path, archive, signal = new AbortController().signal, onEvent = () => undefined } = options;
+  const treesPath = join(path, 'hyper');
+  const target = {
+    tables: options.tables,
+    store,
+    hash: nativeHash,
+    treesPath,
+    openHyper: hyperOnDisk(treesPath, options.memory),
+    openFiles: () => diskFiles(nodeDisk, join(path, 'segments')),
+    segmentLength: options.segmentLength,
+    remote: archive && remoteSegments(archive.store),
+    durable: false,
+    onEvent,
+  };
+  const evicts = archive !== undefined && options.cacheBytes !== undefined;
+  const source = evicts ? archive.store : (options.bootstrapStore ?? archive?.store);
+  return openJoinedState(target, { peers, archive: source, evicts, log: signer.verifier, signal, onEvent });
 }
 
 /**

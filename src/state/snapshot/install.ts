@@ -51,7 +51,10 @@ export async function prepareTarget(target: SnapshotTarget): Promise<'empty' | '
 }
 
 /** Requires an empty target, and leaves it empty on failure. */
-export async function unpackSnapshot(target: SnapshotTarget, parts: AsyncIterable<Uint8Array>): Promise<void> {
+export async function unpackSnapshot(
+  target: SnapshotTarget,
+  parts: AsyncIterable<Uint8Array>,
+): Promise<void> {
   // Opened before the mark is set: it refuses files without a database, which must not be deleted.
   const segments = await openSegments({ ...target, files: target.openFiles() });
   try {
@@ -161,7 +164,11 @@ async function downloadSegment(sealed: SealedSegments, sources: readonly Segment
 /** Opening compares the tiles and the last entry with the history digest, and both trees with it. */
 async function checkRoots(target: SnapshotTarget): Promise<void> {
   // The mark stays until the check has passed.
-  const store: Store = { ...target.store, get: (key) => (equalBytes(key, INSTALLING_KEY) ? undefined : target.store.get(key)), close: () => Promise.resolve() };
+  const store: Store = {
+    ...target.store,
+    get: (key) => (equalBytes(key, INSTALLING_KEY) ? undefined : target.store.get(key)),
+    close: () => Promise.resolve(),
+  };
   try {
     await (await openStateMachine({ ...target, store, files: target.openFiles() })).close();
   } catch (error) {
