@@ -178,7 +178,7 @@ export const startOptions = {
   },
   'bootstrap-from': {
     type: 'string',
-    describe: 'Archive from which a new node fetches entries instead of from its peers',
+    describe: 'Archive from which a new node copies the log instead of from its peers',
     defaultDescription: '--archive',
   },
   'store-events': {

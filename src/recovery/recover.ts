@@ -64,7 +64,8 @@ import {
 import { readCheckpoint, restore, type RestoreOptions } from './restore.ts';
 import { withScratchCopy } from './scratch-copy.ts';
 
-export interface RecoverOptions extends Omit<HeadSources, 'archive'>, Pick<RestoreOptions, 'onProgress'> {
+export interface RecoverOptions
+  extends Omit<HeadSources, 'archive'>, Pick<RestoreOptions, 'onProgress' | 'segmentLength'> {
   readonly raftPath?: string | undefined;
   /** The text of the current trust file. */
   readonly trust: string;
@@ -202,7 +203,7 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
     });
   const log = openHead(trustRoot, head ?? (await readCheckpoint(files)), 'stored').key;
   if (isRevokedKey(formatVkey(log), context) && head === undefined) throw headRequired();
-  const { now, disk, memory, onProgress } = context;
+  const { now, disk, memory, segmentLength, onProgress } = context;
   const leavesSegments = context.cacheBytes !== undefined && context.archive?.name === files.name;
   await restore({
     tables: TABLES,
@@ -215,6 +216,7 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
     disk,
     memory,
     leavesSegments,
+    segmentLength,
     onProgress,
   });
 }

@@ -57,6 +57,8 @@ export interface RestoreOptions {
   readonly replays?: boolean | undefined;
   /** The segments of a state snapshot stay in the archive, which the node then requires. */
   readonly leavesSegments?: boolean | undefined;
+  /** For a replay from the start. Only tests change the default. */
+  readonly segmentLength?: number | undefined;
   readonly memory?: number | undefined;
   readonly disk?: Disk | undefined;
   readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
@@ -136,6 +138,7 @@ async function openState(archive: ObjectStore | undefined, options: RestoreConte
     treesPath,
     openHyper: hyperOnDisk(treesPath, options.memory),
     openFiles: () => diskFiles(disk, join(path, 'segments')),
+    segmentLength: options.segmentLength,
     remote: archive && remoteSegments(archive),
     durable: false,
     onEvent,

@@ -20,6 +20,7 @@ import { until } from '../../testutils/fixtures/wait-until.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { base64, formatEpoch, LogKeys } from '../consensus/etcd/key-layout.ts';
+import { expectCopy, grow, joinWith } from '../node/snapshot/join.suite.ts';
 import { etcdTarget } from '../node/startup/open-etcd.ts';
 import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';
 import { type Server, type ServerOptions } from './server.ts';
@@ -42,6 +43,24 @@ async function untilAdded(server: Server, event: string): Promise<void> {
 
 const consent = { acceptsDataLoss: true };
 const itHere = itUnless(etcdMissing);
+
+itHere('joins from the state snapshot of a peer', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const embedded = await cluster.start('a', { segmentLength: 256 });
+    await grow(embedded, 600);
+    await cluster.stop(embedded);
+    await recoverIn(cluster, 'a');
+    const next = { ...on, ...newKey(cluster) };
+    const a = await cluster.start('a', next);
+    await untilAdded(a, 'one');
+    const joined = await joinWith(cluster, 'b', next);
+    expect(joined.outcomes).toEqual([expect.any(Number)]);
+    await cluster.stop(joined.server);
+    const { server } = await joinWith(cluster, 'b', next);
+    await untilAdded(server, 'two');
+    await expectCopy(server, a);
+  }),
+);
 
 itHere(`resumes from node state on request after etcd loses all data`, () =>
   withEtcd(async (cluster, etcd, on) => {

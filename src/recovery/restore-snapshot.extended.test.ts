@@ -1,0 +1,67 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
+import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
+import { archiveFiles } from '../archive/open-archive.ts';
+import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { createKeyFiles } from '../crypto/keys.ts';
+import { formatVkey, LOG_KEY } from '../crypto/vkey.ts';
+import { TABLES } from '../features/tables.ts';
+import { contentOf, grow, startArchived } from '../node/snapshot/join.suite.ts';
+import { readLogKey } from '../node/startup/identity.ts';
+import { recover } from './recover.ts';
+import { restore } from './restore.ts';
+
+async function stoppedLog(cluster: TestCluster) {
+  const { a, store, archive } = await startArchived(cluster);
+  const content = await contentOf(a);
+  await cluster.stop(a);
+  const [path, log] = [join(cluster.path, 'copy'), a.node.identity.signer.verifier];
+  return {
+    store,
+    archive,
+    content,
+    options: { tables: TABLES, files: archiveFiles(store), path, log, hash },
+  };
+}
+
+const PAYLOADS = { present: 608, erased: 2, withheld: 0 };
+
+it('replays only the events after the snapshot', () =>
+  withTestCluster(async (cluster) => {
+    const { options, content } = await stoppedLog(cluster);
+    expect(await restore(options)).toMatchObject({ size: 611, before: 600, skipped: [], payloads: PAYLOADS });
+    expect(await contentOf(await cluster.start('copy'))).toEqual(content);
+  }));
+
+it('replays everything if the snapshot is corrupt', () =>
+  withTestCluster(async (cluster) => {
+    const { options, store } = await stoppedLog(cluster);
+    store.content.get(manifestIn(store)!.snapshots[0]!.parts[0]!.name)![99]! ^= 1;
+    const skipped = [expect.stringContaining('is corrupt')];
+    expect(await restore(options)).toMatchObject({ size: 611, before: 0, skipped, payloads: PAYLOADS });
+  }));
+
+it('trusts no snapshot with a pinned checkpoint, not even from an earlier run', () =>
+  withTestCluster(async (cluster) => {
+    const { options } = await stoppedLog(cluster);
+    const { note: head } = await restore(options);
+    await expect(restore({ ...options, head })).rejects.toThrow('contains a state snapshot');
+    expect(await restore({ ...options, head, path: join(cluster.path, 'other') })).toMatchObject({
+      before: 0,
+    });
+  }));
+
+it('recovers without downloading old segments', () =>
+  withTestCluster(async (cluster) => {
+    const { options, store, archive, content } = await stoppedLog(cluster);
+    const { path, files: from, log } = options;
+    const [logKeyPath, cacheBytes] = [join(cluster.path, 'next.pem'), 2 ** 30];
+    createKeyFiles(logKeyPath, { name: 'next', type: LOG_KEY });
+    const keys = { signer: readLogKey(logKeyPath, {}), trust: `${formatVkey(log)}\n` };
+    await recover({ ...keys, path, from, archive: store, cacheBytes, acceptsDataLoss: true, now: Date.now });
+    expect(readdirSync(join(path, 'segments')).filter((name) => name.includes('-'))).toEqual([]);
+    const server = await cluster.start('copy', { logKeyPath, archive, cacheBytes });
+    await grow(server, 1);
+    expect(await contentOf(server)).toMatchObject({ payloads: content.payloads, erasedBy: content.erasedBy });
+  }));
