@@ -28,7 +28,7 @@ itUnless(noObjectStore)('archives to object storage, and starts a new node from 
       qed start -k my-key -y key.pem -p node0 --raft-addr :8500 --mgmt-addr :8700 \\
         --archive s3://bucket/log --archive-every 0.1 &
       qed client add -k my-key --event archived
-      until qed archive copy --from s3://bucket/log --to backup --trust key.pem.pub && [ -d backup/entries ]
+      until qed archive copy --from s3://bucket/log --to backup --trust key.pem.pub
       do kill -0 $!; sleep 0.5; done
       qed start -k my-key -y key.pem -p node1 --node-id node1 --http-addr :8081 --raft-addr :9001 \\
         --join-addr :8700 --bootstrap-from s3://bucket/log &

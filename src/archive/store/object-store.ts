@@ -49,6 +49,8 @@ export interface ObjectStore {
   readonly close: () => Promise<void>;
 }
 
+/** Starts the name of the temporary object of `checkWritable`. */
+export const PROBE_PREFIX = 'probe-';
 export const OBJECT_BYTES_MAX = 512 * 1024 * 1024;
 
 /** No backend needs to escape such a name, and none is a dotfile or leaves the archive. */

@@ -5,6 +5,7 @@ import { decodeUtf8 } from '../../crypto/encoding.ts';
 import {
   checkName,
   isObjectName,
+  PROBE_PREFIX,
   type LockClass,
   type ObjectStore,
   type OldVersion,
@@ -144,7 +145,7 @@ export function openBucket(bucket: Bucket): ObjectStore {
 
   /** Some stores accept the conditional headers and ignore them. */
   async function checkConditionalWrites(): Promise<void> {
-    const name = `probe-${randomUUID()}`;
+    const name = PROBE_PREFIX + randomUUID();
     const accepts = async (tag?: string) => (await put(name, Uint8Array.of(1), tag)) !== undefined;
     // Before the write, because `remove` fails without this permission.
     isVersioned ??= await readVersioning();

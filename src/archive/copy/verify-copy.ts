@@ -1,0 +1,130 @@
+// Verifies what a new manifest changes in a copy: its entries and payloads against the checkpoint,
+// and every removal of a payload against the logged retention policies.
+import { isDeepStrictEqual } from 'node:util';
+import { QedError } from '../../base/errors.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { payloadStatus } from '../../protocol/proofs/payloads.ts';
+import { EMPTY_VIEW, type LogView } from '../../protocol/system-events/index.ts';
+import { type ReplayedEvent } from '../../replay/events.ts';
+import { checkHeaders, expiryViolation } from '../../replay/header-rules.ts';
+import { emptyCounts, type OnPage, type PayloadCounts } from '../../replay/payload-rules.ts';
+import { corruptFile } from '../../storage/archive-files.ts';
+import { isHeldIn } from '../holds.ts';
+import { type Contents, type Part } from '../manifest.ts';
+import { COPY_MARK } from '../object-names.ts';
+import { bundlesIn, createAccounting, eventsIn, type PrivateSource } from '../private-source.ts';
+import { ObjectReader } from '../read/object-reader.ts';
+import { type Destination, type Mark } from './destination.ts';
+
+export interface Verification {
+  readonly destination: Destination;
+  readonly archive: Contents;
+  /** Reads `archive` from the destination. */
+  readonly source: PrivateSource;
+  readonly now: () => number;
+  readonly onProgress?: (events: number, of: number) => void;
+}
+
+const CONFIG_KINDS: readonly number[] = [KIND.retention, KIND['tenant-secret']];
+
+/** Counts the payloads of the parts that it reads. */
+export async function verifyCopy(
+  verification: Verification,
+): Promise<{ mark: Mark; payloads: PayloadCounts }> {
+  const { destination, archive, source, now, onProgress } = verification;
+  // A separate pass, because a hold also covers earlier events.
+  const { view, config } = await checkRetention(verification);
+  const counts = emptyCounts();
+  const account = createAccounting(source, {
+    counts,
+    now,
+    rejectsExtraItems: true,
+    isHeld: (header) => Promise.resolve(isHeldIn(view, header, now())),
+  });
+  const incomplete: number[] = [];
+  for (const part of unverifiedParts(destination, archive)) {
+    const { withheld } = counts;
+    const checkLosses = createLossCheck(verification, part, view);
+    for await (const events of bundlesIn(source, part.first, part.end))
+      await account(events, view.tenantSecret, checkLosses);
+    if (counts.withheld > withheld) incomplete.push(part.first);
+    onProgress?.(part.end, archive.size);
+  }
+  return { mark: { size: archive.size, config, incomplete }, payloads: counts };
+}
+
+/** Checks the new erasures and expiry times against the policies before them. */
+async function checkRetention({ destination: { store, mark }, source, now }: Verification) {
+  const eventAt = async (version: number) => (await eventsIn(source, version, version + 1))[0]!;
+  const timeAt = async (version: number) => (await eventAt(version)).time;
+  const config: number[] = [];
+  let view = EMPTY_VIEW;
+
+  async function apply(event: ReplayedEvent): Promise<void> {
+    const { systemEvents, invalid } = await checkHeaders([event], view, {
+      hash: source.hash,
+      now: now(),
+      timeAt,
+    });
+    if (invalid) throw invalid.error;
+    view = systemEvents[0]!.view;
+    if (CONFIG_KINDS.includes(event.kind)) config.push(event.version);
+  }
+
+  for (const version of mark.config) {
+    const event = version < mark.size && (await eventAt(version));
+    if (!event || !CONFIG_KINDS.includes(event.kind))
+      throw corruptFile(store, COPY_MARK, `version ${version} is not a policy`);
+    await apply(event);
+  }
+  for await (const events of bundlesIn(source, mark.size))
+    for (const event of events) {
+      if (event.kind === KIND.erasure || CONFIG_KINDS.includes(event.kind)) await apply(event);
+      const invalid = event.kind === KIND.client && expiryViolation(event, view);
+      if (invalid) throw invalid.error;
+    }
+  return { view, config };
+}
+
+function unverifiedParts({ archive: old, mark }: Destination, archive: Contents): Part[] {
+  const verified = new Map(partsOf(old).map((part) => [part.first, part]));
+  for (const first of mark.incomplete) verified.delete(first);
+  return partsOf(archive).filter(
+    (part) => part.end > mark.size || !isDeepStrictEqual(part, verified.get(part.first)),
+  );
+}
+
+/** Throws for a withheld payload that the previous copy has. */
+function createLossCheck(
+  { destination: { store, archive }, now }: Verification,
+  part: Part,
+  view: LogView,
+): OnPage {
+  const reader = new ObjectReader(store);
+  const previous = partsOf(archive)
+    .filter(({ first, end }) => first < part.end && end > part.first)
+    .flatMap(({ objects }) => objects.filter((object) => object.kind === 'payloads'));
+
+  function isOwed({ version, kind, header }: ReplayedEvent): boolean {
+    if (kind !== KIND.client) return false;
+    const status = payloadStatus({ version, kind }, header, undefined, { now: now() });
+    return status === 'withheld' || (status === 'expired' && isHeldIn(view, header, now()));
+  }
+
+  return async (events, items) => {
+    for (const { version } of events.filter((event, at) => !items[at] && isOwed(event)))
+      for (const object of previous)
+        if ((await reader.payloadsIndex(object)).block(version))
+          throw new QedError(
+            'payload-withheld',
+            `${store.name} would lose the payload at version ${version}, which is neither erased nor expired`,
+            {
+              hint: 'The copy is intact. Retry; if this persists, check both clocks and run qed archive repair --from with the copy.',
+            },
+          );
+  };
+}
+
+function partsOf(contents: Contents | undefined): Part[] {
+  return contents ? [...contents.segments, ...contents.tail] : [];
+}
