@@ -283,7 +283,7 @@ describe('an audit that compares a store', () => {
     const files = filesOfLog(of);
     async function read(path: string) {
       const { statusCode, rawPayload } = await app.inject({ method: 'GET', url: `/${path}` });
-      return statusCode === 404 ? undefined : { bytes: rawPayload, tag: '' };
+      return statusCode === 404 ? undefined : { bytes: rawPayload };
     }
     const others = [{ files: { ...files, get: read }, isCompared: true, publishes: true }];
     const { checks } = await audit({

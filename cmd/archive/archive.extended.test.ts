@@ -1,31 +1,21 @@
-// Archives a growing log and restores it after total disk loss, killing both commands at random
-// times. The archive must never expose a checkpoint whose files are missing.
-import { rm, writeFile } from 'node:fs/promises';
+// Archives a growing log, copies it and recovers from the copy, killing each command at random
+// times. A manifest must never name a missing object.
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
-import {
-  noObjectStore,
-  startObjectStore,
-  type ObjectStore,
-} from '../../testutils/e2e/harness/object-store.ts';
-import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
-import { freePort } from '../../testutils/fixtures/temp.ts';
-import { found, until } from '../../testutils/fixtures/wait-until.ts';
-import { openDirectory } from '../../src/archive/directory.ts';
-import { type Files } from '../../src/storage/archive-files.ts';
-import { openBucket } from '../../src/archive/s3.ts';
+import { archiveFiles, openArchive } from '../../src/archive/open-archive.ts';
+import { openBucket } from '../../src/archive/store/s3.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY, parseVkey } from '../../src/crypto/vkey.ts';
+import { noObjectStore, startObjectStore } from '../../testutils/e2e/harness/object-store.ts';
+import { qedProcesses, waitForResponse } from '../../testutils/e2e/harness/processes.ts';
 import { auditArchive } from '../../testutils/fixtures/audit-archive.ts';
-import { signedLog } from '../../testutils/fixtures/signed-log.ts';
-import { payloadRequest } from '../../testutils/fixtures/records.ts';
-import { filesOfLog } from '../../testutils/fakes/memory-files.ts';
-import { createArchiver } from '../../src/archive/archiver.ts';
-import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
-
-/** Enough to keep the log growing until an archiver is killed. */
-const BATCHES_PER_RUN = 8;
+import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
+import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { openDirectory } from '../../src/archive/store/directory.ts';
+import { type ObjectStore } from '../../src/archive/store/object-store.ts';
 
 const seed = testSeed();
 const random = seededRandom(seed);
@@ -72,72 +62,50 @@ async function killUntilDone(line: string, env: Readonly<Record<string, string>>
 
 async function survive(
   directory: string,
-  target: string,
-  files: Files,
-  env: Readonly<Record<string, string>>,
-  rounds: number,
+  store: ObjectStore,
+  credentials: Readonly<Record<string, string>> = {},
 ): Promise<void> {
+  const env = { ...credentials, TEST_SEGMENT_LENGTH: '256' };
   const log = await logAt(directory, env);
-  const node = await log.start();
+  const [archiving, backup] = [`--archive ${store.name} --archive-every 0.1`, `${store.name}-backup`];
+  let node = await log.start(archiving);
   const trust = parseVkey((await log.info()).vkey);
-  let isAdding = true;
+  const audit = () => auditArchive({ files: archiveFiles(store), log: trust });
+  const archived = (size: number) =>
+    until(
+      `${size} events are archived`,
+      async () =>
+        (await store.get('manifest')) !== undefined && (await openArchive(store, trust)).size >= size,
+    );
   let added = 0;
-  /** Granted per archiver run, so that the log is no larger on a slow machine. */
-  let batchesLeft = 0;
-  async function addBatch(): Promise<void> {
-    const events = Array.from({ length: 1 + random.below(200) }, () => `event ${added++}`);
-    expect((await log.add(events)).status).toBe(201);
-  }
-  await addBatch();
-  const adding = (async () => {
-    while (isAdding) {
-      if (batchesLeft > 0) {
-        batchesLeft -= 1;
-        await addBatch();
-      }
-      await new Promise((resolve) => setTimeout(resolve, 60));
+  async function addBatches(): Promise<void> {
+    for (let batch = 0; batch < 4; batch++) {
+      const events = Array.from({ length: 64 + random.below(100) }, () => `event ${added++}`);
+      expect((await log.add(events)).status).toBe(201);
     }
-  })();
-  // Awaited below. After another failure, the node is killed under it.
-  adding.catch(() => undefined);
-
-  let size = 0;
-  const wholeSize = async (): Promise<number> => {
-    if (!(await files.get('checkpoint'))) return 0;
-    return (await auditArchive({ files, log: trust })).size!;
-  };
-  const archive = `archive --from ${log.url} --to ${target} --vkey ${log.vkeyPath}`;
-  const isPublished = async () => (await fetch(`${log.url}/checkpoint`)).ok;
-  await until('the first batch is published', isPublished);
-  for (let round = 0; round < rounds; round += 1) {
-    const archiver = processes.start(`${archive} --follow --every 0.1`, { env });
-    await archiver.waitForOutput(/(payloads archived)/);
-    batchesLeft = BATCHES_PER_RUN;
-    await new Promise((resolve) => setTimeout(resolve, 100 + random.below(500)));
-    await archiver.kill('SIGKILL');
-    const next = await wholeSize();
-    expect(next).toBeGreaterThanOrEqual(size);
-    size = next;
   }
-  isAdding = false;
-  await adding;
-  // A busy log publishes its newest state a little later, and only that is archived.
-  await found('all events are published', async () => {
-    const [, published] = (await (await fetch(`${log.url}/checkpoint`)).text()).split('\n');
-    return Number(published) === added ? published : undefined;
-  });
-  expect(await processes.start(archive, { env }).ended).toBe(0);
-  expect(await wholeSize()).toBe(added);
+
+  await addBatches();
+  await archived(1);
+  await addBatches();
+  await node.kill('SIGKILL');
+  await audit();
+  node = await log.start(archiving);
+  const copy = `archive copy --from ${store.name} --to ${backup} --trust ${log.vkeyPath}`;
+  await Promise.all([killUntilDone(copy, env), addBatches()]);
+  await archived(added);
+  expect(await audit()).toMatchObject({ size: added, payloads: { present: added } });
+  expect(await processes.start(copy, { env }).ended).toBe(0);
 
   await node.kill('SIGKILL');
   await rm(log.data, { recursive: true });
   const key = join(directory, 'new.pem');
   createKeyFiles(key, { name: 'example.org/log/2', type: LOG_KEY });
   await killUntilDone(
-    `recover -y ${key} --from ${target} --vkey ${log.vkeyPath} -p ${log.data} --accept-data-loss`,
+    `recover -y ${key} --from ${backup} --archive ${backup} --vkey ${log.vkeyPath} -p ${log.data} --accept-data-loss`,
     env,
   );
-  await log.start(`--archive ${target}-2`, key);
+  await log.start(`--archive ${backup}`, key);
   // The recovery event follows.
   expect((await log.info()).version).toBe(added);
   const body = JSON.stringify({ event: `event ${added - 1}` });
@@ -147,46 +115,17 @@ async function survive(
 }
 
 describe(`archives, seed ${seed}`, () => {
-  it('survive killed archivers and restores in a directory', () =>
-    processes.withDirectory((path) => {
-      const target = join(path, 'archive');
-      return survive(path, target, openDirectory(target), {}, 2);
-    }));
+  it('survive killed nodes, copies and recoveries in a directory', () =>
+    processes.withDirectory((path) => survive(path, openDirectory(join(path, 'archive')))));
 
-  if (noObjectStore === undefined) {
-    it('survive killed archivers and restores in an object store', () =>
-      processes.withDirectory(async (path) => {
-        const store: ObjectStore = await startObjectStore(path);
-        const location = store.bucket('audit');
-        const files = openBucket(location, { isConditional: true });
-        try {
-          await survive(path, 's3://bucket/audit', files, store.env, 1);
-        } finally {
-          await processes.killAll();
-          await files.close();
-          await store.close();
-        }
-      }));
-  } else
-    it.skip(`survive killed archivers and restores in an object store: ${noObjectStore}`, () => undefined);
-
-  it('are followed until a clean shutdown, although the first sync was incomplete', () =>
-    processes.withDirectory(async (path) => {
-      const log = signedLog([payloadRequest(['one'])]);
-      const source = join(path, 'source');
-      await createArchiver({
-        source: filesOfLog(log),
-        files: openDirectory(source),
-        log: log.trust.log,
-        hash,
-      }).advance();
-      await writeFile(join(source, 'next'), 'corrupt');
-      const sync = `archive sync --from ${source} --to ${join(path, 'copy')} --vkey ${log.signer.vkey}`;
-      const follower = processes.start(`${sync} --follow`);
-      await found('the loop runs', () =>
-        Promise.resolve(/^incomplete: /m.exec(follower.output()) ?? undefined),
-      );
-      await follower.kill('SIGTERM');
-      expect(await follower.ended).toBe(0);
-    }));
+  itUnless(noObjectStore)('survive killed nodes, copies and recoveries in a bucket', async () => {
+    const server = await startObjectStore();
+    const store = openBucket(server.bucket('audit'));
+    try {
+      await processes.withDirectory((path) => survive(path, store, server.env));
+    } finally {
+      await store.close();
+      await server.close();
+    }
+  });
 });

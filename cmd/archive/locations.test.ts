@@ -2,12 +2,12 @@ import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { secret } from '../../testutils/fixtures/replay-inputs.ts';
 import { addAudit } from '../audit/audit.ts';
-import { openFiles, openWritable } from './locations.ts';
+import { openFiles, openStoreAt } from './locations.ts';
 
 it.each(['gs://bucket/log', 'S3://bucket/log', 's3:/bucket/log', ' s3://bucket', 'file:///mnt', 'nas:/log'])(
   'does not take "%s" for a local directory',
   async (target) => {
-    for (const open of [openWritable, openFiles])
+    for (const open of [openStoreAt, openFiles])
       await expect(open(target, '--to', {})).rejects.toMatchObject({ code: 'option-malformed' });
   },
 );
@@ -15,7 +15,7 @@ it.each(['gs://bucket/log', 'S3://bucket/log', 's3:/bucket/log', ' s3://bucket',
 it.each(['./gs://bucket', '/mnt/nas:/log', 'log-2026-01-01T10:00/a'])(
   'opens the directory "%s"',
   async (target) => {
-    expect((await openWritable(target, '--to', {})).name).toBe(target);
+    expect((await openStoreAt(target, '--to')).name).toBe(target);
   },
 );
 

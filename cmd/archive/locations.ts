@@ -1,5 +1,5 @@
 // Opens a log location: a directory, s3://bucket/prefix, or the URL of a node or mirror.
-import type { Files, WritableFiles } from '../../src/storage/archive-files.ts';
+import type { Files } from '../../src/storage/archive-files.ts';
 import type { ObjectStore } from '../../src/archive/store/object-store.ts';
 import { readCa, readUrls, splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -24,7 +24,6 @@ export const payloadOptions = {
 export interface LocationFlags {
   readonly 'api-key'?: string | undefined;
   readonly 'tls-ca'?: string | undefined;
-  readonly 'conditional-writes'?: boolean | undefined;
 }
 
 export const isUrl = (target: string): boolean => /^https?:\/\//i.test(target);
@@ -60,29 +59,4 @@ export async function openStoreAt(target: string, flag: string): Promise<ObjectS
     });
   const { openStore } = await import('../../src/archive/store/open-store.ts');
   return openStore(target);
-}
-
-export async function openWritable(
-  target: string,
-  flag: string,
-  flags: LocationFlags,
-): Promise<WritableFiles> {
-  if (isUrl(target)) {
-    throw usage(`${flag}: files cannot be written over HTTP`, {
-      hint: 'Specify a directory or s3://bucket/prefix (with AWS_ENDPOINT_URL for non-AWS stores).',
-    });
-  }
-  if (!target.startsWith('s3://')) {
-    // Otherwise a copy that is meant to be remote would be written to the working directory.
-    if (/^\s*[a-z][a-z0-9+.-]+:\//i.test(target))
-      throw usage(`${flag}: unsupported location ${JSON.stringify(target)}`, {
-        hint: 'Specify s3://bucket/prefix (with AWS_ENDPOINT_URL for non-AWS stores), or begin a directory with ./ or /.',
-      });
-    const { openDirectory } = await import('../../src/archive/directory.ts');
-    return openDirectory(target);
-  }
-  const { resolveBucket } = await import('../../src/archive/store/s3-credentials.ts');
-  const { openBucket } = await import('../../src/archive/s3.ts');
-  const location = await resolveBucket(target);
-  return openBucket(location, { isConditional: flags['conditional-writes'] ?? true });
 }

@@ -21,11 +21,13 @@ const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
 export function copyVerdict(
   { from, size, payloads, isReplayed }: CopyResult,
   scope: CopyScope,
+  additional: readonly CheckResult[] = [],
 ): ScopedVerdict {
   const message = `${size - from} entries and headers match the signed checkpoint of size ${size}.`;
   const verdict = decideVerdict<CheckResult>(scope === 'payloads' ? ['entries', 'payloads'] : ['entries'], [
     { name: 'entries', status: 'verified', message },
     ...(scope === 'payloads' ? [payloadsCheck(payloads)] : []),
+    ...additional,
   ]);
   const notChecked = [
     ...(from > 0

@@ -26,7 +26,7 @@ export function openHttpFiles({ urls, apiKey, fetch, sleep = wait, close }: Http
   async function sendRequest(url: string, path: string): Promise<File | undefined | QedError> {
     try {
       const { status, bytes } = await httpRequest(`${url}/${path}`, request);
-      if (status === 200) return { bytes, tag: '' };
+      if (status === 200) return { bytes };
       if (status === 404 || status === 410) return undefined;
       const hint = status === 401 || status === 403 ? 'Pass an API key with --api-key.' : undefined;
       return new QedError(

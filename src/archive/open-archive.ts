@@ -92,7 +92,7 @@ export function archiveFiles(store: ObjectStore, contents?: Omit<Contents, 'snap
     readers,
     async get(path) {
       const bytes = await render(path);
-      return bytes && { bytes, tag: '' };
+      return bytes && { bytes };
     },
     close: () => store.close(),
   };
@@ -149,7 +149,7 @@ export async function openArchive(store: ObjectStore, log: Verifier): Promise<Ma
   throw changesTooFast(store);
 }
 
-function mayBeOutdated(error: unknown): boolean {
+export function mayBeOutdated(error: unknown): boolean {
   return (
     error instanceof QedError && ['block-damaged', 'archive-damaged', 'header-missing'].includes(error.code)
   );

@@ -1,14 +1,8 @@
-// The archive storage interface, implemented for directories, object stores and read-only HTTP.
-// files.suite.ts is the conformance suite.
-//
-// Path segments contain only letters, digits, dots, dashes and underscores, so no backend needs
-// escaping.
-import { assert, QedError } from '../base/errors.ts';
+// The read-only files of a log, as a node serves them and as an archive is rendered.
+import { QedError } from '../base/errors.ts';
 
 export interface File {
   readonly bytes: Uint8Array;
-  /** Changes whenever the content changes, like an ETag. */
-  readonly tag: string;
 }
 
 export interface Files {
@@ -19,35 +13,8 @@ export interface Files {
   readonly close: () => Promise<void>;
 }
 
-/** Write precondition: the file must not exist, or must have this tag. */
-export type Condition = 'new' | { readonly tag: string };
-
-export interface WritableFiles extends Files {
-  /**
-   * Writes atomically. Returns false, changing nothing, if the precondition fails. New tiles and
-   * chunks are durable before any other write, which is durable when it returns.
-   */
-  readonly put: (path: string, bytes: Uint8Array, condition: Condition) => Promise<boolean>;
-  /**
-   * The files under a prefix, which ends with a slash, except dotfiles. Other programs may have
-   * added some whose names are not valid paths.
-   */
-  readonly list: (prefix: string) => AsyncIterable<string>;
-  /** Succeeds if the file does not exist. */
-  readonly remove: (path: string) => Promise<void>;
-  /** Removes temporary files at least a day old. Resolves with their count. */
-  readonly removeTemporary: (now: number) => Promise<number>;
-}
-
 /** Maximum file size. Exceeds any payload chunk. */
 export const FILE_BYTES_MAX = 512 * 1024 * 1024;
-
-const PATH = /^[A-Za-z0-9_][A-Za-z0-9._-]*(?:\/[A-Za-z0-9_][A-Za-z0-9._-]*)*$/;
-
-/** Every backend validates paths with this. */
-export function checkPath(path: string): void {
-  assert(PATH.test(path), `invalid archive path ${JSON.stringify(path)}`);
-}
 
 const REPLACE = 'Use another node or copy. To repair an archive, run qed archive repair.';
 

@@ -3,12 +3,8 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { openDirectory } from '../../src/archive/directory.ts';
-import { openTree } from '../../src/replay/tile-reader.ts';
-import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
-import { decodeJson, concatAll } from '../../src/crypto/encoding.ts';
-import { parseVkey } from '../../src/crypto/vkey.ts';
-import { decodeEntry, type Entry, encodeEntry } from '../../src/trees/history/entry.ts';
+import { decodeJson } from '../../src/crypto/encoding.ts';
+import { type Entry } from '../../src/trees/history/entry.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
 import { qed } from './command-scenarios.ts';
@@ -17,11 +13,8 @@ import { eventClaim, primitives } from './sdk-scenarios.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import { diskFiles } from '../../src/storage/segments/disk-files.ts';
 import { nodeDisk } from '../../src/storage/disk.ts';
-import { archivedPayloads } from '../fixtures/archived-payloads.ts';
-import { readEvents } from '../../src/replay/events.ts';
-import { openPrivateReaders } from '../../src/archive/private-reader.ts';
 
-const { hash, verify } = primitives;
+const { hash } = primitives;
 const urlOf = ({ log }: Context): string => log.url;
 const sizeOf = (out: string): number => z.object({ size: z.int() }).parse(decodeJson(out)).size;
 
@@ -34,24 +27,6 @@ function storedEvents(entries: readonly Entry[], payloads: readonly unknown[]) {
 
 /** The command has reported success by now, so an unreadable copy is a false claim. */
 const unreadable = (error: unknown) => ({ unreadable: String(error) });
-
-async function readArchive({ directory, log }: Context) {
-  const files = openDirectory(directory);
-  const checkpoint = openCheckpoint((await files.get('checkpoint'))!.bytes, parseVkey(log.vkey), verify);
-  const entries: Entry[] = [];
-  for await (const bundle of (await openTree({ files, hash, checkpoint })).bundles(0))
-    entries.push(...bundle.entries.map((bytes) => decodeEntry(bytes)!));
-  const events = await readEvents(
-    openPrivateReaders(files).headers,
-    hash,
-    0,
-    concatAll(entries.map(encodeEntry)),
-  );
-  const payloads = (await archivedPayloads(files, checkpoint.size)).map((item, version) =>
-    item && 'payload' in item ? item.payload : events[version]!.payload,
-  );
-  return { events: storedEvents(entries, payloads) };
-}
 
 async function readDataDirectory({ directory }: Context) {
   const store = await openLevelStore(join(directory, 'db'));
@@ -92,15 +67,6 @@ export const ARCHIVE_SCENARIOS: readonly Scenario[] = [
         .parse(decodeJson(out));
     },
     truth: ({ size, events }, { log }) => ({ size, vkey: log.vkey, lastTime: events.at(-1)?.time ?? 0 }),
-  },
-  {
-    operation: 'qed archive sync',
-    profiles: ['key'],
-    async run(c) {
-      const size = sizeOf(await qed(c, ['archive', 'sync', '--from', urlOf(c), '--to', c.directory]));
-      return { size, ...(await readArchive(c).catch(unreadable)) };
-    },
-    truth: (state) => ({ size: state.size, events: eventsOf(state) }),
   },
   {
     operation: 'qed archive restore',

@@ -38,7 +38,7 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
     'verifyMemberships',
     'verifySignedSnapshot',
   ],
-  'works on local data or through the management connection': commands('archive clean', 'rebuild', 'recover'),
+  'works on local data or through the management connection': commands('archive copy', 'rebuild', 'recover'),
   'is a server or a test tool': commands(
     'start',
     'gateway',

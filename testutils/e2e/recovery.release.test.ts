@@ -1,5 +1,6 @@
 // One deployment goes through a planned key change, a theft, quorum loss and total loss.
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { parseManifest } from '../../src/archive/manifest.ts';
 import { itUnless } from '../fixtures/prerequisites.ts';
 import { runQed, type RunResult } from '../fixtures/run-client.ts';
 import { until } from '../fixtures/wait-until.ts';
@@ -143,7 +144,7 @@ async function quorumLoss(): Promise<void> {
 
 async function totalLoss(): Promise<void> {
   const size = await sizeAt('n0');
-  const archived = (): number => Number(readFileSync(`${log.archive}/checkpoint`, 'utf8').split('\n')[1]);
+  const archived = (): number => parseManifest(readFileSync(`${log.archive}/manifest`)).size;
   await until('the archive is current', () => archived() >= size);
   // A file in its place keeps the next events out of the archive.
   renameSync(log.archive, log.path('backup'));

@@ -26,7 +26,7 @@ const RULES = [
       'src/web/',
       'src/client/transport/http-transport-node.ts',
       'src/client/transport/transport-node.ts',
-      'src/archive/s3.ts',
+      'src/archive/store/s3-client.ts',
       'src/consensus/etcd/client.ts',
       'src/consensus/peers/',
     ],

@@ -118,7 +118,7 @@ describe('an audit', () => {
     /** Serves these checkpoints in turn, and then repeats the last. */
     function serving(...notes: string[]): Files {
       const files = filesOfLog(later);
-      const next = () => ({ bytes: encodeUtf8(notes.length > 1 ? notes.shift()! : notes[0]!), tag: '' });
+      const next = () => ({ bytes: encodeUtf8(notes.length > 1 ? notes.shift()! : notes[0]!) });
       return { ...files, get: (path) => (path === 'checkpoint' ? Promise.resolve(next()) : files.get(path)) };
     }
     const [before, after] = [later.signedSnapshot(1).checkpoint, later.signedSnapshot(3).checkpoint];
@@ -296,7 +296,7 @@ describe('an audit', () => {
         const from = Number(/^snapshots\?from=(\d+)/.exec(path)![1]);
         const versions = of.snapshots.map(({ version }) => version).filter((version) => version >= from);
         const snapshots = versions.slice(0, 3).map(of.signedSnapshot);
-        return Promise.resolve({ bytes: encodeUtf8(JSON.stringify({ snapshots })), tag: '' });
+        return Promise.resolve({ bytes: encodeUtf8(JSON.stringify({ snapshots })) });
       },
     });
     const others = (of: SignedLog) => [{ files: publisher(of), isCompared: false, publishes: true }];

@@ -16,7 +16,7 @@ export function sinkSource(sink: StoredSink): ExternalSource {
       const signed = parseLine(line);
       if (signed.snapshot.version > (largest?.snapshot.version ?? -1)) largest = signed;
     }
-    return largest && { bytes: encodeUtf8(largest.checkpoint), tag: '' };
+    return largest && { bytes: encodeUtf8(largest.checkpoint) };
   }
   const files = { name: `${sink.kind}:${sink.path}`, get, close: () => Promise.resolve() };
   return { files, isCompared: true, publishes: true, lines: () => readSink(sink) };

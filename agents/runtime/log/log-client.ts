@@ -91,7 +91,7 @@ export function createLogClient(
     files: {
       name: 'the log',
       // A missing file throws, because a node that lags behind is not corrupt.
-      get: async (path) => ({ bytes: (await bytes(get(`/${path}`))).bytes, tag: '' }),
+      get: async (path) => ({ bytes: (await bytes(get(`/${path}`))).bytes }),
       close: () => Promise.resolve(),
     },
     failover: () => source.caller()?.rotate(),

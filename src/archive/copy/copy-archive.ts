@@ -4,20 +4,20 @@
 // A run uploads the missing objects, verifies them as the destination returns them, and only then
 // replaces the manifest and deletes objects. A run that fails leaves the previous copy intact.
 import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, reasonOf } from '../../base/errors.ts';
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { openTree, type Tree } from '../../replay/tile-reader.ts';
-import { corruptFile, missingFile, type Files } from '../../storage/archive-files.ts';
+import { corruptFile, type Files } from '../../storage/archive-files.ts';
 import { openHead } from '../../verify/head.ts';
 import { keysOf, type TreeHead, type TrustRoot } from '../../verify/trust.ts';
 import { type CopyResult } from '../copy-verdict.ts';
 import { matchesRef, objectsOf, type ObjectRef } from '../manifest.ts';
 import { CHECKPOINTS, MANIFEST, parseCheckpointName, parseObjectName } from '../object-names.ts';
-import { archiveFiles } from '../open-archive.ts';
+import { archiveFiles, mayBeOutdated } from '../open-archive.ts';
 import { type LockClass, type ObjectStore } from '../store/object-store.ts';
 import { openDestination, openSignedArchive, type Destination, type SignedArchive } from './destination.ts';
 import { verifyCopy } from './verify-copy.ts';
@@ -96,12 +96,12 @@ async function transferNewest(run: Run): Promise<SignedArchive> {
       await transfer(run, archive);
       return archive;
     } catch (error) {
-      if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
+      if (!mayBeOutdated(error)) throw error;
       const { tag } = stored;
       stored = await from.get(MANIFEST);
       if (stored?.tag === tag) throw error;
       if (attempt === ATTEMPTS_MAX)
-        throw new QedError('busy', `${from.name} keeps changing: ${error.message}`, {
+        throw new QedError('busy', `${from.name} keeps changing: ${reasonOf(error)}`, {
           hint: 'Repeat the command. It resumes where it stopped.',
         });
     }
@@ -155,13 +155,21 @@ async function copyObject(
   if (known && equalBytes(known, sha256)) return;
   if (known) throw corruptFile(from, MANIFEST, `it reuses the name ${name}`);
   // An interrupted run may have uploaded it.
-  const store = destination.listed.has(name) ? to : from;
-  const found = await store.get(name);
-  if (!found) throw missingFile(store, name);
-  if (!matchesRef(found.bytes, object))
-    throw corruptFile(store, name, 'its SHA-256 does not match the manifest');
-  if (store === from && !(await to.create(name, found.bytes, lock)))
-    throw corruptFile(to, name, 'it differs from the source');
+  const leftover = destination.listed.has(name) ? await to.get(name) : undefined;
+  if (!leftover || !matchesRef(leftover.bytes, object)) {
+    const found = await from.get(name);
+    if (!found || !matchesRef(found.bytes, object))
+      throw new QedError(
+        'block-damaged',
+        `cannot copy ${name} of ${from.name}: it is ${found ? 'corrupt' : 'missing'}`,
+        {
+          hint: 'The previous copy is intact. Run qed archive repair for the source.',
+        },
+      );
+    if (leftover) await to.remove(name);
+    if (!(await to.create(name, found.bytes, lock)))
+      throw corruptFile(to, name, 'it differs from the source');
+  }
   present.set(name, sha256);
 }
 

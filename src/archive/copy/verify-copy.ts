@@ -9,10 +9,11 @@ import { type ReplayedEvent } from '../../replay/events.ts';
 import { checkHeaders, expiryViolation } from '../../replay/header-rules.ts';
 import { emptyCounts, type OnPage, type PayloadCounts } from '../../replay/payload-rules.ts';
 import { corruptFile } from '../../storage/archive-files.ts';
+import { bundleEnd } from '../chunks.ts';
 import { isHeldIn } from '../holds.ts';
 import { type Contents, type Part } from '../manifest.ts';
 import { COPY_MARK } from '../object-names.ts';
-import { bundlesIn, createAccounting, eventsIn, type PrivateSource } from '../private-source.ts';
+import { createAccounting, eventsIn, type PrivateSource } from '../private-source.ts';
 import { ObjectReader } from '../read/object-reader.ts';
 import { type Destination, type Mark } from './destination.ts';
 
@@ -77,7 +78,7 @@ async function checkRetention({ destination: { store, mark }, source, now }: Ver
       throw corruptFile(store, COPY_MARK, `version ${version} is not a policy`);
     await apply(event);
   }
-  for await (const events of bundlesIn(source, mark.size))
+  for await (const events of bundlesIn(source, mark.size, source.tree.size))
     for (const event of events) {
       if (event.kind === KIND.erasure || CONFIG_KINDS.includes(event.kind)) await apply(event);
       const invalid = event.kind === KIND.client && expiryViolation(event, view);
@@ -123,6 +124,10 @@ function createLossCheck(
             },
           );
   };
+}
+
+async function* bundlesIn(source: PrivateSource, from: number, to: number) {
+  for (let at = from; at < to; at = bundleEnd(at)) yield eventsIn(source, at, Math.min(to, bundleEnd(at)));
 }
 
 function partsOf(contents: Contents | undefined): Part[] {
