@@ -11,7 +11,7 @@ it.each([
     'archive',
     'serve',
     'none',
-    '--with-events',
+    '--trust=unused',
     '-k',
     key,
   ]);

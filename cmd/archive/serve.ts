@@ -1,5 +1,6 @@
 // qed archive serve: serves an archive over HTTP without a node.
-import { type InferredOptionTypes } from 'yargs';
+import { randomUUID } from 'node:crypto';
+import { isLoopback } from '../../src/http/listen.ts';
 import { parseBoundCredential, tokenClaims } from '../../src/client/bound-credential.ts';
 import { type ApiKey, singleKey } from '../../src/http/auth.ts';
 import { openFiles } from './locations.ts';
@@ -10,64 +11,60 @@ import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { software } from '../version/version.ts';
 
 const options = {
-  trust: { ...trustOption, describe: `${trustOption.describe}, to verify the checkpoint at startup` },
+  trust: { ...trustOption, demandOption: true },
   'http-addr': { type: 'string', describe: 'Listen address', defaultDescription: '127.0.0.1:8900' },
-  'with-events': {
-    type: 'boolean',
-    default: false,
-    describe: 'Also serve headers and payloads; requires an API key',
-  },
   'api-key': {
     alias: 'k',
     type: 'string',
-    describe: 'With --with-events: API key required to read payloads; prefer QED_API_KEY',
+    describe:
+      'API key for reading events; prefer QED_API_KEY',
+    defaultDescription: 'random on loopback; elsewhere, no events are served',
   },
   ...logOption,
 } as const;
 
 export const serve: Command<typeof options> = {
   command: 'serve <archive>',
-  describe: "Serve an archive's checkpoint, tiles and entries over HTTP",
+  describe: 'Serve the explorer, the read API and the tiles of an archive',
   options,
   positional: (command) =>
     command.positional('archive', { type: 'string', describe: 'A directory, or s3://bucket/prefix' }),
   examples: [
-    ['$0 archive serve /mnt/nas/audit --http-addr :8900', 'run a public mirror; no secrets needed'],
-    ['$0 audit http://127.0.0.1:8900 --trust log.pub', 'verify the mirror'],
-    [
-      'QED_API_KEY=… $0 archive serve s3://backups/audit --http-addr :8900 --with-events',
-      'also serve payloads to authenticated clients',
-    ],
+    ['$0 archive serve /mnt/nas/audit --trust log.pub', 'then open the printed link'],
+    ['$0 archive serve s3://audit/log --trust log.pub --http-addr :8900', 'a public mirror, without events'],
   ],
   async run(flags, context) {
     const target = flags['archive'];
     if (typeof target !== 'string') throw usage('<archive> is required');
     context.hideArguments('qed archive serve');
-    const wanted = readListenAddress('--http-addr', flags['http-addr'], 8900);
-    const eventKeys = readEventKeys(flags);
-    const { buildMirror } = await import('../../src/archive/mirror-server.ts');
-    const { formatAddress, listen } = await import('../../src/http/listen.ts');
-    const { readHead } = await import('../../src/archive/signed-notes.ts');
-    const files = await openFiles(target, 'ARCHIVE', {});
-    if (flags.trust !== undefined) await readHead(files, readTrust(flags.trust), 'saved');
-    const app = await buildMirror({ files, eventKeys, logger: createLogger(flags.log) });
-    const address = await listen(app, wanted);
-    context.out(`${software} serves the archive ${files.name} at http://${formatAddress(address)}`);
-    await waitForShutdown();
-    await app.close();
-    await files.close();
+    const listener = readListenAddress('--http-addr', flags['http-addr'], 8900);
+    // Other users of this machine can reach the port too.
+    const generated = flags['api-key'] === undefined && isLoopback(listener.address) ? randomUUID() : undefined;
+    const fragment = generated === undefined ? '' : `#api-key=${generated}`;
+    const settings = {
+      listener,
+      eventKeys: readEventKeys(flags['api-key'] ?? generated),
+      trust: readTrust(flags.trust),
+      logger: createLogger(flags.log),
+      files: await openFiles(target, 'ARCHIVE', {}),
+    };
+    const { withArchiveServer } = await import('./archive-server.ts');
+    await withArchiveServer(settings, context, async ({ url, extent }) => {
+      context.out(`${software} serves the archive ${settings.files.name} at ${url}`);
+      context.out(
+        extent === undefined
+          ? 'Only tiles are served. To serve events at this address, set QED_API_KEY.'
+          : `${extent} Restart for later events and erasures.\nOpen the explorer: ${url}/${fragment}`,
+      );
+      await waitForShutdown();
+    });
   },
 };
 
-/** Undefined if payloads are not served. */
-function readEventKeys({
-  'with-events': isWanted,
-  'api-key': key,
-}: InferredOptionTypes<typeof options>): readonly ApiKey[] | undefined {
-  if (!isWanted) return undefined;
-  if (key === undefined) throw usage('--with-events requires an API key', { hint: 'Set QED_API_KEY.' });
+function readEventKeys(key: string | undefined): readonly ApiKey[] {
+  if (key === undefined) return [];
   if (parseBoundCredential(key).tenant || Object.keys(tokenClaims(key)).length > 0)
-    throw usage('--with-events requires a key that is not bound to a tenant', {
+    throw usage('--api-key must be a key that is not bound to a tenant', {
       hint: 'The key can read the events of all tenants. Set QED_API_KEY to an unbound key.',
     });
   return [singleKey(key)];

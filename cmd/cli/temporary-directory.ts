@@ -25,15 +25,20 @@ export function temporaryDirectory(prefix: string): TemporaryDirectory {
       });
     }
     for (const signal of SIGNALS) process.on(signal, onSignal);
+    // Covers a closed pipe and a forced shutdown.
+    process.on('exit', remove);
     return path;
   }
 
   function remove(): void {
     for (const signal of SIGNALS) process.off(signal, onSignal);
+    process.off('exit', remove);
     if (path !== undefined) rmSync(path, { recursive: true, force: true, maxRetries: 3 });
   }
 
   function onSignal(signal: NodeJS.Signals): void {
+    // Another listener shuts down in order, which removes the directory.
+    if (process.listenerCount(signal) > 1) return;
     remove();
     process.kill(process.pid, signal);
   }

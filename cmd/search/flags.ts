@@ -13,6 +13,11 @@ const OUTPUT = 'Output:';
 const FEED = 'Feed:';
 
 export const options = {
+  from: {
+    group: SCOPE,
+    type: 'string',
+    describe: 'Search this archive instead of a node: a directory, or s3://bucket/prefix',
+  },
   since: {
     group: SCOPE,
     type: 'string',
@@ -81,10 +86,11 @@ const FEED_FLAGS = ['follow', 'cursor', 'post'] as const;
 
 /** Each flag on the left excludes each on the right. */
 const CONFLICTS: readonly (readonly [readonly Name[], readonly Name[]])[] = [
-  [FEED_FLAGS, ['count', 'count-by', 'save', 'until', 'order', 'json']],
+  [FEED_FLAGS, ['from', 'count', 'count-by', 'save', 'until', 'order', 'json']],
   [['count'], ['count-by', 'save']],
   [['count-by'], ['save']],
   [['format'], ['count', 'save', 'post', 'json']],
+  [['from'], ['heads', 'forget']],
   [['tenant'], ['default-tenant']],
 ];
 

@@ -33,23 +33,30 @@ export const addSearch = commandAdder({
     [`$0 search 'errorCode:*' --count-by eventName`, 'the most frequent values of a field'],
     ['$0 search user:alice --format csv', 'for a spreadsheet'],
     ['$0 search --tenant acme --save acme.ndjson', 'for offline verification'],
+    ['$0 search payment --from s3://audit/log --trust log.pub', 'in an archive, without a node'],
     ['$0 search -f --cursor siem.cursor --post URL', 'deliver every event to a SIEM'],
   ],
   async run(flags, context) {
     context.hideArguments('qed search');
     const request = readRequest(flags, context.now());
     if (flags.save !== undefined) checkReplaceable(flags.save);
-    const cursor = flags.cursor === undefined ? undefined : openCursor(flags.cursor);
-    // A feed stops at an event that it cannot verify, because it would never return to it.
-    const connection = await connect(flags, context, { allowIncomplete: !isFeed(flags) }, cursor);
-    try {
-      if (isFeed(flags)) await runFeed({ ...connection, ...request, cursor }, flags, context);
-      else await searchOnce(connection.client, request, flags, context);
-    } finally {
-      await connection.close();
-    }
+    if (flags.from === undefined) return searchEndpoint(request, flags, context);
+    const { searchArchive } = await import('./from-archive.ts');
+    return searchArchive(flags.from, flags, context, (local) => searchEndpoint(request, local, context));
   },
 });
+
+async function searchEndpoint(request: SearchRequest, flags: Flags, context: ProcessContext): Promise<void> {
+  const cursor = flags.cursor === undefined ? undefined : openCursor(flags.cursor);
+  // A feed stops at an event that it cannot verify, because it would never return to it.
+  const connection = await connect(flags, context, { allowIncomplete: !isFeed(flags) }, cursor);
+  try {
+    if (isFeed(flags)) await runFeed({ ...connection, ...request, cursor }, flags, context);
+    else await searchOnce(connection.client, request, flags, context);
+  } finally {
+    await connection.close();
+  }
+}
 
 async function searchOnce(
   client: Client,

@@ -112,7 +112,12 @@ const LABEL_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 2_000 };
 
 const config = { scope: 'membership' } as const;
 
-export function labelRoutes(app: App, node: Node, access: () => Access, schedule: ScheduleRead): void {
+export function labelRoutes(
+  app: App,
+  node: Pick<Node, 'reader'>,
+  access: () => Access,
+  schedule: ScheduleRead,
+): void {
   app.post(
     '/proofs/label',
     {

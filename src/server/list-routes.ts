@@ -87,7 +87,7 @@ const listQuery = eventQuery.extend({
 
 export function listRoutes(
   app: App,
-  node: Node,
+  node: Pick<Node, 'reader'>,
   access: () => Access,
   schedule: ScheduleRead,
   limits: Partial<ReadersLimits> = {},

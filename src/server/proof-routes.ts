@@ -25,7 +25,7 @@ import { type ScheduleRead } from './scheduled-reads.ts';
 
 const config = { scope: 'membership' } as const;
 
-export function proofRoutes(app: App, { reader }: Node, schedule: ScheduleRead): void {
+export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule: ScheduleRead): void {
   /** These proofs are cheap, so they wait for their turn only if they need the bucket. */
   function load<Result>(reply: FastifyReply, versions: readonly number[], read: () => Result) {
     const run = () => reader.load(versions, read);

@@ -25,7 +25,7 @@ const response = {
 
 const UNPROVEN = 'The result is not proven and may be incomplete.';
 
-export function directoryRoutes(app: App, node: Node): void {
+export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
   const suggestions = createSuggestions(node.reader);
   app.post(
     '/suggestions/labels',

@@ -9,7 +9,13 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { payloadMatches } from './payload-matches.ts';
 
-export function createReader(context: NodeContext, nextAppend: Reader['nextAppend']): Reader {
+interface ReaderContext extends Pick<NodeContext, 'state' | 'hash' | 'health' | 'metrics'> {
+  readonly identity: Pick<Reader, 'keepsEvents'>;
+  readonly signed: Pick<NodeContext['signed'], 'at'>;
+  readonly pipeline: () => { readonly applier: Pick<Reader, 'linearize'> };
+}
+
+export function createReader(context: ReaderContext, nextAppend: Reader['nextAppend']): Reader {
   const { identity, state, hash, signed, health, metrics } = context;
   const { balloon, entries } = state;
   const prover = createProver(state, { sign: (version) => signed.at(version).signedSnapshot });

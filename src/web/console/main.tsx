@@ -86,6 +86,7 @@ function Console() {
     setTries((count) => count + 1);
   }
 
+  const isArchive = log?.info.role === 'archive';
   const isExplorer = page === '' || page === 'admin';
   const tenant = query.get('tenant') || undefined;
   // The selected tenant stays when the user changes pages.
@@ -96,9 +97,10 @@ function Console() {
       <header>
         <a class="name" href="#/">
           <img src="console.svg" alt="" width="22" height="22" /> {origin ?? 'qed'}
+          {isArchive && ' (archive)'}
         </a>
         <nav aria-label="Pages">
-          {PAGES.map(([path, title]) => (
+          {PAGES.filter(([path]) => path !== 'nodes' || !isArchive).map(([path, title]) => (
             <a key={path} href={`#/${path}${suffix}`} aria-current={page === path ? 'page' : undefined}>
               {title}
             </a>
@@ -138,7 +140,14 @@ function Console() {
         {log && page === 'trust' && <TrustPage log={log} onChoice={updatePinnedKey} onForget={reconnect} />}
       </main>
       <footer>
-        {log?.info.software} · node {log?.info.nodeId} · <a href="docs">HTTP API</a>
+        {log?.info.software} ·{' '}
+        {isArchive ? (
+          `archive up to version ${log.info.version}`
+        ) : (
+          <>
+            node {log?.info.nodeId} · <a href="docs">HTTP API</a>
+          </>
+        )}
       </footer>
     </>
   );
@@ -178,13 +187,27 @@ function KeyMismatchWarning({
   );
 }
 
+let linkedKey: string | undefined;
+
 function renderPage(): void {
   const link = takeViewerLink();
   const root = document.querySelector('#console')!;
   if (link) render(<Viewer key={JSON.stringify(link)} base={BASE} link={link} />, root);
   // A parent chooses the frame's URL and can cover it, so it must not get the operator's pages.
   else if (parent !== window) render(<UnusableLink reason="is not a viewer link" />, root);
-  else render(<Console />, root);
+  else {
+    takeApiKey();
+    render(<Console key={linkedKey} />, root);
+  }
+}
+
+/** Signs in with the link that `qed archive serve` prints. */
+function takeApiKey(): void {
+  const key = /^#api-key=([\w-]+)$/.exec(location.hash)?.[1];
+  if (key === undefined) return;
+  sessionStorage.setItem(API_KEY, key);
+  history.replaceState(null, '', '#/');
+  linkedKey = key;
 }
 
 if (typeof document === 'undefined') serveJobs();

@@ -1,0 +1,73 @@
+// Starts the HTTP server of an archive, for qed archive serve and qed search --from.
+import { join } from 'node:path';
+import { buildMirror, type MirrorOptions } from '../../src/archive/mirror-server.ts';
+import { readHead } from '../../src/archive/signed-notes.ts';
+import {
+  formatAddress,
+  listen,
+  ownHost,
+  reachableHost,
+  type ListenConfig,
+} from '../../src/http/listen.ts';
+import { openArchivedLog, type ArchivedLog } from '../../src/recovery/archived-log.ts';
+import { consoleRoutes, readConsole } from '../../src/server/console-routes.ts';
+import { type TrustRoot } from '../../src/verify/trust.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { openProgressBar } from '../cli/progress-bar.ts';
+import { temporaryDirectory } from '../cli/temporary-directory.ts';
+import { software } from '../version/version.ts';
+
+interface Options extends Pick<MirrorOptions, 'files' | 'logger'> {
+  readonly eventKeys: NonNullable<MirrorOptions['eventKeys']>;
+  readonly trust: TrustRoot;
+  readonly listener: ListenConfig;
+}
+
+interface ArchiveServer {
+  readonly url: string;
+  /** A sentence that says where the served events end. Undefined if only tiles are served. */
+  readonly extent: string | undefined;
+  /** A private directory that is removed afterwards. */
+  readonly scratch: string;
+}
+
+/** Closes `files`. Events are served only with a key. */
+export async function withArchiveServer(
+  options: Options,
+  context: ProcessContext,
+  work: (server: ArchiveServer) => Promise<void>,
+): Promise<void> {
+  const { files, trust, listener, eventKeys, logger } = options;
+  const directory = temporaryDirectory('qed-archive-');
+  const app = await buildMirror({ files, logger, eventKeys });
+  const bar = await openProgressBar(context, 'events');
+  let archived: ArchivedLog | undefined;
+  try {
+    const { key: log } = await readHead(files, trust, 'saved');
+    const scratch = directory.create();
+    if (eventKeys.length > 0) {
+      archived = await openArchivedLog({
+        files,
+        log,
+        software,
+        path: join(scratch, 'data'),
+        now: context.now,
+        onProgress: ({ events, of }) => bar.update(events, of),
+      }).finally(bar.stop);
+      archived.addRoutes(app, () => ({ keys: eventKeys }));
+      consoleRoutes(app, readConsole() ?? new Map());
+    }
+    const address = await listen(app, listener);
+    const url = `http://${formatAddress({ ...address, host: reachableHost(address, ownHost()) })}`;
+    await work({ url, scratch, extent: archived && extentOf(archived) });
+  } finally {
+    await app.close();
+    await archived?.close();
+    await files.close();
+    directory.remove();
+  }
+}
+
+function extentOf({ snapshot: { version, time } }: ArchivedLog): string {
+  return `The archive ends at version ${version}, logged at ${new Date(time).toISOString()}.`;
+}

@@ -1,0 +1,89 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import pino from 'pino';
+import { openDirectory } from '../../src/archive/store/directory.ts';
+import { createClient } from '../../src/client/client.ts';
+import { singleKey } from '../../src/http/auth.ts';
+import { parseTrust } from '../../src/verify/trust.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
+import { isReady, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { parseManifest } from '../../src/archive/manifest.ts';
+import { testDisks } from '../../testutils/fixtures/test-node.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { withArchiveServer } from '../archive/archive-server.ts';
+import { openFiles } from '../archive/locations.ts';
+import { createProcessContext } from '../cli/process-context.ts';
+
+/** Several segments and a state snapshot, followed by an erasure. */
+function withArchive(work: (archive: string, trust: string) => Promise<void>) {
+  return withTestCluster(async ({ path, start, stopGracefully }) => {
+    const archive = join(path, 'archive');
+    const store = openDirectory(archive);
+    const server = await start('a', { archive: { store, everyMs: 20 }, segmentLength: 256 });
+    await until('it is ready', () => isReady(server));
+    const [url, trust] = [`http://${server.addresses.httpAddr}`, server.node.identity.signer.vkey];
+    const client = createClient({ endpoints: [url], apiKey: OPERATOR_KEY, trust });
+    await client.add('payment of alice', { tenant: 'acme' });
+    await client.add('payment of bob', { tenant: 'acme', labels: ['user:bob'] });
+    await client.addBulk(Array.from({ length: 600 }, (_, i) => `payment ${i}`));
+    await until('it has a snapshot', async () => {
+const manifest = await store.get('manifest');
+return manifest !== undefined && parseManifest(manifest.bytes).snapshots.length > 0;});
+    await runQed(`erase --query alice --reason r --yes -e ${url} -k ${OPERATOR_KEY}`.split(' '));
+    await stopGracefully(server);
+    await work(archive, trust);
+  });
+}
+
+it('searches an archive with only the trust file', () =>
+  withArchive(async (archive, trust) => {
+    const search = (line: string, key = trust) =>
+      runQed(`search ${line} --from ${archive} --trust ${key}`.split(' '));
+    const { out, err, exitCode } = await search('payment --count');
+    expect([out.trim(), err, exitCode]).toEqual(['601', expect.stringContaining('ends at version'), 0]);
+    expect(await search(`label:user:bob --tenant acme --save ${archive}.json`)).toMatchObject({
+      exitCode: 0,
+    });
+    expect(await runQed(['verify', `${archive}.json`, '--tenant', 'acme', '--trust', trust])).toMatchObject({
+      exitCode: 0,
+    });
+    expect(await search('payment', testDisks().identity.signer.vkey)).toMatchObject({ exitCode: 1, out: '' });
+    expect(await search('--follow')).toMatchObject({ exitCode: 64 });
+  }));
+
+const statusOf = async (url: string) => (await fetch(url)).status;
+
+it('serves events only with a key, and leaves no copy', () =>
+  withArchive(async (archive, trust) => {
+    async function serve(keys: readonly string[], work: (url: string) => Promise<void>) {
+      const options = {
+        files: await openFiles(archive, '', {}),
+        trust: parseTrust(trust),
+        eventKeys: keys.map(singleKey),
+        listener: { address: { host: '127.0.0.1', port: 0 }, flag: '', allowPortFallback: false },
+        logger: pino({ level: 'silent' }),
+      };
+      let directory = archive;
+      await withArchiveServer(options, createProcessContext(), ({ url, scratch }) => {
+        directory = scratch;
+        return work(url);
+      });
+      expect(existsSync(directory)).toBe(false);
+    }
+    const count = (url: string, apiKey?: string) =>
+      createClient({ endpoints: [url], trust, apiKey })
+        .search('bob', { tenant: 'acme' })
+        .count();
+    const PAYLOADS = '/private/payloads/000/0';
+
+    await serve([], async (url) => {
+      expect([await statusOf(`${url}/checkpoint`), await statusOf(url + PAYLOADS)]).toEqual([
+        200, 404,
+      ]);
+      await expect(count(url)).rejects.toMatchObject({ code: 'not-found' });
+    });
+    await serve(['key'], async (url) => {
+      expect(await count(url, 'key')).toBe(1);
+      await expect(count(url)).rejects.toMatchObject({ code: 'unauthorized' });
+    });
+  }));

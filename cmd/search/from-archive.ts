@@ -1,0 +1,40 @@
+// Searches an archive through a private server, so that one client verifies nodes and archives.
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { singleKey } from '../../src/http/auth.ts';
+import { withArchiveServer } from '../archive/archive-server.ts';
+import { isUrl, openFiles } from '../archive/locations.ts';
+import { createLogger } from '../cli/daemon.ts';
+import { usage } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { readTrust, TRUST_HINT } from '../cli/trust-flag.ts';
+import { type Flags } from './flags.ts';
+
+export async function searchArchive(
+  from: string,
+  flags: Flags,
+  context: ProcessContext,
+  search: (flags: Flags) => Promise<void>,
+): Promise<void> {
+  if (isUrl(from))
+    throw usage('--from takes a directory or s3://bucket/prefix', { hint: 'Pass a URL as --endpoint.' });
+  if (flags.trust === undefined)
+    throw usage('--from names an archive, and requires --trust', {
+      hint: `${TRUST_HINT} For a time, use --since.`,
+    });
+  // Other users of this machine can reach the port.
+  const key = randomUUID();
+  const options = {
+    trust: readTrust(flags.trust),
+    files: await openFiles(from, '--from', {}),
+    eventKeys: [singleKey(key)],
+    listener: { address: { host: '127.0.0.1', port: 0 }, flag: '--from', allowPortFallback: false },
+    logger: createLogger('silent'),
+  };
+  await withArchiveServer(options, context, async ({ url, extent, scratch }) => {
+    if (!flags.json) context.err(extent!);
+    // An archive may lag behind the head that a node has shown, which is not a rollback.
+    const heads = join(scratch, 'heads.json');
+    await search({ ...flags, endpoint: [url], 'api-key': key, discover: false, heads });
+  });
+}

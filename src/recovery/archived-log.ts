@@ -1,0 +1,86 @@
+// Answers the read API from an archive, without a node or the private key. The trees are restored
+// to a scratch directory, and every proof refers to the checkpoint that the log has signed.
+import { join } from 'node:path';
+import { isArchiveFiles } from '../archive/open-archive.ts';
+import { remoteSegments } from '../archive/remote-segments.ts';
+import { QedError } from '../base/errors.ts';
+import { nativeHash as hash } from '../crypto/hash-node.ts';
+import { formatVkey } from '../crypto/vkey.ts';
+import { directoryRoutes } from '../features/directory/routes.ts';
+import { TABLES } from '../features/tables.ts';
+import { type Access } from '../http/auth.ts';
+import { type App } from '../http/create-server.ts';
+import { createMetrics } from '../http/metrics.ts';
+import { watchHealth } from '../node/health.ts';
+import { createAppendNotifier } from '../node/read/append-notifier.ts';
+import { createReader } from '../node/read/reader.ts';
+import { signedOf, type Signed } from '../node/read/snapshot-signer.ts';
+import { type Snapshot } from '../protocol/proofs/proof.ts';
+import { labelRoutes } from '../server/label-routes.ts';
+import { listRoutes } from '../server/list-routes.ts';
+import { proofRoutes } from '../server/proof-routes.ts';
+import { scheduledReads } from '../server/scheduled-reads.ts';
+import { hyperOnDisk } from '../state/hyper-disk/open-hyper.ts';
+import { openStateMachine } from '../state/open-state-machine.ts';
+import { nodeDisk } from '../storage/disk.ts';
+import { openLevelStore } from '../storage/level.ts';
+import { diskFiles } from '../storage/segments/disk-files.ts';
+import { restore, type RestoreOptions } from './restore.ts';
+
+export interface ArchivedLog {
+  readonly snapshot: Snapshot;
+  readonly addRoutes: (app: App, access: () => Access) => void;
+  readonly close: () => Promise<void>;
+}
+
+type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'onProgress'> & {
+  readonly software: string;
+};
+
+/** A state snapshot is not trusted here, because clients verify every response. */
+export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
+  const { files, log, path, software } = options;
+  const { size, note } = await restore({ ...options, tables: TABLES, hash, leavesSegments: true });
+  const state = await openStateMachine({
+    tables: TABLES,
+    hash,
+    store: await openLevelStore(join(path, 'db')),
+    files: diskFiles(nodeDisk, join(path, 'segments')),
+    openHyper: hyperOnDisk(join(path, 'hyper')),
+    remote: isArchiveFiles(files) ? remoteSegments(files.store) : undefined,
+    durable: false,
+  });
+  const { snapshot, audit } = state.balloon.snapshotAt(size - 1);
+  const signed = signedOf({ snapshot, audit, checkpoint: note });
+
+  function at(version: number): Signed {
+    if (version === snapshot.version) return signed;
+    throw new QedError('not-found', `the archive has a signed snapshot only for version ${snapshot.version}`);
+  }
+
+  const reader = createReader(
+    {
+      state,
+      hash,
+      identity: { keepsEvents: true },
+      signed: { at },
+      health: watchHealth(() => undefined),
+      metrics: createMetrics(),
+      pipeline: () => ({ applier: { linearize: () => Promise.resolve() } }),
+    },
+    createAppendNotifier().next,
+  );
+  const info = { origin: log.name, vkey: formatVkey(log), role: 'archive', version: snapshot.version };
+  return {
+    snapshot,
+    addRoutes(app, access) {
+      const schedule = scheduledReads();
+      app.get('/info', { config: { scope: 'anyone' } }, () => ({ ...info, keepsEvents: true, software }));
+      proofRoutes(app, { reader }, schedule);
+      labelRoutes(app, { reader }, access, schedule);
+      listRoutes(app, { reader }, access, schedule);
+      directoryRoutes(app, { reader });
+    },
+    close: () => state.close(),
+  };
+}
