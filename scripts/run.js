@@ -12,6 +12,7 @@ const TOOLS = {
     ingest: 'bench/ingest.ts',
     search: 'bench/search.ts',
     reads: 'bench/reads.ts',
+    storage: 'bench/storage.ts',
     tenants: 'bench/tenants.ts',
   },
   chaos: {

@@ -2,13 +2,7 @@
 import { join } from 'node:path';
 import { buildMirror, type MirrorOptions } from '../../src/archive/mirror-server.ts';
 import { readHead } from '../../src/archive/signed-notes.ts';
-import {
-  formatAddress,
-  listen,
-  ownHost,
-  reachableHost,
-  type ListenConfig,
-} from '../../src/http/listen.ts';
+import { formatAddress, listen, ownHost, reachableHost, type ListenConfig } from '../../src/http/listen.ts';
 import { openArchivedLog, type ArchivedLog } from '../../src/recovery/archived-log.ts';
 import { consoleRoutes, readConsole } from '../../src/server/console-routes.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';

@@ -16,8 +16,7 @@ const options = {
   'api-key': {
     alias: 'k',
     type: 'string',
-    describe:
-      'API key for reading events; prefer QED_API_KEY',
+    describe: 'API key for reading events; prefer QED_API_KEY',
     defaultDescription: 'random on loopback; elsewhere, no events are served',
   },
   ...logOption,
@@ -39,7 +38,8 @@ export const serve: Command<typeof options> = {
     context.hideArguments('qed archive serve');
     const listener = readListenAddress('--http-addr', flags['http-addr'], 8900);
     // Other users of this machine can reach the port too.
-    const generated = flags['api-key'] === undefined && isLoopback(listener.address) ? randomUUID() : undefined;
+    const generated =
+      flags['api-key'] === undefined && isLoopback(listener.address) ? randomUUID() : undefined;
     const fragment = generated === undefined ? '' : `#api-key=${generated}`;
     const settings = {
       listener,

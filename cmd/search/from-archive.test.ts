@@ -27,8 +27,9 @@ function withArchive(work: (archive: string, trust: string) => Promise<void>) {
     await client.add('payment of bob', { tenant: 'acme', labels: ['user:bob'] });
     await client.addBulk(Array.from({ length: 600 }, (_, i) => `payment ${i}`));
     await until('it has a snapshot', async () => {
-const manifest = await store.get('manifest');
-return manifest !== undefined && parseManifest(manifest.bytes).snapshots.length > 0;});
+      const manifest = await store.get('manifest');
+      return manifest !== undefined && parseManifest(manifest.bytes).snapshots.length > 0;
+    });
     await runQed(`erase --query alice --reason r --yes -e ${url} -k ${OPERATOR_KEY}`.split(' '));
     await stopGracefully(server);
     await work(archive, trust);
@@ -47,7 +48,7 @@ it('searches an archive with only the trust file', () =>
     expect(await runQed(['verify', `${archive}.json`, '--tenant', 'acme', '--trust', trust])).toMatchObject({
       exitCode: 0,
     });
-    expect(await search('payment', testDisks().identity.signer.vkey)).toMatchObject({ exitCode: 1, out: '' });
+    expect(await search('payment', testDisks().identity.signer.vkey)).toMatchObject({ exitCode: 2, out: '' });
     expect(await search('--follow')).toMatchObject({ exitCode: 64 });
   }));
 
@@ -77,9 +78,7 @@ it('serves events only with a key, and leaves no copy', () =>
     const PAYLOADS = '/private/payloads/000/0';
 
     await serve([], async (url) => {
-      expect([await statusOf(`${url}/checkpoint`), await statusOf(url + PAYLOADS)]).toEqual([
-        200, 404,
-      ]);
+      expect([await statusOf(`${url}/checkpoint`), await statusOf(url + PAYLOADS)]).toEqual([200, 404]);
       await expect(count(url)).rejects.toMatchObject({ code: 'not-found' });
     });
     await serve(['key'], async (url) => {

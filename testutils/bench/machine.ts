@@ -1,4 +1,6 @@
 // Describes the machine on which a benchmark runs, and formats its results.
+import assert from 'node:assert/strict';
+import { type RunningProcess } from '../e2e/harness/processes.ts';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
@@ -89,4 +91,22 @@ export async function elapsed(work: () => Promise<unknown>): Promise<number> {
 export function report(result: string, target: string, isMet: boolean): void {
   console.log(`${result} (${target}: ${isMet ? 'met' : 'MISSED'})`);
   if (!isMet) process.exitCode = 1;
+}
+
+export function perEvent(seconds: number, count: number): string {
+  return `${((seconds * 1e6) / count).toFixed(1)} µs of CPU per event`;
+}
+
+/** Includes the start of the process. Its counters disappear with it, so they are sampled. */
+export async function measure(child: RunningProcess, count: number) {
+  let [peak, cpu] = [NaN, NaN];
+  const timer = setInterval(() => {
+    peak = peakBytesOf(child.pid) ?? peak;
+    cpu = cpuSecondsOf(child.pid) ?? cpu;
+  }, 20);
+  const ms = await elapsed(() => child.ended);
+  clearInterval(timer);
+  assert.equal(child.exitCode(), 0, child.output());
+  const text = `${(ms / 1000).toFixed(1)} s, ${perSecond(count, ms)}, ${perEvent(cpu, count)}`;
+  return { rate: count / ms, peak, cpu, text, stdout: child.stdout() };
 }

@@ -8,17 +8,9 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
 import { median } from '../../cmd/cluster/print-status.ts';
-import { withProcesses, type RunningProcess } from '../e2e/harness/processes.ts';
+import { withProcesses } from '../e2e/harness/processes.ts';
 import { sendAll } from './load.ts';
-import {
-  cpuSecondsOf,
-  describeMachine,
-  elapsed,
-  megabytes,
-  peakBytesOf,
-  perSecond,
-  report,
-} from './machine.ts';
+import { cpuSecondsOf, describeMachine, elapsed, megabytes, measure, perEvent, report } from './machine.ts';
 import { compareReads } from './paired-logs.ts';
 import { clientOf } from './sdk.ts';
 import {
@@ -116,24 +108,6 @@ async function fill(qed: Qed, ndjson: string): Promise<void> {
   }
   await sendAll(qed, BULK_CONNECTIONS, requests());
   renameSync(partial, ndjson);
-}
-
-function perEvent(seconds: number, count: number): string {
-  return `${((seconds * 1e6) / count).toFixed(1)} µs of CPU per event`;
-}
-
-/** Includes the start of the process. Its counters disappear with it, so they are sampled. */
-async function measure(child: RunningProcess, count: number) {
-  let [peak, cpu] = [NaN, NaN];
-  const timer = setInterval(() => {
-    peak = peakBytesOf(child.pid) ?? peak;
-    cpu = cpuSecondsOf(child.pid) ?? cpu;
-  }, 20);
-  const ms = await elapsed(() => child.ended);
-  clearInterval(timer);
-  assert.equal(child.exitCode(), 0, child.output());
-  const text = `${(ms / 1000).toFixed(1)} s, ${perSecond(count, ms)}, ${perEvent(cpu, count)}`;
-  return { rate: count / ms, peak, text, stdout: child.stdout() };
 }
 
 async function compareFirstPages(qed: Qed): Promise<void> {

@@ -12,8 +12,13 @@ itWithCurl('appends through gateways (needs curl)', async () => {
   expect(stdout).toMatch(/gateway:1.*alice pays bob 10\n/);
 });
 
-it('continues a log after losing its node and key', async () => {
-  const stdout = await runOnFreePorts(`${readTutorial('recovery.md')}\ncat trust.txt`);
+it('continues a log after losing its node and key, and reads its archive', async () => {
+  const auditor = `
+      kill $!; wait $!
+      qed audit archive-2 --trust trust.txt --report audit.html
+      echo "matches: $(qed search payment --from archive-2 --trust trust.txt --count)"`;
+  const stdout = await runOnFreePorts(`${readTutorial('recovery.md')}${auditor}\ncat trust.txt`);
+  expect(stdout).toContain('matches: 1\n');
   expect(stdout.match(/Exists: true/g)!.length).toBeGreaterThanOrEqual(2);
   expect(stdout).toMatch(
     /\nlog example.org\/audit\/2\+\S+\npast example.org\/audit\+\S+ 1 \S+\nquorum none\n$/,
