@@ -1,0 +1,58 @@
+// qed archive repair: asks a running node to check and repair its files and its archive.
+import { resolve } from 'node:path';
+import { isErrorCode, QedError } from '../../src/base/errors.ts';
+import { get, postJson } from '../../src/client/session.ts';
+import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
+import { repairStatus } from '../../src/server/node-status.ts';
+import { adminUrls, mgmtOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
+import { type Command } from '../cli/command.ts';
+import { usage } from '../cli/flags.ts';
+import { openProgressBar } from '../cli/progress-bar.ts';
+import { MGMT_HINT, sendAdminRequest } from '../client/admin-request.ts';
+
+const options = {
+  from: { type: 'string', describe: 'A backup that the node can read: a directory or s3://bucket/prefix' },
+  'accept-data-loss': { type: 'boolean', default: false, describe: 'Give up the events that have no intact copy' },
+  ...mgmtOptions,
+  'mgmt-endpoint': { ...mgmtOptions['mgmt-endpoint'], describe: 'Management address of the leader' },
+} as const;
+
+const POLL = { ...get('/repair'), waitMs: 1_000 };
+
+export const repair: Command<typeof options> = {
+  command: 'repair',
+  describe: "Check and repair a running node's files and its archive",
+  options,
+  positional: (command) =>
+    withExitCodes(
+      command.epilogue(
+        'The node uses whatever verifies: its files, its peers, listed objects, their old versions and the backup. ' +
+          'It replaces a missing, corrupt or outdated manifest, and never restores erased or expired payloads. ' +
+          'The repair continues if you interrupt this command.',
+      ),
+    ),
+  examples: [['$0 archive repair --from s3://backups/audit', 'fill gaps from a backup']],
+  async run(flags, context) {
+    context.hideArguments('qed archive repair');
+    const target = { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint: MGMT_HINT };
+    if (target.endpoints.length > 1) throw usage('--mgmt-endpoint must be the address of one node');
+    const send = async (request: ApiRequest) => parseResponse(repairStatus, await sendAdminRequest(target, flags, context, request));
+    const from = flags.from === undefined || flags.from.includes('://') ? flags.from : resolve(flags.from);
+    let job = await send(postJson('/repair', { from, acceptDataLoss: flags['accept-data-loss'] }));
+    const bar = await openProgressBar(context, 'segments');
+    try {
+      for (const { id } = job; !job.isDone; bar.update(job.checked, job.total)) {
+        job = await send(POLL);
+        if (job.id !== id) throw new QedError('busy', 'another repair has started; see the log of the node');
+      }
+    } finally {
+      bar.stop();
+    }
+    const { error, checked, repaired, lost, isManifestRebuilt } = job;
+    if (error) throw new QedError(isErrorCode(error.code) ? error.code : 'server-failed', error.message, error.hint === undefined ? {} : { hint: error.hint });
+    const lines = [`Segments checked: ${checked}. Repaired: ${repaired}.`];
+    if (isManifestRebuilt) lines.push('The manifest was rebuilt.');
+    if (lost > 0) lines.push(`ATTENTION: events without an intact copy: ${lost}. Audits will be incomplete.`);
+    printUnverified(context, flags.json, { checked, repaired, lost, isManifestRebuilt }, lines.join('\n'));
+  },
+};

@@ -1,0 +1,202 @@
+// Reassembles data from partial copies. Only what matches the local history tree is accepted, and
+// an old copy cannot bring back what was erased or has expired.
+import { readU64 } from '../../base/bytes.ts';
+import { QedError } from '../../base/errors.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { decodeHeader, type Header } from '../../protocol/header.ts';
+import { isTenantName } from '../../protocol/tenant.ts';
+import { payloadProblem } from '../../replay/payload-rules.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { encodeBundle, encodeEntriesObject, lostBundle, type Bundle, type EncodedBundle } from '../../storage/sealed/entries-object.ts';
+import { type EncodedObject, type VersionRange } from '../../storage/sealed/object.ts';
+import { encodePayloadsObjects, OBJECT_BYTES } from '../../storage/sealed/payloads-object.ts';
+import { groupBy, pageOf, split } from '../../storage/segments/layout.ts';
+import { compressRows, deadlineOf, type CompressedRows } from '../../storage/segments/payload-block.ts';
+import { type NewPayload, type StoredPayload } from '../../storage/segments/types.ts';
+import { decodeEntry, ENTRY_BYTES, ENTRY_TIME_AT, type Entry } from '../../trees/history/entry.ts';
+import { leafHashesTo, perfectRoot } from '../../trees/history/merkle.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { type HistoryView } from '../../trees/history/reader.ts';
+import { tileBytes } from '../../trees/history/tlog-tiles.ts';
+import { type Copy } from './copies.ts';
+
+export interface SalvageOptions {
+  readonly state: Pick<StateMachine, 'balloon' | 'sealed' | 'payloads' | 'tenantOf'>;
+  /** `optional` if a hold began after the expiry, so that the payload may be deleted already. */
+  readonly retention: (header: Header) => Promise<'owed' | 'optional' | 'expired'>;
+  readonly signal: AbortSignal;
+  /** Accepts the loss of this many events. Without it, a loss throws `block-damaged`. */
+  readonly onLoss?: ((events: number) => void) | undefined;
+}
+
+interface Wanted extends Entry {
+  readonly header: Header;
+  readonly isOwed: boolean;
+}
+
+/** Payloads that will share an object, and their latest expiry. */
+interface Group {
+  readonly blocks: CompressedRows[];
+  expiresAt: number;
+}
+
+export class Salvage {
+  readonly #options: SalvageOptions;
+  readonly #copies: Set<Copy>;
+  #outage: { readonly error: unknown } | undefined;
+
+  /** The copies are tried in order. */
+  constructor(options: SalvageOptions, copies: readonly Copy[]) {
+    this.#options = options;
+    this.#copies = new Set(copies);
+  }
+
+  /** The range is a bundle, or the start of an unsealed one. */
+  async bundle(range: VersionRange): Promise<Bundle | undefined> {
+    const count = range.end - range.first;
+    for (const copy of this.#copies) {
+      const found = await this.#ask(copy, () => copy.bundle(range));
+      if (!found || found.headers.length < count) continue;
+      const bundle = { ...found, entries: found.entries.subarray(0, count * ENTRY_BYTES), headers: found.headers.slice(0, count) };
+      if (matchesTree(this.#options.state.balloon.view, bundle)) return bundle;
+    }
+    return undefined;
+  }
+
+  /** The payloads of verified entries, and the versions that are owed but in no copy. */
+  async payloads(bundle: Omit<Bundle, 'systemPayloads'>): Promise<{ rows: NewPayload[]; missing: number[] }> {
+    const wanted = await this.#wanted(bundle);
+    const rows: NewPayload[] = [];
+    for (const copy of this.#copies) {
+      if (wanted.size === 0) break;
+      const range = { first: Math.min(...wanted.keys()), end: Math.max(...wanted.keys()) + 1 };
+      for (const row of (await this.#ask(copy, () => copy.payloads(range))) ?? []) {
+        const event = wanted.get(row.version);
+        if (!event || !this.#matches(event, row)) continue;
+        rows.push({ ...row, time: event.time, expiresAt: event.header.expiresAt });
+        wanted.delete(row.version);
+      }
+    }
+    return { rows, missing: [...wanted].flatMap(([version, { isOwed }]) => (isOwed ? [version] : [])) };
+  }
+
+  /** New objects for a sealed segment, of which `knownMissing` payloads were withheld before. */
+  async *segment(range: VersionRange, knownMissing: number): AsyncGenerator<EncodedObject> {
+    const { sealed, balloon } = this.#options.state;
+    const { erased } = await sealed.absences(range);
+    const bundles: EncodedBundle[] = [];
+    const groups = new Map<number, Group>();
+    const withheld: number[] = [];
+    let { time } = sealed.at(range.first)!.entries.descriptor;
+    for (const [first, end] of split(range.first, range.end, TILE_WIDTH)) {
+      await sealed.codec.pause();
+      const bundle = await this.bundle({ first, end });
+      if (!bundle) {
+        this.lose({ first, end }, TILE_WIDTH);
+        bundles.push(lostBundle({ first, end, time, root: bundleRoot(balloon.view, first) }));
+        continue;
+      }
+      bundles.push(encodeBundle(sealed.codec, bundle));
+      time = readU64(bundle.entries.subarray(-ENTRY_BYTES), ENTRY_TIME_AT)!;
+      const { rows, missing } = await this.payloads(bundle);
+      withheld.push(...missing);
+      this.#group(groups, rows);
+      yield* this.#encode(groups, OBJECT_BYTES);
+    }
+    this.lose(range, withheld.length - knownMissing);
+    yield encodeEntriesObject(sealed.codec, bundles);
+    yield* this.#encode(groups, 0);
+    yield* encodePayloadsObjects(sealed.codec, [], 0, { erased, withheld });
+  }
+
+  /** Throws unless the loss is accepted. Nothing counts as lost while a copy is unreachable. */
+  lose(range: VersionRange, events: number): void {
+    if (events <= 0) return;
+    if (this.#outage) throw this.#outage.error;
+    if (!this.#options.onLoss) throw noCopyError(range, events);
+    this.#options.onLoss(events);
+  }
+
+  async #wanted({ first, entries, headers }: Omit<Bundle, 'systemPayloads'>): Promise<Map<number, Wanted>> {
+    const { state, retention } = this.#options;
+    const wanted = new Map<number, Wanted>();
+    for (const [i, bytes] of headers.entries()) {
+      const [entry, header] = [entryIn(entries, i), decodeHeader(bytes)!];
+      if (entry.kind !== KIND.client || !header.stored || state.payloads.erasedBy(first + i) !== undefined) continue;
+      const status = await retention(header);
+      if (status !== 'expired') wanted.set(first + i, { ...entry, header, isOwed: status === 'owed' });
+    }
+    return wanted;
+  }
+
+  #matches(event: Wanted, row: StoredPayload): boolean {
+    const { sealed, tenantOf } = this.#options.state;
+    const tenant = isTenantName(row.tenant) ? tenantOf(row.tenant) : undefined;
+    return payloadProblem(sealed.codec.hash, event, row, tenant) === undefined;
+  }
+
+  #group(groups: Map<number, Group>, rows: readonly NewPayload[]): void {
+    for (const [deadline, added] of groupBy(rows, deadlineOf)) {
+      const group = groups.get(deadline) ?? { blocks: [], expiresAt: 0 };
+      group.blocks.push(...compressRows(this.#options.state.sealed.codec, added));
+      group.expiresAt = Math.max(group.expiresAt, ...added.map(({ expiresAt }) => expiresAt));
+      groups.set(deadline, group);
+    }
+  }
+
+  /** Empties the groups once they hold `bytesMin` together. */
+  async *#encode(groups: Map<number, Group>, bytesMin: number): AsyncGenerator<EncodedObject> {
+    const all = [...groups.values()];
+    if (all.flatMap(({ blocks }) => blocks).reduce((sum, { bytes }) => sum + bytes.length, 0) < bytesMin) return;
+    groups.clear();
+    for (const { blocks, expiresAt } of all) yield* encodePayloadsObjects(this.#options.state.sealed.codec, blocks, expiresAt);
+  }
+
+  async #ask<Value>(copy: Copy, request: () => Promise<Value>): Promise<Value | undefined> {
+    this.#options.signal.throwIfAborted();
+    try {
+      return await request();
+    } catch (error) {
+      this.#outage ??= { error };
+      this.#copies.delete(copy);
+      return undefined;
+    }
+  }
+}
+
+function noCopyError({ first, end }: VersionRange, events: number): QedError {
+  return new QedError('block-damaged', `cannot repair versions ${first} to ${end - 1}: found no intact copy of ${events} of them`, {
+    hint: 'Run qed archive repair --from BACKUP. If there is no backup, pass --accept-data-loss.',
+  });
+}
+
+function entryIn(entries: Uint8Array, index: number): Entry {
+  return decodeEntry(entries.subarray(index * ENTRY_BYTES, (index + 1) * ENTRY_BYTES))!;
+}
+
+/** From the level-1 tile, which is in the database even if the segment is damaged or evicted. */
+function bundleRoot(view: HistoryView, first: number): Uint8Array {
+  const bundle = pageOf(first);
+  return tileBytes(view, { level: 1, index: pageOf(bundle), width: (bundle % TILE_WIDTH) + 1 }).subarray(-DIGEST_BYTES);
+}
+
+function matchesTree(view: HistoryView, { first, entries, headers, systemPayloads }: Bundle): boolean {
+  const { hash } = view;
+  const width = headers.length;
+  if (entries.length !== width * ENTRY_BYTES) return false;
+  const leaves = new Uint8Array(width * DIGEST_BYTES);
+  leafHashesTo(hash, entries, leaves, 0);
+  const isLogged =
+    width === TILE_WIDTH
+      ? equalBytes(perfectRoot(hash, leaves), bundleRoot(view, first))
+      : equalBytes(leaves, tileBytes(view, { level: 0, index: pageOf(first), width }));
+  function matchesEntry(header: Uint8Array, i: number): boolean {
+    const { kind, eventDigest, headerDigest } = entryIn(entries, i);
+    const payload = systemPayloads.get(first + i);
+    if (!equalBytes(hash.digest(header), headerDigest)) return false;
+    return kind === KIND.client ? !payload : !!payload && equalBytes(hash.digest(payload), eventDigest);
+  }
+  return isLogged && headers.every(matchesEntry);
+}

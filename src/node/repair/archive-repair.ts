@@ -1,0 +1,160 @@
+// Checks the objects of the archive, uploads damaged ones again, and rebuilds a lost manifest.
+import { matchesRef, type ArchivedObject, type Contents, type ObjectRef, type Part } from '../../archive/manifest.ts';
+import { type Publisher, type Transaction } from '../../archive/publish/publisher.ts';
+import { readManifest } from '../../archive/read/layout.ts';
+import { entriesOf } from '../../archive/read/object-reader.ts';
+import { objectCopies, type Candidate } from '../../archive/repair/copies.ts';
+import { listObjects, type ListedObject } from '../../archive/repair/discover.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { QedError } from '../../base/errors.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
+import { type Damage } from '../../storage/sealed/damage.ts';
+import { describeObject, type VersionRange } from '../../storage/sealed/object.ts';
+import { split } from '../../storage/segments/layout.ts';
+import { type SealedSegment } from '../../storage/segments/types.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { copiesOf, salvageOf, within, type RepairContext } from './sources.ts';
+
+export interface ArchiveContext extends RepairContext {
+  readonly store: ObjectStore;
+  readonly publisher: Publisher;
+}
+
+function contentsOf({ publisher, store }: ArchiveContext): Contents {
+  if (publisher.contents) return publisher.contents;
+  throw new QedError('busy', `this node is not the current writer of ${store.name}`);
+}
+
+function totalOf(objects: readonly ArchivedObject[], field: 'count' | 'erased' | 'withheld'): number {
+  return objects.reduce((sum, object) => sum + (object.kind === 'payloads' ? object[field] : 0), 0);
+}
+
+async function firstDamaged<Ref extends ObjectRef>({ store, signal }: ArchiveContext, refs: readonly Ref[]): Promise<Ref | undefined> {
+  for (const ref of refs) {
+    signal.throwIfAborted();
+    const stored = await store.get(ref.name);
+    if (!stored || !matchesRef(stored.bytes, ref)) return ref;
+  }
+  return undefined;
+}
+
+/** Reads a sealed segment from the archive, and returns the first damage. */
+export function checkObjects(context: ArchiveContext, range: VersionRange): Promise<Damage | undefined> {
+  return firstDamaged(context, within(contentsOf(context).segments, range)[0]?.objects ?? []);
+}
+
+/** Uploads a segment again if it is damaged, or has gaps that a listed object may fill. */
+export async function repairObjects(context: ArchiveContext, range: VersionRange): Promise<boolean> {
+  const [part] = within(contentsOf(context).segments, range);
+  if (!part) return false;
+  const withheld = totalOf(part.objects, 'withheld');
+  const own = context.state.sealed.at(part.first)?.entries.descriptor;
+  if (!own) throw new QedError('busy', `this node has not sealed version ${part.first} yet`);
+  const hasGaps = withheld > 0 || !equalBytes(entriesOf(part).sha256, own.sha256);
+  if (!(hasGaps && context.listed) && !(await checkObjects(context, range))) return false;
+  await context.publisher.update(async (transaction) => {
+    const repaired = await upload(context, transaction, part, withheld);
+    return (latest) => {
+      if (!latest.segments.includes(part)) throw new QedError('busy', 'the segment was rewritten during its repair');
+      return { ...latest, segments: latest.segments.map((one) => (one === part ? repaired : one)) };
+    };
+  });
+  return true;
+}
+
+/** Checks catalog pages, state snapshots and the tail. The leader can produce all of them again. */
+export async function repairDerived(context: ArchiveContext): Promise<boolean> {
+  const { publisher, store, identity } = context;
+  const { catalog, tail, snapshots } = await readManifest(store, identity.signer.verifier);
+  const tailObject = await firstDamaged(context, tail.flatMap(({ objects }) => objects));
+  const page = await firstDamaged(context, catalog);
+  const statePart = await firstDamaged(context, snapshots.flatMap(({ parts }) => parts));
+  const edit = (latest: Contents): Contents => ({
+    ...latest,
+    // The publisher skips only the pages and tail parts that are identical to its own.
+    segments: page ? latest.segments.map((part) => ({ ...part })) : latest.segments,
+    tail: tailObject ? latest.tail.map((part) => ({ ...part })) : latest.tail,
+    snapshots: statePart ? [] : latest.snapshots,
+  });
+  if (!tailObject && !page && !statePart) return false;
+  await publisher.update(() => Promise.resolve(edit));
+  await publisher.publish();
+  return true;
+}
+
+/** Replaces the manifest, whatever its state. `onSegment` is told if one was uploaded again. */
+export function rebuildManifest(context: ArchiveContext, backup: readonly Candidate[], onSegment: (isUploaded: boolean) => void): Promise<void> {
+  const { state, store, publisher } = context;
+  return publisher.rebuild(async (transaction) => {
+    const purged = state.entries.size;
+    const listed = await listObjects(store);
+    const current = listed.filter(({ version }) => version === undefined);
+    if (!context.onLoss) await checkOwnHistory(context, current);
+    const sources = { ...context, listed: [...listed, ...backup] };
+    const segments: Part[] = [];
+    for (const segment of state.sealed.all()) {
+      const intact = await intactPart(context, segment, within(current, segment));
+      segments.push(intact ?? (await upload(sources, transaction, segment, 0)));
+      onSegment(!intact);
+    }
+    return { segments, purged };
+  });
+}
+
+/** The next sweep deletes all other objects, so they must not be of a longer log or another one. */
+async function checkOwnHistory(context: ArchiveContext, listed: readonly ListedObject[]): Promise<void> {
+  const { state, store } = context;
+  const candidates = listed.filter(({ kind }) => kind === 'entries');
+  for (const candidate of candidates.toSorted((a, b) => b.first - a.first || b.epoch - a.epoch)) {
+    const object = await describe(context, candidate);
+    if (!object) continue;
+    const first = object.end - 1 - ((object.end - 1) % TILE_WIDTH);
+    const range = { first, end: object.end };
+    const copies = objectCopies([candidate]);
+    if (!(await copies[0]!.bundle(range))) continue;
+    // A sealed segment has no local hashes for a part of a bundle.
+    if (range.end % TILE_WIDTH !== 0 && first < state.sealed.evictedEnd) continue;
+    if (range.end <= state.entries.size && (await salvageOf(context, copies).bundle(range))) return;
+    throw new QedError('archive-foreign', `${object.name} of ${store.name} has events that this log lacks`, {
+      hint: 'Check the location, and see docs/guides/recovery.md. To delete these events, pass --accept-data-loss.',
+    });
+  }
+}
+
+async function describe({ state }: RepairContext, { name, read }: Candidate): Promise<ArchivedObject | undefined> {
+  const bytes = await read();
+  const descriptor = bytes && describeObject(state.sealed.codec, bytes);
+  return descriptor && { ...descriptor, name };
+}
+
+/** The listed objects, if they hold exactly what the segment must. */
+async function intactPart(context: RepairContext, segment: SealedSegment, listed: readonly ListedObject[]): Promise<Part | undefined> {
+  const objects: ArchivedObject[] = [];
+  for (const candidate of listed) {
+    const object = await describe(context, candidate);
+    if (!object || object.first < segment.first || object.end > segment.end) return undefined;
+    objects.push(object);
+  }
+  const [entries, ...others] = objects.filter(({ kind }) => kind === 'entries');
+  if (!entries || others.length > 0 || !equalBytes(entries.sha256, segment.entries.descriptor.sha256)) return undefined;
+  const salvage = salvageOf(context, objectCopies(listed));
+  let count = 0;
+  for (const [first, end] of split(segment.first, segment.end, TILE_WIDTH)) {
+    await context.state.sealed.codec.pause();
+    const bundle = await salvage.bundle({ first, end });
+    const found = bundle && (await salvage.payloads(bundle));
+    if (!found || found.missing.length > 0) return undefined;
+    count += found.rows.length;
+  }
+  const { erased } = await context.state.sealed.absences(segment);
+  const isExact = totalOf(objects, 'count') === count && totalOf(objects, 'erased') === erased.size && totalOf(objects, 'withheld') === 0;
+  return isExact ? { first: segment.first, end: segment.end, objects } : undefined;
+}
+
+async function upload(context: RepairContext, transaction: Transaction, { first, end }: VersionRange, knownMissing: number): Promise<Part> {
+  const salvage = salvageOf(context, await copiesOf(context, { first, end }));
+  const objects: ArchivedObject[] = [];
+  for await (const { descriptor, bytes } of salvage.segment({ first, end }, knownMissing))
+    objects.push({ ...descriptor, ...(await transaction.upload(descriptor, bytes)) });
+  return { first, end, objects };
+}

@@ -1,0 +1,94 @@
+// The repair that an operator requests. It checks everything at once, also uses unreferenced
+// objects, their old versions and a backup, and may replace the manifest.
+import { parseObjectName } from '../../archive/object-names.ts';
+import { type Candidate } from '../../archive/repair/copies.ts';
+import { listObjects } from '../../archive/repair/discover.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { QedError } from '../../base/errors.ts';
+import { fieldOf } from '../../base/json.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
+import { split } from '../../storage/segments/layout.ts';
+import { rebuildManifest, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
+import { checkFiles, fillWithheld, repairFiles } from './local-repair.ts';
+import { type ScrubberOptions } from './scrubber.ts';
+import { within } from './sources.ts';
+
+/** Counts segments on the disk and in the archive separately. */
+export interface RepairProgress {
+  total: number;
+  checked: number;
+  repaired: number;
+  isManifestRebuilt: boolean;
+}
+
+export async function repairAll(options: ScrubberOptions, backup: ObjectStore | undefined, progress: RepairProgress): Promise<void> {
+  const { state, health, archive, log } = options;
+  const { sealed, entries } = state;
+  const spare = backup ? await listObjects(backup) : [];
+  if (backup && spare.length === 0)
+    throw new QedError('not-found', `there is no archive at ${backup.name}`, { hint: 'The node reads --from, with its own file system and credentials.' });
+  const context = { ...options, listed: [...(archive ? await listObjects(archive.store) : []), ...spare] };
+  const local = Array.from(split(sealed.evictedEnd, entries.size, sealed.segmentLength), ([first, end]) => ({ first, end }));
+  progress.total = local.length + (archive ? sealed.all().length : 0);
+
+  const losses = await repairEach(local, progress, async (segment) => {
+    options.signal.throwIfAborted();
+    const known = within(health.status().damage, segment).filter(({ name }) => !parseObjectName(name));
+    const damage = known[0] ?? (await checkFiles(state, segment));
+    if (damage) {
+      health.reportDamage(damage);
+      await repairFiles(context, damage);
+      for (const one of [damage, ...known]) health.clearDamage(one);
+    }
+    await fillWithheld(context, segment);
+    return damage !== undefined;
+  });
+  if (archive && log.status().isLeader) losses.push(...(await repairArchive({ ...context, ...archive }, spare, progress)));
+  else if (archive) losses.push(notLeader(options));
+  if (losses.length > 0) throw losses[0];
+  for (const damage of health.status().damage) if (parseObjectName(damage.name)) health.clearDamage(damage);
+}
+
+async function repairArchive(context: ArchiveContext & ScrubberOptions, backup: readonly Candidate[], progress: RepairProgress): Promise<unknown[]> {
+  const { publisher, health, state } = context;
+  health.checkWritable();
+  try {
+    // A takeover checks the manifest and its catalog.
+    await publisher.takeOver();
+  } catch (error) {
+    const code = fieldOf(error, 'code');
+    if (code !== 'archive-damaged' && code !== 'head-rollback') throw error;
+    await rebuildManifest(context, backup, (isUploaded) => count(progress, isUploaded));
+    progress.isManifestRebuilt = true;
+    return [];
+  }
+  const losses = await repairEach(state.sealed.all(), progress, (segment) => repairObjects(context, segment));
+  await repairDerived(context);
+  return losses;
+}
+
+/** Continues past segments without an intact copy, and returns their errors. */
+async function repairEach(segments: readonly VersionRange[], progress: RepairProgress, repair: (segment: VersionRange) => Promise<boolean>): Promise<unknown[]> {
+  const losses: unknown[] = [];
+  for (const segment of segments) {
+    try {
+      count(progress, await repair(segment));
+    } catch (error) {
+      if (fieldOf(error, 'code') !== 'block-damaged') throw error;
+      losses.push(error);
+    }
+  }
+  return losses;
+}
+
+function count(progress: RepairProgress, isRepaired: boolean): void {
+  progress.checked += 1;
+  if (isRepaired) progress.repaired += 1;
+}
+
+function notLeader({ identity, log }: ScrubberOptions): QedError {
+  const leader = log.leader();
+  return new QedError('no-leader', `the files of ${identity.nodeId} are intact now, but only the leader can repair the archive`, {
+    hint: leader ? `Repeat the command with --mgmt-endpoint ${leader.mgmtAddr}.` : 'Run qed status.',
+  });
+}

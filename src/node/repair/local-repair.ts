@@ -1,0 +1,99 @@
+// Checks and repairs the files of one segment. A damaged file stays until its content is found.
+import { type Salvage } from '../../archive/repair/salvage.ts';
+import { QedError } from '../../base/errors.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { damageOf, type Damage } from '../../storage/sealed/damage.ts';
+import { readObject, type EncodedObject, type VersionRange } from '../../storage/sealed/object.ts';
+import { split } from '../../storage/segments/layout.ts';
+import { filesOf } from '../../storage/segments/sealed-files.ts';
+import { type SealedSegment } from '../../storage/segments/types.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { copiesOf, salvageOf, type RepairContext } from './sources.ts';
+
+/** The segment of a version, as far as it exists. */
+export function segmentOf({ sealed, entries }: StateMachine, version: number): VersionRange {
+  const first = version - (version % sealed.segmentLength);
+  return { first, end: Math.min(first + sealed.segmentLength, entries.size) };
+}
+
+function bundlesOf(range: VersionRange): VersionRange[] {
+  return Array.from(split(range.first, range.end, TILE_WIDTH), ([first, end]) => ({ first, end }));
+}
+
+/** Reads the segment from disk, and returns the first damage. */
+export async function checkFiles(state: StateMachine, range: VersionRange): Promise<Damage | undefined> {
+  const { sealed } = state;
+  const segment = sealed.at(range.first);
+  const damage = await damageOf(async () => {
+    if (segment) for (const file of filesOf(segment)) await readObject(sealed.codec, file);
+    else for (const bundle of bundlesOf(range)) await sealed.checkUnsealed(bundle);
+  });
+  // A rewrite deletes the files that it replaces.
+  return sealed.at(range.first) === segment ? damage : checkFiles(state, range);
+}
+
+/** Repairs the file with this damage, and any other damage in its segment. */
+export async function repairFiles(context: RepairContext, damage: Damage): Promise<void> {
+  const { state } = context;
+  const range = segmentOf(state, damage.first);
+  const segment = state.sealed.at(range.first);
+  if (segment?.isLocal === false) return;
+  const salvage = salvageOf(context, await copiesOf(context, range));
+  if (segment && (filesOf(segment).some(({ name }) => name === damage.name) || (await checkFiles(state, range))))
+    await replaceSealed(state, segment, salvage);
+  else await repairUnsealed(state, range, salvage);
+}
+
+async function replaceSealed({ sealed }: StateMachine, segment: SealedSegment, salvage: Salvage): Promise<void> {
+  async function* objects(): AsyncGenerator<EncodedObject> {
+    if (sealed.at(segment.first) !== segment) throw new QedError('busy', 'the segment was rewritten during its repair');
+    yield* salvage.segment(segment, (await sealed.absences(segment)).withheld.length);
+  }
+  await sealed.install(segment.first, objects(), segment.payloads.map(({ name }) => name));
+}
+
+async function repairUnsealed(state: StateMachine, range: VersionRange, salvage: Salvage): Promise<void> {
+  const { sealed, payloads } = state;
+  const check = (bundle: VersionRange) => damageOf(() => sealed.checkUnsealed(bundle));
+  const damaged: VersionRange[] = [];
+  for (const bundle of bundlesOf(range)) {
+    let damage = await check(bundle);
+    for (let end = 0; damage?.kind === 'entries' && damage.end > end; damage = await check(bundle)) {
+      end = damage.end;
+      const { first, entries, headers } = await salvage.requireBundle({ first: bundle.first, end });
+      await sealed.repairUnsealed(first, entries, headers);
+    }
+    if (!damage) continue;
+    const { missing } = await payloadsOf(state, bundle, salvage);
+    const { withheld } = await sealed.absences(bundle);
+    salvage.lose(bundle, missing.filter((version) => !withheld.includes(version)).length);
+    damaged.push(bundle);
+  }
+  // Only now, because discarding a block also discards the other corrupt blocks of its file.
+  for (const bundle of damaged) {
+    const damage = await check(bundle);
+    if (damage) await payloads.discardDamaged(damage.first);
+  }
+  await addWithheld(state, range, salvage);
+  for (const bundle of damaged) await sealed.checkUnsealed(bundle);
+}
+
+/** Unlike withheld-payloads.ts, this also uses the archive and a backup. */
+export async function fillWithheld(context: RepairContext, range: VersionRange): Promise<void> {
+  const [next = Infinity] = await context.state.payloads.withheld(range.first, 1);
+  if (next < range.end) await addWithheld(context.state, range, salvageOf(context, await copiesOf(context, range)));
+}
+
+async function addWithheld(state: StateMachine, range: VersionRange, salvage: Salvage): Promise<void> {
+  for (const bundle of bundlesOf(range)) {
+    const { withheld } = await state.sealed.absences(bundle);
+    if (withheld.length === 0) continue;
+    const { rows } = await payloadsOf(state, bundle, salvage);
+    state.payloads.add(rows.filter(({ version }) => withheld.includes(version)));
+    await state.flush();
+  }
+}
+
+function payloadsOf({ entries }: StateMachine, { first, end }: VersionRange, salvage: Salvage) {
+  return salvage.payloads({ first, entries: entries.entries(first, end), headers: entries.headers(first, end) });
+}

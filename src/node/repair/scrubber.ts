@@ -1,0 +1,116 @@
+// Finds damage before a request does, and repairs whatever is reported. Each node covers its own
+// files, and the leader also the archive. A step checks at most one segment of each.
+import { type FastifyBaseLogger } from 'fastify';
+import { parseObjectName } from '../../archive/object-names.ts';
+import { writeFileAtomic } from '../../base/atomic-file.ts';
+import { backoffMs } from '../../base/retry.ts';
+import { type Damage } from '../../storage/sealed/damage.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
+import { type NodeContext } from '../node.ts';
+import { checkObjects, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
+import { checkFiles, fillWithheld, repairFiles, segmentOf } from './local-repair.ts';
+import { dueSegment, readScrubState, scrubState, type ScrubState } from './scrub-state.ts';
+import { type RepairContext } from './sources.ts';
+
+export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health'> {
+  readonly path: string;
+  readonly archive: Pick<ArchiveContext, 'store' | 'publisher'> | undefined;
+  readonly logger: FastifyBaseLogger;
+  readonly onRepaired: () => void;
+}
+
+const DAY_MS = 86_400_000;
+const PERIOD_MS = { local: 7 * DAY_MS, archive: 30 * DAY_MS };
+const BACKOFF = { initialMs: 1_000, maxMs: 600_000 };
+/** A follower reports damage in the archive to the leader, by the name of the object. */
+export const DAMAGED_PATH = 'damaged/';
+const REPORT_LIMITS = { bytesMax: 0, timeoutMs: 5_000 };
+
+export class Scrubber {
+  readonly #options: ScrubberOptions;
+  readonly #retries = new WeakMap<object, { readonly attempts: number; readonly at: number }>();
+  #progress: ScrubState | undefined;
+  #saved = '';
+
+  constructor(options: ScrubberOptions) {
+    this.#options = options;
+  }
+
+  /** Never rejects. */
+  async step(): Promise<void> {
+    const { health, state } = this.#options;
+    await this.save();
+    for (const damage of health.status().damage)
+      await this.#attempt(damage, `repair ${damage.name}`, () => this.#repair(damage));
+    if (!health.status().isStateUsable) return;
+    const local = { first: state.sealed.evictedEnd, end: state.entries.size };
+    await this.#scrub('local', local, async (segment) => {
+      const damage = await checkFiles(state, segment);
+      if (!damage) await fillWithheld(this.#options, segment);
+      return damage;
+    });
+    const writer = this.#writer();
+    if (!writer) return;
+    await this.#scrub('archive', { first: 0, end: writer.size }, async (segment) => {
+      if (segment.first === 0 && (await repairDerived(writer))) this.#options.onRepaired();
+      return checkObjects(writer, segment);
+    });
+  }
+
+  async save(): Promise<void> {
+    const { path, health, now } = this.#options;
+    if (!this.#progress) {
+      this.#progress = await readScrubState(path, now());
+      for (const damage of this.#progress.damage) health.reportDamage(damage);
+    }
+    const json = JSON.stringify(scrubState.parse({ ...this.#progress, damage: health.status().damage }));
+    if (json === this.#saved) return;
+    // The disk guard reports a full or failed disk, which must not prevent repairs of the archive.
+    this.#saved = await writeFileAtomic(path, json).then(() => json, () => '');
+  }
+
+  async #repair(damage: Damage): Promise<void> {
+    const { health, state, log, logger, signal } = this.#options;
+    const leader = log.peers().find(({ nodeId }) => nodeId === log.leader()?.nodeId);
+    const writer = this.#writer();
+    let isRepaired = false;
+    if (!parseObjectName(damage.name)) isRepaired = await repairFiles(this.#options, damage).then(() => true);
+    else if (writer) isRepaired = await repairObjects(writer, segmentOf(state, damage.first));
+    else if (leader) await leader.fetch(DAMAGED_PATH + damage.name, { ...REPORT_LIMITS, signal });
+    else if (this.#options.archive) return;
+    health.clearDamage(damage);
+    if (!isRepaired) return;
+    logger.warn(`repaired the missing or corrupt ${damage.name}`);
+    this.#options.onRepaired();
+  }
+
+  async #scrub(place: keyof typeof PERIOD_MS, range: VersionRange, check: (segment: VersionRange) => Promise<Damage | undefined>): Promise<void> {
+    const { state, health, now } = this.#options;
+    const { segmentLength } = state.sealed;
+    const progress = this.#progress!;
+    const first = dueSegment(progress[place], { ...range, segmentLength, periodMs: PERIOD_MS[place] }, now());
+    if (first === undefined) return;
+    await this.#attempt(progress[place], `check the ${place} segment at version ${first}`, async () => {
+      const damage = await check(segmentOf(state, first));
+      if (damage) health.reportDamage(damage);
+      progress[place] = { next: first + segmentLength, time: now() };
+    });
+  }
+
+  /** Backs off for each subject, so that one hopeless repair delays no other. */
+  async #attempt(subject: object, action: string, work: () => Promise<void>): Promise<void> {
+    const { health, logger, signal } = this.#options;
+    const { attempts = 0, at = 0 } = this.#retries.get(subject) ?? {};
+    if (signal.aborted || performance.now() < at) return;
+    await work().catch((error: unknown) => {
+      if (!signal.aborted) logger.error({ err: health.reportReadError(error) }, `cannot ${action}; retrying`);
+      this.#retries.set(subject, { attempts: attempts + 1, at: performance.now() + backoffMs(attempts, BACKOFF) });
+    });
+  }
+
+  #writer(): (ArchiveContext & { readonly size: number }) | undefined {
+    const { archive } = this.#options;
+    const contents = archive?.publisher.contents;
+    return contents && { ...this.#options, ...archive, size: contents.size };
+  }
+}

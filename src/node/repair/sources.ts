@@ -1,0 +1,122 @@
+// Where a node finds copies of a segment, and what it must retain of them.
+import { type ArchivedObject } from '../../archive/manifest.ts';
+import { openArchive } from '../../archive/open-archive.ts';
+import { objectCopies, type Candidate, type Copy } from '../../archive/repair/copies.ts';
+import { Salvage, type SalvageOptions } from '../../archive/repair/salvage.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { fieldOf } from '../../base/json.ts';
+import { type Peer } from '../../consensus/peers/peer.ts';
+import { heldSince, outlivesExpiry } from '../../protocol/system-events/retention.ts';
+import { type HeaderItem } from '../../replay/log-source.ts';
+import { versionsFrom } from '../../state/payloads.ts';
+import { unlessDamaged } from '../../storage/sealed/damage.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
+import { filesOf } from '../../storage/segments/sealed-files.ts';
+import { type StoredPayload } from '../../storage/segments/types.ts';
+import { decodeHeaderPage, decodePayloadPage, PAGE_BYTES_MAX } from '../catch-up/catch-up-protocol.ts';
+import { type Node, type NodeContext } from '../node.ts';
+
+export interface RepairContext
+  extends Pick<NodeContext, 'identity' | 'state' | 'log' | 'now'>, Pick<Node, 'expiryCutoff'>, Pick<SalvageOptions, 'signal' | 'onLoss'> {
+  readonly store: ObjectStore | undefined;
+  /** The listings of the archive and a backup. Without them, the manifest names the objects. */
+  readonly listed?: readonly Candidate[];
+}
+
+const PEER_TIMEOUT_MS = 10_000;
+
+export function within<Item extends { readonly first: number }>(items: readonly Item[], { first, end }: VersionRange): Item[] {
+  return items.filter((item) => item.first >= first && item.first < end);
+}
+
+export function salvageOf(context: RepairContext, copies: readonly Copy[]): Salvage {
+  const { state, now, expiryCutoff, signal } = context;
+  let requested: Promise<number> | undefined;
+  const retention: SalvageOptions['retention'] = async ({ expiresAt, tenantId }) => {
+    if (expiresAt === 0 || expiresAt > now()) return 'owed';
+    const cutoff = await (requested ??= expiryCutoff(signal));
+    const holdStart = heldSince(state.view, tenantId);
+    if (expiresAt > cutoff || outlivesExpiry(expiresAt, holdStart, cutoff)) return 'owed';
+    return holdStart === null ? 'expired' : 'optional';
+  };
+  return new Salvage({ ...context, retention }, copies);
+}
+
+/** This node, the archive and any backup, then the peers. */
+export async function copiesOf(context: RepairContext, segment: VersionRange): Promise<Copy[]> {
+  const { state, log, listed, signal } = context;
+  const sealed = state.sealed.at(segment.first);
+  const files = (sealed ? filesOf(sealed) : []).map(({ name, descriptor, read }) => ({ ...descriptor, name, read: () => read(0, descriptor.length) }));
+  return [
+    ...objectCopies(files),
+    ...(sealed?.isLocal === false ? [] : [storedPayloads(context)]),
+    ...(listed ? objectCopies(within(listed, segment)) : await archivedCopies(context, segment)),
+    ...log.peers().map((peer) => peerCopy(peer, signal)),
+  ];
+}
+
+async function archivedCopies({ store, identity }: RepairContext, segment: VersionRange): Promise<Copy[]> {
+  if (!store) return [];
+  const candidateOf = (object: ArchivedObject): Candidate => ({ ...object, read: async () => (await store.get(object.name))?.bytes });
+  try {
+    const { segments, tail } = await openArchive(store, identity.signer.verifier);
+    return objectCopies(within([...segments, ...tail], segment).flatMap(({ objects }) => objects.map(candidateOf)));
+  } catch (error) {
+    // The outage matters only if no other copy has the data.
+    const fail = (): never => {
+      throw error;
+    };
+    return [{ bundle: fail, payloads: fail }];
+  }
+}
+
+/** Reads one version at a time, to get past corrupt blocks of unsealed files. */
+function storedPayloads({ state }: RepairContext): Copy {
+  async function payloads({ first, end }: VersionRange): Promise<StoredPayload[]> {
+    const rows: StoredPayload[] = [];
+    if (first < state.sealed.end && state.sealed.isSettled(state.sealed.at(first)!.first)) return rows;
+    for (const version of versionsFrom(first, end - first)) {
+      const [row] = (await unlessDamaged(() => state.payloads.read([version]))) ?? [];
+      if (row) rows.push(row);
+    }
+    return rows;
+  }
+  return { bundle: () => Promise.resolve(undefined), payloads };
+}
+
+function peerCopy(peer: Peer, signal: AbortSignal): Copy {
+  const limits = { bytesMax: PAGE_BYTES_MAX, timeoutMs: PEER_TIMEOUT_MS, signal, isFrequent: true };
+  /** Empty if the peer's copy is damaged too, or is the damaged archive. */
+  const fetch = (path: string): Promise<Uint8Array> =>
+    peer.fetch(path, limits).catch((error: unknown) => {
+      const code = fieldOf(error, 'code');
+      if (code === 'block-damaged' || code === 'archive-damaged') return new Uint8Array(0);
+      throw error;
+    });
+  return {
+    async bundle({ first, end }) {
+      const items: HeaderItem[] = [];
+      while (first + items.length < end) {
+        const page = decodeHeaderPage(await fetch(`headers/${first + items.length}/${end}`)) ?? [];
+        if (page.length === 0) return undefined;
+        items.push(...page.slice(0, end - first - items.length));
+      }
+      return {
+        first,
+        entries: await fetch(`entries/${first}/${end}`),
+        headers: items.map(({ header }) => header),
+        systemPayloads: new Map(items.flatMap(({ payload }, i) => (payload ? [[first + i, payload]] : []))),
+      };
+    },
+    async payloads({ first, end }) {
+      const rows: StoredPayload[] = [];
+      for (let from = first; from < end;) {
+        const page = decodePayloadPage(await fetch(`events/${from}/${end}`));
+        if (!page || page.next <= from) break;
+        rows.push(...page.rows.slice(0, end - from));
+        from = page.next;
+      }
+      return rows;
+    },
+  };
+}
