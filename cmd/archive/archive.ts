@@ -1,5 +1,6 @@
 // qed archive: copies, serves and restores archives. Each subcommand is in archive/.
 import { type Argv } from 'yargs';
+import { repair } from './repair.ts';
 import { restoreCommand } from './restore.ts';
 import { copyCommand } from './copy.ts';
 import { serve } from './serve.ts';
@@ -11,6 +12,7 @@ export function addArchive(main: Argv, context: ProcessContext): Argv {
     addCommand(archive, copyCommand, context);
     addCommand(archive, serve, context);
     addCommand(archive, restoreCommand, context);
+    addCommand(archive, repair, context);
     return archive;
   });
 }

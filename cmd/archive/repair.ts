@@ -12,7 +12,11 @@ import { MGMT_HINT, sendAdminRequest } from '../client/admin-request.ts';
 
 const options = {
   from: { type: 'string', describe: 'A backup that the node can read: a directory or s3://bucket/prefix' },
-  'accept-data-loss': { type: 'boolean', default: false, describe: 'Give up the events that have no intact copy' },
+  'accept-data-loss': {
+    type: 'boolean',
+    default: false,
+    describe: 'Give up the events that have no intact copy',
+  },
   ...mgmtOptions,
   'mgmt-endpoint': { ...mgmtOptions['mgmt-endpoint'], describe: 'Management address of the leader' },
 } as const;
@@ -36,7 +40,8 @@ export const repair: Command<typeof options> = {
     context.hideArguments('qed archive repair');
     const target = { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint: MGMT_HINT };
     if (target.endpoints.length > 1) throw usage('--mgmt-endpoint must be the address of one node');
-    const send = async (request: ApiRequest) => parseResponse(repairStatus, await sendAdminRequest(target, flags, context, request));
+    const send = async (request: ApiRequest) =>
+      parseResponse(repairStatus, await sendAdminRequest(target, flags, context, request));
     const from = flags.from === undefined || flags.from.includes('://') ? flags.from : resolve(flags.from);
     let job = await send(postJson('/repair', { from, acceptDataLoss: flags['accept-data-loss'] }));
     const bar = await openProgressBar(context, 'segments');
@@ -49,7 +54,12 @@ export const repair: Command<typeof options> = {
       bar.stop();
     }
     const { error, checked, repaired, lost, isManifestRebuilt } = job;
-    if (error) throw new QedError(isErrorCode(error.code) ? error.code : 'server-failed', error.message, error.hint === undefined ? {} : { hint: error.hint });
+    if (error)
+      throw new QedError(
+        isErrorCode(error.code) ? error.code : 'server-failed',
+        error.message,
+        error.hint === undefined ? {} : { hint: error.hint },
+      );
     const lines = [`Segments checked: ${checked}. Repaired: ${repaired}.`];
     if (isManifestRebuilt) lines.push('The manifest was rebuilt.');
     if (lost > 0) lines.push(`ATTENTION: events without an intact copy: ${lost}. Audits will be incomplete.`);

@@ -149,6 +149,8 @@ function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean): 
       return 'Enlarge the disk. To limit its growth, run qed retention set --lifetime.';
     case 'archive-failing':
       return `Restore the access of ${nodeId} to the archive, or run qed member transfer-leadership.`;
+    case 'block-damaged':
+      return `Repair is automatic. If this persists, run qed archive repair on ${nodeId}.`;
     case 'record-malformed':
       return `Keep the log of ${nodeId} for investigation, and run qed audit.`;
     case 'store-corrupt':

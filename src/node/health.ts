@@ -1,7 +1,10 @@
 // Tracks node health. After a failed write the node rejects appends but still serves reads. After
 // corruption, divergence or a disk rollback it rejects reads too. Both states last until restart,
 // so the first error of each kind is retained and reported.
+//
+// A damaged segment fails only the requests that need it. It is listed here until it is repaired.
 import { QedError } from '../base/errors.ts';
+import { DamageError, type Damage } from '../storage/sealed/damage.ts';
 
 export interface Health {
   readonly isReady: boolean;
@@ -11,6 +14,8 @@ export interface Health {
   readonly isStateUsable: boolean;
   /** A non-fatal condition that needs operator attention. */
   readonly warning?: string | undefined;
+  /** One item for each damaged file or archive object. */
+  readonly damage: readonly Damage[];
 }
 
 export interface HealthWatch {
@@ -21,16 +26,21 @@ export interface HealthWatch {
   readonly checkReadable: () => void;
   /** Throws if signing is disabled. */
   readonly checkSigning: () => void;
-  /** Records a read error if it indicates corruption, and returns it. */
+  /** Records a read error if it indicates damage or corruption, and returns it. */
   readonly reportReadError: (error: unknown) => unknown;
   /** Disables reads and writes because of corruption. */
   readonly reportCorruption: (error: QedError) => void;
+  readonly reportDamage: (damage: Damage) => void;
+  readonly clearDamage: (damage: Damage) => void;
   readonly warn: (warning: string) => void;
   /** Stops all further writes after a failed one, whatever the error was. */
   readonly reportWriteFailure: (error: QedError) => void;
   /** Blocks adding and signing until the returned function is called. */
   readonly hold: (reason: QedError) => () => void;
 }
+
+/** Reads and scrubbing find the others again. */
+const DAMAGED_FILES_MAX = 1_000;
 
 /**
  * `lagError` reports an unfinished catch-up, and `unavailable` a transient condition that would
@@ -45,6 +55,12 @@ export function watchHealth(
   let corruption: QedError | undefined;
   let warning: string | undefined;
   let held: QedError | undefined;
+  let damage: readonly Damage[] = [];
+
+  function reportDamage(found: Damage): void {
+    if (damage.length < DAMAGED_FILES_MAX && damage.every(({ name }) => name !== found.name))
+      damage = [...damage, found];
+  }
 
   function reportCorruption(error: QedError): void {
     if (corruption) return;
@@ -56,7 +72,13 @@ export function watchHealth(
     status() {
       const stateError = corruption ?? failedWrite ?? held ?? lagError();
       const error = stateError ?? unavailable();
-      return { isReady: error === undefined, error, isStateUsable: stateError === undefined, warning };
+      return {
+        isReady: error === undefined,
+        error,
+        isStateUsable: stateError === undefined,
+        warning,
+        damage,
+      };
     },
     checkWritable() {
       const error = corruption ?? failedWrite ?? held;
@@ -70,10 +92,13 @@ export function watchHealth(
       if (error) throw error;
     },
     reportReadError(error) {
+      if (error instanceof DamageError) reportDamage(error.damage);
       if (error instanceof QedError && isCorruption(error)) reportCorruption(error);
       return error;
     },
     reportCorruption,
+    reportDamage,
+    clearDamage: (repaired) => void (damage = damage.filter(({ name }) => name !== repaired.name)),
     warn: (text) => void (warning ??= text),
     reportWriteFailure(error) {
       if (isCorruption(error)) reportCorruption(error);
@@ -87,6 +112,10 @@ export function watchHealth(
       return () => (held = undefined);
     },
   };
+}
+
+export function damageWarning([first, ...others]: readonly Damage[]): string | undefined {
+  return first && `missing or corrupt: ${first.name}${others.length > 0 ? ` and ${others.length} more` : ''}`;
 }
 
 function isCorruption({ code }: QedError): boolean {

@@ -56,11 +56,12 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
   { allowed: [...ADMINS, 'erase', 'acme', 'globex'], post: '/erasures' },
   {
     allowed: ADMINS,
-    get: '/keys /members /alerts /trace',
+    get: '/keys /members /alerts /trace /repair',
     post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /retention /rules
-      /retention/confirm-clock /join /leave /transfer-leadership /drills/delay /drills/cut`,
+      /retention/confirm-clock /join /leave /transfer-leadership /drills/delay /drills/cut /repair`,
   },
 ];
+const JOB = { id: '', isDone: true, total: 0, checked: 0, repaired: 0, lost: 0, isManifestRebuilt: false };
 
 const keys: Record<string, string> = { local: 'root', wrong: 'wrong', unknown: `qed_${'A'.repeat(43)}` };
 let settings: Partial<Access> = {};
@@ -94,7 +95,10 @@ beforeAll(async () => {
   };
   listeners = {
     api: api.app,
-    management: await buildManagement(api.node, options),
+    management: await buildManagement(api.node, {
+      ...options,
+      repair: { request: () => JOB, poll: () => Promise.resolve(JOB) },
+    }),
     metrics: await buildMetrics(api.node, options),
   };
   keys['suspended'] = await createKey(api, 'suspended', ['admin']);

@@ -3,6 +3,7 @@ import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { errorTable } from '../base/errors.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { livenessRoute } from '../http/liveness.ts';
+import { damageWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
 import { healthResponse, infoResponse, shardsResponse } from '../http/schemas.ts';
 
@@ -97,7 +98,7 @@ function readinessRoute(app: App, path: string, node: Node): void {
       },
     },
     (_request: FastifyRequest, reply: FastifyReply) => {
-      const { error, warning } = node.health.status();
+      const { error, damage, warning = damageWarning(damage) } = node.health.status();
       if (error === undefined) return sendJson(reply, JSON.stringify({ status: 'ready', warning }));
       const { code, message } = error;
       const reason = errorTable[code].kind === 'bug' ? 'internal error; see the server logs' : message;

@@ -8,6 +8,7 @@ import { createApp, sendJson, type App, type AppOptions } from '../http/create-s
 import { healthRoutes, infoRoutes, type InfoOptions } from './info-routes.ts';
 import { type StatusOptions } from './node-status.ts';
 import { membersRoute } from './members-route.ts';
+import { repairRoutes } from './repair-routes.ts';
 import { checkLogKey } from '../node/startup/identity.ts';
 import { macEquals } from '../node/startup/join-mac.ts';
 import { isLoopback, isLocalAddress, parseAddress, reachableHost } from '../http/listen.ts';
@@ -23,6 +24,7 @@ import { type RouteOptions } from '../features/feature.ts';
 export interface ManagementOptions extends AppOptions, InfoOptions, RouteOptions, StatusOptions {
   /** Enables network fault injection between this node and its peers. */
   readonly hasDrills?: boolean | undefined;
+  readonly repair?: Parameters<typeof repairRoutes>[1] | undefined;
 }
 
 /** Timeout and poll interval for a leader's change to reach this node. */
@@ -55,6 +57,7 @@ export async function buildManagement(node: Node, given: ManagementOptions): Pro
   infoRoutes(app, node, options);
   membersRoute(app, node, options);
   memberRoutes(app, node);
+  if (options.repair) repairRoutes(app, options.repair);
   for (const { adminRoutes } of FEATURES) adminRoutes?.(app, node, options);
   if (options.hasDrills === true) drillRoutes(app, node);
   return app;

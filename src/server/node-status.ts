@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import { PEER_VERSION } from '../base/versions.ts';
 import { type NodeArchive } from '../node/archive/node-archive.ts';
+import { damageWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
 
 const problem = z.object({ code: z.string(), message: z.string(), hint: z.string().optional() });
@@ -20,17 +21,30 @@ export const nodeStatus = z.object({
 
 export type NodeStatus = z.output<typeof nodeStatus>;
 
+export const repairStatus = z.object({
+  id: z.string(),
+  isDone: z.boolean(),
+  total: z.int(),
+  checked: z.int(),
+  repaired: z.int(),
+  lost: z.int(),
+  isManifestRebuilt: z.boolean(),
+  error: problem.optional(),
+});
+
 export interface StatusOptions {
   readonly software: string;
   readonly archive?: Pick<NodeArchive, 'size' | 'failure'> | undefined;
 }
 
 export function statusOf(node: Node, { software, archive }: StatusOptions): NodeStatus {
-  const { error, warning } = node.health.status();
+  const { error, warning, damage } = node.health.status();
+  const damaged = damageWarning(damage);
   const clockError = node.clock.error();
   const archiveFailure = archive?.failure();
   const warnings = clockError ? [problem.parse(clockError)] : [];
   if (warning !== undefined) warnings.push({ code: 'record-malformed', message: warning });
+  if (damaged !== undefined) warnings.push({ code: 'block-damaged', message: damaged });
   if (archiveFailure !== undefined) warnings.push({ code: 'archive-failing', message: archiveFailure });
   return {
     software,

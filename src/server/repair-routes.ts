@@ -7,7 +7,10 @@ import { type RepairService } from '../node/repair/service.ts';
 import { repairStatus } from './node-status.ts';
 
 const config = { scope: 'admin' } as const;
-const repairBody = z.strictObject({ from: z.string().min(1).max(4096).optional(), acceptDataLoss: z.boolean().optional() });
+const repairBody = z.strictObject({
+  from: z.string().min(1).max(4096).optional(),
+  acceptDataLoss: z.boolean().optional(),
+});
 
 export function repairRoutes(app: App, repair: Pick<RepairService, 'request' | 'poll'>): void {
   app.post('/repair', { config }, (request, reply) => {
@@ -18,6 +21,8 @@ export function repairRoutes(app: App, repair: Pick<RepairService, 'request' | '
   app.get('/repair', { config }, async (_request, reply) => {
     const job = await repair.poll();
     if (job) return sendJson(reply, JSON.stringify(repairStatus.parse(job)));
-    throw new QedError('not-found', 'no repair was requested since this node started', { hint: 'Run qed archive repair.' });
+    throw new QedError('not-found', 'no repair was requested since this node started', {
+      hint: 'Run qed archive repair.',
+    });
   });
 }

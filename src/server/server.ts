@@ -7,6 +7,7 @@ import { createBootstrap } from '../archive/bootstrap.ts';
 import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
+import { createRepairService, type RepairService } from '../node/repair/service.ts';
 import { type Access } from '../http/auth.ts';
 import { buildApi } from './api.ts';
 import { type App, type HttpLimits, type Tls } from '../http/create-server.ts';
@@ -150,12 +151,14 @@ async function openServer(options: ServerOptions): Promise<Server> {
   const metrics = createMetrics();
   let publishing: Publishing | undefined;
   let archive: NodeArchive | undefined;
+  let repair: RepairService | undefined;
   const ports = await reservePorts(options);
   const bootstrap = options.bootstrapFrom ?? (options.archive && archiveFiles(options.archive.store));
   const archiving: NodeFeature = {
     service(opened, context) {
       archive = options.archive && createNodeArchive({ ...options.archive, node: opened, context, logger });
-      return {};
+      repair = createRepairService(opened, context, { path: options.path, archive, logger });
+      return repair;
     },
   };
   const node = await openNode({
@@ -257,6 +260,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
         tls,
         isTls,
         hasDrills: options.hasDrills,
+        repair,
         archive,
         archivedSize: archive?.size,
         archivePurged: archive?.purged,

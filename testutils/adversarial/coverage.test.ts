@@ -11,7 +11,13 @@ import { SDK_SCENARIOS } from './sdk-scenarios.ts';
 const commands = (...names: string[]): string[] => names.map((name) => `qed ${name}`);
 
 /** They trust the management connection. Once one accepts a log key, it needs a scenario. */
-const MANAGEMENT = ['status', 'member policy', 'member remove', 'member transfer-leadership'];
+const MANAGEMENT = [
+  'status',
+  'archive repair',
+  'member policy',
+  'member remove',
+  'member transfer-leadership',
+];
 
 const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
   'claims no verification': [

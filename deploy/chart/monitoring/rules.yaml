@@ -98,6 +98,13 @@ groups:
         annotations:
           summary: 'A malformed record was committed to the log'
           runbook: docs/guides/operations.md#qedmalformedrecords
+      - alert: QedDataDamaged
+        expr: qed_damaged_files > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} cannot repair {{ $value }} files or archive objects'
+          runbook: docs/guides/operations.md#qeddatadamaged
       - alert: QedPayloadsWithheld
         expr: qed_withheld_payloads > 0
         for: 15m

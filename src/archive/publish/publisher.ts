@@ -119,6 +119,14 @@ export class Publisher {
     });
   }
 
+  /** Claims the archive anew. Throws `archive-damaged` if its manifest must be rebuilt. */
+  takeOver(): Promise<void> {
+    return this.#exclusively(() => {
+      this.#writer.release();
+      return this.#claim(this.#writer.claim());
+    });
+  }
+
   /** Detects a rollback or another writer while the log is idle. */
   confirm(): Promise<void> {
     return this.#exclusively(() => this.#run(this.#writer.confirm()));

@@ -6,11 +6,9 @@ import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { decodeUtf8 } from '../../crypto/encoding.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { nodeCodec } from '../../storage/sealed/codec-node.ts';
-import { isIntact } from '../../storage/sealed/codec.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import { entriesFooter } from '../../storage/sealed/entries-object.ts';
 import { describeObject, memorySource, readBlock, type EncodedObject } from '../../storage/sealed/object.ts';
-import { encodePayloadsObject, payloadsFooter } from '../../storage/sealed/payloads-object.ts';
 import { groupBy } from '../../storage/segments/layout.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { parseManifest, type ArchivedObject, type Part } from '../manifest.ts';
@@ -57,7 +55,10 @@ function objectsAmong(store: ObjectStore, listed: readonly Listed[]): ListedObje
  * The archive up to the largest checkpoint that intact objects cover. Manifests supply nothing but
  * their checkpoints. `knownSize` is larger if there are signs of later events.
  */
-export async function discoverArchive(store: ObjectStore, log: Verifier): Promise<{ readonly files: ArchiveFiles; readonly knownSize: number }> {
+export async function discoverArchive(
+  store: ObjectStore,
+  log: Verifier,
+): Promise<{ readonly files: ArchiveFiles; readonly knownSize: number }> {
   // First, so that the listing covers its checkpoint.
   const current = await readCheckpoint(store, { name: MANIFEST }, log);
   const listed = await listAll(store);
@@ -72,9 +73,13 @@ export async function discoverArchive(store: ObjectStore, log: Verifier): Promis
   const end = segments.at(-1)?.end ?? 0;
   const head = checkpoints.sort((a, b) => b.size - a.size).find(({ size }) => size <= end);
   if (!head)
-    throw new QedError('archive-damaged', `found no checkpoint of ${log.name} with intact entries in ${store.name}`, {
-      hint: 'Check the location and --trust, or use another copy.',
-    });
+    throw new QedError(
+      'archive-damaged',
+      `found no checkpoint of ${log.name} with intact entries in ${store.name}`,
+      {
+        hint: 'Check the location and --trust, or use another copy.',
+      },
+    );
   const discovered: ObjectStore = {
     ...store,
     get: (name) => bytesOf(name).then((bytes) => bytes && { bytes, tag: '' }),
@@ -90,7 +95,8 @@ async function readCheckpoint(store: ObjectStore, { name, version }: Listed, log
   const stored = await store.get(name, version);
   if (!stored) return undefined;
   try {
-    const checkpoint = name === MANIFEST ? parseManifest(stored.bytes).checkpoint : (decodeUtf8(stored.bytes) ?? '');
+    const checkpoint =
+      name === MANIFEST ? parseManifest(stored.bytes).checkpoint : (decodeUtf8(stored.bytes) ?? '');
     return { checkpoint, size: openCheckpoint(checkpoint, log, nativeVerify).size };
   } catch {
     return undefined;
@@ -101,10 +107,10 @@ async function readCheckpoint(store: ObjectStore, { name, version }: Listed, log
 async function describeAll(listed: readonly ListedObject[]) {
   const objects: ArchivedObject[] = [];
   const sources = new Map<string, Candidate | Uint8Array>();
-  const cache = new Lru<string, Promise<EncodedObject | undefined>>(CACHED_OBJECTS);
+  const cache = new Lru<string, Promise<Uint8Array | undefined>>(CACHED_OBJECTS);
   let total = 0;
   for (const one of listed.toSorted((a, b) => b.first - a.first || b.epoch - a.epoch)) {
-    const intact = await unlessDamaged(() => readIntact(one));
+    const intact = await unlessDamaged(() => readChecked(one));
     if (!intact) continue;
     const name = one.version === undefined ? one.name : `${one.name} (version ${one.version})`;
     objects.push({ ...intact.descriptor, name });
@@ -113,33 +119,31 @@ async function describeAll(listed: readonly ListedObject[]) {
   }
   async function bytesOf(name: string): Promise<Uint8Array | undefined> {
     const source = sources.get(name);
-    return source && 'read' in source ? (await cache.get(name, () => readIntact(source)))?.bytes : source;
+    return source && 'read' in source ? await cache.get(name, source.read) : source;
   }
   return { objects, bytesOf };
 }
 
-/** Leaves out corrupt payload blocks, which then count as withheld. Throws for other damage. */
-async function readIntact({ name, read }: Candidate): Promise<EncodedObject | undefined> {
+/** Throws for corrupt entries, so that another object takes their place. */
+async function readChecked({ name, read }: Candidate): Promise<EncodedObject | undefined> {
   const bytes = await read();
   const descriptor = bytes && describeObject(nodeCodec, bytes);
   if (!descriptor) return undefined;
-  const source = memorySource(name, { descriptor, bytes });
   if (descriptor.kind === 'entries') {
-    const index = await readBlock(source, entriesFooter(nodeCodec, { name, descriptor }));
-    for (let first = descriptor.first; first < descriptor.end; first += TILE_WIDTH) await readBlock(source, index.bundle(first));
-    return { descriptor, bytes };
+    const source = memorySource(name, { descriptor, bytes });
+    const index = await readBlock(source, entriesFooter(nodeCodec, source));
+    for (let first = descriptor.first; first < descriptor.end; first += TILE_WIDTH)
+      await readBlock(source, index.bundle(first));
   }
-  const index = await readBlock(source, payloadsFooter(nodeCodec, { name, descriptor }));
-  const blocks = index
-    .blocks()
-    .map((block) => ({ ...block, bytes: bytes.subarray(block.offset, block.offset + block.length) }))
-    .filter((block) => isIntact(nodeCodec, block.bytes, block.first));
-  return encodePayloadsObject(nodeCodec, blocks, descriptor.deadline, index);
+  return { descriptor, bytes };
 }
 
 /** Takes the longest entries object at each version, with all payloads objects that overlap it. */
 function consecutiveParts(objects: readonly ArchivedObject[]): Part[] {
-  const entries = groupBy(objects.filter(({ kind }) => kind === 'entries'), ({ first }) => first);
+  const entries = groupBy(
+    objects.filter(({ kind }) => kind === 'entries'),
+    ({ first }) => first,
+  );
   const payloads = objects.filter(({ kind }) => kind === 'payloads');
   const parts: Part[] = [];
   for (let first = 0; entries.has(first); first = parts.at(-1)!.end) {

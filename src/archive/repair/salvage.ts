@@ -7,9 +7,16 @@ import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { decodeHeader, type Header } from '../../protocol/header.ts';
 import { isTenantName } from '../../protocol/tenant.ts';
-import { payloadProblem } from '../../replay/payload-rules.ts';
+import { payloadProblem } from '../../protocol/named-payload.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { encodeBundle, encodeEntriesObject, lostBundle, type Bundle, type EncodedBundle } from '../../storage/sealed/entries-object.ts';
+import { unlessDamaged } from '../../storage/sealed/damage.ts';
+import {
+  encodeBundle,
+  encodeEntriesObject,
+  lostBundle,
+  type Bundle,
+  type EncodedBundle,
+} from '../../storage/sealed/entries-object.ts';
 import { type EncodedObject, type VersionRange } from '../../storage/sealed/object.ts';
 import { encodePayloadsObjects, OBJECT_BYTES } from '../../storage/sealed/payloads-object.ts';
 import { groupBy, pageOf, split } from '../../storage/segments/layout.ts';
@@ -59,10 +66,21 @@ export class Salvage {
     for (const copy of this.#copies) {
       const found = await this.#ask(copy, () => copy.bundle(range));
       if (!found || found.headers.length < count) continue;
-      const bundle = { ...found, entries: found.entries.subarray(0, count * ENTRY_BYTES), headers: found.headers.slice(0, count) };
+      const bundle = {
+        ...found,
+        entries: found.entries.subarray(0, count * ENTRY_BYTES),
+        headers: found.headers.slice(0, count),
+      };
       if (matchesTree(this.#options.state.balloon.view, bundle)) return bundle;
     }
     return undefined;
+  }
+
+  /** Unsealed entries cannot be given up, because sealing needs them. */
+  async requireBundle(range: VersionRange): Promise<Bundle> {
+    const bundle = await this.bundle(range);
+    if (bundle) return bundle;
+    throw this.#outage ? this.#outage.error : noCopyError(range, 'their entries', 'see qed recover --help');
   }
 
   /** The payloads of verified entries, and the versions that are owed but in no copy. */
@@ -95,7 +113,8 @@ export class Salvage {
       const bundle = await this.bundle({ first, end });
       if (!bundle) {
         this.lose({ first, end }, TILE_WIDTH);
-        bundles.push(lostBundle({ first, end, time, root: bundleRoot(balloon.view, first) }));
+        const index = await unlessDamaged(() => sealed.entriesIndex(first));
+        bundles.push(lostBundle({ first, end, time, root: bundleRoot(balloon.view, first) }, index));
         continue;
       }
       bundles.push(encodeBundle(sealed.codec, bundle));
@@ -115,7 +134,7 @@ export class Salvage {
   lose(range: VersionRange, events: number): void {
     if (events <= 0) return;
     if (this.#outage) throw this.#outage.error;
-    if (!this.#options.onLoss) throw noCopyError(range, events);
+    if (!this.#options.onLoss) throw noCopyError(range, `${events} of them`, 'pass --accept-data-loss');
     this.#options.onLoss(events);
   }
 
@@ -124,7 +143,8 @@ export class Salvage {
     const wanted = new Map<number, Wanted>();
     for (const [i, bytes] of headers.entries()) {
       const [entry, header] = [entryIn(entries, i), decodeHeader(bytes)!];
-      if (entry.kind !== KIND.client || !header.stored || state.payloads.erasedBy(first + i) !== undefined) continue;
+      if (entry.kind !== KIND.client || !header.stored || state.payloads.erasedBy(first + i) !== undefined)
+        continue;
       const status = await retention(header);
       if (status !== 'expired') wanted.set(first + i, { ...entry, header, isOwed: status === 'owed' });
     }
@@ -149,9 +169,11 @@ export class Salvage {
   /** Empties the groups once they hold `bytesMin` together. */
   async *#encode(groups: Map<number, Group>, bytesMin: number): AsyncGenerator<EncodedObject> {
     const all = [...groups.values()];
-    if (all.flatMap(({ blocks }) => blocks).reduce((sum, { bytes }) => sum + bytes.length, 0) < bytesMin) return;
+    if (all.flatMap(({ blocks }) => blocks).reduce((sum, { bytes }) => sum + bytes.length, 0) < bytesMin)
+      return;
     groups.clear();
-    for (const { blocks, expiresAt } of all) yield* encodePayloadsObjects(this.#options.state.sealed.codec, blocks, expiresAt);
+    for (const { blocks, expiresAt } of all)
+      yield* encodePayloadsObjects(this.#options.state.sealed.codec, blocks, expiresAt);
   }
 
   async #ask<Value>(copy: Copy, request: () => Promise<Value>): Promise<Value | undefined> {
@@ -166,10 +188,14 @@ export class Salvage {
   }
 }
 
-function noCopyError({ first, end }: VersionRange, events: number): QedError {
-  return new QedError('block-damaged', `cannot repair versions ${first} to ${end - 1}: found no intact copy of ${events} of them`, {
-    hint: 'Run qed archive repair --from BACKUP. If there is no backup, pass --accept-data-loss.',
-  });
+function noCopyError({ first, end }: VersionRange, what: string, lastResort: string): QedError {
+  return new QedError(
+    'block-damaged',
+    `cannot repair versions ${first} to ${end - 1}: found no intact copy of ${what}`,
+    {
+      hint: `Run qed archive repair --from BACKUP. If there is no backup, ${lastResort}.`,
+    },
+  );
 }
 
 function entryIn(entries: Uint8Array, index: number): Entry {
@@ -179,7 +205,9 @@ function entryIn(entries: Uint8Array, index: number): Entry {
 /** From the level-1 tile, which is in the database even if the segment is damaged or evicted. */
 function bundleRoot(view: HistoryView, first: number): Uint8Array {
   const bundle = pageOf(first);
-  return tileBytes(view, { level: 1, index: pageOf(bundle), width: (bundle % TILE_WIDTH) + 1 }).subarray(-DIGEST_BYTES);
+  return tileBytes(view, { level: 1, index: pageOf(bundle), width: (bundle % TILE_WIDTH) + 1 }).subarray(
+    -DIGEST_BYTES,
+  );
 }
 
 function matchesTree(view: HistoryView, { first, entries, headers, systemPayloads }: Bundle): boolean {

@@ -1,5 +1,11 @@
 // Checks the objects of the archive, uploads damaged ones again, and rebuilds a lost manifest.
-import { matchesRef, type ArchivedObject, type Contents, type ObjectRef, type Part } from '../../archive/manifest.ts';
+import {
+  matchesRef,
+  type ArchivedObject,
+  type Contents,
+  type ObjectRef,
+  type Part,
+} from '../../archive/manifest.ts';
 import { type Publisher, type Transaction } from '../../archive/publish/publisher.ts';
 import { readManifest } from '../../archive/read/layout.ts';
 import { entriesOf } from '../../archive/read/object-reader.ts';
@@ -29,7 +35,10 @@ function totalOf(objects: readonly ArchivedObject[], field: 'count' | 'erased' |
   return objects.reduce((sum, object) => sum + (object.kind === 'payloads' ? object[field] : 0), 0);
 }
 
-async function firstDamaged<Ref extends ObjectRef>({ store, signal }: ArchiveContext, refs: readonly Ref[]): Promise<Ref | undefined> {
+async function firstDamaged<Ref extends ObjectRef>(
+  { store, signal }: ArchiveContext,
+  refs: readonly Ref[],
+): Promise<Ref | undefined> {
   for (const ref of refs) {
     signal.throwIfAborted();
     const stored = await store.get(ref.name);
@@ -55,7 +64,8 @@ export async function repairObjects(context: ArchiveContext, range: VersionRange
   await context.publisher.update(async (transaction) => {
     const repaired = await upload(context, transaction, part, withheld);
     return (latest) => {
-      if (!latest.segments.includes(part)) throw new QedError('busy', 'the segment was rewritten during its repair');
+      if (!latest.segments.includes(part))
+        throw new QedError('busy', 'the segment was rewritten during its repair');
       return { ...latest, segments: latest.segments.map((one) => (one === part ? repaired : one)) };
     };
   });
@@ -66,15 +76,21 @@ export async function repairObjects(context: ArchiveContext, range: VersionRange
 export async function repairDerived(context: ArchiveContext): Promise<boolean> {
   const { publisher, store, identity } = context;
   const { catalog, tail, snapshots } = await readManifest(store, identity.signer.verifier);
-  const tailObject = await firstDamaged(context, tail.flatMap(({ objects }) => objects));
+  const tailObject = await firstDamaged(
+    context,
+    tail.flatMap(({ objects }) => objects),
+  );
   const page = await firstDamaged(context, catalog);
-  const statePart = await firstDamaged(context, snapshots.flatMap(({ parts }) => parts));
+  const statePart = await firstDamaged(
+    context,
+    snapshots.flatMap(({ parts }) => parts),
+  );
   const edit = (latest: Contents): Contents => ({
     ...latest,
     // The publisher skips only the pages and tail parts that are identical to its own.
     segments: page ? latest.segments.map((part) => ({ ...part })) : latest.segments,
     tail: tailObject ? latest.tail.map((part) => ({ ...part })) : latest.tail,
-    snapshots: statePart ? [] : latest.snapshots,
+    snapshots: latest.snapshots.filter(({ parts }) => parts.every(({ name }) => name !== statePart?.name)),
   });
   if (!tailObject && !page && !statePart) return false;
   await publisher.update(() => Promise.resolve(edit));
@@ -83,7 +99,11 @@ export async function repairDerived(context: ArchiveContext): Promise<boolean> {
 }
 
 /** Replaces the manifest, whatever its state. `onSegment` is told if one was uploaded again. */
-export function rebuildManifest(context: ArchiveContext, backup: readonly Candidate[], onSegment: (isUploaded: boolean) => void): Promise<void> {
+export function rebuildManifest(
+  context: ArchiveContext,
+  backup: readonly Candidate[],
+  onSegment: (isUploaded: boolean) => void,
+): Promise<void> {
   const { state, store, publisher } = context;
   return publisher.rebuild(async (transaction) => {
     const purged = state.entries.size;
@@ -112,7 +132,7 @@ async function checkOwnHistory(context: ArchiveContext, listed: readonly ListedO
     const range = { first, end: object.end };
     const copies = objectCopies([candidate]);
     if (!(await copies[0]!.bundle(range))) continue;
-    // A sealed segment has no local hashes for a part of a bundle.
+    // An evicted segment has no local hashes for a part of a bundle.
     if (range.end % TILE_WIDTH !== 0 && first < state.sealed.evictedEnd) continue;
     if (range.end <= state.entries.size && (await salvageOf(context, copies).bundle(range))) return;
     throw new QedError('archive-foreign', `${object.name} of ${store.name} has events that this log lacks`, {
@@ -121,14 +141,21 @@ async function checkOwnHistory(context: ArchiveContext, listed: readonly ListedO
   }
 }
 
-async function describe({ state }: RepairContext, { name, read }: Candidate): Promise<ArchivedObject | undefined> {
+async function describe(
+  { state }: RepairContext,
+  { name, read }: Candidate,
+): Promise<ArchivedObject | undefined> {
   const bytes = await read();
   const descriptor = bytes && describeObject(state.sealed.codec, bytes);
   return descriptor && { ...descriptor, name };
 }
 
 /** The listed objects, if they hold exactly what the segment must. */
-async function intactPart(context: RepairContext, segment: SealedSegment, listed: readonly ListedObject[]): Promise<Part | undefined> {
+async function intactPart(
+  context: RepairContext,
+  segment: SealedSegment,
+  listed: readonly ListedObject[],
+): Promise<Part | undefined> {
   const objects: ArchivedObject[] = [];
   for (const candidate of listed) {
     const object = await describe(context, candidate);
@@ -136,7 +163,8 @@ async function intactPart(context: RepairContext, segment: SealedSegment, listed
     objects.push(object);
   }
   const [entries, ...others] = objects.filter(({ kind }) => kind === 'entries');
-  if (!entries || others.length > 0 || !equalBytes(entries.sha256, segment.entries.descriptor.sha256)) return undefined;
+  if (!entries || others.length > 0 || !equalBytes(entries.sha256, segment.entries.descriptor.sha256))
+    return undefined;
   const salvage = salvageOf(context, objectCopies(listed));
   let count = 0;
   for (const [first, end] of split(segment.first, segment.end, TILE_WIDTH)) {
@@ -147,11 +175,19 @@ async function intactPart(context: RepairContext, segment: SealedSegment, listed
     count += found.rows.length;
   }
   const { erased } = await context.state.sealed.absences(segment);
-  const isExact = totalOf(objects, 'count') === count && totalOf(objects, 'erased') === erased.size && totalOf(objects, 'withheld') === 0;
+  const isExact =
+    totalOf(objects, 'count') === count &&
+    totalOf(objects, 'erased') === erased.size &&
+    totalOf(objects, 'withheld') === 0;
   return isExact ? { first: segment.first, end: segment.end, objects } : undefined;
 }
 
-async function upload(context: RepairContext, transaction: Transaction, { first, end }: VersionRange, knownMissing: number): Promise<Part> {
+async function upload(
+  context: RepairContext,
+  transaction: Transaction,
+  { first, end }: VersionRange,
+  knownMissing: number,
+): Promise<Part> {
   const salvage = salvageOf(context, await copiesOf(context, { first, end }));
   const objects: ArchivedObject[] = [];
   for await (const { descriptor, bytes } of salvage.segment({ first, end }, knownMissing))

@@ -21,14 +21,23 @@ export interface RepairProgress {
   isManifestRebuilt: boolean;
 }
 
-export async function repairAll(options: ScrubberOptions, backup: ObjectStore | undefined, progress: RepairProgress): Promise<void> {
+export async function repairAll(
+  options: ScrubberOptions,
+  backup: ObjectStore | undefined,
+  progress: RepairProgress,
+): Promise<void> {
   const { state, health, archive, log } = options;
   const { sealed, entries } = state;
   const spare = backup ? await listObjects(backup) : [];
   if (backup && spare.length === 0)
-    throw new QedError('not-found', `there is no archive at ${backup.name}`, { hint: 'The node reads --from, with its own file system and credentials.' });
+    throw new QedError('not-found', `there is no archive at ${backup.name}`, {
+      hint: 'The node reads --from, with its own file system and credentials.',
+    });
   const context = { ...options, listed: [...(archive ? await listObjects(archive.store) : []), ...spare] };
-  const local = Array.from(split(sealed.evictedEnd, entries.size, sealed.segmentLength), ([first, end]) => ({ first, end }));
+  const local = Array.from(split(sealed.evictedEnd, entries.size, sealed.segmentLength), ([first, end]) => ({
+    first,
+    end,
+  }));
   progress.total = local.length + (archive ? sealed.all().length : 0);
 
   const losses = await repairEach(local, progress, async (segment) => {
@@ -43,21 +52,24 @@ export async function repairAll(options: ScrubberOptions, backup: ObjectStore | 
     await fillWithheld(context, segment);
     return damage !== undefined;
   });
-  if (archive && log.status().isLeader) losses.push(...(await repairArchive({ ...context, ...archive }, spare, progress)));
+  if (archive && log.status().isLeader)
+    losses.push(...(await repairArchive({ ...context, ...archive }, spare, progress)));
   else if (archive) losses.push(notLeader(options));
   if (losses.length > 0) throw losses[0];
   for (const damage of health.status().damage) if (parseObjectName(damage.name)) health.clearDamage(damage);
 }
 
-async function repairArchive(context: ArchiveContext & ScrubberOptions, backup: readonly Candidate[], progress: RepairProgress): Promise<unknown[]> {
+async function repairArchive(
+  context: ArchiveContext & ScrubberOptions,
+  backup: readonly Candidate[],
+  progress: RepairProgress,
+): Promise<unknown[]> {
   const { publisher, health, state } = context;
   health.checkWritable();
   try {
-    // A takeover checks the manifest and its catalog.
     await publisher.takeOver();
   } catch (error) {
-    const code = fieldOf(error, 'code');
-    if (code !== 'archive-damaged' && code !== 'head-rollback') throw error;
+    if (fieldOf(error, 'code') !== 'archive-damaged') throw error;
     await rebuildManifest(context, backup, (isUploaded) => count(progress, isUploaded));
     progress.isManifestRebuilt = true;
     return [];
@@ -68,7 +80,11 @@ async function repairArchive(context: ArchiveContext & ScrubberOptions, backup: 
 }
 
 /** Continues past segments without an intact copy, and returns their errors. */
-async function repairEach(segments: readonly VersionRange[], progress: RepairProgress, repair: (segment: VersionRange) => Promise<boolean>): Promise<unknown[]> {
+async function repairEach(
+  segments: readonly VersionRange[],
+  progress: RepairProgress,
+  repair: (segment: VersionRange) => Promise<boolean>,
+): Promise<unknown[]> {
   const losses: unknown[] = [];
   for (const segment of segments) {
     try {
@@ -88,7 +104,11 @@ function count(progress: RepairProgress, isRepaired: boolean): void {
 
 function notLeader({ identity, log }: ScrubberOptions): QedError {
   const leader = log.leader();
-  return new QedError('no-leader', `the files of ${identity.nodeId} are intact now, but only the leader can repair the archive`, {
-    hint: leader ? `Repeat the command with --mgmt-endpoint ${leader.mgmtAddr}.` : 'Run qed status.',
-  });
+  return new QedError(
+    'no-leader',
+    `the files of ${identity.nodeId} are intact now, but only the leader can repair the archive`,
+    {
+      hint: leader ? `Repeat the command with --mgmt-endpoint ${leader.mgmtAddr}.` : 'Run qed status.',
+    },
+  );
 }

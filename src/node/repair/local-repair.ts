@@ -2,7 +2,7 @@
 import { type Salvage } from '../../archive/repair/salvage.ts';
 import { QedError } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { damageOf, type Damage } from '../../storage/sealed/damage.ts';
+import { DamageError, type Damage } from '../../storage/sealed/damage.ts';
 import { readObject, type EncodedObject, type VersionRange } from '../../storage/sealed/object.ts';
 import { split } from '../../storage/segments/layout.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
@@ -32,32 +32,47 @@ export async function checkFiles(state: StateMachine, range: VersionRange): Prom
   return sealed.at(range.first) === segment ? damage : checkFiles(state, range);
 }
 
-/** Repairs the file with this damage, and any other damage in its segment. */
-export async function repairFiles(context: RepairContext, damage: Damage): Promise<void> {
+/** Repairs all damage in the segment. Returns false if a rewrite has already removed it. */
+export async function repairFiles(context: RepairContext, damage: Damage): Promise<boolean> {
   const { state } = context;
   const range = segmentOf(state, damage.first);
   const segment = state.sealed.at(range.first);
-  if (segment?.isLocal === false) return;
+  if (segment?.isLocal === false) return false;
   const salvage = salvageOf(context, await copiesOf(context, range));
-  if (segment && (filesOf(segment).some(({ name }) => name === damage.name) || (await checkFiles(state, range))))
-    await replaceSealed(state, segment, salvage);
-  else await repairUnsealed(state, range, salvage);
+  // A sealed segment has unsealed files too, for payloads that arrived late.
+  if (
+    !segment ||
+    !(filesOf(segment).some(({ name }) => name === damage.name) || (await checkFiles(state, range)))
+  )
+    return repairUnsealed(state, range, salvage);
+  await replaceSealed(state, segment, salvage);
+  return true;
 }
 
-async function replaceSealed({ sealed }: StateMachine, segment: SealedSegment, salvage: Salvage): Promise<void> {
+async function replaceSealed(
+  { sealed }: StateMachine,
+  segment: SealedSegment,
+  salvage: Salvage,
+): Promise<void> {
   async function* objects(): AsyncGenerator<EncodedObject> {
-    if (sealed.at(segment.first) !== segment) throw new QedError('busy', 'the segment was rewritten during its repair');
+    if (sealed.at(segment.first) !== segment)
+      throw new QedError('busy', 'the segment was rewritten during its repair');
     yield* salvage.segment(segment, (await sealed.absences(segment)).withheld.length);
   }
-  await sealed.install(segment.first, objects(), segment.payloads.map(({ name }) => name));
+  await sealed.install(
+    segment.first,
+    objects(),
+    segment.payloads.map(({ name }) => name),
+  );
 }
 
-async function repairUnsealed(state: StateMachine, range: VersionRange, salvage: Salvage): Promise<void> {
+async function repairUnsealed(state: StateMachine, range: VersionRange, salvage: Salvage): Promise<boolean> {
   const { sealed, payloads } = state;
   const check = (bundle: VersionRange) => damageOf(() => sealed.checkUnsealed(bundle));
   const damaged: VersionRange[] = [];
   for (const bundle of bundlesOf(range)) {
     let damage = await check(bundle);
+    if (damage) damaged.push(bundle);
     for (let end = 0; damage?.kind === 'entries' && damage.end > end; damage = await check(bundle)) {
       end = damage.end;
       const { first, entries, headers } = await salvage.requireBundle({ first: bundle.first, end });
@@ -67,21 +82,22 @@ async function repairUnsealed(state: StateMachine, range: VersionRange, salvage:
     const { missing } = await payloadsOf(state, bundle, salvage);
     const { withheld } = await sealed.absences(bundle);
     salvage.lose(bundle, missing.filter((version) => !withheld.includes(version)).length);
-    damaged.push(bundle);
   }
   // Only now, because discarding a block also discards the other corrupt blocks of its file.
   for (const bundle of damaged) {
     const damage = await check(bundle);
-    if (damage) await payloads.discardDamaged(damage.first);
+    if (damage?.kind === 'payloads') await payloads.discardDamaged(damage.first);
   }
   await addWithheld(state, range, salvage);
   for (const bundle of damaged) await sealed.checkUnsealed(bundle);
+  return damaged.length > 0;
 }
 
 /** Unlike withheld-payloads.ts, this also uses the archive and a backup. */
 export async function fillWithheld(context: RepairContext, range: VersionRange): Promise<void> {
   const [next = Infinity] = await context.state.payloads.withheld(range.first, 1);
-  if (next < range.end) await addWithheld(context.state, range, salvageOf(context, await copiesOf(context, range)));
+  if (next < range.end)
+    await addWithheld(context.state, range, salvageOf(context, await copiesOf(context, range)));
 }
 
 async function addWithheld(state: StateMachine, range: VersionRange, salvage: Salvage): Promise<void> {
@@ -95,5 +111,19 @@ async function addWithheld(state: StateMachine, range: VersionRange, salvage: Sa
 }
 
 function payloadsOf({ entries }: StateMachine, { first, end }: VersionRange, salvage: Salvage) {
-  return salvage.payloads({ first, entries: entries.entries(first, end), headers: entries.headers(first, end) });
+  return salvage.payloads({
+    first,
+    entries: entries.entries(first, end),
+    headers: entries.headers(first, end),
+  });
+}
+
+async function damageOf(read: () => Promise<void>): Promise<Damage | undefined> {
+  try {
+    await read();
+    return undefined;
+  } catch (error) {
+    if (error instanceof DamageError) return error.damage;
+    throw error;
+  }
 }

@@ -11,7 +11,9 @@ const cursor = z.object({ next: version, time: z.number() });
 export const scrubState = z.object({
   local: cursor,
   archive: cursor,
-  damage: z.array(z.object({ name: z.string(), kind: z.enum(['entries', 'payloads']), first: version, end: version })),
+  damage: z.array(
+    z.object({ name: z.string(), kind: z.enum(['entries', 'payloads']), first: version, end: version }),
+  ),
 });
 
 export type ScrubState = z.output<typeof scrubState>;
@@ -19,13 +21,20 @@ export type ScrubState = z.output<typeof scrubState>;
 /** Starts over if the file is unreadable: scrubbing finds the damage again. */
 export async function readScrubState(path: string, time: number): Promise<ScrubState> {
   const json = await readFile(path).then(decodeJson, () => undefined);
-  return scrubState.safeParse(json).data ?? { local: { next: 0, time }, archive: { next: 0, time }, damage: [] };
+  return (
+    scrubState.safeParse(json).data ?? { local: { next: 0, time }, archive: { next: 0, time }, damage: [] }
+  );
 }
 
 /** The segment to check now, if any. The checks of a range are spread evenly over the period. */
 export function dueSegment(
   { next, time }: ScrubState['local'],
-  { first, end, segmentLength, periodMs }: VersionRange & { readonly segmentLength: number; readonly periodMs: number },
+  {
+    first,
+    end,
+    segmentLength,
+    periodMs,
+  }: VersionRange & { readonly segmentLength: number; readonly periodMs: number },
   now: number,
 ): number | undefined {
   const segments = Math.ceil((end - first) / segmentLength);

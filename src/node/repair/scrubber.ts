@@ -66,7 +66,10 @@ export class Scrubber {
     const json = JSON.stringify(scrubState.parse({ ...this.#progress, damage: health.status().damage }));
     if (json === this.#saved) return;
     // The disk guard reports a full or failed disk, which must not prevent repairs of the archive.
-    this.#saved = await writeFileAtomic(path, json).then(() => json, () => '');
+    this.#saved = await writeFileAtomic(path, json).then(
+      () => json,
+      () => '',
+    );
   }
 
   async #repair(damage: Damage): Promise<void> {
@@ -74,7 +77,7 @@ export class Scrubber {
     const leader = log.peers().find(({ nodeId }) => nodeId === log.leader()?.nodeId);
     const writer = this.#writer();
     let isRepaired = false;
-    if (!parseObjectName(damage.name)) isRepaired = await repairFiles(this.#options, damage).then(() => true);
+    if (!parseObjectName(damage.name)) isRepaired = await repairFiles(this.#options, damage);
     else if (writer) isRepaired = await repairObjects(writer, segmentOf(state, damage.first));
     else if (leader) await leader.fetch(DAMAGED_PATH + damage.name, { ...REPORT_LIMITS, signal });
     else if (this.#options.archive) return;
@@ -84,7 +87,11 @@ export class Scrubber {
     this.#options.onRepaired();
   }
 
-  async #scrub(place: keyof typeof PERIOD_MS, range: VersionRange, check: (segment: VersionRange) => Promise<Damage | undefined>): Promise<void> {
+  async #scrub(
+    place: keyof typeof PERIOD_MS,
+    range: VersionRange,
+    check: (segment: VersionRange) => Promise<Damage | undefined>,
+  ): Promise<void> {
     const { state, health, now } = this.#options;
     const { segmentLength } = state.sealed;
     const progress = this.#progress!;
@@ -104,7 +111,10 @@ export class Scrubber {
     if (signal.aborted || performance.now() < at) return;
     await work().catch((error: unknown) => {
       if (!signal.aborted) logger.error({ err: health.reportReadError(error) }, `cannot ${action}; retrying`);
-      this.#retries.set(subject, { attempts: attempts + 1, at: performance.now() + backoffMs(attempts, BACKOFF) });
+      this.#retries.set(subject, {
+        attempts: attempts + 1,
+        at: performance.now() + backoffMs(attempts, BACKOFF),
+      });
     });
   }
 

@@ -39,10 +39,27 @@ const POLL_MS = 1_000;
 /** A request to a hung archive ends only when the store is closed, after the node. */
 const CLOSE_MS = 2_000;
 
-export function createRepairService({ expiryCutoff }: Node, context: NodeContext, { path, archive, logger }: Pick<ScrubberOptions, 'path' | 'archive' | 'logger'>): RepairService {
-  const { health, state, metrics: { registry } } = context;
-  const repairs = counter(registry, 'qed_repairs_total', 'Segments that this node has repaired by itself, on its disk or in the archive.');
-  gauge(registry, 'qed_damaged_files', 'Missing or corrupt segment files and archive objects that await repair.', () => health.status().damage.length);
+export function createRepairService(
+  { expiryCutoff }: Node,
+  context: NodeContext,
+  { path, archive, logger }: Pick<ScrubberOptions, 'path' | 'archive' | 'logger'>,
+): RepairService {
+  const {
+    health,
+    state,
+    metrics: { registry },
+  } = context;
+  const repairs = counter(
+    registry,
+    'qed_repairs_total',
+    'Segments that this node has repaired by itself, on its disk or in the archive.',
+  );
+  gauge(
+    registry,
+    'qed_damaged_files',
+    'Missing or corrupt segment files and archive objects that await repair.',
+    () => health.status().damage.length,
+  );
   const stop = new AbortController();
   const options: ScrubberOptions = {
     ...context,
@@ -61,10 +78,22 @@ export function createRepairService({ expiryCutoff }: Node, context: NodeContext
   return {
     request(request) {
       if (latest?.job.isDone === false)
-        throw new QedError('bad-request', `a repair is already running: ${latest.job.checked} of ${latest.job.total} segments are checked`, {
-          hint: 'Wait until the node logs its result, or restart the node to cancel it.',
-        });
-      const job = { id: randomUUID(), isDone: false, total: 0, checked: 0, repaired: 0, lost: 0, isManifestRebuilt: false };
+        throw new QedError(
+          'bad-request',
+          `a repair is already running: ${latest.job.checked} of ${latest.job.total} segments are checked`,
+          {
+            hint: 'Wait until the node logs its result, or restart the node to cancel it.',
+          },
+        );
+      const job = {
+        id: randomUUID(),
+        isDone: false,
+        total: 0,
+        checked: 0,
+        repaired: 0,
+        lost: 0,
+        isManifestRebuilt: false,
+      };
       latest = { job, done: turns.run(() => runJob(options, request, job)) };
       return job;
     },
@@ -84,7 +113,10 @@ export function createRepairService({ expiryCutoff }: Node, context: NodeContext
       return {
         async close() {
           stop.abort();
-          await waitAtMost(CLOSE_MS, stopSteps().then(() => turns.idle()));
+          await waitAtMost(
+            CLOSE_MS,
+            stopSteps().then(() => turns.idle()),
+          );
           await scrubber.save();
         },
       };
@@ -92,7 +124,11 @@ export function createRepairService({ expiryCutoff }: Node, context: NodeContext
   };
 }
 
-async function runJob(options: ScrubberOptions, { from, acceptDataLoss }: RepairRequest, job: RepairJob): Promise<void> {
+async function runJob(
+  options: ScrubberOptions,
+  { from, acceptDataLoss }: RepairRequest,
+  job: RepairJob,
+): Promise<void> {
   const onLoss = acceptDataLoss ? (events: number) => void (job.lost += events) : undefined;
   try {
     const backup = from === undefined ? undefined : await openStore(from);
@@ -104,7 +140,10 @@ async function runJob(options: ScrubberOptions, { from, acceptDataLoss }: Repair
     options.logger.warn({ repaired: job.repaired, lost: job.lost }, 'the requested repair is complete');
   } catch (cause) {
     options.logger.error({ err: cause }, 'the requested repair failed');
-    job.error = cause instanceof QedError ? cause : new QedError('server-failed', 'the repair failed; see the log of the node');
+    job.error =
+      cause instanceof QedError
+        ? cause
+        : new QedError('server-failed', 'the repair failed; see the log of the node');
   }
   job.isDone = true;
 }

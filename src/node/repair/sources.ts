@@ -17,7 +17,10 @@ import { decodeHeaderPage, decodePayloadPage, PAGE_BYTES_MAX } from '../catch-up
 import { type Node, type NodeContext } from '../node.ts';
 
 export interface RepairContext
-  extends Pick<NodeContext, 'identity' | 'state' | 'log' | 'now'>, Pick<Node, 'expiryCutoff'>, Pick<SalvageOptions, 'signal' | 'onLoss'> {
+  extends
+    Pick<NodeContext, 'identity' | 'state' | 'log' | 'now'>,
+    Pick<Node, 'expiryCutoff'>,
+    Pick<SalvageOptions, 'signal' | 'onLoss'> {
   readonly store: ObjectStore | undefined;
   /** The listings of the archive and a backup. Without them, the manifest names the objects. */
   readonly listed?: readonly Candidate[];
@@ -25,7 +28,10 @@ export interface RepairContext
 
 const PEER_TIMEOUT_MS = 10_000;
 
-export function within<Item extends { readonly first: number }>(items: readonly Item[], { first, end }: VersionRange): Item[] {
+export function within<Item extends { readonly first: number }>(
+  items: readonly Item[],
+  { first, end }: VersionRange,
+): Item[] {
   return items.filter((item) => item.first >= first && item.first < end);
 }
 
@@ -46,7 +52,11 @@ export function salvageOf(context: RepairContext, copies: readonly Copy[]): Salv
 export async function copiesOf(context: RepairContext, segment: VersionRange): Promise<Copy[]> {
   const { state, log, listed, signal } = context;
   const sealed = state.sealed.at(segment.first);
-  const files = (sealed ? filesOf(sealed) : []).map(({ name, descriptor, read }) => ({ ...descriptor, name, read: () => read(0, descriptor.length) }));
+  const files = (sealed ? filesOf(sealed) : []).map(({ name, descriptor, read }) => ({
+    ...descriptor,
+    name,
+    read: () => read(0, descriptor.length),
+  }));
   return [
     ...objectCopies(files),
     ...(sealed?.isLocal === false ? [] : [storedPayloads(context)]),
@@ -57,10 +67,15 @@ export async function copiesOf(context: RepairContext, segment: VersionRange): P
 
 async function archivedCopies({ store, identity }: RepairContext, segment: VersionRange): Promise<Copy[]> {
   if (!store) return [];
-  const candidateOf = (object: ArchivedObject): Candidate => ({ ...object, read: async () => (await store.get(object.name))?.bytes });
+  const candidateOf = (object: ArchivedObject): Candidate => ({
+    ...object,
+    read: async () => (await store.get(object.name))?.bytes,
+  });
   try {
     const { segments, tail } = await openArchive(store, identity.signer.verifier);
-    return objectCopies(within([...segments, ...tail], segment).flatMap(({ objects }) => objects.map(candidateOf)));
+    return objectCopies(
+      within([...segments, ...tail], segment).flatMap(({ objects }) => objects.map(candidateOf)),
+    );
   } catch (error) {
     // The outage matters only if no other copy has the data.
     const fail = (): never => {
@@ -90,7 +105,7 @@ function peerCopy(peer: Peer, signal: AbortSignal): Copy {
   const fetch = (path: string): Promise<Uint8Array> =>
     peer.fetch(path, limits).catch((error: unknown) => {
       const code = fieldOf(error, 'code');
-      if (code === 'block-damaged' || code === 'archive-damaged') return new Uint8Array(0);
+      if (code === 'block-damaged' || code === 'store-failed') return new Uint8Array(0);
       throw error;
     });
   return {

@@ -12,9 +12,14 @@ import { DamageError, type Damage } from '../../storage/sealed/damage.ts';
 import { entriesFooter } from '../../storage/sealed/entries-object.ts';
 import { memorySource, readBlock, readObject } from '../../storage/sealed/object.ts';
 import { openSegments } from '../../storage/segments/open.ts';
+import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 
 /** `options` must return new files for each attempt. */
-export async function openRepairing(options: () => StateMachineOptions, archive: ObjectStore | undefined, key: Verifier): Promise<StateMachine> {
+export async function openRepairing(
+  options: () => StateMachineOptions,
+  archive: ObjectStore | undefined,
+  key: Verifier,
+): Promise<StateMachine> {
   for (const tried = new Set<number>(); ;) {
     try {
       return await openStateMachine(options());
@@ -31,22 +36,36 @@ export async function openRepairing(options: () => StateMachineOptions, archive:
   }
 }
 
-async function copyEntries(options: StateMachineOptions, archive: ObjectStore, key: Verifier, { first }: Damage): Promise<void> {
+async function copyEntries(
+  options: StateMachineOptions,
+  archive: ObjectStore,
+  key: Verifier,
+  { first, end }: Damage,
+): Promise<void> {
   const contents = await openArchive(archive, key);
-  const part = [...contents.segments, ...contents.tail].find(({ end }) => first < end);
+  const part = [...contents.segments, ...contents.tail].find((one) => first < one.end);
   if (!part) return;
   const descriptor = entriesOf(part);
   const { name } = descriptor;
   const segments = await openSegments(options);
   try {
     const { sealed } = segments;
-    const object = await readObject(sealed.codec, { name, descriptor, read: (...range) => archive.getRange(name, ...range) });
+    const object = await readObject(sealed.codec, {
+      name,
+      descriptor,
+      read: (...range) => archive.getRange(name, ...range),
+    });
     const own = sealed.at(first);
     if (!own) {
       const source = memorySource(name, object);
       const index = await readBlock(source, entriesFooter(sealed.codec, source));
       const bundle = await readBlock(source, index.bundle(first));
-      await sealed.repairUnsealed(bundle.first, bundle.entries, bundle.headers);
+      const [from, to] = [first - bundle.first, end - bundle.first];
+      await sealed.repairUnsealed(
+        first,
+        bundle.entries.subarray(from * ENTRY_BYTES, to * ENTRY_BYTES),
+        bundle.headers.slice(from, to),
+      );
     } else if (own.isLocal && equalBytes(own.entries.descriptor.sha256, descriptor.sha256))
       await sealed.install(own.first, [object]);
   } finally {

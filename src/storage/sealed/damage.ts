@@ -48,3 +48,13 @@ export async function despiteDamage<Item>(
   }
   if (damage) throw damage;
 }
+
+/** The result of a read, or undefined if it meets damage. */
+export async function unlessDamaged<Value>(read: () => Value | Promise<Value>): Promise<Value | undefined> {
+  try {
+    return await read();
+  } catch (error) {
+    if (error instanceof DamageError) return undefined;
+    throw error;
+  }
+}

@@ -104,6 +104,20 @@ export function encodeBundle(
   return { first, end: run.end, time: run.time(first), root, frames };
 }
 
+/**
+ * Stands in for a full bundle that has no copy, and reads as damage. It keeps the offsets of the
+ * original index, which nodes retain after eviction.
+ */
+export function lostBundle(summary: BundleSummary, original: EntriesIndex | undefined): EncodedBundle {
+  const { first, end } = summary;
+  const runs = Array.from(split(first, end, BLOCK_EVENTS), ([from]) => original?.run(from));
+  const blocks = [...runs, original?.tile(first), original?.systemPayloads(first)];
+  return {
+    ...(original?.summary(first) ?? summary),
+    frames: blocks.map((block) => new Uint8Array(block?.length ?? 1)),
+  };
+}
+
 /** The bundles must be consecutive. */
 export function encodeEntriesObject(
   codec: Codec,

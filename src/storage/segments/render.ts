@@ -81,7 +81,14 @@ export function createRenderer(parts: RendererParts) {
     yield* encodePayloadsObjects(codec, currentBlocks(range, absences), 0, absences);
   }
 
-  return { entriesObject, withoutErased, render, clear: () => bundles.clear() };
+  async function check(bundle: VersionRange): Promise<void> {
+    const absences = await payloads.absences(bundle);
+    parts.entries.forget('unsealed');
+    verifiedBundle(parts, bundle.first, bundle.end);
+    for (const _ of currentBlocks(bundle, absences)) await codec.pause();
+  }
+
+  return { entriesObject, withoutErased, render, check, clear: () => bundles.clear() };
 }
 
 /** Only a full bundle has a stored hash. The blocks of a partial one have just their checksums. */

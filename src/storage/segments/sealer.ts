@@ -4,7 +4,7 @@ import { assert } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type Codec } from '../sealed/codec.ts';
 import { despiteDamage } from '../sealed/damage.ts';
-import { entriesFooter } from '../sealed/entries-object.ts';
+import { entriesFooter, type EntriesIndex } from '../sealed/entries-object.ts';
 import {
   decodeBlock,
   readBlock,
@@ -60,6 +60,7 @@ export class Sealer implements SealedSegments {
   readonly at = (version: number) => this.#parts.sealed.at(version);
   readonly isSettled = (first: number) => this.#parts.changes.isSettled(first);
   readonly render = (range: VersionRange) => this.#renderer.render(range);
+  readonly checkUnsealed = (bundle: VersionRange) => this.#renderer.check(bundle);
   readonly revision = (range: VersionRange) => this.#parts.changes.revision(range);
   readonly absences = (range: VersionRange) => this.#parts.payloads.absences(range);
 
@@ -139,6 +140,14 @@ export class Sealer implements SealedSegments {
       });
       await rewrites.commit(() => [sealed.plan(segments), entries.planAdoption(segments.at(-1)!.end)]);
     });
+  }
+
+  async entriesIndex(version: number): Promise<EntriesIndex> {
+    const { first, isLocal, entries } = this.at(version)!;
+    const footer = entriesFooter(this.codec, entries);
+    return isLocal
+      ? await readBlock(entries, footer)
+      : decodeBlock(footer, this.#parts.buffer.get(keyOf(ROW.evictedFooter, first)));
   }
 
   repairUnsealed(...run: Parameters<SealedSegments['repairUnsealed']>): Promise<void> {

@@ -1,6 +1,7 @@
 // The interfaces of segment storage. See open.ts for how segments and the Store stay consistent.
 import { type HistoryReader } from '../../trees/history/store-layout.ts';
 import { type BlockCodec, type Codec } from '../sealed/codec.ts';
+import { type EntriesIndex } from '../sealed/entries-object.ts';
 import {
   type Absences,
   type EncodedObject,
@@ -77,6 +78,10 @@ export interface SealedSegments {
   evict(segment: SealedSegment): Promise<boolean>;
   /** Appends evicted segments to a fully sealed log. An empty log takes their length. */
   adopt(descriptors: readonly EntriesDescriptor[]): Promise<void>;
+  /** The footer of a sealed version. Throws `DamageError` unless this node has an intact one. */
+  entriesIndex(version: number): Promise<EntriesIndex>;
+  /** Reads the entries and payloads of a bundle from disk. Throws the first `DamageError`. */
+  checkUnsealed(bundle: VersionRange): Promise<void>;
   /** Overwrites the unsealed blocks that lie within these verified entries. */
   repairUnsealed(first: number, entries: Uint8Array, headers: readonly Uint8Array[]): Promise<void>;
 }

@@ -313,7 +313,7 @@ function nodeOf(served: ServedState): Node {
       startHandshakes: () => undefined,
     },
     health: {
-      status: () => ({ isReady: true, isStateUsable: true, error: undefined }),
+      status: () => ({ isReady: true, isStateUsable: true, damage: [], error: undefined }),
       checkWritable: none,
       reportCorruption: none,
       reportWriteFailure: none,
