@@ -1,74 +1,95 @@
-// Opening a log reads its newest entries, before the node can reach its peers. If those entries are
-// damaged, the archive supplies them. Its signed manifest authenticates the objects.
-import { openArchive } from '../../archive/open-archive.ts';
-import { entriesOf } from '../../archive/read/object-reader.ts';
+// Opening a log reads its newest entries, so damage to those is repaired before the node runs.
+import { type Copy } from '../../archive/repair/copies.ts';
+import { hashBundle } from '../../archive/repair/salvage.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../base/errors.ts';
+import { type Peer } from '../../consensus/peers/peer.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
-import { openStateMachine } from '../../state/open-state-machine.ts';
-import { type StateMachine, type StateMachineOptions } from '../../state/state-machine.ts';
+import { type SnapshotTarget } from '../../state/snapshot/install.ts';
 import { DamageError, type Damage } from '../../storage/sealed/damage.ts';
-import { entriesFooter } from '../../storage/sealed/entries-object.ts';
-import { memorySource, readBlock, readObject } from '../../storage/sealed/object.ts';
+import { encodeBundle, encodeEntriesObject, type Bundle, type EncodedBundle } from '../../storage/sealed/entries-object.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
+import { pageOf, split } from '../../storage/segments/layout.ts';
 import { openSegments } from '../../storage/segments/open.ts';
+import { type Segments } from '../../storage/segments/types.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
+import { perfectRoot } from '../../trees/history/merkle.ts';
+import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { tileKey } from '../../trees/history/store-layout.ts';
+import { hashAt } from '../../trees/history/tile.ts';
+import { type NodeEvent } from '../node.ts';
+import { archivedCopies, fileCopies, peerCopy } from './sources.ts';
 
-/** `options` must return new files for each attempt. */
-export async function openRepairing(
-  options: () => StateMachineOptions,
-  archive: ObjectStore | undefined,
-  key: Verifier,
-): Promise<StateMachine> {
+interface StartupSources {
+  readonly members: () => Promise<readonly Peer[]>;
+  readonly archive: ObjectStore | undefined;
+  readonly log: Verifier;
+  readonly signal: AbortSignal;
+  readonly onEvent: (event: NodeEvent) => void;
+}
+
+export async function openRepairing<State>(target: SnapshotTarget, sources: StartupSources, open: () => Promise<State>): Promise<State> {
   for (const tried = new Set<number>(); ;) {
     try {
-      return await openStateMachine(options());
+      return await open();
     } catch (error) {
       if (!(error instanceof DamageError)) throw error;
       const { damage, message } = error;
-      if (!archive || tried.has(damage.first))
+      const segments = await openSegments({ ...target, files: target.openFiles() });
+      const isRepaired = await repairEntries(segments, sources, damage).finally(() => segments.close());
+      if (!isRepaired || tried.has(damage.first))
         throw new QedError('block-damaged', `cannot start: ${message}`, {
-          hint: 'Run qed rebuild to copy the log from the other nodes. If there are none, see qed recover --help.',
+          hint: 'Start again when a peer or the archive is reachable. If neither has these events, see qed recover --help.',
         });
       tried.add(damage.first);
-      await copyEntries(options(), archive, key, damage);
+      sources.onEvent({ kind: 'repaired', name: damage.name });
     }
   }
 }
 
-async function copyEntries(
-  options: StateMachineOptions,
-  archive: ObjectStore,
-  key: Verifier,
-  { first, end }: Damage,
-): Promise<void> {
-  const contents = await openArchive(archive, key);
-  const part = [...contents.segments, ...contents.tail].find((one) => first < one.end);
-  if (!part) return;
-  const descriptor = entriesOf(part);
-  const { name } = descriptor;
-  const segments = await openSegments(options);
-  try {
-    const { sealed } = segments;
-    const object = await readObject(sealed.codec, {
-      name,
-      descriptor,
-      read: (...range) => archive.getRange(name, ...range),
-    });
-    const own = sealed.at(first);
-    if (!own) {
-      const source = memorySource(name, object);
-      const index = await readBlock(source, entriesFooter(sealed.codec, source));
-      const bundle = await readBlock(source, index.bundle(first));
-      const [from, to] = [first - bundle.first, end - bundle.first];
-      await sealed.repairUnsealed(
-        first,
-        bundle.entries.subarray(from * ENTRY_BYTES, to * ENTRY_BYTES),
-        bundle.headers.slice(from, to),
-      );
-    } else if (own.isLocal && equalBytes(own.entries.descriptor.sha256, descriptor.sha256))
-      await sealed.install(own.first, [object]);
-  } finally {
-    await segments.close();
+async function repairEntries(segments: Segments, { members, archive, log, signal }: StartupSources, damage: Damage): Promise<boolean> {
+  const { sealed, entries } = segments;
+  const segment = sealed.at(damage.first);
+  if (damage.kind !== 'entries' || segment?.isLocal === false) return false;
+  const copies = new Set([
+    ...fileCopies(segment),
+    ...(await archivedCopies(archive, log, segment ?? { first: sealed.end, end: entries.size })),
+    ...(await members()).map((peer) => peerCopy(peer, signal)),
+  ]);
+  if (!segment) return repairBlock(segments, copies, damage);
+  const bundles: EncodedBundle[] = [];
+  for (const [first, end] of split(segment.first, segment.end, TILE_WIDTH)) {
+    const bundle = await findBundle(segments, copies, { first, end });
+    if (!bundle) return false;
+    bundles.push(encodeBundle(sealed.codec, bundle));
   }
+  // Installing also reads the payload files, whose damage the running node repairs.
+  await unlessDamaged(() => sealed.install(segment.first, [encodeEntriesObject(sealed.codec, bundles)]));
+  return true;
+}
+
+async function repairBlock(segments: Segments, copies: Set<Copy>, block: VersionRange): Promise<boolean> {
+  const skipped = block.first % TILE_WIDTH;
+  const first = block.first - skipped;
+  const end = first + TILE_WIDTH <= segments.entries.size ? first + TILE_WIDTH : block.end;
+  const bundle = await findBundle(segments, copies, { first, end });
+  if (!bundle) return false;
+  await segments.sealed.repairUnsealed(block.first, bundle.entries.subarray(skipped * ENTRY_BYTES), bundle.headers.slice(skipped));
+  return true;
+}
+
+/** The last, partial bundle has no stored hash. Opening checks it against the root of the log. */
+async function findBundle({ sealed, history }: Segments, copies: Set<Copy>, range: VersionRange): Promise<Bundle | undefined> {
+  const { hash } = sealed.codec;
+  const index = pageOf(range.first);
+  for (const copy of copies) {
+    const found = await copy.bundle(range).catch(() => void copies.delete(copy));
+    const bundle = found && hashBundle(hash, found, range);
+    if (!bundle) continue;
+    if (bundle.headers.length < TILE_WIDTH) return bundle;
+    const roots = history.get(tileKey(1, pageOf(index)));
+    if (roots && equalBytes(perfectRoot(hash, bundle.leaves), hashAt(roots, index % TILE_WIDTH))) return bundle;
+  }
+  return undefined;
 }
