@@ -11,9 +11,24 @@ import { nodeCodec } from '../../src/storage/sealed/codec-node.ts';
 import { encodePayloadsObject } from '../../src/storage/sealed/payloads-object.ts';
 import { compressRows } from '../../src/storage/segments/payload-block.ts';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
-import { EVENTS, fill, flipBit, read, readRepaired, segmentFiles, SEGMENTS } from '../../testutils/fixtures/damaged-log.ts';
+import {
+  EVENTS,
+  fill,
+  flipBit,
+  read,
+  readRepaired,
+  segmentFiles,
+  SEGMENTS,
+} from '../../testutils/fixtures/damaged-log.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { add, isReady, joining, OPERATOR_KEY, withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
+import {
+  add,
+  isReady,
+  joining,
+  OPERATOR_KEY,
+  withTestCluster,
+  type TestCluster,
+} from '../../testutils/fixtures/servers.ts';
 import { manifestIn, storeContains } from '../../testutils/fixtures/store-contents.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { addArchive } from './archive.ts';
@@ -41,22 +56,41 @@ async function openLog(cluster: TestCluster, more: Partial<ServerOptions>, lifet
   const flip = (name: string) => void (content.get(name)![50]! ^= 1);
   function repair(...args: string[]) {
     const endpoint = [...cluster.servers][0]!.addresses.mgmtAddr!;
-    return runCommand(addArchive, ['archive', 'repair', '--mgmt-endpoint', endpoint, '-k', OPERATOR_KEY, ...args]);
+    return runCommand(addArchive, [
+      'archive',
+      'repair',
+      '--mgmt-endpoint',
+      endpoint,
+      '-k',
+      OPERATOR_KEY,
+      ...args,
+    ]);
   }
   async function isIntact(): Promise<boolean> {
     const frozen = memoryObjectStore(new Map(content));
     const contents = await openArchive(frozen, server.node.identity.signer.verifier).catch(() => undefined);
-    return !!contents && objectsOf(contents).every((ref) => matchesRef(frozen.content.get(ref.name) ?? new Uint8Array(0), ref));
+    return (
+      !!contents &&
+      objectsOf(contents).every((ref) => matchesRef(frozen.content.get(ref.name) ?? new Uint8Array(0), ref))
+    );
   }
   return { ...cluster, server, store, content, options, backup, files, named, flip, repair, isIntact };
 }
 
-function withLog(more: Partial<ServerOptions>, work: (log: Awaited<ReturnType<typeof openLog>>) => Promise<void>, lifetimeMs?: number) {
+function withLog(
+  more: Partial<ServerOptions>,
+  work: (log: Awaited<ReturnType<typeof openLog>>) => Promise<void>,
+  lifetimeMs?: number,
+) {
   return withTestCluster(async (cluster) => work(await openLog(cluster, more, lifetimeMs)));
 }
 
 function simulatedClock() {
-  const clock = { skipped: 0, now: (): number => Date.now() + clock.skipped, monotonic: (): number => performance.now() + clock.skipped };
+  const clock = {
+    skipped: 0,
+    now: (): number => Date.now() + clock.skipped,
+    monotonic: (): number => performance.now() + clock.skipped,
+  };
   return clock;
 }
 
@@ -67,7 +101,13 @@ it('finds and repairs damage to files and objects that nobody reads', () => {
     const [sealed, open] = [files(/-\d+\.entries/)[1]!, files(/^\d+\.entries/)[0]!];
     const intact = readFileSync(open);
     for (const file of [sealed, open]) flipBit(file);
-    for (const name of [named('entries/')[0]!, ...named('payloads/'), ...named('catalog/'), ...named('state/')]) flip(name);
+    for (const name of [
+      named('entries/')[0]!,
+      ...named('payloads/'),
+      ...named('catalog/'),
+      ...named('state/'),
+    ])
+      flip(name);
     await until('everything is repaired', async () => {
       clock.skipped += 2 * DAY_MS;
       return !existsSync(sealed) && readFileSync(open).equals(intact) && (await isIntact());
@@ -79,7 +119,10 @@ it('finds and repairs damage to files and objects that nobody reads', () => {
 it('uploads an object again when a node that evicted it cannot read it', () =>
   withLog({}, async ({ path, server, start, options, content, named, isIntact }) => {
     const b = await start('b', { ...options, ...joining(server), cacheBytes: 0 });
-    await until('b has evicted', () => isReady(b) && segmentFiles(join(path, 'b'), /^0+(-\d+)?\.entries/).length === 0);
+    await until(
+      'b has evicted',
+      () => isReady(b) && segmentFiles(join(path, 'b'), /^0+(-\d+)?\.entries/).length === 0,
+    );
     content.delete(named('payloads/')[0]!);
     expect((await readRepaired(b)).slice(0, 1024)).toEqual(EVENTS.slice(0, 1024));
     expect(await isIntact()).toBe(true);
@@ -107,28 +150,36 @@ it('rebuilds a missing, corrupt or rolled-back manifest without restoring an era
   }));
 
 it('accepts a loss only on request and without an outage, and fills the gaps from a backup', () =>
-  withLog({ cacheBytes: 0 }, async ({ server, start, stop, options, store, content, backup, named, flip, repair }) => {
-    const [entries, payloads] = [named('entries/')[0]!, named('payloads/')[1]!];
-    await stop(server);
-    flip(entries);
-    const forged = compressRows(nodeCodec, [{ version: 600, payload: encodeUtf8('forged'), labels: [] }]);
-    content.set(payloads, encodePayloadsObject(nodeCodec, forged, 0)!.bytes);
-    const a = await start('a', options);
-    await until('the node is ready', () => isReady(a));
-    await expect(read(a, [600])).rejects.toMatchObject(DAMAGED);
-    expect(await repair()).toMatchObject({ exitCode: 2, err: expect.stringContaining('no intact copy') as unknown });
+  withLog(
+    { cacheBytes: 0 },
+    async ({ server, start, stop, options, store, content, backup, named, flip, repair }) => {
+      const [entries, payloads] = [named('entries/')[0]!, named('payloads/')[1]!];
+      await stop(server);
+      flip(entries);
+      const forged = compressRows(nodeCodec, [{ version: 600, payload: encodeUtf8('forged'), labels: [] }]);
+      content.set(payloads, encodePayloadsObject(nodeCodec, forged, 0)!.bytes);
+      const a = await start('a', options);
+      await until('the node is ready', () => isReady(a));
+      await expect(read(a, [600])).rejects.toMatchObject(DAMAGED);
+      expect(await repair()).toMatchObject({
+        exitCode: 2,
+        err: expect.stringContaining('no intact copy') as unknown,
+      });
 
-    store.oldVersions.set('entries/0000000000000000-1-1-0000000000000000', [new Uint8Array(0)]);
-    store.onCall = ({ name }) => (name.endsWith('-0000000000000000') ? 'lost' : undefined);
-    expect([(await repair('--accept-data-loss')).exitCode, content.has(entries)]).toEqual([2, true]);
-    store.onCall = undefined;
+      store.oldVersions.set('entries/0000000000000000-1-1-0000000000000000', [new Uint8Array(0)]);
+      store.onCall = ({ name }) => (name.endsWith('-0000000000000000') ? 'lost' : undefined);
+      expect([(await repair('--accept-data-loss')).exitCode, content.has(entries)]).toEqual([2, true]);
+      store.onCall = undefined;
 
-    expect(JSON.parse((await repair('--accept-data-loss', '--json')).out)).toMatchObject({ lost: 256 + 512 });
-    await expect(read(a, [0])).rejects.toMatchObject(DAMAGED);
-    expect(await read(a, [300, 600])).toEqual([EVENTS[300], undefined]);
-    expect(await repair('--from', backup)).toMatchObject({ exitCode: 0 });
-    expect(await read(a)).toEqual(EVENTS);
-  }));
+      expect(JSON.parse((await repair('--accept-data-loss', '--json')).out)).toMatchObject({
+        lost: 256 + 512,
+      });
+      await expect(read(a, [0])).rejects.toMatchObject(DAMAGED);
+      expect(await read(a, [300, 600])).toEqual([EVENTS[300], undefined]);
+      expect(await repair('--from', backup)).toMatchObject({ exitCode: 0 });
+      expect(await read(a)).toEqual(EVENTS);
+    },
+  ));
 
 it('restores deleted objects from their old versions', () =>
   withLog({ cacheBytes: 0 }, async ({ server, store, content, repair }) => {
@@ -140,13 +191,17 @@ it('restores deleted objects from their old versions', () =>
 
 it.each([false, true])('restores an expired payload only under a hold: %s', (hold) => {
   const clock = simulatedClock();
-  return withLog({ ...clock, cacheBytes: 0 }, async ({ server, store, content, backup, repair }) => {
-    await setRetention(server.node, { hold });
-    content.clear();
-    clock.skipped += 2 * DAY_MS;
-    expect(await repair('--from', backup)).toMatchObject({ exitCode: 0 });
-    expect(storeContains(store, EVENTS[7]!)).toBe(hold);
-  }, DAY_MS);
+  return withLog(
+    { ...clock, cacheBytes: 0 },
+    async ({ server, store, content, backup, repair }) => {
+      await setRetention(server.node, { hold });
+      content.clear();
+      clock.skipped += 2 * DAY_MS;
+      expect(await repair('--from', backup)).toMatchObject({ exitCode: 0 });
+      expect(storeContains(store, EVENTS[7]!)).toBe(hold);
+    },
+    DAY_MS,
+  );
 });
 
 it('does not take over the objects of another log that has lost its manifest', () =>
@@ -164,9 +219,21 @@ it('restores with --replay without a catalog, and up to the last checkpoint with
     async function restore(name: string) {
       rmSync(join(backup, name), { recursive: true });
       const flags = ['--from', backup, '--trust', server.node.identity.signer.vkey, '-p', join(path, name)];
-      const { exitCode, out } = await runCommand(addArchive, ['archive', 'restore', '--replay', '--json', ...flags]);
+      const { exitCode, out } = await runCommand(addArchive, [
+        'archive',
+        'restore',
+        '--replay',
+        '--json',
+        ...flags,
+      ]);
       return { exitCode, json: JSON.parse(out) as unknown };
     }
-    expect(await restore('catalog')).toMatchObject({ exitCode: 0, json: { size: 1100, payloads: { present: 1100 } } });
-    expect(await restore('manifest')).toMatchObject({ exitCode: 2, json: { size: 1000, payloads: { present: 1000 } } });
+    expect(await restore('catalog')).toMatchObject({
+      exitCode: 0,
+      json: { size: 1100, payloads: { present: 1100 } },
+    });
+    expect(await restore('manifest')).toMatchObject({
+      exitCode: 2,
+      json: { size: 1000, payloads: { present: 1000 } },
+    });
   }));

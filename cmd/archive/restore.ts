@@ -8,6 +8,8 @@ import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
 import { TABLES } from '../../src/features/tables.ts';
+import type { Verifier } from '../../src/crypto/vkey.ts';
+import type { Files } from '../../src/storage/archive-files.ts';
 
 const options = {
   from: {
@@ -20,6 +22,11 @@ const options = {
     type: 'boolean',
     default: true,
     describe: 'Download all segments; with --no-download the node reads old ones from --archive',
+  },
+  replay: {
+    type: 'boolean',
+    default: false,
+    describe: 'Ignore the catalog and state snapshots: list the objects, and replay every entry',
   },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   ...payloadOptions,
@@ -49,9 +56,11 @@ export const restoreCommand: Command<typeof options> = {
       const onProgress = ({ events, of }: { readonly events: number; readonly of: number }): void =>
         bar.update(events, of);
       const { path } = flags;
+      const discovered = flags.replay ? await discover(files, log) : undefined;
       const restored = await restore({
         tables: TABLES,
-        files,
+        files: discovered?.files ?? files,
+        replays: flags.replay,
         skipsPayloads: !flags.events,
         leavesSegments: !flags.download,
         now: context.now,
@@ -71,7 +80,7 @@ export const restoreCommand: Command<typeof options> = {
         context,
         flags.json,
         copyVerdict(
-          { from: before, size, payloads, isReplayed: true },
+          { from: before, size, payloads, isReplayed: true, knownSize: discovered?.knownSize },
           flags.events ? 'payloads' : 'headers',
         ),
         {
@@ -88,3 +97,10 @@ export const restoreCommand: Command<typeof options> = {
     }
   },
 };
+
+/** Undefined for a URL, which is always replayed. */
+async function discover(files: Files, log: Verifier) {
+  const { isArchiveFiles } = await import('../../src/archive/open-archive.ts');
+  const { discoverArchive } = await import('../../src/archive/repair/discover.ts');
+  return isArchiveFiles(files) ? discoverArchive(files.store, log) : undefined;
+}

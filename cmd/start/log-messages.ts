@@ -152,6 +152,9 @@ export function logEvent(logger: Logger, event: NodeEvent): void {
     case 'leader-task-failed':
       logger.warn({ err: event.error }, 'periodic leader task failed; retrying');
       return;
+    case 'repaired':
+      logger.warn(`repaired the missing or corrupt ${event.name}`);
+      return;
     case 'seal-failed':
       logger.error({ err: event.error }, 'cannot seal a segment; retrying');
       return;

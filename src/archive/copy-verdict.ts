@@ -8,6 +8,8 @@ export interface CopyResult {
   /** The first version that this run verified. */
   readonly from: number;
   readonly size: number;
+  /** Exceeds `size` if the source has traces of later entries. */
+  readonly knownSize?: number | undefined;
   readonly payloads: PayloadCounts;
   /** The log was replayed, as by a restore. */
   readonly isReplayed?: boolean | undefined;
@@ -19,13 +21,20 @@ const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
 };
 
 export function copyVerdict(
-  { from, size, payloads, isReplayed }: CopyResult,
+  { from, size, knownSize = size, payloads, isReplayed }: CopyResult,
   scope: CopyScope,
   additional: readonly CheckResult[] = [],
 ): ScopedVerdict {
   const message = `${size - from} entries and headers match the signed checkpoint of size ${size}.`;
   const verdict = decideVerdict<CheckResult>(scope === 'payloads' ? ['entries', 'payloads'] : ['entries'], [
-    { name: 'entries', status: 'verified', message },
+    knownSize > size
+      ? {
+          name: 'entries',
+          status: 'incomplete',
+          code: 'block-damaged',
+          message: `${message} ${knownSize - size} more lack a checkpoint or an intact object.`,
+        }
+      : { name: 'entries', status: 'verified', message },
     ...(scope === 'payloads' ? [payloadsCheck(payloads)] : []),
     ...additional,
   ]);

@@ -57,6 +57,7 @@ export type NodeEvent =
   | { readonly kind: 'catch-up-failed'; readonly error: unknown }
   /** Appends have stalled for this reason. Undefined when the reason no longer applies. */
   | { readonly kind: 'stall'; readonly error: QedError | undefined }
+  | { readonly kind: 'repaired'; readonly name: string }
   | { readonly kind: 'join-ignored' }
   | { readonly kind: 'old-data-kept'; readonly error: unknown }
   | { readonly kind: 'old-data-deleted'; readonly places: readonly string[] }

@@ -3,7 +3,7 @@
 import { readU64 } from '../../base/bytes.ts';
 import { QedError } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
-import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { decodeHeader, type Header } from '../../protocol/header.ts';
 import { isTenantName } from '../../protocol/tenant.ts';
@@ -62,16 +62,11 @@ export class Salvage {
 
   /** The range is a bundle, or the start of an unsealed one. */
   async bundle(range: VersionRange): Promise<Bundle | undefined> {
-    const count = range.end - range.first;
+    const { view } = this.#options.state.balloon;
     for (const copy of this.#copies) {
       const found = await this.#ask(copy, () => copy.bundle(range));
-      if (!found || found.headers.length < count) continue;
-      const bundle = {
-        ...found,
-        entries: found.entries.subarray(0, count * ENTRY_BYTES),
-        headers: found.headers.slice(0, count),
-      };
-      if (matchesTree(this.#options.state.balloon.view, bundle)) return bundle;
+      const bundle = found && hashBundle(view.hash, found, range);
+      if (bundle && isLogged(view, range, bundle.leaves)) return bundle;
     }
     return undefined;
   }
@@ -142,7 +137,7 @@ export class Salvage {
     const { state, retention } = this.#options;
     const wanted = new Map<number, Wanted>();
     for (const [i, bytes] of headers.entries()) {
-      const [entry, header] = [entryIn(entries, i), decodeHeader(bytes)!];
+      const [entry, header] = [entryIn(entries, i)!, decodeHeader(bytes)!];
       if (entry.kind !== KIND.client || !header.stored || state.payloads.erasedBy(first + i) !== undefined)
         continue;
       const status = await retention(header);
@@ -198,8 +193,8 @@ function noCopyError({ first, end }: VersionRange, what: string, lastResort: str
   );
 }
 
-function entryIn(entries: Uint8Array, index: number): Entry {
-  return decodeEntry(entries.subarray(index * ENTRY_BYTES, (index + 1) * ENTRY_BYTES))!;
+function entryIn(entries: Uint8Array, index: number): Entry | undefined {
+  return decodeEntry(entries.subarray(index * ENTRY_BYTES, (index + 1) * ENTRY_BYTES));
 }
 
 /** From the level-1 tile, which is in the database even if the segment is damaged or evicted. */
@@ -210,21 +205,32 @@ function bundleRoot(view: HistoryView, first: number): Uint8Array {
   );
 }
 
-function matchesTree(view: HistoryView, { first, entries, headers, systemPayloads }: Bundle): boolean {
-  const { hash } = view;
-  const width = headers.length;
-  if (entries.length !== width * ENTRY_BYTES) return false;
+function isLogged(view: HistoryView, { first, end }: VersionRange, leaves: Uint8Array): boolean {
+  return end - first === TILE_WIDTH
+    ? equalBytes(perfectRoot(view.hash, leaves), bundleRoot(view, first))
+    : equalBytes(leaves, tileBytes(view, { level: 0, index: pageOf(first), width: end - first }));
+}
+
+/** Cuts a bundle to the range. Undefined unless the returned leaf hashes commit to all of it. */
+export function hashBundle(
+  hash: Hash,
+  found: Bundle,
+  { first, end }: VersionRange,
+): (Bundle & { readonly leaves: Uint8Array }) | undefined {
+  const width = end - first;
+  const { systemPayloads } = found;
+  const [entries, headers] = [found.entries.subarray(0, width * ENTRY_BYTES), found.headers.slice(0, width)];
+  if (headers.length < width || entries.length < width * ENTRY_BYTES) return undefined;
+  function matchesEntry(header: Uint8Array, i: number): boolean {
+    const entry = entryIn(entries, i);
+    const payload = systemPayloads.get(first + i);
+    if (!entry || !equalBytes(hash.digest(header), entry.headerDigest)) return false;
+    return entry.kind === KIND.client
+      ? !payload
+      : !!payload && equalBytes(hash.digest(payload), entry.eventDigest);
+  }
+  if (!headers.every(matchesEntry)) return undefined;
   const leaves = new Uint8Array(width * DIGEST_BYTES);
   leafHashesTo(hash, entries, leaves, 0);
-  const isLogged =
-    width === TILE_WIDTH
-      ? equalBytes(perfectRoot(hash, leaves), bundleRoot(view, first))
-      : equalBytes(leaves, tileBytes(view, { level: 0, index: pageOf(first), width }));
-  function matchesEntry(header: Uint8Array, i: number): boolean {
-    const { kind, eventDigest, headerDigest } = entryIn(entries, i);
-    const payload = systemPayloads.get(first + i);
-    if (!equalBytes(hash.digest(header), headerDigest)) return false;
-    return kind === KIND.client ? !payload : !!payload && equalBytes(hash.digest(payload), eventDigest);
-  }
-  return isLogged && headers.every(matchesEntry);
+  return { first, entries, headers, systemPayloads, leaves };
 }

@@ -7,6 +7,7 @@ import { encodeHex } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { certifiedMember, createCredentials } from '../peers/mutual-tls.ts';
 import {
+  parseMemberState,
   checkNode,
   formatMemberState,
   memberByKey,
@@ -45,6 +46,14 @@ export async function isNewLog(directory: string): Promise<boolean> {
   const isNew = isEmpty(wal);
   await wal.close();
   return isNew;
+}
+
+/** The members according to the WAL of a node whose engine is not open. */
+export async function storedMembers(directory: string) {
+  const wal = await openWal({ directory, disk: nodeDisk, random: randomBytes });
+  const stored = wal.note && parseMemberState(wal.note);
+  await wal.close();
+  return stored && { id: stored.id, members: stored.table.members };
 }
 
 export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promise<ClusterEngine> {

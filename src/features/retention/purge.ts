@@ -42,7 +42,7 @@ export function purgeService(node: Node, context: NodeContext): Service {
       metrics.purgeFailing.set((await expire(signal)) ? 0 : 1);
     } catch (error) {
       metrics.purgeFailing.set(1);
-      if (!signal.aborted) onEvent({ kind: 'purge-failed', error });
+      if (!signal.aborted) onEvent({ kind: 'purge-failed', error: context.health.reportReadError(error) });
       await checkWritableAfter(error, context);
       await sleep(RETRY_MS, signal);
     }

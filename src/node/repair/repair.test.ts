@@ -1,7 +1,15 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
-import { EVENTS, fill, flipBit, read, readRepaired, segmentFiles, SEGMENTS } from '../../../testutils/fixtures/damaged-log.ts';
+import {
+  EVENTS,
+  fill,
+  flipBit,
+  read,
+  readRepaired,
+  segmentFiles,
+  SEGMENTS,
+} from '../../../testutils/fixtures/damaged-log.ts';
 import { add, isReady, joining, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { manifestIn } from '../../../testutils/fixtures/store-contents.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';

@@ -12,7 +12,7 @@ import { checkFiles, fillWithheld, repairFiles, segmentOf } from './local-repair
 import { dueSegment, readScrubState, scrubState, type ScrubState } from './scrub-state.ts';
 import { type RepairContext } from './sources.ts';
 
-export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health'> {
+export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health' | 'onEvent'> {
   readonly path: string;
   readonly archive: Pick<ArchiveContext, 'store' | 'publisher'> | undefined;
   readonly logger: FastifyBaseLogger;
@@ -73,7 +73,7 @@ export class Scrubber {
   }
 
   async #repair(damage: Damage): Promise<void> {
-    const { health, state, log, logger, signal } = this.#options;
+    const { health, state, log, onEvent, signal } = this.#options;
     const leader = log.peers().find(({ nodeId }) => nodeId === log.leader()?.nodeId);
     const writer = this.#writer();
     let isRepaired = false;
@@ -83,7 +83,7 @@ export class Scrubber {
     else if (this.#options.archive) return;
     health.clearDamage(damage);
     if (!isRepaired) return;
-    logger.warn(`repaired the missing or corrupt ${damage.name}`);
+    onEvent({ kind: 'repaired', name: damage.name });
     this.#options.onRepaired();
   }
 

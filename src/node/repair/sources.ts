@@ -6,13 +6,14 @@ import { Salvage, type SalvageOptions } from '../../archive/repair/salvage.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { fieldOf } from '../../base/json.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
+import { type Verifier } from '../../crypto/vkey.ts';
 import { heldSince, outlivesExpiry } from '../../protocol/system-events/retention.ts';
 import { type HeaderItem } from '../../replay/log-source.ts';
 import { versionsFrom } from '../../state/payloads.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
-import { type StoredPayload } from '../../storage/segments/types.ts';
+import { type SealedSegment, type StoredPayload } from '../../storage/segments/types.ts';
 import { decodeHeaderPage, decodePayloadPage, PAGE_BYTES_MAX } from '../catch-up/catch-up-protocol.ts';
 import { type Node, type NodeContext } from '../node.ts';
 
@@ -50,37 +51,47 @@ export function salvageOf(context: RepairContext, copies: readonly Copy[]): Salv
 
 /** This node, the archive and any backup, then the peers. */
 export async function copiesOf(context: RepairContext, segment: VersionRange): Promise<Copy[]> {
-  const { state, log, listed, signal } = context;
+  const { state, log, store, identity, listed, signal } = context;
   const sealed = state.sealed.at(segment.first);
-  const files = (sealed ? filesOf(sealed) : []).map(({ name, descriptor, read }) => ({
-    ...descriptor,
-    name,
-    read: () => read(0, descriptor.length),
-  }));
   return [
-    ...objectCopies(files),
+    ...fileCopies(sealed),
     ...(sealed?.isLocal === false ? [] : [storedPayloads(context)]),
-    ...(listed ? objectCopies(within(listed, segment)) : await archivedCopies(context, segment)),
+    ...(listed
+      ? objectCopies(within(listed, segment))
+      : await archivedCopies(store, identity.signer.verifier, segment)),
     ...log.peers().map((peer) => peerCopy(peer, signal)),
   ];
 }
 
-async function archivedCopies({ store, identity }: RepairContext, segment: VersionRange): Promise<Copy[]> {
+export function fileCopies(segment: SealedSegment | undefined): Copy[] {
+  const files = segment ? filesOf(segment) : [];
+  return objectCopies(
+    files.map(({ name, descriptor, read }) => ({
+      ...descriptor,
+      name,
+      read: () => read(0, descriptor.length),
+    })),
+  );
+}
+
+export async function archivedCopies(
+  store: ObjectStore | undefined,
+  key: Verifier,
+  segment: VersionRange,
+): Promise<Copy[]> {
   if (!store) return [];
   const candidateOf = (object: ArchivedObject): Candidate => ({
     ...object,
     read: async () => (await store.get(object.name))?.bytes,
   });
   try {
-    const { segments, tail } = await openArchive(store, identity.signer.verifier);
+    const { segments, tail } = await openArchive(store, key);
     return objectCopies(
       within([...segments, ...tail], segment).flatMap(({ objects }) => objects.map(candidateOf)),
     );
   } catch (error) {
     // The outage matters only if no other copy has the data.
-    const fail = (): never => {
-      throw error;
-    };
+    const fail = (): Promise<never> => Promise.reject(error as Error);
     return [{ bundle: fail, payloads: fail }];
   }
 }
@@ -99,7 +110,7 @@ function storedPayloads({ state }: RepairContext): Copy {
   return { bundle: () => Promise.resolve(undefined), payloads };
 }
 
-function peerCopy(peer: Peer, signal: AbortSignal): Copy {
+export function peerCopy(peer: Peer, signal: AbortSignal): Copy {
   const limits = { bytesMax: PAGE_BYTES_MAX, timeoutMs: PEER_TIMEOUT_MS, signal, isFrequent: true };
   /** Empty if the peer's copy is damaged too, or is the damaged archive. */
   const fetch = (path: string): Promise<Uint8Array> =>

@@ -7,8 +7,13 @@ import { type Peer } from '../../consensus/peers/peer.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { type SnapshotTarget } from '../../state/snapshot/install.ts';
-import { DamageError, type Damage } from '../../storage/sealed/damage.ts';
-import { encodeBundle, encodeEntriesObject, type Bundle, type EncodedBundle } from '../../storage/sealed/entries-object.ts';
+import { DamageError, unlessDamaged, type Damage } from '../../storage/sealed/damage.ts';
+import {
+  encodeBundle,
+  encodeEntriesObject,
+  type Bundle,
+  type EncodedBundle,
+} from '../../storage/sealed/entries-object.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { pageOf, split } from '../../storage/segments/layout.ts';
 import { openSegments } from '../../storage/segments/open.ts';
@@ -29,7 +34,11 @@ interface StartupSources {
   readonly onEvent: (event: NodeEvent) => void;
 }
 
-export async function openRepairing<State>(target: SnapshotTarget, sources: StartupSources, open: () => Promise<State>): Promise<State> {
+export async function openRepairing<State>(
+  target: SnapshotTarget,
+  sources: StartupSources,
+  open: () => Promise<State>,
+): Promise<State> {
   for (const tried = new Set<number>(); ;) {
     try {
       return await open();
@@ -48,7 +57,11 @@ export async function openRepairing<State>(target: SnapshotTarget, sources: Star
   }
 }
 
-async function repairEntries(segments: Segments, { members, archive, log, signal }: StartupSources, damage: Damage): Promise<boolean> {
+async function repairEntries(
+  segments: Segments,
+  { members, archive, log, signal }: StartupSources,
+  damage: Damage,
+): Promise<boolean> {
   const { sealed, entries } = segments;
   const segment = sealed.at(damage.first);
   if (damage.kind !== 'entries' || segment?.isLocal === false) return false;
@@ -75,12 +88,20 @@ async function repairBlock(segments: Segments, copies: Set<Copy>, block: Version
   const end = first + TILE_WIDTH <= segments.entries.size ? first + TILE_WIDTH : block.end;
   const bundle = await findBundle(segments, copies, { first, end });
   if (!bundle) return false;
-  await segments.sealed.repairUnsealed(block.first, bundle.entries.subarray(skipped * ENTRY_BYTES), bundle.headers.slice(skipped));
+  await segments.sealed.repairUnsealed(
+    block.first,
+    bundle.entries.subarray(skipped * ENTRY_BYTES),
+    bundle.headers.slice(skipped),
+  );
   return true;
 }
 
 /** The last, partial bundle has no stored hash. Opening checks it against the root of the log. */
-async function findBundle({ sealed, history }: Segments, copies: Set<Copy>, range: VersionRange): Promise<Bundle | undefined> {
+async function findBundle(
+  { sealed, history }: Segments,
+  copies: Set<Copy>,
+  range: VersionRange,
+): Promise<Bundle | undefined> {
   const { hash } = sealed.codec;
   const index = pageOf(range.first);
   for (const copy of copies) {
@@ -89,7 +110,8 @@ async function findBundle({ sealed, history }: Segments, copies: Set<Copy>, rang
     if (!bundle) continue;
     if (bundle.headers.length < TILE_WIDTH) return bundle;
     const roots = history.get(tileKey(1, pageOf(index)));
-    if (roots && equalBytes(perfectRoot(hash, bundle.leaves), hashAt(roots, index % TILE_WIDTH))) return bundle;
+    if (roots && equalBytes(perfectRoot(hash, bundle.leaves), hashAt(roots, index % TILE_WIDTH)))
+      return bundle;
   }
   return undefined;
 }

@@ -50,6 +50,8 @@ export interface EngineOpener {
   readonly openLog: (hooks: NodeHooks, state: StateMachine) => Promise<ClusterEngine>;
   /** The members from which an empty node should copy a state snapshot. */
   readonly peers: () => Promise<readonly Peer[]>;
+  /** The other members, before the engine is open. */
+  readonly members: () => Promise<readonly Peer[]>;
   /** The engine's local directory. */
   readonly folder: string;
   /** True for a new member, for which no peer has state. */

@@ -1,6 +1,10 @@
 // Opens the embedded engine: bootstraps, joins or resumes a cluster.
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
-import { openEmbeddedEngine, type EmbeddedEngineOptions } from '../../consensus/embedded/cluster.ts';
+import {
+  openEmbeddedEngine,
+  storedMembers,
+  type EmbeddedEngineOptions,
+} from '../../consensus/embedded/cluster.ts';
 import { createCredentials } from '../../consensus/peers/mutual-tls.ts';
 import { connectToOthers } from '../../consensus/peers/transport.ts';
 import { isRestored, type StartupContext, type EngineOpener } from './data-directory.ts';
@@ -12,15 +16,18 @@ export async function prepareEmbedded(context: StartupContext): Promise<EngineOp
   const { raftPath, self, identity, listen, beforeListening } = context;
   const { nodeKey, logKey } = identity;
   const start = await chooseStart(context);
+
+  function connect(cluster: Awaited<ReturnType<typeof storedMembers>>) {
+    if (!cluster) return [];
+    const member = { ...self, id: cluster.id, nodeKey: publicKeyOf(nodeKey) };
+    return connectToOthers(cluster.id, createCredentials(nodeKey, { member, logKey }), cluster.members);
+  }
+
   return {
     folder: raftPath,
     isNew: start !== 'resume',
-    peers() {
-      if (typeof start !== 'object') return Promise.resolve([]);
-      const member = { ...self, id: start.id, nodeKey: publicKeyOf(nodeKey) };
-      const credentials = createCredentials(nodeKey, { member, logKey });
-      return Promise.resolve(connectToOthers(start.id, credentials, start.members));
-    },
+    peers: () => Promise.resolve(connect(typeof start === 'object' ? start : undefined)),
+    members: () => storedMembers(raftPath).then(connect),
     openLog(hooks) {
       const own = { directory: raftPath, self, nodeKey, logKey, listen, beforeListening, start };
       return openEmbeddedEngine({ ...own, ...hooks });

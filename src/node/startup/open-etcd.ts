@@ -58,6 +58,10 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
       if (!view || entered.life.base + view.compacted === 0) return [];
       return connectToOthers(entered.id, createCredentials(nodeKey), view.members);
     },
+    async members() {
+      const view = await inspectEtcd(target).catch(() => undefined);
+      return connectToOthers(entered.id, createCredentials(nodeKey), view?.members ?? []);
+    },
     async openLog(hooks, state) {
       const own = { ...target, entered, self, nodeKey, listen, beforeListening };
       const unlock = await nodeDisk.lock(join(folder, 'lock'));

@@ -66,6 +66,7 @@ import { prepareEmbedded } from './open-embedded.ts';
 import { checkStopped, REQUEST_FILE, setAside, startCleanup } from './rebuild.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { type Store } from '../../storage/store.ts';
+import { openRepairing } from '../repair/startup-repair.ts';
 import { openJoinedState } from '../snapshot/join.ts';
 import { openTracing } from '../tracing.ts';
 import { type TableType } from '../../state/table.ts';
@@ -220,7 +221,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
 
 function openState(
   store: Store,
-  { peers }: EngineOpener,
+  { peers, members }: EngineOpener,
   { signer }: Identity,
   options: OpenNodeOptions,
 ): Promise<StateMachine> {
@@ -240,7 +241,8 @@ function openState(
   };
   const evicts = archive !== undefined && options.cacheBytes !== undefined;
   const source = evicts ? archive.store : (options.bootstrapStore ?? archive?.store);
-  return openJoinedState(target, { peers, archive: source, evicts, log: signer.verifier, signal, onEvent });
+  const sources = { members, peers, archive: source, evicts, log: signer.verifier, signal, onEvent };
+  return openRepairing(target, sources, () => openJoinedState(target, sources));
 }
 
 /**
