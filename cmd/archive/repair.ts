@@ -46,8 +46,9 @@ export const repair: Command<typeof options> = {
     let job = await send(postJson('/repair', { from, acceptDataLoss: flags['accept-data-loss'] }));
     const bar = await openProgressBar(context, 'segments');
     try {
-      for (const { id } = job; !job.isDone; bar.update(job.checked, job.total)) {
+      for (const { id } = job; !job.isDone;) {
         job = await send(POLL);
+        bar.update(job.checked, job.total);
         if (job.id !== id) throw new QedError('busy', 'another repair has started; see the log of the node');
       }
     } finally {

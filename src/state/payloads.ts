@@ -22,7 +22,10 @@ import { type TenantOf } from '../protocol/tenant-cache.ts';
 
 /** The payloads of client events. */
 export interface PayloadStore extends Readonly<
-  Pick<PayloadSegments, 'add' | 'has' | 'read' | 'erasedBy' | 'withheld' | 'markWithheld' | 'clearWithheld'>
+  Pick<
+    PayloadSegments,
+    'add' | 'has' | 'read' | 'erasedBy' | 'withheld' | 'markWithheld' | 'clearWithheld' | 'discardDamaged'
+  >
 > {
   /** Returns about `bytesMax` of the payloads in [from, to). The next page starts at `next`. */
   readonly page: (
@@ -115,6 +118,7 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     erasedBy: (version) => payloads.erasedBy(version),
     withheld: (from, limit) => payloads.withheld(from, limit),
     markWithheld: (versions) => payloads.markWithheld(versions),
+    discardDamaged: (version) => payloads.discardDamaged(version),
     clearWithheld: (versions) => payloads.clearWithheld(versions),
     erase(versions, by) {
       if (versions.length === 0) return;

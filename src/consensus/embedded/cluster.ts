@@ -7,7 +7,6 @@ import { encodeHex } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { certifiedMember, createCredentials } from '../peers/mutual-tls.ts';
 import {
-  parseMemberState,
   checkNode,
   formatMemberState,
   memberByKey,

@@ -84,15 +84,15 @@ export async function archivedCopies(
     ...object,
     read: async () => (await store.get(object.name))?.bytes,
   });
+  const contents = openArchive(store, key);
   try {
-    const { segments, tail } = await openArchive(store, key);
+    const { segments, tail } = await contents;
     return objectCopies(
       within([...segments, ...tail], segment).flatMap(({ objects }) => objects.map(candidateOf)),
     );
-  } catch (error) {
+  } catch {
     // The outage matters only if no other copy has the data.
-    const fail = (): Promise<never> => Promise.reject(error as Error);
-    return [{ bundle: fail, payloads: fail }];
+    return [{ bundle: () => contents.then(() => undefined), payloads: () => contents.then(() => []) }];
   }
 }
 
