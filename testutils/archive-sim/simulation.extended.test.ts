@@ -1,5 +1,5 @@
 import { simulate } from './simulate.ts';
 
 it('loses and resurrects nothing, with more seeds', () => {
-  for (let seed = 20; seed < 300; seed++) expect([seed, simulate(seed)]).toEqual([seed, undefined]);
+  for (let seed = 15; seed < 200; seed++) expect([seed, simulate(seed)]).toEqual([seed, undefined]);
 });

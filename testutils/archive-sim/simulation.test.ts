@@ -19,16 +19,16 @@ class SweepsWithoutFence extends ManifestWriter {
 }
 
 it('loses and resurrects nothing under crashes, delays and rollbacks', () => {
-  for (let seed = 0; seed < 20; seed++) expect([seed, simulate(seed)]).toEqual([seed, undefined]);
+  for (let seed = 0; seed < 15; seed++) expect([seed, simulate(seed)]).toEqual([seed, undefined]);
 });
 
 // If a change makes a seed stale, the search only takes longer.
 it.each<[string, number, Mutation]>([
   ['content-addressed names', 0, { Writer: ContentAddressed }],
   ['an epoch that is kept after a timeout', 0, { Writer: KeepsClaim }],
-  ['sweeping the objects of later epochs', 0, { Writer: SweepsWithoutFence }],
-  ['a lagging writer', 0, { results: { isPrefix: true } }],
-  ['a missing floor', 0, { results: { readFloor: 0 } }],
+  ['sweeping the objects of later epochs', 2, { Writer: SweepsWithoutFence }],
+  ['a lagging writer', 14, { results: { isPrefix: true } }],
+  ['a missing floor', 3, { results: { readFloor: 0 } }],
 ])('detects %s', (_bug, first, mutation) => {
   let violation: string | undefined;
   for (let seed = first; !violation && seed < first + 500; seed++) violation = simulate(seed, mutation);

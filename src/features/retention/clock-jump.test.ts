@@ -1,30 +1,29 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { addRetention } from '../../../cmd/retention/retention.ts';
-import { memoryFiles, type MemoryFiles } from '../../../testutils/fakes/memory-files.ts';
+import { memoryObjectStore, type MemoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
+import { storeContains } from '../../../testutils/fixtures/store-contents.ts';
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { add, isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { createArchiver } from '../../archive/archiver.ts';
-import { nativeHash as hash } from '../../crypto/hash-node.ts';
-import { openTileSource } from '../../node/archive/tile-source.ts';
+import { copyArchive } from '../../archive/copy/copy-archive.ts';
+import { trustKey } from '../../verify/trust.ts';
 import { type Server } from '../../server/server.ts';
 import { statusOf } from '../../server/node-status.ts';
 import { eraseEvents } from '../erasure/service.ts';
 import { setRetention } from './service.ts';
 
 const YEAR_MS = 365 * 86_400_000;
-const isIn = ({ content }: MemoryFiles) =>
-  [...content.values()].some((bytes) => Buffer.from(bytes).includes('payment'));
+const isIn = (store: MemoryObjectStore) => storeContains(store, 'payment');
 const isOn = async ({ node }: Server) => (await node.reader.payloads([1]))[0] !== undefined;
 
 it('deletes nothing from any node or archive after a start a year ahead, until one confirmation', () =>
   withTestCluster(async ({ start, stop }) => {
     let ahead = 0;
     const now = () => Date.now() + ahead;
-    const [files, copy] = [memoryFiles(), memoryFiles()];
-    const options = { now, archive: { files, everyMs: 50 } };
+    const [store, copy] = [memoryObjectStore(), memoryObjectStore()];
+    const options = { now, archive: { store, everyMs: 50 } };
     const first = await start('a', options);
     await until('a is ready', () => isReady(first));
     await setRetention(first.node, { lifetimeMs: YEAR_MS / 2 });
@@ -37,17 +36,17 @@ it('deletes nothing from any node or archive after a start a year ahead, until o
     expect((await add(a, 'dated a year ahead')).status).toBe(201);
     const b = await start('b', { ...options, ...joining(a) });
     await until('b has the log', () => isReady(b));
-    const source = openTileSource(a.node, () => a.node.reader.latest().signedSnapshot.checkpoint);
-    const sync = createArchiver({ source, files: copy, log: a.node.identity.signer.verifier, hash, now });
-    await sync.advance();
-    const copies = async () => [await isOn(a), await isOn(b), isIn(files), isIn(copy)];
+    const trust = trustKey(a.node.identity.signer.verifier);
+    const backUp = () => copyArchive({ from: store, to: copy, trust, now });
+    await backUp();
+    const copies = async () => [await isOn(a), await isOn(b), isIn(store), isIn(copy)];
     for (const { node } of [a, b])
       expect([await node.expiryCutoff(), node.clock.error()?.code]).toEqual([0, 'clock-wrong']);
     expect(await copies()).toEqual([true, true, true, true]);
 
     await b.node.clock.confirm(now());
     await until('every copy expires', async () => {
-      await sync.advance();
+      await backUp();
       return !(await copies()).includes(true);
     });
   }));

@@ -31,7 +31,7 @@ export interface NodeArchiveOptions extends ArchiveConfig {
 export interface NodeArchive {
   readonly store: ObjectStore;
   readonly publisher: Publisher;
-  /** Rejects if this log must not or cannot use the location. An outage does not prevent a start. */
+  /** Rejects if this log cannot use the location. An outage does not prevent a start. */
   readonly checkLocation: () => Promise<void>;
   /** Queried before the node signs. */
   readonly mirror: {
