@@ -46,13 +46,18 @@ async function openLog(cluster: TestCluster, more: Partial<ServerOptions>, lifet
   if (lifetimeMs > 0) await setRetention(server.node, { lifetimeMs });
   await fill(server);
   await until('the log is archived', () => manifestIn(store)?.size === server.node.reader.version! + 1);
+  const named = (prefix: string) => [...content.keys()].filter((name) => name.startsWith(prefix)).sort();
+  await until('there is a state snapshot', () => manifestIn(store)!.snapshots.length > 0);
+  await until(
+    'earlier tails are deleted',
+    () => named('entries/').length === 3 && named('catalog/').length === 1,
+  );
   if (more.cacheBytes === 0) await until('the segments are evicted', () => files(/-/).length === 0);
   const backup = join(cluster.path, 'backup');
   const directory = openDirectory(backup);
   for (const [name, bytes] of new Map(content)) await directory.create(name, bytes);
   await directory.close();
 
-  const named = (prefix: string) => [...content.keys()].filter((name) => name.startsWith(prefix)).sort();
   const flip = (name: string) => void (content.get(name)![50]! ^= 1);
   function repair(...args: string[]) {
     const endpoint = [...cluster.servers][0]!.addresses.mgmtAddr!;
@@ -96,8 +101,7 @@ function simulatedClock() {
 
 it('finds and repairs damage to files and objects that nobody reads', () => {
   const clock = simulatedClock();
-  return withLog(clock, async ({ server, store, files, named, flip, isIntact }) => {
-    await until('there is a state snapshot', () => manifestIn(store)!.snapshots.length > 0);
+  return withLog(clock, async ({ server, files, named, flip, isIntact }) => {
     const [sealed, open] = [files(/-\d+\.entries/)[1]!, files(/^\d+\.entries/)[0]!];
     const intact = readFileSync(open);
     for (const file of [sealed, open]) flipBit(file);

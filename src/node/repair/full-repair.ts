@@ -6,6 +6,8 @@ import { listObjects } from '../../archive/repair/discover.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
+import { backoffMs } from '../../base/retry.ts';
+import { sleep } from '../../base/sleep.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { split } from '../../storage/segments/layout.ts';
 import { rebuildManifest, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
@@ -20,6 +22,9 @@ export interface RepairProgress {
   repaired: number;
   isManifestRebuilt: boolean;
 }
+
+const ATTEMPTS_MAX = 10;
+const BACKOFF = { initialMs: 100, maxMs: 10_000 };
 
 export async function repairAll(
   options: ScrubberOptions,
@@ -46,7 +51,7 @@ export async function repairAll(
     const damage = known[0] ?? (await checkFiles(state, segment));
     if (damage) {
       health.reportDamage(damage);
-      await repairFiles(context, damage);
+      await retryBusy(context, () => repairFiles(context, damage));
       for (const one of [damage, ...known]) health.clearDamage(one);
     }
     await fillWithheld(context, segment);
@@ -67,15 +72,17 @@ async function repairArchive(
   const { publisher, health, state } = context;
   health.checkWritable();
   try {
-    await publisher.takeOver();
+    await retryBusy(context, () => publisher.takeOver());
   } catch (error) {
     if (fieldOf(error, 'code') !== 'archive-damaged') throw error;
     await rebuildManifest(context, backup, (isUploaded) => count(progress, isUploaded));
     progress.isManifestRebuilt = true;
     return [];
   }
-  const losses = await repairEach(state.sealed.all(), progress, (segment) => repairObjects(context, segment));
-  await repairDerived(context);
+  const losses = await repairEach(state.sealed.all(), progress, (segment) =>
+    retryBusy(context, () => repairObjects(context, segment)),
+  );
+  await retryBusy(context, () => repairDerived(context));
   return losses;
 }
 
@@ -95,6 +102,18 @@ async function repairEach(
     }
   }
   return losses;
+}
+
+/** A concurrent purge or takeover must not end a repair that has run for hours. */
+async function retryBusy<Result>({ signal }: ScrubberOptions, step: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await step();
+    } catch (error) {
+      if (fieldOf(error, 'code') !== 'busy' || attempt === ATTEMPTS_MAX || signal.aborted) throw error;
+      await sleep(backoffMs(attempt, BACKOFF), signal);
+    }
+  }
 }
 
 function count(progress: RepairProgress, isRepaired: boolean): void {

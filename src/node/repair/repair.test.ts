@@ -20,7 +20,8 @@ it('repairs every kind of segment file from a peer', () =>
   withTestCluster(async ({ path, start, stop }) => {
     const a = await start('a', SEGMENTS);
     await fill(a);
-    await until('the segments are sealed', () => segmentFiles(join(path, 'a'), /^\d+\.entries/).length === 1);
+    const count = (pattern: RegExp) => segmentFiles(join(path, 'a'), pattern).length;
+    await until('the segments are sealed', () => count(/-.*entries/) === 2 && count(/entries/) === 3);
     const b = await start('b', { ...SEGMENTS, ...joining(a) });
     await until('b has all payloads', async () => isReady(b) && (await read(b)).every(Boolean));
     await stop(a);

@@ -96,16 +96,15 @@ export async function archivedCopies(
   }
 }
 
-/** Reads one version at a time, to get past corrupt blocks of unsealed files. */
+/** Halves the range to get past the corrupt blocks of unsealed files. */
 function storedPayloads({ state }: RepairContext): Copy {
   async function payloads({ first, end }: VersionRange): Promise<StoredPayload[]> {
-    const rows: StoredPayload[] = [];
-    if (first < state.sealed.end && state.sealed.isSettled(state.sealed.at(first)!.first)) return rows;
-    for (const version of versionsFrom(first, end - first)) {
-      const [row] = (await unlessDamaged(() => state.payloads.read([version]))) ?? [];
-      if (row) rows.push(row);
-    }
-    return rows;
+    const segment = state.sealed.at(first);
+    if (segment && state.sealed.isSettled(segment.first)) return [];
+    const rows = await unlessDamaged(() => state.payloads.read(versionsFrom(first, end - first)));
+    if (rows || end - first === 1) return rows?.filter((row) => row !== undefined) ?? [];
+    const middle = Math.floor((first + end) / 2);
+    return [...(await payloads({ first, end: middle })), ...(await payloads({ first: middle, end }))];
   }
   return { bundle: () => Promise.resolve(undefined), payloads };
 }
