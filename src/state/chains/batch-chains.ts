@@ -5,7 +5,7 @@ import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { HEADER_TENANT_AT, HEADER_WRITER_AT, LINK_BYTES } from '../../protocol/header.ts';
 import { indexKeyTo, LABEL_DIGEST_BYTES } from '../../protocol/labels.ts';
 import { TENANT_ID_BYTES } from '../../protocol/tenant.ts';
-import { type JoinedHeaders } from '../../storage/segments/types.ts';
+import { type JoinedHeaders } from '../../storage/segments/entry-block.ts';
 import { type KeyValues } from '../../trees/hyper/batch-insert.ts';
 import { viewOf } from '../../base/bytes.ts';
 

@@ -21,6 +21,7 @@ import {
   PlainRun,
   plainRunOf,
   type EventRun,
+  type JoinedHeaders,
 } from './entry-block.ts';
 import {
   corrupt,
@@ -37,7 +38,7 @@ import {
 } from './layout.ts';
 import { type IndexChange } from './rewrites.ts';
 import { type SealedFiles } from './sealed-files.ts';
-import { type EntrySegments, type JoinedHeaders, type SegmentFiles } from './types.ts';
+import { type EntrySegments, type SegmentFiles } from './types.ts';
 
 const CACHE_PAGES = 4096;
 

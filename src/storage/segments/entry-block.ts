@@ -37,7 +37,13 @@ import {
   ENTRY_TIME_AT,
 } from '../../trees/history/entry.ts';
 import { parserOf } from '../sealed/object.ts';
-import { type JoinedHeaders } from './types.ts';
+
+export interface JoinedHeaders {
+  /** The encoded headers, concatenated. */
+  readonly bytes: Uint8Array;
+  /** The offset after each header. */
+  readonly ends: ArrayLike<number>;
+}
 
 export const BLOCK_EVENTS = 32;
 

@@ -11,6 +11,7 @@ import {
   type VersionRange,
 } from '../sealed/object.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
+import { type JoinedHeaders } from './entry-block.ts';
 
 export interface Segments {
   /**
@@ -84,13 +85,6 @@ export interface SealedSegments {
   checkUnsealed(bundle: VersionRange): Promise<void>;
   /** Overwrites the unsealed blocks that lie within these verified entries. */
   repairUnsealed(first: number, entries: Uint8Array, headers: readonly Uint8Array[]): Promise<void>;
-}
-
-export interface JoinedHeaders {
-  /** The encoded headers, concatenated. */
-  readonly bytes: Uint8Array;
-  /** The offset after each header. */
-  readonly ends: ArrayLike<number>;
 }
 
 /**
