@@ -35,8 +35,8 @@ export function* perform<Name extends keyof Effects>(
 }
 
 export async function runSteps<Result>(steps: Steps<Result>, effects: Effects): Promise<Result> {
-  const execute = async ({ name, args }: Effect): Promise<unknown> =>
-    Reflect.apply(effects[name], undefined, args);
+  const execute = ({ name, args }: Effect): Promise<unknown> =>
+    new Promise((resolve) => resolve(Reflect.apply(effects[name], undefined, args)));
   let step = steps.next();
   while (!step.done) {
     step = await execute(step.value).then(

@@ -7,7 +7,7 @@ import { QedError } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { decodeHeader } from '../../protocol/header.ts';
-import { DamageError } from '../../storage/sealed/damage.ts';
+import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import {
   readBlock,
   readObject,
@@ -80,7 +80,8 @@ async function fillWithheld(context: Context, store: ObjectStore, part: Part): P
   const withheld = new Set((await context.state.sealed.absences(part)).withheld);
   if (withheld.size === 0) return;
   for (const source of payloadsOf(store, part))
-    await copyPayloads(context, source, withheld).catch(ignoreDamage);
+    // Replacing a damaged block loses nothing. An outage must stop the replacement.
+    await unlessDamaged(() => copyPayloads(context, source, withheld));
 }
 
 async function copyPayloads(
@@ -92,17 +93,11 @@ async function copyPayloads(
   const index = await readBlock(source, payloadsFooter(sealed.codec, source));
   const blocks = index.blocks().filter(({ versions }) => versions.some((version) => wanted.has(version)));
   for (const block of blocks) {
-    for (const row of (await readPayloads(source, [block]).catch(ignoreDamage)) ?? []) {
+    for (const row of (await unlessDamaged(() => readPayloads(source, [block]))) ?? []) {
       if (!wanted.has(row.version) || !payloadMatches(context, row)) continue;
       const { expiresAt } = decodeHeader(entries.header(row.version))!;
       payloads.add([{ ...row, time: entries.time(row.version), expiresAt }]);
     }
   }
   await flush();
-}
-
-/** Replacing a damaged block loses nothing. An outage must stop the replacement. */
-function ignoreDamage(error: unknown): undefined {
-  if (error instanceof DamageError) return undefined;
-  throw error;
 }
