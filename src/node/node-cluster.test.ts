@@ -42,8 +42,10 @@ it('stops serving when it finds corrupt data while a peer catches up', async () 
   await close(c);
   await addMuch([a, b]);
   for (const { opened } of [a, b])
-    Object.assign(opened!.state.payloads, {
-      page: () => Promise.reject(new QedError('store-corrupt', 'checksum mismatch')),
+    Object.assign(opened!.state.records, {
+      table() {
+        throw new QedError('store-corrupt', 'checksum mismatch');
+      },
     });
   await open(c);
   await until('the catch-up has failed', () => kindsOf(c).includes('catch-up-failed'));

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { withTestCluster, type TestCluster } from '../../testutils/fixtures/servers.ts';
 import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
-import { archiveFiles } from '../archive/open-archive.ts';
+import { archiveFiles, openArchive } from '../archive/open-archive.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { createKeyFiles } from '../crypto/keys.ts';
 import { formatVkey, LOG_KEY } from '../crypto/vkey.ts';
@@ -40,6 +40,22 @@ it('replays everything if the snapshot is corrupt', () =>
     store.content.get(manifestIn(store)!.snapshots[0]!.parts[0]!.name)![99]! ^= 1;
     const skipped = [expect.stringContaining('is corrupt')];
     expect(await restore(options)).toMatchObject({ size: 611, before: 0, skipped, payloads: PAYLOADS });
+  }));
+
+it('salvages the other payloads if one object is missing', () =>
+  withTestCluster(async (cluster) => {
+    const { options, store } = await stoppedLog(cluster);
+    const { objects } = (await openArchive(store, options.log)).segments[1]!;
+    store.content.delete(objects.find(({ kind }) => kind === 'payloads')!.name);
+    expect(await restore(options)).toMatchObject({ before: 0, payloads: { present: 352, withheld: 256 } });
+  }));
+
+it('trusts no snapshot in a manifest that the log key has not signed', () =>
+  withTestCluster(async (cluster) => {
+    const { options, store } = await stoppedLog(cluster);
+    const manifest = Buffer.from(store.content.get('manifest')!).toString();
+    store.content.set('manifest', Buffer.from(manifest.replace('"epoch":', '"epoch":1')));
+    expect(await restore(options)).toMatchObject({ before: 0, skipped: [expect.any(String)] });
   }));
 
 it('trusts no snapshot with a pinned checkpoint, not even from an earlier run', () =>

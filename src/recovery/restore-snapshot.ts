@@ -1,15 +1,17 @@
 // Begins a restore with the newest intact state snapshot of the archive, if it has one.
 import { openSnapshots } from '../archive/snapshots.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
-import { QedError } from '../base/errors.ts';
+import { QedError, reasonOf } from '../base/errors.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import {
   completeSnapshot,
+  discardSnapshot,
   prepareTarget,
   unpackSnapshot,
   type DownloadOptions,
   type SnapshotTarget,
 } from '../state/snapshot/install.ts';
+import { DamageError } from '../storage/sealed/damage.ts';
 
 export interface SnapshotRestore extends Pick<DownloadOptions, 'onProgress'> {
   readonly archive: ObjectStore;
@@ -17,8 +19,8 @@ export interface SnapshotRestore extends Pick<DownloadOptions, 'onProgress'> {
   /** The size of the checkpoint to restore. */
   readonly size: number;
   readonly leavesSegments: boolean | undefined;
-  /** Called before the target can be opened. */
-  readonly onUnpacked: () => Promise<void>;
+  /** Durably records whether the target relies on a snapshot. */
+  readonly record: (isFromSnapshot: boolean) => Promise<void>;
 }
 
 /** `skipped` says why snapshots could not be used. The replay makes up for them. */
@@ -26,19 +28,37 @@ export async function restoreSnapshot(
   target: SnapshotTarget,
   options: SnapshotRestore,
 ): Promise<{ readonly isInstalled: boolean; readonly skipped: readonly string[] }> {
-  const { snapshots, segments, sealedEnd } = await openSnapshots(options.archive, options.log);
   const skipped: string[] = [];
-  for (const { size, parts } of snapshots) {
-    if (size > options.size || (await prepareTarget(target)) !== 'empty') continue;
-    await unpackSnapshot(target, parts).catch((error: unknown) => {
-      if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
-      skipped.push(error.message);
-    });
+  function skip(error: unknown): undefined {
+    // A replay needs no signed manifest, and salvages the intact blocks of a payloads object.
+    const mayReplay =
+      error instanceof DamageError
+        ? error.damage.kind === 'payloads'
+        : error instanceof QedError && error.kind === 'verification';
+    if (!mayReplay) throw error;
+    skipped.push(reasonOf(error));
+    return undefined;
   }
-  if ((await prepareTarget(target)) !== 'unpacked') return { isInstalled: false, skipped };
-  await options.onUnpacked();
-  // The second attempt finds the objects that have replaced those of the first.
-  const sources = [segments, segments];
-  await completeSnapshot(target, { ...options, sources, from: options.leavesSegments ? sealedEnd : 0 });
-  return { isInstalled: true, skipped };
+
+  const archived = await openSnapshots(options.archive, options.log).catch(skip);
+  for (const { size, parts } of archived?.snapshots ?? [])
+    if (size <= options.size && (await prepareTarget(target)) === 'empty')
+      await unpackSnapshot(target, parts).catch(skip);
+  if ((await prepareTarget(target)) !== 'unpacked' || !archived) return { isInstalled: false, skipped };
+  await options.record(true);
+  try {
+    // The second attempt finds the objects that have replaced those of the first.
+    const sources = [archived.segments, archived.segments];
+    await completeSnapshot(target, {
+      ...options,
+      sources,
+      from: options.leavesSegments ? archived.sealedEnd : 0,
+    });
+    return { isInstalled: true, skipped };
+  } catch (error) {
+    skip(error);
+    await discardSnapshot(target);
+    await options.record(false);
+    return { isInstalled: false, skipped };
+  }
 }

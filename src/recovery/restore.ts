@@ -98,7 +98,8 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
   const replays = given.replays === true || given.skipsPayloads === true || given.head !== undefined;
   const archive = !replays && isArchiveFiles(files) ? files.store : undefined;
   const wasComplete = await begin(path, vkey, archive !== undefined);
-  const mark = (): Promise<void> => writeState(path, { ...readState(path), state: 'read-only', vkey });
+  const markComplete = (): Promise<void> =>
+    writeState(path, { ...readState(path), state: 'read-only', vkey });
   const { state, isInstalled, skipped } = await openState(archive, options);
   let mismatch: string | undefined;
   try {
@@ -116,12 +117,12 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     await state.finishImport(state.balloon.appliedIndex, []);
     await recountOwed(options.counts, state, options.now());
     await state.payloads.removeErased();
-    await mark();
+    await markComplete();
     return { size: target.size, note: target.note, before, skipped, payloads: options.counts };
   } finally {
     await state.close();
     // Nothing was imported, so the earlier restore is still complete.
-    if (wasComplete && mismatch !== undefined) await mark();
+    if (wasComplete && mismatch !== undefined) await markComplete();
   }
 }
 
@@ -151,7 +152,7 @@ async function openState(archive: ObjectStore | undefined, options: RestoreConte
         log,
         size,
         leavesSegments,
-        onUnpacked: () => writeState(path, { ...readState(path)!, isFromSnapshot: true }),
+        record: (isFromSnapshot) => writeState(path, { ...readState(path)!, isFromSnapshot }),
         onProgress: ({ versions }) => options.onProgress?.({ events: versions, of: size }),
       }));
     const state = await openStateMachine({ ...target, files: target.openFiles() });

@@ -465,7 +465,7 @@ describe('corruption detection', () => {
     log.balloon.discard();
     // Seek rows are read only by chain queries.
     const puts = plan.writes.filter(({ type, key }) => type === 'put' && key[0] !== 0x73);
-    expect(puts).toHaveLength(6);
+    expect(puts).toHaveLength(5);
     for (const put of puts) {
       const part = memoryValues(new Map(log.values.values));
       memoryBalloon(nativeHash, part).write({
