@@ -112,7 +112,7 @@ function storedPayloads({ state }: RepairContext): Copy {
 export function peerCopy(peer: Peer, signal: AbortSignal): Copy {
   const limits = { bytesMax: PAGE_BYTES_MAX, timeoutMs: PEER_TIMEOUT_MS, signal, isFrequent: true };
   /** Empty if the peer's copy is damaged too, or is the damaged archive. */
-  const fetch = (path: string): Promise<Uint8Array> =>
+  const request = (path: string): Promise<Uint8Array> =>
     peer.fetch(path, limits).catch((error: unknown) => {
       const code = fieldOf(error, 'code');
       if (code === 'block-damaged' || code === 'store-failed') return new Uint8Array(0);
@@ -122,13 +122,13 @@ export function peerCopy(peer: Peer, signal: AbortSignal): Copy {
     async bundle({ first, end }) {
       const items: HeaderItem[] = [];
       while (first + items.length < end) {
-        const page = decodeHeaderPage(await fetch(`headers/${first + items.length}/${end}`)) ?? [];
+        const page = decodeHeaderPage(await request(`headers/${first + items.length}/${end}`)) ?? [];
         if (page.length === 0) return undefined;
         items.push(...page.slice(0, end - first - items.length));
       }
       return {
         first,
-        entries: await fetch(`entries/${first}/${end}`),
+        entries: await request(`entries/${first}/${end}`),
         headers: items.map(({ header }) => header),
         systemPayloads: new Map(items.flatMap(({ payload }, i) => (payload ? [[first + i, payload]] : []))),
       };
@@ -136,7 +136,7 @@ export function peerCopy(peer: Peer, signal: AbortSignal): Copy {
     async payloads({ first, end }) {
       const rows: StoredPayload[] = [];
       for (let from = first; from < end;) {
-        const page = decodePayloadPage(await fetch(`events/${from}/${end}`));
+        const page = decodePayloadPage(await request(`events/${from}/${end}`));
         if (!page || page.next <= from) break;
         rows.push(...page.rows.slice(0, end - from));
         from = page.next;
