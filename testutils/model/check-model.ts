@@ -71,6 +71,7 @@ async function play(context: Context, rounds: number): Promise<void> {
   while (!model.events.some(({ erasure }) => erasure)) await erase(context);
   while (model.keys.all.length < TENANTS.length) await createKey(context);
   for (let round = 0; round < rounds; round++) {
+    if (round > 0) await step(context, evict);
     const pending = OPERATIONS.flatMap(({ run, count }) => Array.from({ length: count }, () => run));
     while (pending.length > 0) await step(context, pending.splice(random.below(pending.length), 1)[0]!);
   }

@@ -100,7 +100,13 @@ export class Deployment {
     const generation = ++this.#generation;
     if (generation > 1) {
       const kept = generation % 2 === 0 && { archive: openDirectory(this.archive), cacheBytes: 0 };
-      const options = { ...kept, from, trust: this.trust, acceptsDataLoss: true };
+      const options = {
+        ...kept,
+        from,
+        segmentLength: SEGMENT_LENGTH,
+        trust: this.trust,
+        acceptsDataLoss: true,
+      };
       this.trust = (await recoverIn(this.#cluster, `a${generation}`, options, generation)).trust;
     }
     await this.start('a');

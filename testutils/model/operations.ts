@@ -26,7 +26,6 @@ export const OPERATIONS: readonly Operation[] = [
   { run: erase, count: 2, whileDegraded: true },
   { run: setRetention, count: 2, whileDegraded: true },
   { run: advanceClock, count: 1 },
-  { run: evict, count: 1 },
   { run: deliver, count: 1 },
   { run: catchUp, count: 1 },
   { run: restart, count: 1 },

@@ -1,5 +1,4 @@
 // The conditions for an eviction, step by step: one state publishes, and a replica evicts.
-import { join } from 'node:path';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
@@ -14,7 +13,7 @@ import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { Publisher } from '../../archive/publish/publisher.ts';
 import { remoteSegments } from '../../archive/remote-segments.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
-import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
+import { hyperOnDisk, type OpenHyper } from '../../state/hyper-disk/open-hyper.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
 import { versionsFrom } from '../../state/payloads.ts';
 import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
@@ -32,17 +31,17 @@ type Alter = (rows: NewPayload[]) => NewPayload[];
 
 async function openPair(path: string, alter: Alter) {
   const store = memoryObjectStore();
-  const open = (name: string) =>
+  const open = (openHyper?: OpenHyper) =>
     openStateMachine({
       store: openMemoryStore(memoryDisk()),
-      openHyper: hyperOnDisk(join(path, name)),
+      openHyper,
       remote: remoteSegments(store),
       tables: [],
       segmentLength: 256,
       durable: false,
       hash,
     });
-  const [state, leader] = [await open('replica'), await open('leader')];
+  const [state, leader] = [await open(hyperOnDisk(path)), await open()];
   await append(state, payloadRequest(versionsFrom(0, 768).map(String)));
   const { rows } = await state.payloads.page(0, 768, Infinity);
   leader.payloads.add(alter(rows.map((row) => ({ ...row, time: START, expiresAt: 0 }))));
