@@ -76,7 +76,10 @@ it('copies every object once, and again if the copy has lost it', async () => {
 
 it('follows a source that replaces its tail meanwhile', async () => {
   const [from, to] = [await archiveOf(small), memoryObjectStore()];
-  to.onCall = async ({ method }) => void (method === 'checkWritable' && (await publishLog(from, grown)));
+  to.onCall = async ({ method }) => {
+    if (method === 'checkWritable') await publishLog(from, grown);
+    return undefined;
+  };
   expect((await copy(from, to)).size).toBe(3);
   expectSameObjects(from, to);
 });
@@ -98,8 +101,10 @@ it.each(['lost', 'done'] as const)('resumes after any write that is %s but fails
 
 it('deletes nothing if another run has overtaken it', async () => {
   const [newest, to] = [await archiveOf(sealed), await backupOf(await archiveOf(small))];
-  to.onCall = async ({ method }) =>
-    void (method === 'swap' && (await copy(newest, memoryObjectStore(to.content))));
+  to.onCall = async ({ method }) => {
+    if (method === 'swap') await copy(newest, memoryObjectStore(to.content));
+    return undefined;
+  };
   expect(await codeOf(copy(await archiveOf(small), to))).toBe('busy');
   expect((await audit(to)).size).toBe(262);
 });

@@ -5,11 +5,9 @@
 // replaces the manifest and deletes objects. A run that fails leaves the previous copy intact.
 import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
-import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
-import { equalBytes } from '../../crypto/encoding.ts';
+import { decodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
-import { type Verifier } from '../../crypto/vkey.ts';
 import { openTree, type Tree } from '../../replay/tile-reader.ts';
 import { corruptFile, type Files } from '../../storage/archive-files.ts';
 import { openHead } from '../../verify/head.ts';
@@ -178,19 +176,19 @@ async function copyCheckpoints({ from, to, trust, destination }: Run, tree: Tree
   const corrupt: string[] = [];
   for await (const name of from.list(CHECKPOINTS)) {
     const { size = Infinity, keyId } = parseCheckpointName(name) ?? {};
-    const key = keysOf(trust).find(({ id }) => id === keyId);
-    if (!key || size > tree.size || destination.listed.has(name)) continue;
+    const isTrusted = keysOf(trust).some(({ id }) => id === keyId);
+    if (!isTrusted || size > tree.size || destination.listed.has(name)) continue;
     const found = await from.get(name);
     const head = { size, root: await tree.rootAt(size) };
-    if (found && isCheckpointOf(found.bytes, key, head)) await to.create(name, found.bytes, 'entries');
+    if (found && isCheckpointOf(found.bytes, trust, head)) await to.create(name, found.bytes, 'entries');
     else corrupt.push(name);
   }
   return corrupt;
 }
 
-function isCheckpointOf(note: Uint8Array, key: Verifier, head: TreeHead): boolean {
+function isCheckpointOf(note: Uint8Array, trust: TrustRoot, head: TreeHead): boolean {
   try {
-    const { size, root } = openCheckpoint(note, key, nativeVerify);
+    const { size, root } = openHead(trust, decodeUtf8(note) ?? '', 'stored', nativeVerify);
     return size === head.size && equalBytes(root, head.root);
   } catch (error) {
     if (error instanceof QedError) return false;

@@ -13,7 +13,6 @@ import { findProgram } from './find-program.ts';
 const program = findProgram('weed');
 const [accessKey, secretKey, region] = ['test', 'testsecret', 'us-east-1'];
 const IDENTITY = { name: 'test', credentials: [{ accessKey, secretKey }], actions: ['Admin'] };
-const INTERNAL_PORTS = ['master', 'volume', 'filer'].flatMap((name) => [`${name}.port`, `${name}.port.grpc`]);
 
 /** The skip reason, or undefined if SeaweedFS is installed. */
 export const noObjectStore =
@@ -35,8 +34,14 @@ export async function startObjectStore(): Promise<S3Server> {
   const endpoint = `http://127.0.0.1:${port}`;
   const args = `server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.peers=none -master.telemetry=false
     -master.volumeSizeLimitMB=1024 -volume.max=100 -volume.minFreeSpace=0 -filer.localSocket=filer.sock
-    -s3 -s3.config=s3.json -s3.localSocket=s3.sock -s3.port.iceberg=0 -s3.port=${port}`.split(/\s+/);
-  for (const name of [...INTERNAL_PORTS, 's3.port.grpc']) args.push(`-${name}=${await freePort()}`);
+    -s3 -s3.config=s3.json -s3.localSocket=s3.sock -s3.port.iceberg=0`.split(/\s+/);
+  /** SeaweedFS creates these outside its directory. */
+  const sockets: string[] = [];
+  for (const service of ['master', 'volume', 'filer', 's3']) {
+    const [http, grpc] = [service === 's3' ? port : await freePort(), await freePort()];
+    args.push(`-${service}.port=${http}`, `-${service}.port.grpc=${grpc}`);
+    sockets.push(`/tmp/seaweedfs-${service}-grpc-${grpc}.sock`);
+  }
   const child = spawn(program!, args, { cwd: path, env: { HOME: path }, stdio: 'ignore' });
   const ended = once(child, 'close');
 
@@ -65,7 +70,7 @@ export async function startObjectStore(): Promise<S3Server> {
     async close() {
       child.kill('SIGKILL');
       await ended;
-      await rm(path, { recursive: true, force: true });
+      for (const file of [path, ...sockets]) await rm(file, { recursive: true, force: true });
     },
   };
   try {
