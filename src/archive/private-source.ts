@@ -61,13 +61,13 @@ export function createAccounting(source: PrivateSource, options: AccountingOptio
 }
 
 /** An event of any other kind has no ranges. */
-export function asErasure({ version, kind, header, payload }: ReplayedEvent) {
+function asErasure({ version, kind, header, payload }: ReplayedEvent) {
   const ranges = (kind === KIND.erasure && payload ? erasureEvent.decode(payload)?.ranges : undefined) ?? [];
   return { version, ranges, tenantId: header.tenantId };
 }
 
 /** The stored payloads that an event erases, as a non-empty list of versions for each bundle. */
-export async function* erasedBy(
+async function* erasedBy(
   source: PrivateSource,
   erasing: ReplayedEvent,
 ): AsyncGenerator<readonly number[]> {
