@@ -67,10 +67,7 @@ function asErasure({ version, kind, header, payload }: ReplayedEvent) {
 }
 
 /** The stored payloads that an event erases, as a non-empty list of versions for each bundle. */
-async function* erasedBy(
-  source: PrivateSource,
-  erasing: ReplayedEvent,
-): AsyncGenerator<readonly number[]> {
+async function* erasedBy(source: PrivateSource, erasing: ReplayedEvent): AsyncGenerator<readonly number[]> {
   const erasure = asErasure(erasing);
   const { version, ranges } = erasure;
   const starts = new Set<number>();
