@@ -10,7 +10,7 @@ function setup(end: number, chunkBytes = 1, failsAt = -1) {
     requested.push(first);
     return first === failsAt
       ? Promise.reject(new Error('failed'))
-      : Promise.resolve({ bytes, tag: String(first) });
+      : Promise.resolve({ bytes, first });
   }
   return { requested, stop, read: prefetchChunks(get, { end, signal: stop.signal }) };
 }
@@ -19,7 +19,7 @@ it('requests each chunk of a scan once, and reports an error at its position', a
   const { requested, read } = setup(1000, 1, 512);
   await read(0, 600);
   await settle();
-  expect((await read(256, 600))?.tag).toBe('256');
+  expect(await read(256, 600)).toHaveProperty('first', 256);
   await expect(read(512, 600)).rejects.toThrow('failed');
   expect(requested).toEqual([0, 256, 512, 768]);
 });

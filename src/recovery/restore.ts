@@ -35,7 +35,6 @@ import { NO_PAYLOADS, openPrivateReaders } from '../archive/private-reader.ts';
 import { createAccounting, eventsIn, type PrivateSource } from '../archive/private-source.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
 import { nodeDisk, type Disk } from '../storage/disk.ts';
-import { isArchiveFiles } from '../archive/open-archive.ts';
 import { remoteSegments } from '../archive/remote-segments.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { restoreSnapshot } from './restore-snapshot.ts';

@@ -215,6 +215,7 @@ it.each(['logged keys', 'tenants'])('serves proofs to visitors only until the lo
 
 it('serves no entries to visitors while the node may lack the first logged key', () =>
   withApi({ api: { access: administrators('root') } }, async ({ app, node }) => {
+    await node.writer.add({ key: undefined, eventDigests: new Uint8Array(32) });
     Object.assign(node, { isCatchingUp: () => true });
     expect((await app.inject('/tile/entries/000')).statusCode).toBe(503);
     expect((await app.inject({ url: '/events', headers: headersOf('local') })).statusCode).toBe(200);
