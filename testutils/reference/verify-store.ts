@@ -24,7 +24,7 @@ type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 const ENTRY = 137;
 const WIDTH = 256;
-/** Requests, record ids, gateways, purge flag, floor, configuration markers and segment metadata. */
+/** Requests, record ids, gateways, purge flag, floor, view markers and segment metadata. */
 const UNCHECKED_TABLES = ['bq', 'bi', 'bg', 'bl', 'bf', 'Y', 'S', 'F'].map((prefix) =>
   Buffer.from(prefix).toString('hex'),
 );

@@ -161,7 +161,7 @@ async function downloadSegment(sealed: SealedSegments, sources: readonly Segment
   throw failure;
 }
 
-/** Opening compares the tiles and the last entry with the history digest, and both trees with it. */
+/** Opening compares the tiles and last entry with the history digest, and both trees with it. */
 async function checkRoots(target: SnapshotTarget): Promise<void> {
   // The mark stays until the check has passed.
   const store: Store = {
