@@ -12,6 +12,8 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { syncDirectory } from '../base/atomic-file.ts';
 import { QedError } from '../base/errors.ts';
+import { nodeClock } from '../base/clock.ts';
+import { createInlineReads } from './inline-reads.ts';
 import { storeError } from './level-errors.ts';
 import { openLevel } from './level-open.ts';
 import { makeDirectory } from '../base/make-directory.ts';
@@ -60,6 +62,8 @@ const files = {
 };
 
 const FILE_MODE = 0o600;
+const SHORT_READ_BYTES = 32 * 1024;
+const readInline = createInlineReads(nodeClock);
 
 export const nodeDisk: Disk = {
   async makeDirectory(path) {
@@ -78,6 +82,8 @@ export const nodeDisk: Disk = {
     return {
       readSync: (position, length) => readAt(fd, position, length),
       async read(position, length) {
+        const cached = length <= SHORT_READ_BYTES && readInline(() => readAt(fd, position, length));
+        if (cached) return cached;
         const bytes = new Uint8Array(length);
         let done = 0;
         while (done < length) {

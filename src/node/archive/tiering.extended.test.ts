@@ -5,10 +5,18 @@ import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { filesContaining } from '../../../testutils/fixtures/files-containing.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
-import { add, isReady, withTestCluster, type TestCluster } from '../../../testutils/fixtures/servers.ts';
+import {
+  add,
+  OPERATOR_KEY,
+  isReady,
+  withTestCluster,
+  type TestCluster,
+} from '../../../testutils/fixtures/servers.ts';
 import { manifestIn, storeContains } from '../../../testutils/fixtures/store-contents.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
+import { decodeUtf8, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
+import { nativeDigest } from '../../crypto/hash-node.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
 import { eraseEvents } from '../../features/erasure/service.ts';
 import { setRetention } from '../../features/retention/service.ts';
 import { type Server } from '../../server/server.ts';
@@ -87,6 +95,54 @@ it('erases and expires evicted payloads in the archive, and keeps held ones', ()
     expect([await textAt(server, 8), await textAt(server, 9)]).toEqual([undefined, textOf(9)]);
     await setRetention(node, { hold: false, tenant: 'acme' });
     await until('the held payloads expire', () => archived(9, 301).length === 0);
+  }));
+
+it('serves every kind of read of evicted events as it did from local files', () =>
+  withTestCluster(async (cluster) => {
+    const store = memoryObjectStore();
+    const options = { archive: { store, everyMs: 20 }, segmentLength: 256 };
+    const local = await cluster.start('a', options);
+    await until('the node is ready', () => isReady(local));
+    for (const first of [0, 200, 400]) {
+      const events = versionsFrom(first, 200).map(textOf);
+      await local.node.writer.add(
+        payloadRequest(events, { labels: events.map((_, i) => [`n:${first + (i % 3)}`]) }),
+      );
+      if (first === 200) await eraseEvents(local.node, { ranges: [[9, 9]], reason: 'r' });
+    }
+    const requests: readonly (readonly [path: string, body?: object])[] = [
+      ['/events/9?at=9'],
+      ['/events?from=250&order=desc'],
+      ['/snapshots/300'],
+      ['/tile/0/000'],
+      ['/tile/entries/001'],
+      ['/private/headers/000/0'],
+      ['/private/payloads/001/0'],
+      ['/suggestions/labels?text=none'],
+      ['/proofs/membership', { event: textOf(7) }],
+      ['/proofs/membership/bulk', { eventDigests: [encodeHex(nativeDigest(encodeUtf8(textOf(300))))] }],
+      ['/proofs/incremental', { start: 5, end: 300 }],
+      ['/proofs/label', { label: 'n:0', since: 1, to: 150 }],
+      ['/proofs/label', { at: 199, head: 199, position: 70 }],
+      ['/proofs/label', { kind: KIND.erasure }],
+    ];
+    function responsesOf({ addresses }: Server): Promise<string[]> {
+      return Promise.all(
+        requests.map(async ([path, body]) => {
+          const post = { method: 'POST', body: JSON.stringify(body) };
+          const headers = { 'api-key': OPERATOR_KEY, 'content-type': 'application/json' };
+          const response = await fetch(`http://${addresses.httpAddr}${path}`, { headers, ...(body && post) });
+          expect([path, response.status]).toEqual([path, 200]);
+          // Cosignatures change over time.
+          return (await response.text()).replaceAll(/"checkpoint":"[^"]*"/g, '');
+        }),
+      );
+    }
+    const expected = await responsesOf(local);
+    await cluster.stop(local);
+    const evicted = await cluster.start('a', { ...options, cacheBytes: 0 });
+    await until('two segments are evicted', () => evicted.node.reader.isEvicted(511));
+    expect(await responsesOf(evicted)).toEqual(expected);
   }));
 
 it('starts and appends without its evicted objects, but needs them to rebuild a tree', () =>

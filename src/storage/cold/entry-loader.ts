@@ -93,9 +93,13 @@ export class EntryLoader {
   /** The versions must be flushed. */
   async load<Result>(versions: readonly number[], withTiles: boolean, read: () => Result): Promise<Result> {
     const pinned = new Pinned();
-    const missing = versions.filter((version) => !this.#pinCached(pinned, version, withTiles));
+    const { end } = this.#parts.sealed;
+    const missing = versions.filter((version, i) => {
+      const isSameBlock = version < end && i > 0 && blockOf(version) === blockOf(versions[i - 1]!);
+      return !isSameBlock && !this.#pinCached(pinned, version, withTiles);
+    });
     if (missing.length > 0)
-      await relocating(this.#parts.remote, () => this.#fetch(pinned, missing, withTiles));
+      await relocating(this.#parts.remote, () => this.#pinMissing(pinned, missing, withTiles));
     const outer = this.#pinned;
     this.#pinned = pinned;
     try {
@@ -145,7 +149,7 @@ export class EntryLoader {
     return tile !== undefined;
   }
 
-  async #fetch(pinned: Pinned, versions: readonly number[], withTiles: boolean): Promise<void> {
+  async #pinMissing(pinned: Pinned, versions: readonly number[], withTiles: boolean): Promise<void> {
     const { sealed } = this.#parts;
     const [local, remote] = [new BlockFetch(this.#local), new BlockFetch(this.#parts.remote)];
     const bySegment = new Map<SealedSegment, Set<number>>();
