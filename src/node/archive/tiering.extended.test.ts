@@ -118,7 +118,7 @@ it('serves every kind of read of evicted events as it did from local files', () 
       ['/tile/entries/001'],
       ['/private/headers/000/0'],
       ['/private/payloads/001/0'],
-      ['/suggestions/labels?text=none'],
+      ['/suggestions/labels', { text: 'none' }],
       ['/proofs/membership', { event: textOf(7) }],
       ['/proofs/membership/bulk', { eventDigests: [encodeHex(nativeDigest(encodeUtf8(textOf(300))))] }],
       ['/proofs/incremental', { start: 5, end: 300 }],
