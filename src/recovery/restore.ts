@@ -1,6 +1,6 @@
-// Restores a data directory from an archive. After the state snapshot, if any, entries are read from
-// verified tiles and replayed with their headers, and must reproduce the links and roots of the
-// log. An interrupted restore can be resumed.
+// Restores a data directory from an archive. After the state snapshot, if any, entries are read
+// from verified tiles and replayed with their headers, and must reproduce the links and roots of
+// the log. An interrupted restore can be resumed.
 //
 // An archive contains no keys, record order or idempotency keys. The restored node bootstraps a new
 // cluster, which is read-only: only a recovery, under a new key, may append to the restored data.
