@@ -8,9 +8,7 @@ function setup(end: number, chunkBytes = 1, failsAt = -1) {
   const bytes = new Uint8Array(chunkBytes);
   function get(first: number) {
     requested.push(first);
-    return first === failsAt
-      ? Promise.reject(new Error('failed'))
-      : Promise.resolve({ bytes, first });
+    return first === failsAt ? Promise.reject(new Error('failed')) : Promise.resolve({ bytes, first });
   }
   return { requested, stop, read: prefetchChunks(get, { end, signal: stop.signal }) };
 }
