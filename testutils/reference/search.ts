@@ -23,6 +23,7 @@ export function referenceTruth(query: Query, event: ReferenceEvent): number {
 function termTruth(term: Term, event: ReferenceEvent): number {
   const { labels, payload } = event;
   if (term.type === 'label') return Number(labels.includes(term.label));
+  if (term.type === 'mention') throw new Error('the parser yields no mentions');
   const miss = !payload || isPartial(treeOf(payload)) ? 0.5 : 0;
   if (term.type === 'text') {
     const texts = payload ? scalars(treeOf(payload)) : [];
