@@ -217,6 +217,7 @@ function nodeOf(served: ServedState): Node {
   return {
     clock: { now: Date.now, expiryTime: () => undefined, error: () => undefined, confirm: none },
     expiryCutoff: () => Promise.resolve(0),
+    archiveFloor: { read: none, raise: none },
     identity: {
       origin: 'example.org/log',
       nodeId: 'liar',
@@ -241,7 +242,7 @@ function nodeOf(served: ServedState): Node {
       receipt: none,
       load: (_versions, read) => Promise.resolve().then(read),
       isEvicted: () => false,
-      firstVersion: (eventDigest) => served.log.balloon.firstVersion(eventDigest),
+      firstVersion: (eventDigest) => served.log.balloon.hyper.versionOf(eventDigest),
       table: none,
       signed,
       snapshot: (version) => signed(version).signedSnapshot.snapshot,
