@@ -6,11 +6,10 @@ import process from 'node:process';
 /** Paths are relative to testutils/. */
 const TOOLS = {
   bench: {
-    compare: 'bench/compare.ts',
+    compare: 'bench/compare/run.ts',
     console: 'bench/console.ts',
     growth: 'bench/growth.ts',
     ingest: 'bench/ingest.ts',
-    search: 'bench/search.ts',
     reads: 'bench/reads.ts',
     storage: 'bench/storage.ts',
     tenants: 'bench/tenants.ts',

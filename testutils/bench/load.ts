@@ -103,15 +103,26 @@ export function sendFor(target: Target, count: number, seconds: number, next: ()
   );
 }
 
+/** Gives each item to the next free worker, and returns the seconds that it took. */
+export async function drain<Item>(
+  items: IterableIterator<Item>,
+  workers: readonly ((item: Item) => Promise<unknown>)[],
+): Promise<number> {
+  const begin = performance.now();
+  await Promise.all(
+    workers.map(async (work) => {
+      for (const item of items) await work(item);
+    }),
+  );
+  return (performance.now() - begin) / 1_000;
+}
+
 /** Sends all requests, and returns the seconds that it took. */
 export function sendAll(target: Target, count: number, requests: IterableIterator<Buffer>): Promise<number> {
-  return withConnections(target, count, async (connections) => {
-    const begin = performance.now();
-    await Promise.all(
-      connections.map(async ({ send }) => {
-        for (const request of requests) await send(request);
-      }),
-    );
-    return (performance.now() - begin) / 1_000;
-  });
+  return withConnections(target, count, (connections) =>
+    drain(
+      requests,
+      connections.map(({ send }) => send),
+    ),
+  );
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type RunningProcess } from '../e2e/harness/processes.ts';
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 
 /** Linux clock ticks per second. */
@@ -45,6 +45,13 @@ export function cpuSecondsOf(pid: number): number | undefined {
     return undefined;
   }
 }
+
+/** Has nanosecond resolution, unlike `cpuSecondsOf`. The main thread has the ID of its process. */
+export function threadSecondsOf(pid: number, thread = pid): number {
+  return parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8')) / 1e9;
+}
+
+export const threadsOf = (pid: number): number[] => readdirSync(`/proc/${pid}/task`).map(Number);
 
 /** Resident memory excluding reclaimable mapped files, or undefined if unavailable. */
 export function ownBytesOf(pid: number): number | undefined {
@@ -93,7 +100,7 @@ export function report(result: string, target: string, isMet: boolean): void {
   if (!isMet) process.exitCode = 1;
 }
 
-export function perEvent(seconds: number, count: number): string {
+function perEvent(seconds: number, count: number): string {
   return `${((seconds * 1e6) / count).toFixed(1)} µs of CPU per event`;
 }
 

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { median } from '../../cmd/cluster/print-status.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
-import { httpTarget, sendAll, sendFor } from './load.ts';
+import { sendAll, sendFor } from './load.ts';
 import { describeMachine } from './machine.ts';
-import { qedPost, startEtcd, startQedCluster } from './servers.ts';
+import { leaderOf, qedPost, startEtcd, startQedCluster } from './servers.ts';
 
 const CONNECTIONS = 64;
 const EVENTS = 10_000;
@@ -20,22 +20,14 @@ const { values } = parseArgs({
   },
 });
 
-async function followerPort(url: string): Promise<number> {
-  const { leaderId, shards } = (await (await fetch(`${url}/info/shards`)).json()) as {
-    leaderId: string;
-    shards: Record<string, { nodeId: string; httpAddr: string }>;
-  };
-  const { httpAddr } = Object.values(shards).find(({ nodeId }) => nodeId !== leaderId)!;
-  return Number(new URL(`http://${httpAddr}`).port);
-}
-
 console.log(describeMachine());
 await withProcesses(async (processes, directory) => {
   const etcd = values.etcd ? await startEtcd(processes, join(directory, 'etcd'), 3) : undefined;
-  const cluster = await startQedCluster(processes, join(directory, 'qed'), etcd?.urls);
+  const nodes = await startQedCluster(processes, join(directory, 'qed'), { etcdUrls: etcd?.urls });
+  const leader = await leaderOf(nodes);
   const events = Array.from({ length: EVENTS }, (_, at) => `event ${at}`);
-  await sendAll(cluster, 1, [qedPost('/events/bulk', JSON.stringify({ events }))].values());
-  const follower = httpTarget(await followerPort(cluster.url));
+  await sendAll(leader, 1, [qedPost('/events/bulk', JSON.stringify({ events }))].values());
+  const follower = nodes.find((node) => node !== leader)!;
 
   function measure(query: string): Promise<number> {
     const requests = events.map((event) => qedPost(`/proofs/membership${query}`, JSON.stringify({ event })));

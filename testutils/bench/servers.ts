@@ -1,6 +1,5 @@
 // Starts qed and etcd for benchmarks, and encodes their requests.
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { readableText } from '../reference/compact.ts';
@@ -16,6 +15,7 @@ export const API_KEY = 'key-of-the-benchmark';
 export const BULK_EVENTS = 1_000;
 export const BULK_CONNECTIONS = 4;
 export const PAGE_EVENTS = 50;
+const ROOT = join(import.meta.dirname, '../..');
 const START_MS = 30 * 60_000;
 
 /** A system that stores the audit workload. */
@@ -34,22 +34,25 @@ export const qedPost = (path: string, body: string, type?: string): Buffer =>
 
 export const smallAppend = (): Buffer => qedPost('/events', `{"event":"${smallEvent()}"}`);
 
-export const digestsAppend = (): Buffer =>
-  qedPost(
-    '/events/bulk/digests',
-    randomBytes(32 * BULK_EVENTS).toString('latin1'),
-    'application/octet-stream',
-  );
+export interface QedOptions {
+  /** The root directory of a built checkout. Default: this one. */
+  readonly build?: string;
+  readonly env?: Readonly<Record<string, string>>;
+}
 
-/** `build` is the root directory of another build of qed. */
-export async function startQed(processes: Processes, path: string, flags: string[] = [], build?: string) {
+export async function startQed(
+  processes: Processes,
+  path: string,
+  flags: string[] = [],
+  { build = ROOT, env }: QedOptions = {},
+) {
   const [port, mgmtPort] = [await freePort(), await freePort()];
   const ports = { http: port, mgmt: mgmtPort, metrics: await freePort(), raft: await freePort() };
   const addresses = Object.entries(ports).flatMap(([name, one]) => [`--${name}-addr`, `127.0.0.1:${one}`]);
   const paths = ['--path', path, '--raftpath', `${path}-raft`];
   const options: StartOptions = {
-    env: { QED_API_KEY: API_KEY },
-    ...(build === undefined ? {} : { script: join(build, 'dist/bin/qed.js') }),
+    env: { QED_API_KEY: API_KEY, ...env },
+    script: join(build, 'dist/bin/qed.js'),
   };
   const run = (args: readonly string[]) => processes.start(args, options);
   const url = `http://127.0.0.1:${port}`;
@@ -76,23 +79,31 @@ export async function startQed(processes: Processes, path: string, flags: string
     return child;
   }
 
-  // An older build may lack the compact encoding.
-  const encoding = build === undefined ? ',"encoding":"compact"' : '';
   let server = await start();
+  // An older build may lack the compact encoding.
+  const isCompact = build === ROOT || JSON.stringify(await get('/openapi.json')).includes('"compact"');
+  const encoding = isCompact ? 'compact' : undefined;
+  const labelPage = (label: string, limit: number) =>
+    qedPost('/proofs/label', JSON.stringify({ label, limit, encoding }));
   const store: Store = {
     ...httpTarget(port),
     single: (event) => qedPost('/events', appendJsonOf(event)),
     bulk: (events) => qedPost('/events/bulk', `{"events":[${events.map(appendJsonOf).join()}]}`),
-    page: (tenant) =>
-      qedPost('/proofs/label', `{"label":"tenant:${tenant}","limit":${PAGE_EVENTS}${encoding}}`),
+    page: (tenant) => labelPage(`tenant:${tenant}`, PAGE_EVENTS),
     // An empty log has no snapshot.
     size: async () =>
       (((await get('/snapshots/latest')) as { snapshot?: { version: number } }).snapshot?.version ?? -1) + 1,
   };
   return {
     ...store,
+    build,
     url,
     mgmtPort,
+    labelPage,
+    async metric(name: string): Promise<number> {
+      const text = await (await fetch(`http://127.0.0.1:${ports.metrics}/metrics`)).text();
+      return Number(new RegExp(`^${name} (\\S+)`, 'm').exec(text)?.[1] ?? assert.fail(`no metric ${name}`));
+    },
     vkey: ((await get('/info')) as { vkey: string }).vkey,
     /** Runs another command of the same build. */
     run,
@@ -111,15 +122,27 @@ function bytesUnder(path: string): number {
     .reduce((sum, stat) => sum + (stat?.isFile() ? stat.size : 0), 0);
 }
 
-/** Starts three nodes, on etcd if `etcdUrls` is given. Returns the first, which is the leader. */
-export async function startQedCluster(processes: Processes, path: string, etcdUrls?: string): Promise<Qed> {
+/** Starts three nodes, on etcd if `etcdUrls` is given. */
+export async function startQedCluster(
+  processes: Processes,
+  path: string,
+  { etcdUrls, ...options }: QedOptions & { readonly etcdUrls?: string | undefined },
+): Promise<Qed[]> {
   createKeyFiles(`${path}.pem`, { name: 'example.org/bench', type: LOG_KEY });
   const engine = etcdUrls === undefined ? [] : ['--engine', 'etcd', '--etcd-endpoints', etcdUrls];
   const flags = ['--private-key', `${path}.pem`, ...engine];
-  const first = await startQed(processes, `${path}-1`, flags);
+  const first = await startQed(processes, `${path}-1`, flags, options);
   if (etcdUrls === undefined) flags.push('--join-addr', `127.0.0.1:${first.mgmtPort}`);
-  for (const node of [2, 3]) await startQed(processes, `${path}-${node}`, flags);
-  return first;
+  const nodes = [first];
+  for (const node of [2, 3]) nodes.push(await startQed(processes, `${path}-${node}`, flags, options));
+  return nodes;
+}
+
+export function leaderOf(nodes: readonly Qed[]): Promise<Qed> {
+  return found('qed has a leader', async () => {
+    const flags = await Promise.all(nodes.map((node) => node.metric('qed_leader')));
+    return nodes[flags.indexOf(1)];
+  });
 }
 
 /** Connections go to the JSON gateway of the leader. */
@@ -133,7 +156,7 @@ export async function startEtcd(processes: Processes, path: string, count: numbe
     })),
   );
   const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join();
-  for (const { name, url, peer } of members)
+  const children = members.map(({ name, url, peer }) =>
     processes.start(
       [
         ...['--name', name, '--data-dir', `${path}-${name}`, '--initial-cluster', cluster],
@@ -141,7 +164,8 @@ export async function startEtcd(processes: Processes, path: string, count: numbe
         ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--log-level', 'error'],
       ],
       { executable: 'etcd' },
-    );
+    ),
+  );
   for (const { url } of members) await waitForResponse(`${url}/health`);
   const { port, version } = await found('etcd has a leader', async () => {
     for (const { url } of members) {
@@ -159,6 +183,7 @@ export async function startEtcd(processes: Processes, path: string, count: numbe
   return {
     ...httpTarget(port),
     name: `etcd ${version}`,
+    pids: children.map(({ pid }) => pid),
     urls: members.map(({ url }) => url).join(),
     put: () => {
       const key = btoa(String(keys++).padStart(12, '0'));

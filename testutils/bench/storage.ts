@@ -112,7 +112,8 @@ await withProcesses(async (processes, directory) => {
   ];
   const joinedAt = performance.now();
   const joined = await startQed(processes, join(directory, 'joined'), flags);
-  assert.deepEqual((await clientOf(joined).snapshot()).snapshot, (await clientOf(qed).snapshot()).snapshot);
+  const [follower, leader] = [await clientOf(joined), await clientOf(qed)];
+  assert.deepEqual((await follower.snapshot()).snapshot, (await leader.snapshot()).snapshot);
   console.log(`join: ${((performance.now() - joinedAt) / 1000).toFixed(1)} s, identical roots`);
   atMost('CPU of a join against replay', cpuOf(joined) / events / replayCpu, 0.1);
 }).finally(async () => {
@@ -161,15 +162,11 @@ async function reportSizes(qed: Qed): Promise<void> {
 }
 
 function scan(qed: Qed): Promise<number> {
-  return elapsed(() =>
-    clientOf(qed)
-      .search('nowhere', { to: SCAN_EVENTS - 1 })
-      .count(),
-  );
+  return elapsed(async () => (await clientOf(qed)).search('nowhere', { to: SCAN_EVENTS - 1 }).count());
 }
 
 async function reportColdReads(qed: Qed, localScanMs: number): Promise<void> {
-  const client = clientOf(qed);
+  const client = await clientOf(qed);
   let tenant = 100;
   async function page(): Promise<void> {
     const bounds = { limit: PAGE_EVENTS, to: Math.floor(events / 2), time: 'log' as const };

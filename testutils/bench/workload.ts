@@ -81,6 +81,16 @@ export function appendJsonOf(event: AuditEvent): string {
   return `{"event":${render(ESCAPED, event)},"labels":[${labels}]}`;
 }
 
+/** The event in its tenant, for a log that derives the labels with `RULES`. */
+export const tenantJsonOf = (event: AuditEvent): string =>
+  `{"event":${render(ESCAPED, event)},"tenant":"${event.fields[0]}"}`;
+
+export const RULES = ['/tenant', '/actor/id', '/action', '/target/id'].map((pointer, at) => ({
+  name: LABEL_NAMES[at],
+  pointer,
+  type: 'value',
+}));
+
 /** A unique event of 100 bytes. */
 export const smallEvent = (): string => hex64().repeat(7).slice(0, 100);
 

@@ -1,6 +1,6 @@
 // `npm run generate chart -- FILE.json [OUT.svg]`: draws the results of `npm run bench compare`.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { formatValue, judge, type Figure, type Report, type Result } from '../bench/results.ts';
+import { formatValue, judge, type Figure, type Report, type Result } from '../bench/compare/results.ts';
 
 const WIDTH = 880;
 const MARGIN = 20;
@@ -28,7 +28,7 @@ const text = (x: number, y: number, style: string, content: string): string =>
 const heightOf = ({ figures }: Result): number => Math.max(2, figures.length) * BAR.step + 2 * ROW_PADDING;
 
 function drawRow(result: Result, top: number): string[] {
-  const { title, unit, figures, max } = result;
+  const { title, unit, figures } = result;
   const { ratio, target, verdict } = judge(result);
   const largest = Math.max(...figures.map(({ value = 0 }) => value));
   const baselineOf = (line: number): number => top + ROW_PADDING + line * BAR.step + BAR.height;
@@ -36,8 +36,8 @@ function drawRow(result: Result, top: number): string[] {
   function drawBar({ name, value }: Figure, line: number): string[] {
     const y = baselineOf(line);
     const label = text(BAR.x - 8, y, 'end muted', name);
-    // A bar shows nothing without a second value.
-    if (value === undefined || figures.length === 1)
+    // A bar shows nothing without a second value, or if all are zero.
+    if (value === undefined || figures.length === 1 || largest === 0)
       return [label, text(BAR.x, y, '', formatValue(value, unit))];
     const width = Math.max(1, Math.round((BAR.width * value) / largest));
     const box = `x="${BAR.x}" y="${y - BAR.height + 2}" width="${width}" height="${BAR.height}"`;
@@ -52,7 +52,7 @@ function drawRow(result: Result, top: number): string[] {
   const style = verdict === 'met' || verdict === 'missed' ? verdict : 'muted';
   return [
     `<line x1="${MARGIN}" x2="${WIDTH - MARGIN}" y1="${top}" y2="${top}"/>`,
-    text(MARGIN, baselineOf(0), 'title', max === undefined ? title : `${title} ↓`),
+    text(MARGIN, baselineOf(0), 'title', unit === '/s' ? title : `${title} ↓`),
     text(MARGIN, baselineOf(1), style, summary.filter(Boolean).join(', ')),
     ...figures.flatMap(drawBar),
   ];

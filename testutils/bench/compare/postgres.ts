@@ -1,9 +1,9 @@
 // The alternative to qed: a PostgreSQL table with jsonb, a primary key and three indexes, and
 // synchronous commits. Requests use the wire protocol directly: COPY and prepared statements.
-import { withPostgres } from '../e2e/examples/postgres-server.ts';
-import { openSocket } from './load.ts';
-import { PAGE_EVENTS, type Store } from './servers.ts';
-import { LABEL_NAMES, textOf } from './workload.ts';
+import { findPostgres, withPostgres } from '../../e2e/examples/postgres-server.ts';
+import { openSocket } from '../load.ts';
+import { PAGE_EVENTS, type Store } from '../servers.ts';
+import { LABEL_NAMES, textOf } from '../workload.ts';
 
 export interface AuditTable extends Store {
   readonly name: string;
@@ -46,7 +46,10 @@ function isComplete(bytes: Buffer): boolean {
   return false;
 }
 
-export function withAuditTable(binaries: string, work: (table: AuditTable) => Promise<void>): Promise<void> {
+/** There is no table if PostgreSQL is not installed. */
+export function withAuditTable(work: (table?: AuditTable) => Promise<void>): Promise<void> {
+  const binaries = findPostgres();
+  if (binaries === undefined) return work();
   return withPostgres(
     binaries,
     ({ url, sql }) => {

@@ -1,0 +1,100 @@
+// Alternates between the systems of a row, and summarises their runs.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { median } from '../../../cmd/cluster/print-status.ts';
+import { type Processes } from '../../e2e/harness/processes.ts';
+import { sendFor } from '../load.ts';
+import { BULK_CONNECTIONS, BULK_EVENTS, type QedOptions, type Store } from '../servers.ts';
+import { nextEvent, nextEvents } from '../workload.ts';
+import { type Figure, type RowId } from './results.ts';
+import { settings } from './settings.ts';
+
+/** Lets the previous run's background work finish. */
+const PAUSE_MS = 100;
+
+/** What a group of rows gets to work with. */
+export interface Bench {
+  readonly processes: Processes;
+  readonly directory: string;
+  /** Measures and reports a row if it is selected. A failure is reported, not thrown. */
+  readonly row: (id: RowId, measure: () => Promise<Figure[]>) => Promise<void>;
+}
+
+/** By name: qed, the reference for the target, and any others. Undefined if not available. */
+export type Sides<Value> = Readonly<Record<string, Value | undefined>>;
+
+export function mapSides<From, To>(sides: Sides<From>, map: (side: From) => To): Sides<To> {
+  return Object.fromEntries(
+    Object.entries(sides).map(([name, side]) => [name, side === undefined ? undefined : map(side)]),
+  );
+}
+
+export const available = <Value>(sides: Sides<Value>): Value[] =>
+  Object.values(sides).filter((side) => side !== undefined);
+
+export async function startBuilds<Started>(start: (name: string, options: QedOptions) => Promise<Started>) {
+  const build = settings.baseline;
+  return {
+    qed: await start('qed', {}),
+    baseline: build === undefined ? undefined : await start('baseline', { build }),
+  };
+}
+
+export function reportFailure(name: string, error: unknown): void {
+  console.error(`${name} failed:`, error);
+  process.exitCode = 1;
+}
+
+/** The order reverses in each round, to cancel drift. A side that fails has no samples. */
+export async function alternate<Side, Sample>(
+  sides: Sides<Side>,
+  run: (side: Side, round: number) => Promise<Sample>,
+): Promise<Sides<Sample[]>> {
+  const samples = { ...mapSides(sides, (): Sample[] => []) };
+  const names = Object.keys(sides);
+  for (let round = 0; round < settings.runs; round++)
+    for (const name of round % 2 ? names.toReversed() : names) {
+      if (!samples[name]) continue;
+      await sleep(PAUSE_MS);
+      try {
+        samples[name].push(await run(sides[name]!, round));
+      } catch (error) {
+        reportFailure(name, error);
+        samples[name] = undefined;
+      }
+    }
+  return samples;
+}
+
+export function medians(samples: Sides<number[]>): Figure[] {
+  return Object.entries(samples).map(([name, values]) =>
+    values ? { name, value: median(values), spread: [Math.min(...values), Math.max(...values)] } : { name },
+  );
+}
+
+export const mediansOf = <Key extends string>(
+  samples: Sides<Record<NoInfer<Key>, number>[]>,
+  key: Key,
+): Figure[] => medians(mapSides(samples, (runs) => runs.map((run) => run[key])));
+
+/** For work that several rows share, and that only a selected row starts. */
+export function shared<Result>(work: () => Promise<Result>): () => Promise<Result> {
+  let result: Promise<Result> | undefined;
+  return () => (result ??= work());
+}
+
+/** Returns the rate that it reached. */
+export type Load = (seconds: number) => Promise<number>;
+
+export async function compareRates(loads: Sides<Load>, warmup = settings.warmup / 5): Promise<Figure[]> {
+  for (const load of available(loads)) await load(warmup);
+  return medians(await alternate(loads, (load) => load(settings.seconds)));
+}
+
+export function singles(store: Store, connections = 64): Load {
+  return (seconds) => sendFor(store, connections, seconds, () => store.single(nextEvent()));
+}
+
+export function bulks(store: Store): Load {
+  const next = () => store.bulk(nextEvents(BULK_EVENTS));
+  return async (seconds) => BULK_EVENTS * (await sendFor(store, BULK_CONNECTIONS, seconds, next));
+}
