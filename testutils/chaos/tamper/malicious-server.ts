@@ -242,7 +242,7 @@ function nodeOf(served: ServedState): Node {
       receipt: none,
       load: (_versions, read) => Promise.resolve().then(read),
       isEvicted: () => false,
-      firstVersion: (eventDigest) => served.log.balloon.hyper.versionOf(eventDigest),
+      firstVersion: () => undefined,
       table: none,
       signed,
       snapshot: (version) => signed(version).signedSnapshot.snapshot,
