@@ -144,7 +144,7 @@ describe('without allowIncomplete', () => {
       client.event(0, selection),
       first(client.list(selection)),
       first(client.export(selection)),
-      first(client.follow({ ...selection, from: 0 })),
+      first(client.search(selection.label ? 'label:a' : '', { from: 0 }).follow()),
     ]);
     for (const result of await Promise.allSettled([...reads, first(client.find('a'))]))
       expect(result).toMatchObject({ reason: { code: 'payload-withheld', kind: 'unavailable' } });
@@ -306,7 +306,7 @@ describe('payloads', () => {
       (await collect(found))[0],
       (await collect(client.list(range)))[0],
       await client.event(1),
-      (await client.follow({ from: 1 }).next()).value,
+      (await client.search('', { from: 1 }).follow().next()).value,
     ]).toMatchObject([event, event, event, event]);
     const request = { now: options.now?.() ?? START, payloadsAsOf: options.payloadsAsOf };
     for (const file of [await found.save(), await collect(client.export(range))] as const)

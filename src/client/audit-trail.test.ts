@@ -85,8 +85,8 @@ it('accepts times as text and a flat list of labels', async () => {
   expect(await all(client.find('all', { since: '2026-09-21', until: '2026-09-21' }))).toHaveLength(3);
   const from = new Date(START + 1000).toISOString();
   expect(await all(client.list({ from, to: '2026-09-21' }))).toEqual(['alice 1', 'bob 2']);
-  for (const label of [undefined, 'all']) {
-    const stream = client.follow({ from, label });
+  for (const query of ['', 'label:all']) {
+    const stream = client.search(query, { since: from }).follow();
     expect((await stream.next()).value).toMatchObject({ text: 'alice 1' });
     await stream.return();
   }
@@ -214,7 +214,7 @@ it('follows the log from the start, retries after errors and stops when aborted'
     noteTrouble();
   };
   const following = (async () => {
-    for await (const { text } of follower.follow({ signal: stop.signal, onError })) {
+    for await (const { text } of follower.search('', { signal: stop.signal }).follow(onError)) {
       seen.push(text!);
       if (text === 'alice 1') isDown = true;
       if (text === 'alice 5') stop.abort();
@@ -309,7 +309,10 @@ it('follows from a time in the future without returning earlier events', async (
       return honest(method, url, ...rest);
     },
   });
-  const { value } = await follower.follow({ from: new Date(START + 2000) }).next();
+  const { value } = await follower
+    .search('', { since: new Date(START + 2000) })
+    .follow()
+    .next();
   expect(value).toMatchObject({ text: 'bob 2' });
 });
 

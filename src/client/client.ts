@@ -51,20 +51,12 @@ import { exportEvents, type ExportOptions } from './export.ts';
 import { tokenScope } from './bound-credential.ts';
 import { type ProofFile } from '../verify/saved/format.ts';
 import { refresh, type FileRequest } from './verify-file.ts';
-import { followSelected, isSelective, listSelected, selectedEvent } from './query-stream.ts';
+import { isSelective, listSelected, selectedEvent } from './query-stream.ts';
 import { type Search, type SearchOptions } from './search/api.ts';
 import { search } from './search/search.ts';
 import { find, type FindOptions, type Found } from './find.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
-import {
-  follow,
-  list,
-  type FollowOptions,
-  type ListOptions,
-  event,
-  type EventFound,
-  type Selection,
-} from './list.ts';
+import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
 import * as NAMES from './option-names.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
 import { tenantName, type Content, type Session, type TenantOption } from './session.ts';
@@ -168,8 +160,6 @@ export interface Client {
   readonly export: (options?: ExportOptions) => AsyncGenerator<string, void>;
   /** Streams a copy of a saved proof that is linked to the current log, after a key is revoked. */
   readonly refresh: (file: ProofFile, request?: FileRequest) => AsyncGenerator<string, void>;
-  /** Streams events as they are logged, in order and without gaps, until aborted. */
-  readonly follow: (options?: FollowOptions) => AsyncGenerator<LoggedEvent, void>;
   readonly incremental: (start: number, end: number) => Promise<Incremental>;
   /** The newest snapshot, or the first one that covers a version. */
   readonly snapshot: (version?: number) => Promise<SnapshotFound>;
@@ -265,8 +255,6 @@ export function createClient(options: ClientOptions): Client {
       (isSelective(session, given) ? listSelected : list)(session, known('list', given, NAMES.LIST)),
     export: (given = {}) => exportEvents(session, known('export', given, NAMES.EXPORT)),
     refresh: (file, request) => refresh(session, file, request),
-    follow: (given = {}) =>
-      (isSelective(session, given) ? followSelected : follow)(session, known('follow', given, NAMES.FOLLOW)),
     incremental: async (start, end) => incremental(session, start, end).then(complete),
     snapshot: async (version) => snapshot(session, version).then(complete),
     event: async (version, given = {}) =>

@@ -74,13 +74,7 @@ export { type FindOptions, type Found, type Proven } from './find.ts';
 export { type ExportOptions } from './export.ts';
 export { parseTrust, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 export { HistoryLostError, type HeadStore } from './verified-head.ts';
-export {
-  type FollowOptions,
-  type ListOptions,
-  type EventFound,
-  type RangeBound,
-  type Selection,
-} from './list.ts';
+export { type ListOptions, type EventFound, type RangeBound, type Selection } from './list.ts';
 export { type ReadFrom } from './transport/node-pool.ts';
 export { type Content, type Event, type TenantOption } from './session.ts';
 export { fetchTransport, type Transport, type TransportResponse } from './transport/transport.ts';

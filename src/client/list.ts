@@ -1,12 +1,10 @@
-// Lists or follows the log in order. Each page is proven as a contiguous range, so no event can be
-// omitted.
-import { LIST_ENTRIES_MAX, type ListDetail } from '../protocol/proofs/list-proof.ts';
+// Lists the log in order. Each page is proven as a contiguous range, so no event can be omitted.
+import { type ListDetail } from '../protocol/proofs/list-proof.ts';
 import { isSize } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { latest } from './proof-requests.ts';
 import {
   conclude,
-  IncompleteError,
   requireComplete,
   rangeCheck,
   type ClientVerdict,
@@ -20,7 +18,7 @@ import { queryContext, runPages, runQuery } from './run-query.ts';
 import { type SavedPart } from './save.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import { type EventPage } from '../verify/queries/query.ts';
-import { listPath, pageQuery, rangeQuery, timeQuery, type Range } from '../verify/queries/range.ts';
+import { pageQuery, rangeQuery, timeQuery, type Range } from '../verify/queries/range.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 import { parseTime } from '../search/time.ts';
@@ -45,27 +43,15 @@ export interface Selection {
   readonly label?: LabelQuery | undefined;
 }
 
-interface StreamOptions extends Selection {
+export interface ListOptions extends Selection {
   /** For the whole log, `entries` needs no read permission. Default: `payloads`. */
   readonly detail?: ListDetail | undefined;
   /** Called with what is verified so far: before each page, or once if the interval is empty. */
   readonly onVerdict?: ((verdict: ClientVerdict) => void) | undefined;
-}
-
-export interface ListOptions extends StreamOptions {
   /** Inclusive lower bound: a version or time. Default: the start of the log. */
   readonly from?: RangeBound | undefined;
   /** Inclusive upper bound: a version or time. Default: the end of the log. */
   readonly to?: RangeBound | undefined;
-}
-
-export interface FollowOptions extends StreamOptions {
-  /** The version or time to start from. Default: the next event. */
-  readonly from?: RangeBound | undefined;
-  /** Aborting ends the stream. */
-  readonly signal?: AbortSignal | undefined;
-  /** Called on each failure to reach the log. The client retries indefinitely. */
-  readonly onError?: ((error: QedError) => void) | undefined;
 }
 
 export interface EventFound extends LoggedEvent, Checked {}
@@ -91,7 +77,7 @@ export async function* list(session: Session, options: ListOptions): AsyncGenera
 }
 
 /** Returns a function that reports the verdict on all the consecutive events passed to it. */
-function createReporter(session: Session, { detail = 'payloads', onVerdict }: StreamOptions) {
+function createReporter(session: Session, { detail = 'payloads', onVerdict }: ListOptions) {
   let [from, to, counts] = [Infinity, -1, countPayloads()];
   return (checks: readonly Check[], events: readonly VerifiedEvent[]): void => {
     from = Math.min(from, events[0]?.version ?? from);
@@ -129,56 +115,6 @@ export async function* listPages(
     yield { ...page, kind: 'range', request: range };
   }
   return range;
-}
-
-/** The long-poll timeout. */
-export const WAIT_S = 20;
-const RETRY_MS = 1_000;
-
-export async function* follow(session: Session, options: FollowOptions): AsyncGenerator<LoggedEvent, void> {
-  const { signal, onError, detail = 'payloads' } = options;
-  const from = readBound(session, options.from, 'since');
-  const report = createReporter(session, options);
-  let next = from === undefined || from instanceof Date ? undefined : from;
-  if (next !== undefined) checkVersion(next);
-  while (!isAborted(signal)) {
-    try {
-      next ??= await startVersion(session, from);
-      const request = { from: next, limit: LIST_ENTRIES_MAX, detail };
-      const query = pageQuery(`${listPath(request)}&wait=${WAIT_S}`, request, queryContext(session));
-      const { result, pinned } = await runQuery(session, query, { waitMs: WAIT_S * 1000, signal });
-      next += result.length;
-      // The search ends too early if it saw an older state, or if the time is in the future.
-      const events = from instanceof Date ? result.filter(({ time }) => time >= from.getTime()) : result;
-      if (events.length > 0) report(pinned.checks, events);
-      for (const one of events) yield asLogged(one, session.trust !== undefined);
-    } catch (error) {
-      if (isAborted(signal)) return;
-      reportRetryable(error, onError);
-      await session.sleep(RETRY_MS, signal);
-    }
-  }
-}
-
-/** Rethrows an error that must end a stream. */
-export function reportRetryable(error: unknown, onError: FollowOptions['onError']): void {
-  if (!(error instanceof QedError) || error instanceof IncompleteError) throw error;
-  if (error.code === 'log-empty') return;
-  if (error.kind !== 'unavailable') throw error;
-  onError?.(error);
-}
-
-export const isAborted = (signal: AbortSignal | undefined): boolean => signal?.aborted === true;
-
-/** Resolves the version at which `follow` starts. */
-export async function startVersion(session: Session, from: Bound | undefined): Promise<number> {
-  try {
-    const pinned = await latest(session);
-    return await firstVersion(session, from ?? pinned.signedSnapshot.snapshot.version + 1, pinned);
-  } catch (error) {
-    if (error instanceof QedError && error.code === 'log-empty') return 0;
-    throw error;
-  }
 }
 
 export function timeOf(date: Date): number {

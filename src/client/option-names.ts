@@ -4,7 +4,7 @@ import { LIST_DETAILS } from '../protocol/proofs/list-proof.ts';
 import { type AddOptions, type BulkOptions } from './append.ts';
 import { type ExportOptions } from './export.ts';
 import { type FindOptions } from './find.ts';
-import { type FollowOptions, type ListOptions, type Selection } from './list.ts';
+import { type ListOptions, type Selection } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';
 import { type SearchOptions } from './search/api.ts';
 import { type SuggestLabelsOptions, type SuggestOptions } from './suggestions.ts';
@@ -62,12 +62,6 @@ export const EXPORT: OptionNames<ExportOptions> = {
   to: true,
   format: FORMATS,
   order: ORDERS,
-};
-export const FOLLOW: OptionNames<FollowOptions> = {
-  ...STREAM,
-  detail: LIST_DETAILS,
-  signal: true,
-  onError: true,
 };
 export const SUGGEST: OptionNames<SuggestOptions> = { limit: true };
 export const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: true };

@@ -1,25 +1,13 @@
-// `list`, `follow` and `event` for a tenant or label. They read chains, because a range of the log
-// also contains the events of other tenants.
+// `list` and `event` for a tenant or label. They read chains, because a range of the log also
+// contains the events of other tenants.
 import { QedError } from '../base/errors.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
 import { conclude, inclusionCheck, requireComplete } from '../verify/checks.ts';
-import {
-  isAborted,
-  readBound,
-  reportRetryable,
-  startVersion,
-  type EventFound,
-  type FollowOptions,
-  type ListOptions,
-  type Selection,
-} from './list.ts';
+import { type EventFound, type ListOptions, type Selection } from './list.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, type QueryOptions, type QueryPage } from './query-pages.ts';
 import { type Session } from './session.ts';
 import { checkVersion } from '../protocol/arguments.ts';
-
-/** A long poll on the log would return for the events of every tenant. */
-const POLL_MS = 1_000;
 
 export function isSelective(session: Session, { tenant = session.tenant, label }: Selection): boolean {
   return tenant !== undefined || label !== undefined;
@@ -78,37 +66,6 @@ export async function* listSelected(
 ): AsyncGenerator<LoggedEvent, void> {
   for await (const { events } of reportedPages(session, options))
     for (const one of events) yield asLogged(one, session.trust !== undefined);
-}
-
-export async function* followSelected(
-  session: Session,
-  options: FollowOptions,
-): AsyncGenerator<LoggedEvent, void> {
-  const { signal, onError } = options;
-  const report = createPageReporter(session, options);
-  let from = readBound(session, options.from, 'since');
-  while (!isAborted(signal)) {
-    try {
-      from ??= await startVersion(session, undefined);
-      for await (const page of selectedPages(session, { ...options, from })) {
-        if (isAborted(signal)) return;
-        if (page.events.length > 0) report(page);
-        for (const one of page.events) yield asLogged(one, session.trust !== undefined);
-        from = resumeAfter(page, from);
-      }
-    } catch (error) {
-      if (isAborted(signal)) return;
-      reportRetryable(error, onError);
-    }
-    await session.sleep(POLL_MS, signal);
-  }
-}
-
-function resumeAfter({ events, run, pinned }: QueryPage, from: number | Date): number | Date {
-  const { version, time } = pinned.signedSnapshot.snapshot;
-  const hasStarted = typeof from === 'number' ? version >= from : time >= from.getTime();
-  const last = run.next || !hasStarted ? events.at(-1)?.version : version;
-  return last === undefined ? from : last + 1;
 }
 
 export async function selectedEvent(

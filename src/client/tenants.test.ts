@@ -90,11 +90,8 @@ it('follows a tenant from before its first event, without gaps or duplicates', a
   });
   await clientOf().add('default');
   const events = await collect(
-    client.follow({
-      signal: stop.signal,
-      onError(error) {
-        throw error;
-      },
+    client.search('', { signal: stop.signal }).follow((error) => {
+      throw error;
     }),
   );
   expect(events.map(({ version }) => version)).toEqual([2, 4, 5]);

@@ -73,7 +73,12 @@ it.each([
   const client = clientWith(apiKey);
   expect(await client.membership({ event: SECRET })).toMatchObject({ exists: true, verified: true });
   await expect(client.event(0)).rejects.toMatchObject({ code });
-  for (const items of [client.list(), client.find('user:alice'), client.follow({ from: 0 }), client.export()])
+  for (const items of [
+    client.list(),
+    client.find('user:alice'),
+    client.search('', { from: 0 }).follow(),
+    client.export(),
+  ])
     await expect(items[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code });
 });
 

@@ -204,10 +204,18 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     truth: (state) => ({ events: eventsOf(state, ({ payload }) => payload?.startsWith('acme') === true) }),
   },
   {
-    operation: 'client.follow',
+    operation: 'client.search',
+    variant: 'follow',
     profiles: ['key'],
     // The first version is found by a request.
-    run: (c) => stream(c, clientOf(c).follow({ from: new Date(SINCE) }), c.log.states.at(-1)!.size - 1),
+    run: (c) =>
+      stream(
+        c,
+        clientOf(c)
+          .search('', { since: new Date(SINCE), system: true })
+          .follow(),
+        c.log.states.at(-1)!.size - 1,
+      ),
     truth: (state) => ({ events: eventsOf(state, ({ time }) => time >= SINCE) }),
   },
   {

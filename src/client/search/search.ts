@@ -2,11 +2,10 @@
 import { QedError } from '../../base/errors.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { Histogram, ValueCounter } from '../../search/folds.ts';
-import { requireComplete } from '../../verify/checks.ts';
+import { IncompleteError, requireComplete } from '../../verify/checks.ts';
 import { asLogged } from '../../verify/logged-event.ts';
 import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
 import { listPath } from '../../verify/queries/range.ts';
-import { isAborted, reportRetryable, startVersion, WAIT_S } from '../list.ts';
 import { proofLines, type SavedPart } from '../save.ts';
 import { deadline, get, type Session } from '../session.ts';
 import { type Match, type Search, type SearchOptions } from './api.ts';
@@ -17,10 +16,13 @@ import { Progress } from './progress.ts';
 import { selectsRange } from './range-source.ts';
 import { readRequest } from './request.ts';
 import { type Source } from './source.ts';
+import { latest as latestSnapshot } from '../proof-requests.ts';
 
 const BUCKETS_DEFAULT = 60;
 const BUCKETS_MAX = 1_000;
 const POLL_MS = 1_000;
+/** The long-poll timeout. */
+const WAIT_S = 20;
 
 export function search(session: Session, text: string, options: SearchOptions): Search {
   const { hash } = session.primitives;
@@ -79,7 +81,7 @@ async function open(session: Session, progress: Progress, wantsEvents: boolean):
 /** Rethrows the error, unless cancellation has caused it. */
 function rethrow(progress: Progress, error: unknown): void {
   const isFinding = error instanceof QedError && error.kind === 'verification';
-  if (isAborted(progress.request.signal) && !isFinding) return;
+  if (progress.request.signal?.aborted && !isFinding) return;
   progress.fail(error);
   throw error;
 }
@@ -171,7 +173,7 @@ async function* follow(
 
   async function* poll(): AsyncGenerator<Match, void> {
     try {
-      if (!isPlaced) progress.from = await startVersion(session, undefined);
+      if (!isPlaced) progress.from = await logSize(session);
       isPlaced = true;
       if (isOver()) return;
       const rest = { ...request, bounds: { ...bounds, from: progress.searched.to + 1 } };
@@ -181,7 +183,7 @@ async function* follow(
       if (source.checks.length === 0) yield* matchesOf(session, source, progress);
       if (!isOver()) await waitForEvents(session, progress);
     } catch (error) {
-      reportRetryable(error, isAborted(signal) ? undefined : onError);
+      reportRetryable(error, signal?.aborted ? undefined : onError);
       await session.sleep(POLL_MS, signal);
     }
   }
@@ -191,6 +193,23 @@ async function* follow(
   } catch (error) {
     rethrow(progress, error);
   }
+}
+
+async function logSize(session: Session): Promise<number> {
+  try {
+    return (await latestSnapshot(session)).signedSnapshot.snapshot.version + 1;
+  } catch (error) {
+    if (error instanceof QedError && error.code === 'log-empty') return 0;
+    throw error;
+  }
+}
+
+/** Rethrows an error that must end a stream. */
+function reportRetryable(error: unknown, onError: ((error: QedError) => void) | undefined): void {
+  if (!(error instanceof QedError) || error instanceof IncompleteError) throw error;
+  if (error.code === 'log-empty') return;
+  if (error.kind !== 'unavailable') throw error;
+  onError?.(error);
 }
 
 /** The response is only a signal. For one tenant, it would also come for the events of others. */
