@@ -1,26 +1,49 @@
 // Formats matches, counts and the verdict of a search.
 import { formatCsvRow } from '../../src/base/csv.ts';
-import { CSV_COLUMNS, csvCells } from '../../src/client/export.ts';
 import { type Match, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventLine, visible } from '../client/print-events.ts';
 import { reportVerdict } from '../client/print.ts';
 import { type Deliver } from './batches.ts';
 import { type Flags } from './flags.ts';
+import { encodeHex } from '../../src/crypto/encoding.ts';
+import { formatPayload } from '../../src/protocol/proofs/listed-entry.ts';
 
 type Format = NonNullable<Flags['format']>;
+
+const CSV_HEADER =
+  'version,time,kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest,eventTime\r';
 
 /** Printing adds the LF of the row's CRLF. */
 const csvLine: typeof formatCsvRow = (cells) => formatCsvRow(cells).slice(0, -1);
 
 export function matchHeader(format: Format): readonly string[] {
-  return format === 'csv' ? [`${CSV_COLUMNS},eventTime\r`] : [];
+  return format === 'csv' ? [CSV_HEADER] : [];
 }
 
 export function matchLine(match: Match, format: Format): string {
   if (format === 'ndjson') return JSON.stringify(match);
-  if (format === 'csv') return csvLine([...csvCells(match), new Date(match.eventTime).toJSON()]);
+  if (format === 'csv') return csvLine(csvCells(match));
   return eventLine({ ...match, time: match.eventTime });
+}
+
+function csvCells(match: Match): readonly (string | number | undefined)[] {
+  const { version, time, kind, writer, tenant, labels, payload, erasure, event, eventDigest } = match;
+  const content = event && formatPayload(event);
+  return [
+    version,
+    new Date(time).toJSON(),
+    kind,
+    writer,
+    tenant,
+    labels && JSON.stringify(labels),
+    payload,
+    erasure?.version,
+    content?.event,
+    content?.eventBase64,
+    encodeHex(eventDigest),
+    new Date(match.eventTime).toJSON(),
+  ];
 }
 
 export function countLines(values: ValueCounts['values'], format: Format): readonly string[] {

@@ -1,9 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createClient } from '../../src/client/index-node.ts';
+import { verifyFile, createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
 import { API_KEY, useMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
+import { parseCsvRow } from '../../testutils/reference/csv.ts';
 
 const withLog = useMemoryServer();
 
@@ -58,6 +59,17 @@ it.each([
     expect(await search(log, line.split(' '))).toEqual({ out, err, exitCode: 0 });
   }),
 );
+
+it('prints rectangular CSV, which is no proof', () =>
+  withLog(async (log) => {
+    const { out } = await search(log, ['help', '--format', 'csv']);
+    const rows = out.trimEnd().split('\r\n').map(parseCsvRow);
+    expect(rows.map((row) => [row?.length, row?.[0], row?.[8]])).toEqual([
+      [12, 'version', 'event'],
+      [12, '4', 'help'],
+    ]);
+    await expect(verifyFile(out, {}, log.vkey)).rejects.toMatchObject({ code: 'bad-request' });
+  }));
 
 it.each([
   ['a b)', /^( +)a b\)\n\1 {3}\^\n +\w/m],

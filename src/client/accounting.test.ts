@@ -143,7 +143,7 @@ describe('without allowIncomplete', () => {
     const reads = [{}, { label: 'a' }].flatMap((selection) => [
       client.event(0, selection),
       first(client.list(selection)),
-      first(client.export(selection)),
+      first(client.search(selection.label ? 'label:a' : '').save()),
       first(client.search(selection.label ? 'label:a' : '', { from: 0 }).follow()),
     ]);
     for (const result of await Promise.allSettled([...reads, first(client.find('a'))]))
@@ -176,7 +176,7 @@ it('does not verify a list, query or export from which label names were removed'
   const client = clientOf({}, { response: strip });
   expect(await codeOfPromise(collect(client.list()))).toBe('header-missing');
   expect(await codeOfPromise(collect(client.find('a')))).toBe('header-missing');
-  const text = (await collect(clientOf().export())).join('');
+  const text = (await collect(clientOf().search('').save())).join('');
   expect(verifySaved(text, {}, trust())).toMatchObject({ eventCount: 1 });
   expect(await codeOfPromise(verifyFile(editPages(text, strip), {}, trust(), NATIVE))).toBe('header-missing');
 });
@@ -252,13 +252,12 @@ describe('tenants', () => {
   });
 
   it('are exported without the secret', async () => {
-    const text = (await collect(clientOf().export())).join('');
+    const text = (await collect(clientOf().search('').save())).join('');
     expect(verifySaved(text, {}, trust())).toMatchObject({
       eventCount: 4,
       payloads: { present: 3, withheld: 0 },
     });
-    const csv = (await collect(clientOf().export({ format: 'csv' }))).join('');
-    expect(readableText(text) + csv).not.toContain(encodeHex(api.node.reader.view.tenantSecret!));
+    expect(readableText(text)).not.toContain(encodeHex(api.node.reader.view.tenantSecret!));
   });
 
   it('cannot be proven empty with the key in a file', async () => {
@@ -308,17 +307,24 @@ describe('payloads', () => {
       await client.event(1),
       (await client.search('', { from: 1 }).follow().next()).value,
     ]).toMatchObject([event, event, event, event]);
+    const saving = client.search('', { from: 1, to: 2 });
     const request = { now: options.now?.() ?? START, payloadsAsOf: options.payloadsAsOf };
-    for (const file of [await found.save(), await collect(client.export(range))] as const)
+    for (const file of [await found.save(), await collect(saving.save())] as const)
       verdicts.push((await verifyFile(file, { ...request, allowIncomplete: true }, trust(), NATIVE)).verdict);
-    expect([found.verdict, ...verdicts]).toMatchObject(new Array(5).fill(verdict));
+    expect([found.verdict, saving.status.verdict, ...verdicts]).toMatchObject(new Array(5).fill(verdict));
   });
 
   it('cannot be called erased without an erasure that names them', async () => {
     expect(await codeOfPromise(collect(clientOf({}, { response: replace(',"erasedBy":3') }).find('a')))).toBe(
       'erasure-mismatch',
     );
-    const text = (await collect(clientOf({}, { response: replace('') }).export())).join('');
+    const text = (
+      await collect(
+        clientOf({}, { response: replace('') })
+          .search('')
+          .save(),
+      )
+    ).join('');
     const verify = (file: string) => codeOfPromise(verifyFile(file, { now: START }, trust(), NATIVE));
     const adding = (member: string) =>
       editPages(text, (page) => page.replace('{"version":1,', `$&${member},`));

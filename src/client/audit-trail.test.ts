@@ -7,7 +7,6 @@ import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
-import { parseCsvRow } from '../../testutils/reference/csv.ts';
 import { type LoggedEvent } from '../verify/logged-event.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 import { PRESETS } from '../features/label-rules/presets.ts';
@@ -253,7 +252,7 @@ describe('an export', () => {
 
   async function exported(part: { from?: number; to?: number } = {}): Promise<string> {
     let text = '';
-    for await (const piece of clientOf().export(part)) text += piece;
+    for await (const piece of clientOf().search('', part).save()) text += piece;
     return text;
   }
   const verify = (text: string, pieces = 1000) =>
@@ -328,23 +327,6 @@ it('rejects an append response without a receipt', async () => {
   });
   expect(await codeOfPromise(client.add('a'))).toBe('proof-malformed');
   expect(await codeOfPromise(clientOf({ sendEvents: false }).add('b'))).toBe('accepted');
-});
-
-it('exports rectangular CSV with one row per entry, and no proof', async () => {
-  await open();
-  const client = clientOf();
-  await client.addBulk(['a', 'b;=1+1']);
-  let text = '';
-  for await (const piece of client.export({ format: 'csv' })) text += piece;
-  const rows = text.trimEnd().split('\r\n').map(parseCsvRow);
-  expect(rows.map((row) => [row?.length, row?.[0], row?.[8]])).toEqual([
-    [11, 'version', 'event'],
-    [11, '0', 'a'],
-    [11, '1', 'b;=1+1'],
-  ]);
-  expect(text).toContain(`"b;'=1+1"`);
-  const trust = { log: api.node.identity.signer.verifier };
-  expect(await codeOfPromise(verifyFile(text, {}, trust))).toBe('bad-request');
 });
 
 it('reports removed payloads', async () => {

@@ -81,7 +81,7 @@ beforeAll(async () => {
     snapshot: await (await client.snapshot()).save(),
     incremental: await (await client.incremental(0, 2)).save(),
     label: await found.save(),
-    range: (await collect(client.export())).join(''),
+    range: (await collect(client.search('').save())).join(''),
     matches: (await collect(client.search('paid').save())).join(''),
     'tlog-proof': await membership.saveTlogProof(),
   };

@@ -47,7 +47,6 @@ import {
 import { membership, memberships } from './membership.ts';
 import { createCaller } from './transport/request-retry.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
-import { exportEvents, type ExportOptions } from './export.ts';
 import { tokenScope } from './bound-credential.ts';
 import { type ProofFile } from '../verify/saved/format.ts';
 import { refresh, type FileRequest } from './verify-file.ts';
@@ -156,8 +155,6 @@ export interface Client {
   readonly find: (query: LabelQuery, options?: FindOptions) => Found;
   /** The events in a range, in log order. */
   readonly list: (options?: ListOptions) => AsyncGenerator<LoggedEvent, void>;
-  /** Streams a range as a saved proof, which `verifyFile` checks offline, or as CSV. */
-  readonly export: (options?: ExportOptions) => AsyncGenerator<string, void>;
   /** Streams a copy of a saved proof that is linked to the current log, after a key is revoked. */
   readonly refresh: (file: ProofFile, request?: FileRequest) => AsyncGenerator<string, void>;
   readonly incremental: (start: number, end: number) => Promise<Incremental>;
@@ -253,7 +250,6 @@ export function createClient(options: ClientOptions): Client {
     find: (query, given) => find(session, copyArgument(query), known('find', given, NAMES.FIND)),
     list: (given = {}) =>
       (isSelective(session, given) ? listSelected : list)(session, known('list', given, NAMES.LIST)),
-    export: (given = {}) => exportEvents(session, known('export', given, NAMES.EXPORT)),
     refresh: (file, request) => refresh(session, file, request),
     incremental: async (start, end) => incremental(session, start, end).then(complete),
     snapshot: async (version) => snapshot(session, version).then(complete),

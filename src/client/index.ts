@@ -71,7 +71,6 @@ export { falseLink, splitView, type Evidence, type FalseLink } from '../verify/e
 export { verifyEvidence, type CheckedEvidence } from '../verify/evidence/verify.ts';
 export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 export { type FindOptions, type Found, type Proven } from './find.ts';
-export { type ExportOptions } from './export.ts';
 export { parseTrust, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 export { HistoryLostError, type HeadStore } from './verified-head.ts';
 export { type ListOptions, type EventFound, type RangeBound, type Selection } from './list.ts';

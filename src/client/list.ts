@@ -15,10 +15,8 @@ import {
 import { type AcceptedSnapshot, type Session, type TenantOption } from './session.ts';
 import { countPayloads, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import { queryContext, runPages, runQuery } from './run-query.ts';
-import { type SavedPart } from './save.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
-import { type EventPage } from '../verify/queries/query.ts';
-import { pageQuery, rangeQuery, timeQuery, type Range } from '../verify/queries/range.ts';
+import { pageQuery, rangeQuery, timeQuery } from '../verify/queries/range.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 import { parseTime } from '../search/time.ts';
@@ -71,11 +69,6 @@ export async function event(session: Session, version: number): Promise<EventFou
   return Object.assign(asLogged(found, true), conclude(session, ['event', 'payloads'], results));
 }
 
-export async function* list(session: Session, options: ListOptions): AsyncGenerator<LoggedEvent, void> {
-  for await (const { events } of listPages(session, options))
-    for (const one of events) yield asLogged(one, session.trust !== undefined);
-}
-
 /** Returns a function that reports the verdict on all the consecutive events passed to it. */
 function createReporter(session: Session, { detail = 'payloads', onVerdict }: ListOptions) {
   let [from, to, counts] = [Infinity, -1, countPayloads()];
@@ -93,11 +86,8 @@ function createReporter(session: Session, { detail = 'payloads', onVerdict }: Li
   };
 }
 
-/** Yields pages that are all proven in the latest snapshot at the time of the call. */
-export async function* listPages(
-  session: Session,
-  options: ListOptions,
-): AsyncGenerator<EventPage & SavedPart, Range> {
+/** All events are proven in the latest snapshot at the time of the call. */
+export async function* list(session: Session, options: ListOptions): AsyncGenerator<LoggedEvent, void> {
   const { detail = 'payloads' } = options;
   const [from = 0, to] = [readBound(session, options.from, 'since'), readBound(session, options.to, 'until')];
   checkInterval(from, to);
@@ -112,9 +102,8 @@ export async function* listPages(
   const query = rangeQuery(range, detail, { ...queryContext(session), snapshot });
   for await (const page of runPages(session, query, { pinned })) {
     report(pinned.checks, page.events);
-    yield { ...page, kind: 'range', request: range };
+    for (const one of page.events) yield asLogged(one, session.trust !== undefined);
   }
-  return range;
 }
 
 export function timeOf(date: Date): number {

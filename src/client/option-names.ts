@@ -2,7 +2,6 @@
 import { SWITCH, type OptionNames } from '../base/options.ts';
 import { LIST_DETAILS } from '../protocol/proofs/list-proof.ts';
 import { type AddOptions, type BulkOptions } from './append.ts';
-import { type ExportOptions } from './export.ts';
 import { type FindOptions } from './find.ts';
 import { type ListOptions, type Selection } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';
@@ -11,7 +10,6 @@ import { type SuggestLabelsOptions, type SuggestOptions } from './suggestions.ts
 import { type ViewerTokenOptions } from './viewer-token.ts';
 
 const ORDERS = ['asc', 'desc'];
-const FORMATS = ['ndjson', 'csv'];
 
 export const ADD: OptionNames<AddOptions> = {
   idempotencyKey: true,
@@ -46,22 +44,12 @@ export const SEARCH: OptionNames<SearchOptions> = {
   signal: true,
   onProgress: true,
 };
-const STREAM = {
-  tenant: true,
-  label: true,
+export const LIST: OptionNames<ListOptions> = {
+  ...EVENT,
   onVerdict: true,
   from: true,
-} as const;
-export const LIST: OptionNames<ListOptions> = {
-  ...STREAM,
   to: true,
   detail: LIST_DETAILS,
-};
-export const EXPORT: OptionNames<ExportOptions> = {
-  ...STREAM,
-  to: true,
-  format: FORMATS,
-  order: ORDERS,
 };
 export const SUGGEST: OptionNames<SuggestOptions> = { limit: true };
 export const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: true };

@@ -5,7 +5,7 @@ import { countPayloads } from '../protocol/proofs/payloads.ts';
 import { conclude, inclusionCheck, requireComplete } from '../verify/checks.ts';
 import { type EventFound, type ListOptions, type Selection } from './list.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
-import { queryPages, type QueryOptions, type QueryPage } from './query-pages.ts';
+import { queryPages, type QueryPage } from './query-pages.ts';
 import { type Session } from './session.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
@@ -15,29 +15,25 @@ export function isSelective(session: Session, { tenant = session.tenant, label }
 
 function selectedPages(
   session: Session,
-  {
-    label = [],
-    tenant,
-    from,
-    to,
-    detail = 'payloads',
-    order = 'asc',
-  }: ListOptions & Pick<QueryOptions, 'order'>,
+  { label = [], tenant, from, to, detail = 'payloads' }: ListOptions,
 ): AsyncGenerator<QueryPage, void> {
   return queryPages(session, label, {
     tenant,
     since: from,
     until: to,
-    order,
+    order: 'asc',
     digestsOnly: detail !== 'payloads',
   });
 }
 
-/** Returns a function that reports the verdict on all the pages passed to it. */
-function createPageReporter(session: Session, { detail = 'payloads', onVerdict }: ListOptions) {
+export async function* listSelected(
+  session: Session,
+  options: ListOptions,
+): AsyncGenerator<LoggedEvent, void> {
+  const { detail = 'payloads', onVerdict } = options;
   let counts = countPayloads();
-  return ({ events, pinned, run }: QueryPage): void => {
-    if (events.length === 0 && run.next) return;
+  for await (const { events, pinned, run } of selectedPages(session, options)) {
+    if (events.length === 0 && run.next) continue;
     counts = countPayloads(events, counts);
     const results = [...pinned.checks, run.check()];
     const { verdict } =
@@ -46,26 +42,8 @@ function createPageReporter(session: Session, { detail = 'payloads', onVerdict }
         : conclude(session, ['label'], results, ['payloads']);
     onVerdict?.(verdict);
     requireComplete(session, verdict.checks);
-  };
-}
-
-export async function* reportedPages(
-  session: Session,
-  options: ListOptions,
-): AsyncGenerator<QueryPage, void> {
-  const report = createPageReporter(session, options);
-  for await (const page of selectedPages(session, options)) {
-    report(page);
-    yield page;
-  }
-}
-
-export async function* listSelected(
-  session: Session,
-  options: ListOptions,
-): AsyncGenerator<LoggedEvent, void> {
-  for await (const { events } of reportedPages(session, options))
     for (const one of events) yield asLogged(one, session.trust !== undefined);
+  }
 }
 
 export async function selectedEvent(

@@ -111,7 +111,8 @@ it('verifies the export of a query only if it is whole', async () => {
     verifyFile(parts, expected, trust(), NATIVE).then(({ content }) => content);
   const tenant = await client.tenantKey('acme');
   const query = { tenant, label: [['a'], ['b']] };
-  const [all, some] = [await collect(client.export()), await collect(client.export(query))];
+  const save = (text: string) => collect(client.search(text, { order: 'asc' }).save());
+  const [all, some] = [await save(''), await save('label:a label:b')];
   expect(await verify(all, { tenant })).toMatchObject({ eventCount: 212, from: 0, to: 212 });
   expect(await verify(some, query)).toMatchObject({ eventCount: 2 });
   const rejected = [

@@ -24,7 +24,7 @@ export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
 
 export interface Log extends Pick<
   Client,
-  'record' | 'add' | 'addBulk' | 'find' | 'list' | 'export' | 'membership' | 'incremental' | 'snapshot'
+  'record' | 'add' | 'addBulk' | 'find' | 'list' | 'search' | 'membership' | 'incremental' | 'snapshot'
 > {
   /** The key that verifies the log's proofs. */
   readonly vkey: string;
@@ -112,7 +112,7 @@ async function startLog({ path, origin, privateKey, passphrase, allowIncomplete 
     addBulk: whileOpen(client.addBulk),
     find: client.find,
     list: client.list,
-    export: client.export,
+    search: client.search,
     membership: client.membership,
     incremental: client.incremental,
     snapshot: client.snapshot,

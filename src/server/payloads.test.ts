@@ -77,7 +77,7 @@ it.each([
     client.list(),
     client.find('user:alice'),
     client.search('', { from: 0 }).follow(),
-    client.export(),
+    client.search('').save(),
   ])
     await expect(items[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code });
 });

@@ -219,14 +219,14 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     truth: (state) => ({ events: eventsOf(state, ({ time }) => time >= SINCE) }),
   },
   {
-    operation: 'client.export',
+    operation: 'client.search',
+    variant: 'save',
     profiles: ['key'],
     async run(c) {
       let text = '';
-      let status = '';
-      for await (const piece of clientOf(c).export({ onVerdict: (verdict) => ({ status } = verdict) }))
-        text += piece;
-      if (status !== 'verified') return undefined;
+      const all = clientOf(c).search('');
+      for await (const piece of all.save()) text += piece;
+      if (!all.status.verified) return undefined;
       const verifying = verifyFile(text, { now: NOW }, c.log.vkey, primitives);
       return {
         events: exportedEvents(text),

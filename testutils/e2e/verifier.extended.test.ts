@@ -2,8 +2,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { editPages, readableText } from '../reference/compact.ts';
-import { createClient, type Client } from '../../src/client/client.ts';
-import { type ExportOptions } from '../../src/client/export.ts';
+import { createClient } from '../../src/client/client.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { ROOT } from '../project/sources.ts';
 import { signedLog } from '../fixtures/signed-log.ts';
@@ -12,13 +11,14 @@ import { digestOf } from '../reference/balloon.ts';
 import { withPageAt } from './browser.ts';
 import { collectPageErrors, describeInBrowser, findA11yViolations, builtConsole } from './pages.ts';
 import { linesOf } from '../fixtures/saved-proof.ts';
+import { type Search } from '../../src/client/search/api.ts';
 
 const HOSTILE = '<img src=x onerror=alert(1)>';
 const FAILED = 'Verification failed: do not trust this file';
 
-async function exported(client: Client, options: ExportOptions): Promise<string> {
+async function exported(search: Search): Promise<string> {
   let text = '';
-  for await (const part of client.export(options)) text += part;
+  for await (const part of search.save()) text += part;
   return text;
 }
 
@@ -32,8 +32,8 @@ describeInBrowser((browserPath) => {
           tenant: 'acme',
           labels: [['alice', 'pay'], ['bob', 'pay'], ['alice', 'pay'], [HOSTILE]],
         });
-        const selection = { tenant: 'acme', label: [['alice'], ['pay']], from: new Date(1e12) };
-        const honest = await exported(client, selection);
+        const selection = { tenant: 'acme', since: new Date(1e12), order: 'asc' } as const;
+        const honest = await exported(client.search('label:alice label:pay', selection));
         const limited = client.find(HOSTILE, { tenant: 'acme', limit: 1, keepProof: true });
         for await (const event of limited) expect(event.text).toBe(HOSTILE);
         const proof = await (await client.membership('plain')).save();
@@ -118,7 +118,7 @@ describeInBrowser((browserPath) => {
           await choose('Version,Time\r\n');
           await expectTitle('The file could not be verified');
 
-          await choose(await exported(client, {}));
+          await choose(await exported(client.search('')));
           expect(await expectTitle('Verified: 7 events')).toContain('Every entry of the log');
           await choose(proof);
           await expectTitle('Verified: Logged at version 0');

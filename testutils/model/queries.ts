@@ -178,7 +178,7 @@ async function memberships({ random, model }: Context, client: Client): Promise<
 async function exportRange(context: Context, client: Client): Promise<void> {
   const [from, to] = randomInterval(context, context.model.events.length);
   const expected = context.model.events.slice(from, to + 1);
-  const { content } = await verifyFile(client.export({ from, to }), {}, client.trust!, NATIVE);
+  const { content } = await verifyFile(client.search('', { from, to }).save(), {}, client.trust!, NATIVE);
   assert.ok(content.kind === 'range');
   assert.deepEqual(
     [content.eventCount, content.payloads.erased],

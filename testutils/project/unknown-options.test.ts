@@ -33,7 +33,6 @@ it.each<[string, () => unknown]>([
   ['the query of memberships', () => client.memberships({ eventDigests: [eventDigest], ...extra })],
   ['find', () => client.find('label', extra)],
   ['list', () => client.list(extra)],
-  ['export', () => client.export(extra)],
   ['search', () => client.search('', extra)],
   ['event', () => client.event(0, extra)],
   ['createViewerToken', () => client.createViewerToken(extra)],
@@ -79,8 +78,7 @@ it.each<[string, () => unknown]>([
   ['a date in place of options', () => client.find('label', untyped(new Date()))],
   ['an event together with a digest', () => client.membership({ event: 'event', eventDigest })],
   ['one string as the tenants of a batch', () => client.addBulk(['a', 'b'], { tenants: untyped('hr') })],
-  ['an unknown format', () => client.export({ format: untyped('CSV') })],
-  ['an unknown order', () => client.export({ order: untyped('DESC') })],
+  ['an unknown order', () => client.search('', { order: untyped('DESC') })],
   ['an unknown detail', () => client.list({ label: 'label', detail: untyped('payload') })],
   [
     'a hidden option',

@@ -47,7 +47,7 @@ it('presents neither a query export as the whole log, nor a count as an empty re
     const client = createClient({ endpoints: ['http://localhost'], discover: false, trust, transport });
     await client.addBulk(['kept', 'omitted'], { labels: [['a'], ['b']] });
     let text = '';
-    for await (const part of client.export({ label: 'a' })) text += part;
+    for await (const part of client.search('label:a').save()) text += part;
     expect((await check(text, undefined, trust)).detail).toMatch(
       /^The file covers this query and no other: all events labelled "a"/,
     );
