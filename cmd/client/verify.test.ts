@@ -8,6 +8,7 @@ import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { addClient } from './client.ts';
+import { treeOf } from '../../src/client/save.ts';
 
 function logOf(events: string, seed: number) {
   const log = logTransport({ seed, origin: `example.org/log/${seed}` });
@@ -20,7 +21,7 @@ function logOf(events: string, seed: number) {
 
 const current = logOf('abcde', 2);
 const old = logOf('abc', 1);
-const cut = await old.client.checkpoint();
+const cut = treeOf(await old.client.snapshot());
 const [honest, forged] = [
   await logOf('ab', 1).client.membership('b'),
   await logOf('xb', 1).client.membership('b'),

@@ -106,8 +106,6 @@ describe('an honest log', () => {
     expect(await client.incremental(0, 3)).toMatchObject({ start: 0, end: 3, verified: true });
     expect((await client.snapshot()).snapshot.version).toBe(4);
     expect((await client.snapshot(2)).snapshot.version).toBe(3);
-    expect(await client.checkpoint()).toMatchObject({ size: 5, verified: true });
-    expect(await client.health()).toMatchObject({ ready: true });
     expect((await client.info()).vkey).toBe(log.vkey);
     expect((await client.head())?.snapshot.version).toBe(4);
   });
@@ -120,7 +118,6 @@ describe('an honest log', () => {
     expect((await client.membership({ event: 'a' })).verified).toBe(false);
     expect((await client.incremental(0, 1)).verified).toBe(false);
     expect((await client.snapshot()).verified).toBe(false);
-    expect((await client.checkpoint()).verified).toBe(false);
     expect(await client.head()).toBeUndefined();
   });
 
@@ -213,13 +210,6 @@ describe('an honest log', () => {
     expect(await codeWith({ eventDigest: encodeHex(digestOf('b')) })).toBe('history-mismatch');
     expect(await codeWith({ event: 'c' })).toBe('payload-mismatch');
     expect(await codeWith({ time: 1 })).toBe('history-mismatch');
-  });
-
-  it('returns the health response of a node that is not ready', async () => {
-    const log = logTransport();
-    const unready: Step = () => Promise.resolve(jsonResponse(503, { status: 'not ready', reason: 'full' }));
-    const client = clientOf(log, { transport: scripted(log, unready) });
-    expect(await client.health()).toEqual({ ready: false, body: '{"status":"not ready","reason":"full"}' });
   });
 
   it('reports a version that does not exist yet', async () => {
@@ -579,7 +569,6 @@ describe('a malicious log', () => {
 
   it.each<[string, (client: Client) => Promise<unknown>]>([
     ['a snapshot', (client) => client.snapshot()],
-    ['a checkpoint', (client) => client.checkpoint()],
     ['a membership', (client) => client.membership('event 0')],
   ])('cannot roll back, fork, appear empty or freeze in a request for %s', async (_what, query) => {
     const log = grown();

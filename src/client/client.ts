@@ -29,13 +29,9 @@ import { requireComplete, type Checked } from '../verify/checks.ts';
 import { createCoalescer } from './transport/coalesce.ts';
 import { type Info } from './responses.ts';
 import {
-  checkpoint,
-  health,
   incremental,
   info,
   snapshot,
-  type CheckpointFound,
-  type Health,
   type Incremental,
   type Membership,
   type MembershipQuery,
@@ -172,8 +168,6 @@ export interface Client {
   readonly info: () => Promise<Info>;
   /** Creates a short-lived read token and a console link for one tenant, or one label in it. */
   readonly createViewerToken: (options?: ViewerTokenOptions) => Promise<ViewerToken>;
-  readonly checkpoint: () => Promise<CheckpointFound>;
-  readonly health: () => Promise<Health>;
   /**
    * The trust configuration, also usable for files: `verifyFile(file, {}, client.trust)`.
    * Undefined if verification is disabled.
@@ -275,8 +269,6 @@ export function createClient(options: ClientOptions): Client {
         options.endpoints[0]!,
         known('createViewerToken', given, NAMES.VIEWER_TOKEN),
       ),
-    checkpoint: () => checkpoint(session).then(complete),
-    health: () => health(session),
     trust: session.trust,
     head: async () => session.head?.signedSnapshot(),
   };

@@ -56,11 +56,9 @@ export { type Added, type AddedBulk, type AddOptions, type BulkOptions } from '.
 export { type SuggestLabelsOptions, type SuggestOptions } from './suggestions.ts';
 export { type Info } from './responses.ts';
 export {
-  type CheckpointFound,
   type EventsQuery,
   type Memberships,
   type TenantReadOptions,
-  type Health,
   type Incremental,
   type Membership,
   type MembershipQuery,

@@ -8,7 +8,7 @@ import {
   type SignedSnapshot,
 } from '../protocol/proofs/proof.ts';
 import { verifyIncremental } from '../protocol/proofs/verify.ts';
-import { decodeUtf8, encodeHex } from '../crypto/encoding.ts';
+import { encodeHex } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions } from '../base/options.ts';
 import { readInfo, type Info } from './responses.ts';
@@ -89,21 +89,9 @@ export interface Incremental extends Checked, Savable {
 
 export interface SnapshotFound extends SignedSnapshot, Checked, Savable {}
 
-export interface CheckpointFound extends Checked {
-  readonly checkpoint: string;
-  readonly size: number;
-  readonly root: Uint8Array;
-}
-
 export interface TenantReadOptions {
   /** Default: the tenant of the client. */
   readonly tenant?: TenantOption | undefined;
-}
-
-export interface Health {
-  readonly ready: boolean;
-  /** The response body. */
-  readonly body: string;
 }
 
 export async function fetchMembership(
@@ -226,23 +214,8 @@ async function fetchVerified(
   return acceptSnapshot(session, signed, since, until);
 }
 
-/**
- * The checkpoint of the latest snapshot. Avoids `GET /checkpoint`: the last published checkpoint
- * can be older than the client's head, and would look like a rollback.
- */
-export async function checkpoint(session: Session): Promise<CheckpointFound> {
-  const { snapshot: newest, checkpoint: note, verified, verdict } = await snapshot(session);
-  return { checkpoint: note, size: newest.version + 1, root: newest.historyDigest, verified, verdict };
-}
-
 export async function info(session: Session): Promise<Info> {
   return readInfo(await session.caller.callJson(get('/info'), deadline(session)));
-}
-
-export async function health(session: Session): Promise<Health> {
-  const request = { ...get('/healthcheck'), once: true };
-  const { status, bytes } = await session.caller.call(request, deadline(session));
-  return { ready: status === 200, body: (decodeUtf8(bytes) ?? '').slice(0, 1_000) };
 }
 
 export type EventsQuery = readonly Content[] | { readonly eventDigests: readonly Uint8Array[] };

@@ -54,12 +54,16 @@ it('sends only the secret of a bound credential, and rejects a truncated one', a
   expect(parseBoundCredential('a~local~key')).toEqual({ secret: 'a~local~key' });
   expect(() => clientOf({ apiKey: apiKey.slice(0, -1) })).toThrow('malformed');
   expect(() => clientOf({ apiKey, tenant: 'other' })).toThrow('is bound to');
-  const { body } = await clientOf({
+  const { nodeId } = await clientOf({
     apiKey,
     transport: (_method, _url, headers) =>
-      Promise.resolve({ status: 200, headers, bytes: encodeUtf8(headers['api-key']!) }),
-  }).health();
-  expect(body).toBe(secret);
+      Promise.resolve({
+        status: 200,
+        headers: { 'content-type': 'application/json' },
+        bytes: encodeUtf8(JSON.stringify({ nodeId: headers['api-key'] })),
+      }),
+  }).info();
+  expect(nodeId).toBe(secret);
 });
 
 it('proves a tenant empty until the log has a tenant secret', async () => {

@@ -22,7 +22,6 @@ const MANAGEMENT = [
 const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
   'claims no verification': [
     'client.info',
-    'client.health',
     'client.suggestLabels',
     'client.suggestTenants',
     ...commands('client info', 'generate', 'version', 'completion', ...MANAGEMENT),

@@ -263,12 +263,6 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     truth: () => [true],
   },
   {
-    operation: 'client.checkpoint',
-    profiles: ['fresh'],
-    run: (c) => ifVerified(clientOf(c).checkpoint(), ({ size, root }) => ({ size, root: encodeHex(root) })),
-    truth: headOf,
-  },
-  {
     operation: 'client.head',
     profiles: ['pinned'],
     async run(c) {

@@ -200,6 +200,6 @@ async function policy({ random, model }: Context, client: Client): Promise<void>
 async function head({ random, model }: Context, client: Client): Promise<void> {
   const size = model.events.length;
   const start = random.below(size);
-  assert.equal((await client.checkpoint()).size, size);
+  assert.equal((await client.snapshot()).snapshot.version, size - 1);
   assert.ok((await client.incremental(start, size - 1)).verified);
 }
