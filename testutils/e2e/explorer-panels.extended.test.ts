@@ -121,11 +121,6 @@ describeInBrowser((browserPath) => {
         expect((await verifyFile([text], {}, client.trust!)).verified).toBe(true);
         await waitForText(page, 'Exported 301 events');
         expect(await findA11yViolations(page)).toEqual([]);
-        await press('Printable report');
-        await waitForText(page, '301 events, verified, none missing');
-        expect(await page.locator('.explorer').isVisible()).toBe(false);
-        expect(await page.locator('.report tbody tr').count()).toBe(301);
-        await press('Back to the events');
 
         let downloads = 0;
         page.on('download', () => downloads++);

@@ -134,7 +134,7 @@ export function Explorer(props: ExplorerProps) {
               <button type="button" aria-pressed={showsFields} onClick={() => setShowsFields(!showsFields)}>
                 Fields
               </button>
-              {!failure && <ExportMenu {...shared} client={client} utc={utc} />}
+              {!failure && <ExportMenu {...shared} client={client} />}
             </div>
           </div>
         )}

@@ -5,23 +5,20 @@ import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
 import { formatVkey } from '../../../crypto/vkey.ts';
 import { ErrorNotice, Note, saveAs, sentence } from '../../console/components.tsx';
-import { formatCount, formatNumber } from '../../console/format.ts';
+import { formatCount } from '../../console/format.ts';
 import { asQedError } from '../../console/hooks.tsx';
-import { gapsOf, REPORT_EVENTS_MAX, type ExportRequest, type ExportFile } from './exports.ts';
-import { showReport } from './report.tsx';
+import { gapsOf, type ExportRequest, type ExportFile } from './exports.ts';
 import { type Progress, type RunJob } from '../worker/jobs.ts';
 
 interface Props extends ExportRequest {
   readonly client: Client;
   readonly runJob: RunJob;
-  readonly utc: boolean;
   readonly onVerdict: (verdict: ClientVerdict) => void;
 }
 
 const FORMATS = [
   ['verifiable', 'Verifiable file', 'All matches with their proofs, for an auditor'],
   ['csv', 'CSV', 'All matches, for a spreadsheet; no proofs'],
-  ['report', 'Printable report', `Up to ${formatNumber(REPORT_EVENTS_MAX)} matches, with the checks`],
 ] as const;
 type Format = (typeof FORMATS)[number][0];
 
@@ -38,7 +35,7 @@ export function ExportMenu(props: Props) {
   return <Menu key={JSON.stringify(props.query)} {...props} />;
 }
 
-function Menu({ client, runJob, query, columns, utc, onVerdict }: Props) {
+function Menu({ client, runJob, query, columns, onVerdict }: Props) {
   const [isOpen, setOpen] = useState(false);
   const [{ format, progress, file, error }, setState] = useState<State>({});
   const running = useRef<AbortController | undefined>(undefined);
@@ -67,15 +64,6 @@ function Menu({ client, runJob, query, columns, utc, onVerdict }: Props) {
     ];
     setState({ progress: 0 });
     try {
-      if (chosen === 'report') {
-        const report = await runJob('loadReport', request, control);
-        signal.throwIfAborted();
-        onVerdict(report.status.verdict);
-        setState({});
-        setOpen(false);
-        showReport({ ...request, ...report, origin: client.trust?.log.name, utc }, focus);
-        return;
-      }
       const result = await runJob(chosen === 'csv' ? 'exportCsv' : 'exportVerifiable', request, control);
       signal.throwIfAborted();
       onVerdict(result.status.verdict);

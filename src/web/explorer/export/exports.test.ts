@@ -6,7 +6,7 @@ import { verifyFile } from '../../../client/verify-file.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../crypto/encoding.ts';
 import { proveEvent } from '../detail/event-proof.ts';
 import { ALL_EVENTS } from '../query.ts';
-import { exportCsv, exportVerifiable, loadReport, REPORT_EVENTS_MAX } from './exports.ts';
+import { exportCsv, exportVerifiable } from './exports.ts';
 import { readable } from '../../../../testutils/reference/compact.ts';
 
 let api: TestApi;
@@ -33,9 +33,7 @@ function jobOf(label: string, edit = (events: object[]) => events) {
 beforeAll(async () => {
   api = await openTestApi({ storeEvents: true });
   const [client] = jobOf('');
-  await client.addBulk(['=1+1', 'second'], { labels: [['few', 'many'], ['few']] });
-  const events = Array.from({ length: REPORT_EVENTS_MAX }, (_, i) => `event ${i}`);
-  await client.addBulk(events, { labels: events.map(() => ['many']) });
+  await client.addBulk(['=1+1', 'second'], { labels: [['few'], ['few']] });
 });
 afterAll(() => api.close());
 
@@ -61,26 +59,13 @@ it('marks a result with a withheld payload as incomplete', async () => {
   expect((await verifyFile(parts, { allowIncomplete: true }, job[0].trust!)).verdict.status).toBe(
     'incomplete',
   );
-  const { status, events } = await loadReport(...job);
-  expect(status.verdict.status).toBe('incomplete');
-  expect((await proveEvent(job[0], job[1].query, events[0]!)).verdict.status).toBe('incomplete');
+  const event = await job[0].event(1);
+  expect((await proveEvent(job[0], job[1].query, event)).verdict.status).toBe('incomplete');
 });
 
 it('yields nothing if an event is dropped', async () => {
-  for (const run of [exportCsv, exportVerifiable, loadReport])
+  for (const run of [exportCsv, exportVerifiable])
     await expect(run(...jobOf('few', (events) => events.slice(1)))).rejects.toMatchObject({
       kind: 'verification',
     });
-});
-
-it('says when a report omits matches', async () => {
-  expect(await loadReport(...jobOf('few'))).toMatchObject({ status: { next: undefined } });
-  const { events, status } = await loadReport(...jobOf('many'));
-  expect([events.length, status.next !== undefined]).toEqual([REPORT_EVENTS_MAX, true]);
-});
-
-it('states the checks of only the events that a truncated report lists', async () => {
-  const { events, status } = await loadReport(...jobOf('many'));
-  expect(status.verdict.payloads).toMatchObject({ present: events.length });
-  expect(status.searched.from).toBe(events.at(-1)!.version);
 });

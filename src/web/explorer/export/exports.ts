@@ -7,12 +7,12 @@ import { formatCsvRow } from '../../../base/csv.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
-import { type Match, type SearchOptions, type SearchStatus } from '../../../client/search/api.ts';
+import { type SearchOptions, type SearchStatus } from '../../../client/search/api.ts';
 import { textOf, titleOf } from '../columns.ts';
 
 export interface ExportRequest {
   readonly query: ExplorerQuery;
-  /** Added to the CSV file and the report. */
+  /** Added to the CSV file. */
   readonly columns: readonly string[];
 }
 
@@ -24,15 +24,8 @@ export interface ExportFile {
   readonly status: SearchStatus;
 }
 
-export interface Report {
-  readonly events: readonly Match[];
-  /** It has a `next` if older events were not searched. */
-  readonly status: SearchStatus;
-}
-
 /** A file is held in memory until its verdict is known. */
 const FILE_CHARS_MAX = 256 * 1024 * 1024;
-export const REPORT_EVENTS_MAX = 1_000;
 
 class Parts {
   readonly all: string[] = [];
@@ -110,19 +103,4 @@ export async function exportVerifiable(
   control.signal?.throwIfAborted();
   const { status } = search;
   return { name: nameOf(query, status.verdict, 'qed.ndjson'), parts: pages.all, status };
-}
-
-export async function loadReport(
-  client: Client,
-  { query }: ExportRequest,
-  control: Control = {},
-): Promise<Report> {
-  const search = client.search(query.text, {
-    ...searchOptionsOf(query),
-    ...control,
-    limit: REPORT_EVENTS_MAX,
-  });
-  const events: Match[] = [];
-  for await (const event of search) events.push(event);
-  return { events, status: search.status };
 }

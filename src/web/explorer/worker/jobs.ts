@@ -1,7 +1,7 @@
 // The operations that may read many events, and therefore run in the worker.
 import { type Client } from '../../../client/client.ts';
 import { type SearchStatus } from '../../../client/search/api.ts';
-import { exportCsv, exportVerifiable, loadReport } from '../export/exports.ts';
+import { exportCsv, exportVerifiable } from '../export/exports.ts';
 import { readPage, type PageRequest } from '../results.ts';
 
 export type Progress = Pick<SearchStatus, 'read' | 'total' | 'matches'>;
@@ -23,7 +23,7 @@ async function countValues(
   return { values: values.slice(0, TOP_VALUES), overflow, status: search.status };
 }
 
-export const JOBS = { readPage, countValues, exportCsv, exportVerifiable, loadReport };
+export const JOBS = { readPage, countValues, exportCsv, exportVerifiable };
 
 export type JobName = keyof typeof JOBS;
 
