@@ -114,8 +114,7 @@ function inBrowser(browserPath: string): void {
 
       await lookUp(page, 'Event', 'alice pays bob 10');
       await waitForText(page, /^Logged at version 0 today at \d\d:\d\d$/);
-      await page.getByText('Show the proof').click();
-      await waitForText(page, 'signed: 2 entries');
+      await waitForText(page, 'Save the proof');
       await lookUp(page, 'Event', 'alice pays bob 1000');
       await waitForText(page, 'This event is not in the log');
       await lookUp(page, 'Version', '1');
@@ -172,7 +171,7 @@ function inBrowser(browserPath: string): void {
       expect(result).toMatch(new RegExp(`Logged at version ${version} `));
       expect(result).not.toMatch(/not in the log/i);
       await lookUp(page, 'Digest', Buffer.from(eventDigest).toString('hex'));
-      await page.locator('.look-up .note').getByText('Show the proof').waitFor();
+      await page.locator('.look-up .note').getByText('Save the proof').waitFor();
       expect(await page.locator('.look-up .note').innerText()).not.toMatch(/not in the log/i);
     }));
 
@@ -400,7 +399,7 @@ function inBrowser(browserPath: string): void {
       await client.add('two');
       await page.goto(url);
       await lookUp(page, 'Version', '0');
-      await page.getByText('Show the proof').click();
+      await waitForText(page, 'Save the proof');
       expect(await findA11yViolations(page)).toEqual([]);
       for (const [name, text] of [
         ['Administration', /^No events/],

@@ -1,11 +1,10 @@
-// Shared components: errors, digests, timestamps and proof paths.
+// Shared components: errors, digests and timestamps.
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useLayoutEffect } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { describeVerdict, type ClientVerdict } from '../../verify/checks.ts';
 import { type QedError } from '../../base/errors.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
-import { type Path } from './proof-path.ts';
 import { formatAgo, formatFullTime, shorten } from './format.ts';
 
 /** Receives the verification failures displayed below it, so that no success stays beside them. */
@@ -98,27 +97,6 @@ export function Checks({ verdict }: { readonly verdict: ClientVerdict }) {
         </li>
       ))}
     </ul>
-  );
-}
-
-/** Renders the path from the signed root to a leaf, with siblings on the left or right. */
-export function ProofPath({ root, path: { steps, leaf } }: { readonly root: string; readonly path: Path }) {
-  return (
-    <ol class="path">
-      <li class="root">
-        <span>{root}</span>
-      </li>
-      {steps.map(({ side, description, hash }, depth) => (
-        <li key={depth} class={side}>
-          <span>
-            {description} {hash !== undefined && <Digest hex={hash} />}
-          </span>
-        </li>
-      ))}
-      <li class="leaf">
-        <span>{leaf}</span>
-      </li>
-    </ol>
   );
 }
 

@@ -1,4 +1,4 @@
-// Looks up an exact event, document, digest or version, and shows the result and its proof.
+// Looks up an exact event, document, digest or version, and shows the verified result.
 import { useRef, useState } from 'preact/hooks';
 import { type Membership, type MembershipQuery } from '../../client/proof-requests.ts';
 import { type EventFound } from '../../client/list.ts';
@@ -10,9 +10,8 @@ import { checkLookupPayload } from '../../protocol/tenant.ts';
 import { type LogConnection } from './connect.ts';
 import { Content } from './content.tsx';
 import { asQedError } from './hooks.tsx';
-import { Checks, Note, ProofPath, saveAs, ErrorNotice } from './components.tsx';
-import { historyPath, hyperPath } from './proof-path.ts';
-import { formatCount, describeMembership, formatNumber, formatOnDate, INCOMPLETE } from './format.ts';
+import { Checks, Note, saveAs, ErrorNotice } from './components.tsx';
+import { describeMembership, formatNumber, formatOnDate, INCOMPLETE } from './format.ts';
 
 const KINDS = {
   event: { title: 'Event', hint: 'The exact text, such as: alice pays bob 10' },
@@ -208,10 +207,8 @@ function MembershipResult({
       </Note>
     );
   const now = Date.now();
-  const { proof, signedSnapshot, eventDigest, version } = found;
+  const { proof, eventDigest, version } = found;
   const { isPresent, title, detail } = describeMembership({ ...found, time: proof.entry?.time ?? null }, now);
-  const size = signedSnapshot.snapshot.version + 1;
-  const history = historyPath(proof, size);
   const isRepeated = event !== undefined && event.version !== version;
   const about =
     event === undefined || event.payload === 'present'
@@ -241,21 +238,9 @@ function MembershipResult({
       </p>
       {!isPresent && <p>Other tenants were not searched.</p>}
       <Checks verdict={found.verdict} />
-      <details>
-        <summary>Show the proof</summary>
-        <p>
-          The event has the digest <code class="long">{encodeHex(eventDigest)}</code>. This browser has
-          recomputed each root below and verified its signature.
-        </p>
-        {history && (
-          <>
-            <h2>Inclusion proof in the history tree</h2>
-            <ProofPath root={`signed: ${formatCount(size, 'entry', 'entries')}`} path={history} />
-          </>
-        )}
-        <h2>{isPresent ? 'Inclusion proof in the hyper tree' : 'Absence proof in the hyper tree'}</h2>
-        <ProofPath root="signed: hyper tree root" path={hyperPath(proof)} />
-      </details>
+      <p>
+        Digest: <code class="long">{encodeHex(eventDigest)}</code>
+      </p>
       <p>
         <button type="button" onClick={save}>
           Save the proof
