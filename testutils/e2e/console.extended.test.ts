@@ -99,15 +99,13 @@ function inBrowser(browserPath: string): void {
   const withLog = (work: (opened: Opened) => Promise<void>, options?: Parameters<typeof open>[2]) =>
     open(browser, work, options);
 
-  it('adds the first event, and looks up exact events and versions', () =>
+  it('shows the first event, and looks up exact events and versions', () =>
     withLog(async ({ page, url, client, errors }) => {
       await page.goto(`${url}/#/sign-in`);
       await signIn(page, API_KEY);
       await waitForText(page, 'This log is empty');
       expect(await findA11yViolations(page)).toEqual([]);
-      await page.getByLabel('Event', { exact: true }).fill('alice pays bob 10');
-      await page.getByLabel(/^Labels/).fill('actor:alice, test');
-      await page.getByRole('button', { name: 'Add permanently' }).click();
+      await client.add('alice pays bob 10', { labels: ['actor:alice', 'test'] });
       await waitForVerdict(page, 'verified', /^1 event, all verified/);
       await page.getByRole('cell', { name: 'alice' }).first().waitFor();
       await client.add({ user: 'bob', action: 'login' });

@@ -13,8 +13,6 @@ export interface LogConnection {
   readonly client: Client;
   readonly clientOptions: ClientOptions & { readonly headStore: HeadStore };
   readonly info: Info;
-  /** Whether the node stores payloads in addition to digests. */
-  readonly storesPayloads: boolean;
   readonly pinnedKey: PinnedKey;
   readonly trust: TrustRoot;
   /** True if the node reports a key other than the pinned one. */
@@ -48,7 +46,6 @@ export async function connect({
   // /info needs no API key, and index.html preloads it.
   const info = await createClient({ ...shared, trust: 'none' }).info();
   const pinnedKey = chooseKey(storage, info.vkey, now());
-  const storesPayloads = info.all['keepsEvents'] === true;
   const trust = parseTrust(pinnedKey.text);
   const clientOptions = {
     ...shared,
@@ -56,14 +53,12 @@ export async function connect({
     trust: pinnedKey.text,
     allowIncomplete: true,
     headStore: createHeadStore(storage, trust, onLost),
-    sendEvents: storesPayloads,
     onEvidence,
   };
   return {
     client: createClient(clientOptions),
     clientOptions,
     info,
-    storesPayloads,
     pinnedKey,
     trust,
     isKeyMismatch: ![trust.log, trust.next].some((key) => key && formatVkey(key) === info.vkey),

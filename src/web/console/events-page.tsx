@@ -63,7 +63,7 @@ export function EventsPage({ log, page, fields, evidence, hasKey, onApiKey, onRe
       ))}
     </div>
   );
-  if (head.isEmpty) return <EmptyLog log={log} />;
+  if (head.isEmpty) return <EmptyLog />;
   return (
     <>
       <h1 class="offscreen">{page === 'admin' ? 'Administrative events' : 'Events'}</h1>
