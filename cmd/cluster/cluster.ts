@@ -6,7 +6,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { delay, failover } from './fault-drills.ts';
 import { clean, create, run, stop } from './lifecycle.ts';
 import { nodeCommands } from './node-lifecycle.ts';
-import { delays, status } from './status.ts';
+import { status } from './status.ts';
 import { watch } from './watch.ts';
 
 export function addCluster(main: Argv, context: ProcessContext): Argv {
@@ -20,7 +20,6 @@ export function addCluster(main: Argv, context: ProcessContext): Argv {
     for (const one of nodeCommands) addCommand(cluster, one, context);
     addCommand(cluster, failover, context);
     addCommand(cluster, delay, context);
-    addCommand(cluster, delays, context);
     return cluster
       .demandCommand(1)
       .example('$0 cluster create && $0 cluster run', 'three nodes, until qed cluster stop')

@@ -62,19 +62,6 @@ function roundTripsOf({ roundTrips }: NodeStatus): string {
   return [...roundTrips].map(([nodeId, ms]) => `${nodeId} ${milliseconds(ms)}`).join(', ') || '-';
 }
 
-/** Each row has the round trips that one node measures to the others. */
-export function describeDelays(views: readonly NodeStatus[]): string {
-  const head = ['from \\ to', ...views.map(({ nodeId }) => nodeId)];
-  const rows = views.map((from) => [
-    from.nodeId,
-    ...views.map((to) => {
-      const ms = from.roundTrips.get(to.nodeId);
-      return from === to ? '.' : ms === undefined ? '-' : milliseconds(ms);
-    }),
-  ]);
-  return formatTable([head, ...rows]);
-}
-
 export function describeRound(
   { way: mode, leader, newLeader, term, leaderMs, stallMs, backMs, digests }: Round,
   number: number,

@@ -1,11 +1,11 @@
-// qed cluster status and delays: show node status and round-trip times.
+// qed cluster status: shows node status and round-trip times.
 import { setTimeout as pause } from 'node:timers/promises';
 import { print, type Command } from '../cli/command.ts';
 import { EXIT_REJECTED } from '../cli/exit-codes.ts';
 import { etcdViews } from './local/etcd.ts';
 import { interruption, sharedOptions } from './flags.ts';
 import { openCluster, type Cluster } from './local/layout.ts';
-import { describeDelays, describeEtcd, describeStatus, painter } from './print-status.ts';
+import { describeEtcd, describeStatus, painter } from './print-status.ts';
 import { fetchStatuses, type NodeStatus } from './local/node-status.ts';
 
 const WATCH_MS = 1_000;
@@ -58,15 +58,3 @@ function jsonOf({ origin }: Cluster, views: readonly NodeStatus[]) {
   }));
   return { origin, nodes };
 }
-
-export const delays: Command<typeof sharedOptions> = {
-  command: 'delays',
-  describe: 'Show the measured round trips between all nodes',
-  options: sharedOptions,
-  examples: [['$0 cluster delays', 'one row per source node']],
-  async run({ dir, json }, context) {
-    const cluster = openCluster(dir);
-    const views = await fetchStatuses(cluster);
-    print(context, json, jsonOf(cluster, views), describeDelays(views));
-  },
-};
