@@ -199,7 +199,6 @@ itUnless(missingEtcd())('runs a log on etcd, with delays and a paused leader', a
   });
   await ok('pause-node', 'etcd2');
   await ok('resume-node', 'etcd2');
-  expect((await cluster('rebuild-node', 'etcd2')).exitCode).toBe(64);
   await ok('stop');
   await ok('clean');
   expect(existsSync(directory)).toBe(false);

@@ -1,19 +1,9 @@
-// qed cluster start-node, rebuild-node, stop-node, pause-node and resume-node: act on one node.
-import { requestRebuild } from '../../src/node/startup/rebuild.ts';
+// qed cluster start-node, stop-node, pause-node and resume-node: act on one node.
 import { QedError } from '../../src/base/errors.ts';
 import { print, type Command } from '../cli/command.ts';
-import { usage } from '../cli/flags.ts';
 import { sharedOptions } from './flags.ts';
 import { startEtcd } from './local/etcd.ts';
-import {
-  dataPath,
-  isEtcd,
-  openCluster,
-  runnerNamed,
-  urlOf,
-  type Cluster,
-  type Runner,
-} from './local/layout.ts';
+import { isEtcd, openCluster, runnerNamed, urlOf, type Cluster, type Runner } from './local/layout.ts';
 import { withClusterLock } from './local/pid-files.ts';
 import { pauseNode, resumeNode, startNode, stopNode } from './local/processes.ts';
 
@@ -48,17 +38,6 @@ const commands: readonly NodeCommand[] = [
         );
       await startNode(cluster, node);
       return `runs at ${urlOf(node)}`;
-    },
-  },
-  {
-    name: 'rebuild-node',
-    describe: "Move a stopped node's data aside and resync it from its peers",
-    example: 'recover from disk corruption',
-    async work(cluster, node) {
-      if (isEtcd(node)) throw usage(`${node.nodeId} is a member of etcd, and only nodes can be rebuilt`);
-      await requestRebuild(dataPath(cluster, node));
-      await startNode(cluster, node);
-      return `runs at ${urlOf(node)} and fetches the log from the others`;
     },
   },
   {
