@@ -1,23 +1,16 @@
 // qed notifierstore: the demo store for snapshots and alerts, in memory.
 import { type Argv } from 'yargs';
-import { readCount } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
 import { runStore, serveOptions } from '../store/store.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
 
+/** Beyond these, the oldest are evicted. */
+const SNAPSHOTS_MAX = 100_000;
+const ALERTS_MAX = 10_000;
+
 const options = {
   ...serveOptions,
   trust: { ...trustOption, defaultDescription: 'accept any snapshot' },
-  'snapshots-max': {
-    type: 'number',
-    default: 100_000,
-    describe: 'Snapshots to retain; the oldest are evicted',
-  },
-  'alerts-max': {
-    type: 'number',
-    default: 10_000,
-    describe: 'Latest alerts to retain, besides the first 32 proofs of tampering',
-  },
 } as const;
 
 function build(command: Argv) {
@@ -36,8 +29,8 @@ export function addNotifierstore(main: Argv): Argv {
       await runStore(flags, 'memory', {
         store: openMemoryStore(),
         trust: flags.trust === undefined ? undefined : { log: readTrust(flags.trust).log },
-        snapshotsMax: readCount(flags.snapshotsMax, '--snapshots-max'),
-        alertsMax: readCount(flags.alertsMax, '--alerts-max'),
+        snapshotsMax: SNAPSHOTS_MAX,
+        alertsMax: ALERTS_MAX,
       });
     },
   );
