@@ -276,10 +276,6 @@ async function readMirrors(flags: StartFlags): Promise<ServerOptions['mirrors']>
   return urls.map((url) => ({
     name: url,
     checkpoint: (signal) => read(`${url}/checkpoint`, signal),
-    async alerts(signal) {
-      const text = await read(`${url}/alert`, signal);
-      return text === undefined ? undefined : (JSON.parse(text) as unknown);
-    },
   }));
 }
 

@@ -1010,7 +1010,6 @@ describe('API documentation', () => {
       Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
     );
     expect(described.sort()).toEqual([
-      'GET /alerts',
       'GET /checkpoint',
       'GET /events',
       'GET /events/{version}',

@@ -3,7 +3,6 @@
 import { addTo, appendRoutes } from './append-routes.ts';
 import { multiAppendRoute } from './multi-append-route.ts';
 import { createApp, type App, type AppOptions } from '../http/create-server.ts';
-import { alertsRoute } from './alerts-route.ts';
 import { consoleRoutes, embeddable, type ConsolePages } from './console-routes.ts';
 import { infoRoutes, type InfoOptions } from './info-routes.ts';
 import { ingestRoute } from '../ingest/http/ingest-route.ts';
@@ -14,7 +13,6 @@ import { membersRoute } from './members-route.ts';
 import { type Node } from '../node/node.ts';
 import { documentApi } from '../http/openapi.ts';
 import { type Outbox } from '../node/publish/outbox.ts';
-import { type Mirror } from '../node/publish/publishing.ts';
 import { otlpRoute } from '../ingest/http/otlp-route.ts';
 import { outboxRoutes } from './outbox-routes.ts';
 import { proofRoutes } from './proof-routes.ts';
@@ -31,8 +29,6 @@ import { checkOriginHeader, ORIGIN_HEADER } from '../protocol/origin-header.ts';
 export interface ApiOptions extends AppOptions, InfoOptions, RouteOptions, StatusOptions {
   readonly outbox: Pick<Outbox, 'published' | 'newest'>;
   readonly readers?: Partial<ReadersLimits> | undefined;
-  /** Stores to fetch agent alerts from. Default: none. */
-  readonly mirrors?: readonly Mirror[] | undefined;
   /** The pages at /. Default: none. */
   readonly console?: ConsolePages | undefined;
 }
@@ -63,7 +59,6 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   for (const { routes } of FEATURES) routes?.(app, node, options);
   infoRoutes(app, node, options);
   membersRoute(app, node, options);
-  alertsRoute(app, options.mirrors ?? []);
   traceRoute(app, node);
   if (options.console) consoleRoutes(app, options.console, embeddable(options.embedOrigins));
   privateRoutes(app, node, schedule);

@@ -1,9 +1,8 @@
-// The console's static files, member list and agent alerts.
+// The console's static files, and the member list.
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { singleKey } from '../http/auth.ts';
-import { type Mirror } from '../node/publish/publishing.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type ApiOptions } from './api.ts';
@@ -74,48 +73,12 @@ it('serves no console unless enabled', () =>
     expect((await app.inject({ url: '/' })).statusCode).toBe(404);
   }));
 
-it('restricts members and alerts to admins, and reports failed stores', async () => {
-  const about = { subject: 'node a', message: 'no response', agent: { name: 'monitor0', role: 'monitor' } };
-  const alerts = [1, 2].map((time) => ({
-    alert: { kind: 'outage', ...about, time, evidence: {} },
-    note: '',
-  }));
-  const checkpoint = () => Promise.resolve(undefined);
-  const mirrors: readonly Mirror[] = [
-    { name: 'http://store', checkpoint, alerts: () => Promise.resolve([...alerts, 'no alert']) },
-    { name: 'http://gone', checkpoint, alerts: () => Promise.reject(new Error('it is gone')) },
-    { name: 'http://mirror', checkpoint },
-  ];
+it('restricts members to admins', async () => {
   const access = () => ({ keys: [singleKey('secret')] });
-  await withApi({ mirrors, access }, async (app) => {
-    for (const url of ['/members', '/alerts']) expect((await app.inject({ url })).statusCode).toBe(401);
+  await withApi({ access }, async (app) => {
+    expect((await app.inject({ url: '/members' })).statusCode).toBe(401);
     const headers = { 'api-key': 'secret' };
     const { members } = (await app.inject({ url: '/members', headers })).json<{ members: unknown[] }>();
     expect(members).toMatchObject([{ nodeId: 'node0', isLeader: true, eventsBehind: 0 }]);
-    const shown = (time: number) => ({ kind: 'outage', ...about, agent: { name: 'monitor0' }, time });
-    expect((await app.inject({ url: '/alerts', headers })).json()).toEqual({
-      stores: [
-        { name: 'http://store', alerts: [shown(2), shown(1)] },
-        { name: 'http://gone', alerts: [], error: 'it is gone' },
-        { name: 'http://mirror', alerts: [] },
-      ],
-    });
-  });
-});
-
-it('lists an old tampering alert despite newer and malformed alerts', async () => {
-  const alerts = ['tampering', ...Array<string>(60).fill('lag')].map((kind, time) => ({
-    alert: { kind, subject: 'log', message: '', agent: { name: 'auditor0' }, time },
-  }));
-  const stored = [...alerts, ...Array<string>(60).fill('no alert')];
-  const mirrors: readonly Mirror[] = [
-    { name: 'store', checkpoint: () => Promise.resolve(undefined), alerts: () => Promise.resolve(stored) },
-  ];
-  const access = () => ({ keys: [singleKey('secret')] });
-  await withApi({ mirrors, access }, async (app) => {
-    const response = await app.inject({ url: '/alerts', headers: { 'api-key': 'secret' } });
-    const { stores } = response.json<{ stores: { alerts: { time: number }[] }[] }>();
-    const newest = Array.from({ length: 49 }, (_, i) => 60 - i);
-    expect(stores[0]!.alerts.map(({ time }) => time)).toEqual([0, ...newest]);
   });
 });

@@ -248,7 +248,6 @@ async function openServer(options: ServerOptions): Promise<Server> {
       outbox,
       corsOrigins,
       embedOrigins,
-      mirrors,
       console: pages,
     });
     recordAddress('raftAddr', ports.raft.config.address);

@@ -249,8 +249,8 @@ function inBrowser(browserPath: string): void {
         expect(await findA11yViolations(page, ['dark'])).toEqual([]);
         await signIn(page, API_KEY);
         await waitForText(page, 'a private payload');
-        await page.getByRole('link', { name: 'Nodes' }).click();
-        await waitForText(page, 'Single-node cluster');
+        await page.getByRole('link', { name: 'Trust', exact: true }).click();
+        await waitForText(page, 'What you can trust');
         expect(await page.evaluate('JSON.stringify(localStorage)')).not.toContain(API_KEY);
         await page.goBack();
         await page.getByRole('button', { name: 'Sign out' }).click();
@@ -326,25 +326,6 @@ function inBrowser(browserPath: string): void {
       expect(await show()).toMatch(/^Verification failed/);
     }));
 
-  it('shows no health that it cannot refresh, and lists tampering first', () =>
-    withLog(async ({ page, url }) => {
-      const alerts = Array.from({ length: 12 }, (_, time) => ({ kind: time ? 'lag' : 'tampering', time }));
-      await page.route('**/alerts', (route: Route) => route.fulfill({ json: { stores: [{ alerts }] } }));
-      await page.goto(`${url}/#/sign-in`);
-      await signIn(page, API_KEY);
-      await page.getByRole('link', { name: 'Nodes' }).click();
-      await waitForText(page, /^Lag/);
-      const tampering = await page.getByText(/^Tampering/).count();
-      // A paused node accepts requests and never responds.
-      await page.evaluate(
-        '{ const { timeout } = AbortSignal; AbortSignal.timeout = (ms) => timeout(ms / 8); } 0',
-      );
-      await page.route(/\/(?:healthcheck|members)$/, () => undefined);
-      await page.locator('.note.good').first().waitFor({ state: 'detached' });
-      await waitForText(page, 'The node is not responding');
-      expect(tampering).toBe(1);
-    }));
-
   it('does not believe that a log is empty after it has seen events', () =>
     withLog(async ({ page, url, client }) => {
       await client.add('one');
@@ -401,7 +382,6 @@ function inBrowser(browserPath: string): void {
       expect(await findA11yViolations(page)).toEqual([]);
       for (const [name, text] of [
         ['Administration', /^No events/],
-        ['Nodes', 'API key required'],
         ['Trust', 'What you can trust'],
       ] as const) {
         await page.getByRole('link', { name, exact: true }).click();

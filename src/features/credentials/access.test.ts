@@ -163,7 +163,7 @@ it(
         Promise.all([kept, UNKNOWN, OPERATOR_KEY].map(async (key) => (await send(b, key, url)).status));
       expect(await statuses('/events/0')).toEqual([503, 503, 503]);
       expect(await statuses('/events/0?stale=true')).toEqual([503, 503, 200]);
-      for (const url of ['/members', '/alerts']) expect(await statuses(url)).toEqual([503, 503, 200]);
+      expect(await statuses('/members')).toEqual([503, 503, 200]);
       expect(await statuses('/snapshots/latest?stale=true')).toEqual([200, 200, 200]);
       expect((await send(b, revoked, '/events/0?stale=true')).status).toBe(401);
       expect(await orphaned.text()).not.toContain('data:');

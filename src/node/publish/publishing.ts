@@ -61,8 +61,6 @@ export interface Mirror {
   readonly name: string;
   /** The newest checkpoint, or undefined if there is none. */
   readonly checkpoint: (signal: AbortSignal) => Promise<string | undefined>;
-  /** Alerts stored by agents, oldest first. Undefined if unsupported. */
-  readonly alerts?: ((signal: AbortSignal) => Promise<unknown>) | undefined;
 }
 
 export interface Publishing {

@@ -76,8 +76,7 @@ async function fetchText(url: string, apiKey: string): Promise<string> {
     .catch((cause: unknown) => {
       throw new QedError('unreachable', 'the node is not responding', { cause });
     });
-  // /healthcheck reports failures in the body of a 503 response.
-  if (response.ok || (response.status === 503 && url.endsWith('/healthcheck'))) return text;
+  if (response.ok) return text;
   if (response.status === 401) throw new QedError('unauthorized', 'API key required');
   if (response.status === 403) throw new QedError('forbidden', 'the API key does not allow this');
   if (response.status === 404)

@@ -6,7 +6,7 @@ import { Ago, ErrorNotice } from './components.tsx';
 import { type LogConnection } from './connect.ts';
 import { formatCount } from './format.ts';
 import { useNow, useQuery } from './hooks.tsx';
-import { readPublished, type CosignatureStatus } from './members.ts';
+import { readPublished, type CosignatureStatus } from './cosignatures.ts';
 
 const COSIGNED_EVERY = 5_000;
 

@@ -9,7 +9,6 @@ import { asQedError, useRoute } from './hooks.tsx';
 import { EventsPage } from './events-page.tsx';
 import { LookUp } from './lookup.tsx';
 import { SignIn } from './sign-in.tsx';
-import { NodesPage } from './nodes-page.tsx';
 import { Contradiction, LostHistory, Note, ErrorNotice } from './components.tsx';
 import { formatOnDate } from './format.ts';
 import { pinKey, type PinnedKey } from './trust.ts';
@@ -26,7 +25,6 @@ const PAGES = [
   ['', 'Events'],
   ['admin', 'Administration'],
   ['lookup', 'Exact lookup'],
-  ['nodes', 'Nodes'],
   ['trust', 'Trust'],
 ] as const;
 
@@ -100,7 +98,7 @@ function Console() {
           {isArchive && ' (archive)'}
         </a>
         <nav aria-label="Pages">
-          {PAGES.filter(([path]) => path !== 'nodes' || !isArchive).map(([path, title]) => (
+          {PAGES.map(([path, title]) => (
             <a key={path} href={`#/${path}${suffix}`} aria-current={page === path ? 'page' : undefined}>
               {title}
             </a>
@@ -136,7 +134,6 @@ function Console() {
         )}
         {log && page === 'lookup' && <LookUp key={tenant} log={log} tenant={tenant} />}
         {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
-        {log && page === 'nodes' && <NodesPage log={log} />}
         {log && page === 'trust' && <TrustPage log={log} onChoice={updatePinnedKey} onForget={reconnect} />}
       </main>
       <footer>
