@@ -5,16 +5,12 @@ import { QedError, usage } from '../../src/base/errors.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { digestFields, exitWith, printFields, reportVerdict, verboseOption } from './print.ts';
-import { eventOptions, readEvent, readJsonEvent } from './event-flags.ts';
+import { eventOptions, readEvent } from './event-flags.ts';
 import { saveMembership, saveOptions, wantsProof, saveProof } from './save-proof.ts';
 
 const options = {
   text: { type: 'string', describe: 'The event; otherwise --event, --file or standard input' },
   ...eventOptions,
-  'json-event': {
-    type: 'string',
-    describe: 'The event, as JSON: logged in canonical form, so the order of its fields does not matter',
-  },
   label: {
     type: 'string',
     array: true,
@@ -46,7 +42,7 @@ export const add: Command<typeof options> = {
     ['$0 add --file report.pdf --save report.qed.json', 'add a document and keep the proof'],
     ['git log -1 | $0 add', 'read from a pipe'],
     [
-      `$0 add --json-event '{"paid":10}' --label user:alice --label account:42`,
+      `$0 add '{"paid":10}' --label user:alice --label account:42`,
       'add an object that qed search finds by its labels',
     ],
   ],
@@ -54,8 +50,7 @@ export const add: Command<typeof options> = {
     if (flags.text !== undefined && flags.event !== undefined)
       throw usage('give the text or --event, not both');
     const source = { ...flags, event: flags.text ?? flags.event };
-    const json = flags['json-event'];
-    const event = json === undefined ? await readEvent(source, context) : readJsonEvent(json, source);
+    const event = await readEvent(source, context);
     const connection = await connect(flags, context, { sendEvents: flags['send-events'] });
     const { client, close } = connection;
     try {

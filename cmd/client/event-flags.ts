@@ -1,9 +1,7 @@
 // Flags that select an event, digest or version.
 import { type Options } from 'yargs';
-import { canonicalJson, parseExactly } from '../../src/crypto/canonical.ts';
-import { decodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { decodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { checkLookupPayload } from '../../src/protocol/tenant.ts';
 import { readBytes, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -40,19 +38,6 @@ export async function readEvent(flags: EventFlags, context: ProcessContext): Pro
   throw usage('the event is empty', {
     hint: 'Check for an unset variable or empty input. To use an empty event, pass --allow-empty.',
   });
-}
-
-/** The canonical form of a JSON event, in UTF-8. */
-export function readJsonEvent(text: string, { event, file }: EventFlags): Uint8Array {
-  if (event !== undefined || file !== undefined)
-    throw usage('--json-event cannot be combined with --event or --file');
-  try {
-    return encodeUtf8(canonicalJson(parseExactly(text)));
-  } catch (cause) {
-    throw cause instanceof QedError && cause.code === 'option-malformed'
-      ? cause
-      : usage(`--json-event: ${reasonOf(cause)}`, { cause });
-  }
 }
 
 async function readGiven({ event, file }: EventFlags, context: ProcessContext): Promise<Uint8Array> {

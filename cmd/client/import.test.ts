@@ -168,7 +168,7 @@ it('adds the text of an argument unchanged', () =>
   withMemoryServer(async (log) => {
     const texts = ['007', '1.50', '0x10', '"quoted"', 'false', 'a=b'];
     for (const text of texts) await client(log, `add ${text}`);
-    for (const line of ['add two words', 'add a --event b', 'add a --json-event 1'])
+    for (const line of ['add two words', 'add a --event b'])
       expect((await client(log, line)).exitCode).toBe(64);
     expect(await eventsOf(log)).toMatchObject(texts.map((event) => ({ event })));
   }));

@@ -1,7 +1,7 @@
 // RFC 8785 test vectors and round-trip properties.
 import fc from 'fast-check';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
-import { canonicalJson, parseExactly } from './canonical.ts';
+import { canonicalJson } from './canonical.ts';
 
 // Appendix B of the RFC: the bits of a number, and its text.
 const NUMBERS: readonly (readonly [bits: string, text: string])[] = [
@@ -106,31 +106,4 @@ it('rejects non-JSON values and reports their path', () => {
   ];
   for (const value of rejected) expect(codeOf(() => canonicalJson(value))).toBe('bad-request');
   expect(() => canonicalJson({ who: [{ id: NaN }] })).toThrow('the value.who[0].id is NaN');
-});
-
-describe('parsing exactly', () => {
-  it('matches JSON.parse', () => {
-    fc.assert(
-      fc.property(fc.jsonValue(), fc.nat(3), (value, space) => {
-        const text = JSON.stringify(value, null, space);
-        expect(parseExactly(text)).toEqual(JSON.parse(text));
-      }),
-    );
-    const same = '[4.50, 2e-3, 1E30, 100, 0.0, -0, 1.0e+2, 120000, "1234567890123456.78", "a\\":1"]';
-    expect(parseExactly(same)).toEqual(JSON.parse(same));
-  });
-
-  it('rejects input that JSON.parse would alter', () => {
-    const changed = [
-      '1234567890123456.78',
-      '9007199254740993',
-      '[12345678901234567890123]',
-      '{"a":{"b":1e400}}',
-      '1e-400',
-      '{"a":1,"a":1}',
-      '[{"x":{"a":1,"b":2, "\\u0061" : 3}}]',
-      '{"a":1',
-    ];
-    for (const text of changed) expect(codeOf(() => parseExactly(text))).toBe('bad-request');
-  });
 });

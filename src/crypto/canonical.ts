@@ -16,39 +16,7 @@ export function canonicalJson(value: unknown): string {
   return write(value, 'the value', 0);
 }
 
-/** Like `JSON.parse`, but rejects lossy input: numbers that lose precision and duplicate keys. */
-export function parseExactly(text: string): unknown {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch (cause) {
-    throw new QedError('bad-request', 'the input is not JSON', { cause });
-  }
-  let names = 0;
-  for (const [token, colon] of text.matchAll(/"(?:[^"\\]|\\.)*"(\s*:)?|-?\d[\d.eE+-]*/g)) {
-    if (colon !== undefined) names += 1;
-    if (token.startsWith('"') || decimalOf(token) === decimalOf(String(Number(token)))) continue;
-    throw invalidValue(
-      `the number ${token.slice(0, 60)}`,
-      'has more digits than a JSON number can represent',
-      STRING_HINT,
-    );
-  }
-  if (names !== countKeys(value)) throw invalidValue('an object', 'has a duplicate key');
-  return value;
-}
-
 const STRING_HINT = 'Encode it as a string.';
-
-/** Normalizes a number literal to significant digits and a power of ten. */
-function decimalOf(number: string): string {
-  const [, sign = '', whole = '', fraction = '', power = '0'] =
-    /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/.exec(number) ?? [];
-  const digits = `${whole}${fraction}`.replace(/^0+/, '');
-  const short = digits.replace(/0+$/, '');
-  if (short === '') return whole === '' ? 'none' : '0';
-  return `${sign}${short}e${Number(power) - fraction.length + digits.length - short.length}`;
-}
 
 /** The number of object members in parsed JSON, at any depth. */
 export function countKeys(json: unknown): number {
