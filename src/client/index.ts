@@ -11,14 +11,8 @@ export {
   type VerifiedSnapshot,
 } from '../protocol/proofs/verify.ts';
 export {
-  formatIncremental,
-  formatMembership,
   formatSignedSnapshot,
-  formatSnapshot,
-  parseIncremental,
-  parseMembership,
   parseSignedSnapshot,
-  parseSnapshot,
   type IncrementalJson,
   type IncrementalProof,
   type MembershipJson,
@@ -29,25 +23,9 @@ export {
   type Snapshot,
   type SnapshotJson,
 } from '../protocol/proofs/proof.ts';
-export {
-  verifyMemberships,
-  type FoundEvent,
-  type MembershipsJson,
-  type MembershipsProof,
-  type MembershipsQuery,
-  type VerifiedMemberships,
-} from '../protocol/proofs/multiproof.ts';
-export {
-  verifyList,
-  type ListJson,
-  type ListProof,
-  type ListQuery,
-  type VerifiedList,
-} from '../protocol/proofs/list-proof.ts';
-export { labelDigest } from '../protocol/labels.ts';
+export { type FoundEvent } from '../protocol/proofs/multiproof.ts';
 export { canonicalJson } from '../crypto/canonical.ts';
 export { salted, type AuditEvent } from './audit-event.ts';
-export { openCheckpoint, openCosignatures, type Checkpoint, type Cosignature } from '../crypto/checkpoint.ts';
 export { decodeHex, encodeHex } from '../crypto/encoding.ts';
 export { portableHash, type Hash } from '../crypto/hash.ts';
 export { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
@@ -65,7 +43,7 @@ export {
   type SnapshotFound,
 } from './proof-requests.ts';
 export { createClient, type Client, type ClientOptions } from './client.ts';
-export { falseLink, splitView, type Evidence, type FalseLink } from '../verify/evidence/evidence.ts';
+export { type Evidence } from '../verify/evidence/evidence.ts';
 export { verifyEvidence, type CheckedEvidence } from '../verify/evidence/verify.ts';
 export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 export { type FindOptions, type Found, type Proven } from './find.ts';
@@ -81,15 +59,9 @@ export { type CheckedFile, type FileContent } from '../verify/saved/file.ts';
 export { type ProofFile } from '../verify/saved/format.ts';
 export { type LoggedEvent } from '../verify/logged-event.ts';
 export { type LabelQuery } from '../verify/queries/label-run.ts';
-export {
-  chainRequest,
-  verifyChain,
-  type ChainQuery,
-  type VerifiedChain,
-} from '../protocol/proofs/chain-verify.ts';
 export { type PayloadCounts, type PayloadStatus } from '../protocol/proofs/payloads.ts';
 export { KIND, kindName } from '../protocol/entry-kinds.ts';
 export { type TenantKey } from '../protocol/tenant.ts';
-export { formatBoundCredential, parseBoundCredential, type BoundCredential } from './bound-credential.ts';
+export { formatBoundCredential } from './bound-credential.ts';
 export { type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
 export type * from './search/api.ts';

@@ -7,16 +7,11 @@ import { openTestApi, testDisks, type TestApi } from '../../testutils/fixtures/t
 import { sleep } from '../base/sleep.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { singleKey } from '../http/auth.ts';
-import {
-  createClient,
-  formatBoundCredential,
-  parseBoundCredential,
-  type FileRequest,
-  type ClientOptions,
-} from './index.ts';
+import { createClient, formatBoundCredential, type FileRequest, type ClientOptions } from './index.ts';
 import { checkFromError } from '../base/verdict.ts';
 import { issueKey } from '../features/credentials/service.ts';
 import { verifyFile } from './verify-file.ts';
+import { parseBoundCredential } from './bound-credential.ts';
 
 const settings = {
   storeEvents: true,

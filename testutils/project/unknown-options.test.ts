@@ -41,9 +41,6 @@ it.each<[string, () => unknown]>([
   ['openLog', () => openLog({ path, ...extra })],
   ['createGateway', () => createGateway({ to: endpoints, spool: path, ...extra })],
   ['verifyMembership', () => qed.verifyMembership({}, { eventDigest, ...extra }, trust)],
-  ['verifyMemberships', () => qed.verifyMemberships({}, { eventDigests: [eventDigest], ...extra }, trust)],
-  ['verifyList', () => qed.verifyList({}, { from: 0, ...extra }, trust)],
-  ['verifyChain', () => qed.verifyChain({}, extra, trust)],
   [
     'verifyIncremental',
     async () => {

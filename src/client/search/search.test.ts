@@ -4,15 +4,9 @@ import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { editPages, readableText } from '../../../testutils/reference/compact.ts';
-import {
-  portableHash,
-  verifyFile,
-  verifyList,
-  type Client,
-  type ClientOptions,
-  type Match,
-} from '../index.ts';
+import { portableHash, verifyFile, type Client, type ClientOptions, type Match } from '../index.ts';
 import { checkEvent } from './range-source.ts';
+import { verifyList } from '../../protocol/proofs/list-proof.ts';
 
 let api: TestApi;
 let client: Client;
