@@ -68,7 +68,6 @@ describe('an audit', () => {
     const audited = await auditLog(log);
     expect(complaints(audited)).toEqual([]);
     expect(audited).toMatchObject({ status: 'verified', size: 532, distinct: 532 });
-    expect(audited.timeline.counts.reduce((sum, events) => sum + events, 0)).toBe(532);
   });
 
   it('proves an invalid hyper tree at any position', async () => {
@@ -218,7 +217,6 @@ describe('an audit', () => {
       expect(await auditLog(log, { statePath })).toMatchObject({ status: 'verified', since: { size: 288 } });
       const again = await auditLog(log, { statePath });
       expect(again).toMatchObject({ status: 'verified', since: { size: 532 }, distinct: 532 });
-      expect(again.timeline.counts.reduce((sum, events) => sum + events, 0)).toBe(532);
 
       expect(complaints(await auditLog(first, { statePath }))[0]).toContain('Events are missing');
       for (const sizes of [[532], [540]]) {

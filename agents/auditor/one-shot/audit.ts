@@ -24,7 +24,6 @@ import {
 import { comparePublished } from './published-snapshots.ts';
 import { readSavedAudit, setAsideSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
 import { checkQuorum, signed } from './target.ts';
-import { growTimeline, type GrowingTimeline, type Timeline } from './histogram.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
 import { type PayloadCounts } from '../../../src/replay/payload-rules.ts';
@@ -50,7 +49,6 @@ export interface Audit {
   readonly distinct: number | undefined;
   readonly firstTime: number | undefined;
   readonly lastTime: number | undefined;
-  readonly timeline: Timeline;
   readonly heads: readonly ComparedCheckpoint[];
   readonly checks: readonly Check[];
   readonly notChecked: readonly string[];
@@ -90,7 +88,6 @@ interface Findings {
   /** The first version that was read. */
   first: number;
   changeIndex: ChangeIndex;
-  timeline: GrowingTimeline;
   heads: readonly ComparedCheckpoint[];
   readonly checks: Check[];
 }
@@ -102,14 +99,12 @@ const NO_PROGRESS = {
   payloadsSize: 0,
   changeIndex: { versions: {}, omitted: 0 },
   firstTime: null,
-  timeline: { from: 0, widthMs: 1_000, counts: [] },
 };
 
 export async function audit(options: AuditOptions): Promise<Audit> {
   const [time, started] = [options.now(), performance.now()];
   const found: Findings = {
     first: 0,
-    timeline: growTimeline(),
     changeIndex: { versions: {}, omitted: 0 },
     heads: [],
     checks: [],
@@ -122,7 +117,6 @@ export async function audit(options: AuditOptions): Promise<Audit> {
   const decide = () => decideVerdict(requiredChecks(options), found.checks);
   const { target, before, walked, heads } = found;
   const log = target?.key ?? options.trust.log;
-  const [vkey, timeline] = [formatVkey(log), found.timeline.shown()];
   // A source of comparison that is down does not invalidate the work on the log itself.
   // Nor does a declared loss, which is reported once.
   const isResumable = decide().checks.every(
@@ -145,7 +139,6 @@ export async function audit(options: AuditOptions): Promise<Audit> {
           payloadsSize: walked?.payloads ? target.size : (before?.payloadsSize ?? 0),
           firstTime: walked?.firstTime ?? null,
           changeIndex: found.changeIndex,
-          timeline: { ...timeline, counts: [...timeline.counts] },
         }
       : (before ?? NO_PROGRESS);
     await writeSavedAudit(options.statePath, { ...progress, time, note: target.note }).catch(
@@ -156,7 +149,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
   return {
     target: options.files.name,
     origin: log.name,
-    vkey,
+    vkey: formatVkey(log),
     time,
     seconds: (performance.now() - started) / 1000,
     size: target?.size,
@@ -167,7 +160,6 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     lastTime: walked?.lastTime,
     changes: walked?.changes ?? null,
     payloads: walked?.payloads,
-    timeline,
     heads,
     checks,
     notChecked: limitsOf(options, found),
@@ -281,10 +273,15 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
       (isArchiveFiles(files)
         ? files.readers((error) => (damage ??= errorCheck('payloads', error)))
         : openPrivateReaders(files, { end: tree.size, signal: scan.signal }));
-    const { before, timeline, changeIndex, checks } = found;
+    const { before, changeIndex, checks } = found;
     const audited = (publicOnly || skipsPayloads ? before?.size : before?.payloadsSize) ?? 0;
     const first = (found.first = Math.min(audited, replica.size));
-    const progress = { first, timeline, changeIndex, firstTime: before?.firstTime ?? undefined };
+    const progress = {
+      first,
+      changeIndex,
+      indexed: before?.size ?? 0,
+      firstTime: before?.firstTime ?? undefined,
+    };
     found.walked = await replayLog(replayer, { ...options, ...progress, readers });
     checks.push(...found.walked.checks);
     if (damage) checks.push(damage);
@@ -340,7 +337,6 @@ async function resume(
   }
   found.before = before;
   found.changeIndex = structuredClone(before.changeIndex);
-  found.timeline = growTimeline(before.timeline);
   const [date, entries] = [dateOf(before.time), count(known.size, 'entry')];
   if (known.size > context.tree.size) {
     const message = `Events are missing: on ${date} the log had ${entries}.`;

@@ -9,9 +9,9 @@ export function escape(text: string): string {
 
 const STYLE = `
 :root { color-scheme: light dark; --ground: #f6f6f3; --paper: #fff; --ink: #1c2024; --soft: #5f676e; --line: #dfe1dd;
-  --verified: #17734a; --verified-ground: #e4f2ea; --failed: #b3261e; --failed-ground: #fbe7e5; --incomplete: #8a5a00; --incomplete-ground: #fbf0d9; --bar: #3c7d9c; }
+  --verified: #17734a; --verified-ground: #e4f2ea; --failed: #b3261e; --failed-ground: #fbe7e5; --incomplete: #8a5a00; --incomplete-ground: #fbf0d9; }
 @media (prefers-color-scheme: dark) { :root { --ground: #14171a; --paper: #1d2125; --ink: #e7e9ea; --soft: #9aa3aa; --line: #32383d;
-  --verified: #6fcf9c; --verified-ground: #17322a; --failed: #ff9d94; --failed-ground: #41201e; --incomplete: #f0c05a; --incomplete-ground: #3a2f17; --bar: #6fb3d2; } }
+  --verified: #6fcf9c; --verified-ground: #17322a; --failed: #ff9d94; --failed-ground: #41201e; --incomplete: #f0c05a; --incomplete-ground: #3a2f17; } }
 * { box-sizing: border-box; }
 body { margin: 0; background: var(--ground); color: var(--ink); font: 16px/1.55 system-ui, sans-serif; }
 main { max-width: 52rem; margin: 0 auto; padding: 2.5rem 1.25rem 4rem; }
@@ -27,12 +27,10 @@ ul { list-style: none; margin: 0; padding: 0; }
 li { display: grid; grid-template-columns: 1.6rem 1fr; padding: .55rem 0; }
 li + li { border-top: 1px solid var(--line); }
 li b { font-size: 1.1rem; line-height: 1.4; }
-small, dt, figcaption, .axis { color: var(--soft); font-size: .875rem; }
+small, dt { color: var(--soft); font-size: .875rem; }
 small { display: block; overflow-wrap: anywhere; }
 dl { display: grid; grid-template-columns: max-content 1fr; gap: .35rem 1.5rem; margin: 0; }
 dd { margin: 0; overflow-wrap: anywhere; }
-figure { margin: 0; } svg { display: block; width: 100%; height: auto; } rect { fill: var(--bar); } line { stroke: var(--line); }
-.axis { display: flex; justify-content: space-between; font-variant-numeric: tabular-nums; }
 table { border-collapse: collapse; width: 100%; } th { text-align: left; font-weight: 500; color: var(--soft); font-size: .875rem; }
 td, th { padding: .45rem .8rem .45rem 0; border-bottom: 1px solid var(--line); overflow-wrap: anywhere; }
 td:nth-child(2), th:nth-child(2) { text-align: right; font-variant-numeric: tabular-nums; } tr:last-child td { border: 0; }

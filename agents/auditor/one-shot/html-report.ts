@@ -2,8 +2,7 @@
 // archiving.
 import { type Audit } from './audit.ts';
 import { type ComparedCheckpoint } from './external-checkpoints.ts';
-import { type Timeline } from './histogram.ts';
-import { count, dateOf, spanOf } from './format.ts';
+import { count, dateOf } from './format.ts';
 import { changesSection } from './html-changes.ts';
 import { checksSection, escape, factsSection, notCheckedSection, page } from './html-page.ts';
 
@@ -27,10 +26,9 @@ export function verdictOf({ status, checks }: Pick<Audit, 'status' | 'checks'>):
 }
 
 export function formatReport(audit: Audit, options: ReportOptions): string {
-  const { origin, status, time, heads, timeline } = audit;
+  const { origin, status, time, heads } = audit;
   const body = `<div class="verdict ${status}">${verdictOf(audit)}<p>${escape(summary(audit))}</p></div>
 ${changesSection(audit.changes)}
-${chart(timeline)}
 ${checksSection(audit.checks)}
 ${headTable(heads)}
 ${notCheckedSection(audit.notChecked)}
@@ -53,34 +51,6 @@ export function summary({ size, firstTime, lastTime }: Audit): string {
   const entries = count(size, 'entry');
   if (firstTime === undefined || lastTime === undefined) return `${entries}.`;
   return `${entries}, from ${dateOf(firstTime)} to ${dateOf(lastTime)}.`;
-}
-
-function chart({ from, widthMs, counts }: Timeline): string {
-  if (counts.length === 0) return '';
-  const [width, height] = [960, 200];
-  const highest = Math.max(...counts);
-  const step = width / counts.length;
-  const gap = step > 6 ? 2 : step > 3 ? 0.75 : 0;
-  const bars = counts.flatMap((events, at) => {
-    if (events === 0) return [];
-    const tall = Math.max(1.5, (events / highest) * height);
-    const when = dateOf(from + at * widthMs);
-    const [x, y, wide] = [at * step, height - tall, step - gap].map((value) => value.toFixed(2));
-    return [
-      `<rect x="${x}" y="${y}" width="${wide}" height="${tall.toFixed(2)}"><title>${when}: ${count(events, 'entry')}</title></rect>`,
-    ];
-  });
-  const end = from + counts.length * widthMs;
-  const label = `Entries over time, up to ${highest.toLocaleString('en-US')} in ${spanOf(widthMs)}`;
-  return `<h2>Entries over time</h2>
-<section><figure>
-<svg viewBox="0 0 ${width} ${height + 1}" role="img" aria-label="${label}">
-<line x1="0" x2="${width}" y1="${height + 0.5}" y2="${height + 0.5}"/>
-${bars.join('\n')}
-</svg>
-<div class="axis"><span>${dateOf(from)}</span><span>${dateOf(end)}</span></div>
-<figcaption>A bar is ${spanOf(widthMs)}. The highest has ${count(highest, 'entry')}.</figcaption>
-</figure></section>`;
 }
 
 function headTable(heads: readonly ComparedCheckpoint[]): string {

@@ -16,7 +16,6 @@ import { indexChange, readChanges, type ChangeIndex, type Changes } from './chan
 import { type CheckName, errorCheck, type Check } from './check-result.ts';
 import { type CompareOptions } from './external-checkpoints.ts';
 import { count, dateOf } from './format.ts';
-import { type GrowingTimeline } from './histogram.ts';
 
 export interface ReplayResult {
   readonly checks: readonly Check[];
@@ -34,9 +33,9 @@ export interface ReplayLogOptions extends AuditScope, CompareOptions {
   /** An earlier audit verified the entries before this version, and they are not read again. */
   readonly first: number;
   readonly onProgress: (events: number, of: number) => void;
-  readonly timeline: GrowingTimeline;
-  /** Covers the same entries as `timeline`, and grows with it. */
+  /** Covers the first `indexed` entries at the start, and grows with the replay. */
   readonly changeIndex: ChangeIndex;
+  readonly indexed: number;
   readonly firstTime: number | undefined;
   /** Moves the audit to a checkpoint that extends all these trees. Undefined if there is none. */
   readonly extend: (trees: readonly Tree[]) => Promise<CompareOptions | undefined>;
@@ -46,7 +45,7 @@ export interface ReplayLogOptions extends AuditScope, CompareOptions {
 const EXTENSIONS_MAX = 5;
 
 export async function replayLog(replayer: Replayer, options: ReplayLogOptions): Promise<ReplayResult> {
-  const { files, hash, readers, first, timeline, publicOnly } = options;
+  const { files, hash, readers, first, publicOnly } = options;
   const { replica } = replayer;
   let { firstTime, tree, target } = options;
   const payloads = publicOnly || options.skipsPayloads ? undefined : emptyCounts();
@@ -54,7 +53,6 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
   const unaudited: Tree[] = [];
   const erasures: number[] = [];
   const recoveries: number[] = [];
-  const charted = timeline.shown().counts.reduce((sum, events) => sum + events, 0);
 
   async function newestTree(version: number): Promise<Tree> {
     const newest = await openNewestTree({ files, hash, log: target.key }, tree, version);
@@ -65,12 +63,10 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
   function onProgress({ size, entries }: Progress): void {
     for (let at = 0; at < entries.length; at += ENTRY_BYTES) {
       const version = size - (entries.length - at) / ENTRY_BYTES;
-      const time = timeOf({ entries: entries.subarray(at) })!;
       if (entries[at + ENTRY_KIND_AT] === KIND.erasure) erasures.push(version);
       if (entries[at + ENTRY_KIND_AT] === KIND.recovery) recoveries.push(version);
-      if (version === 0) firstTime = time;
-      if (version < charted) continue;
-      timeline.add(time, 1);
+      if (version === 0) firstTime = timeOf({ entries });
+      if (version < options.indexed) continue;
       indexChange(options.changeIndex, entries[at + ENTRY_KIND_AT]!, version);
     }
     options.onProgress(size, tree.size);

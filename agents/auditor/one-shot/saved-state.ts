@@ -23,7 +23,6 @@ const auditedSchema = z.strictObject({
     versions: z.partialRecord(z.enum(CHANGE_TYPES), z.array(size).max(CHANGES_PER_TYPE_MAX)),
     omitted: size,
   }),
-  timeline: z.strictObject({ from: z.int(), widthMs: size.min(1), counts: z.array(size).max(1_000) }),
 });
 
 export type SavedAudit = Omit<z.output<typeof auditedSchema>, 'format'>;
