@@ -29,11 +29,11 @@ it('runs lines in order and reports failures in the exit code', () =>
     expect(bad.out).toContain('added as version');
   }));
 
-it('adds 1,000 piped lines as 1,000 events', () =>
+it('adds equal lines as separate events', () =>
   withMemoryServer(async (log) => {
-    const lines = Array.from({ length: 1_000 }, () => 'add_log same line');
+    const lines = Array.from({ length: 10 }, () => 'add_log same line');
     expect((await run(log, lines)).exitCode).toBe(0);
-    expect((await run(log, ['find same'])).out).toContain('1000 events, complete');
+    expect((await run(log, ['find same'])).out).toContain('10 events, complete');
   }));
 
 it('keeps the events of a tenant apart', () =>

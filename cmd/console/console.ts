@@ -3,6 +3,7 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { Readable } from 'node:stream';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { checkFromError, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { type Client } from '../../src/client/client.ts';
@@ -18,7 +19,6 @@ import { findLocalNode } from '../cluster/local/processes.ts';
 
 const PROMPT = 'enter command > ';
 const HISTORY_LINES = 1_000;
-const BATCH_MAX = 1_000;
 const EPILOGUE =
   'On a node of the cluster in ./cluster, the API key defaults to that of the cluster.\nPiped commands run in order. Exit codes: 0 success, 1 rejected, 2 incomplete.';
 
@@ -34,7 +34,12 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
     what: 'add {"key":KEY,"value":VALUE}, labelled KEY',
     async run(client, [key, ...rest], context) {
       if (key === undefined || rest.length === 0) throw usageError('add_log');
-      await addAll(client, [{ key, value: rest.join(' ') }], context);
+      const { version, verified, verdict } = await client.add(
+        { key, value: rest.join(' ') },
+        { labels: [key] },
+      );
+      context.out(`added as version ${version}${verified ? '' : ', not verified'}`);
+      reportIncomplete(client, verdict, context);
     },
   },
   get_log: {
@@ -111,12 +116,13 @@ const console: Command<typeof options> = {
       sendEvents: flags['send-events'],
     });
     try {
-      if (context.isStdinTerminal) {
-        for await (const line of typedLines(context)) {
-          if (/^(?:exit|quit)$/.test(line)) break;
-          await execute(line, client, context);
-        }
-      } else for await (const lines of pipedLines(context.stdin)) await executeAll(lines, client, context);
+      const lines = context.isStdinTerminal
+        ? typedLines(context)
+        : createInterface({ input: Readable.from(context.stdin, { objectMode: false }) });
+      for await (const line of lines) {
+        if (context.isStdinTerminal && /^(?:exit|quit)$/.test(line)) break;
+        await execute(line.trim(), client, context);
+      }
     } finally {
       await close();
     }
@@ -165,59 +171,6 @@ function reportIncomplete({ trust }: Client, { checks }: ClientVerdict, context:
   if (!trust) return;
   for (const { status, message } of checks)
     if (status !== 'verified') reportError(new Error(message), context);
-}
-
-interface Pair {
-  readonly key: string;
-  readonly value: string;
-}
-
-async function addAll(client: Client, pairs: readonly Pair[], context: ProcessContext): Promise<void> {
-  const { versions, verified, verdict } = await client.addBulk(
-    pairs.map(({ key, value }) => ({ key, value })),
-    { labels: pairs.map(({ key }) => [key]) },
-  );
-  for (const version of versions)
-    context.out(`added as version ${version}${verified ? '' : ', not verified'}`);
-  reportIncomplete(client, verdict, context);
-}
-
-/** Executes lines that arrived together, batching consecutive adds for throughput. */
-async function executeAll(lines: readonly string[], client: Client, context: ProcessContext): Promise<void> {
-  const pairs = lines.map((line) => /^add_log\s+(?<key>\S+)\s+(?<value>.*)$/.exec(line)?.groups);
-  for (let at = 0; at < lines.length;) {
-    let end = at;
-    while (end < lines.length && pairs[end] && end - at < BATCH_MAX) end += 1;
-    const batch = pairs.slice(at, end).map((pair) => ({ key: pair!['key']!, value: pair!['value']! }));
-    if (batch.length < 2) end = at + 1;
-    // One invalid event fails the whole batch, so fall back to adding them individually.
-    if (batch.length < 2 || !(await isDone(addAll(client, batch, context), context)))
-      for (const line of lines.slice(at, end)) await execute(line, client, context);
-    at = end;
-  }
-}
-
-/** Resolves with false on a caller error. Reports all other errors. */
-async function isDone(adding: Promise<void>, context: ProcessContext): Promise<boolean> {
-  try {
-    await adding;
-  } catch (error) {
-    if (error instanceof QedError && error.kind === 'caller') return false;
-    reportError(error, context);
-  }
-  return true;
-}
-
-/** Yields the complete lines of each input chunk. */
-async function* pipedLines(stdin: AsyncIterable<Uint8Array>): AsyncGenerator<readonly string[]> {
-  const decoder = new TextDecoder();
-  let partial = '';
-  for await (const part of stdin) {
-    const lines = (partial + decoder.decode(part, { stream: true })).split('\n');
-    partial = lines.pop()!;
-    yield lines.map((line) => line.trim());
-  }
-  yield [partial.trim()];
 }
 
 async function* typedLines(context: ProcessContext): AsyncGenerator<string> {
