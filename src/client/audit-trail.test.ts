@@ -83,7 +83,10 @@ it('accepts times as text and a flat list of labels', async () => {
   expect(await all(client.find(['all', ['user:bob', 'none']], { since: '1s' }))).toEqual(['bob 2']);
   expect(await all(client.find('all', { since: '2026-09-21', until: '2026-09-21' }))).toHaveLength(3);
   const from = new Date(START + 1000).toISOString();
-  expect(await all(client.list({ from, to: '2026-09-21' }))).toEqual(['alice 1', 'bob 2']);
+  expect(await all(client.search('', { since: from, until: '2026-09-21', order: 'asc' }))).toEqual([
+    'alice 1',
+    'bob 2',
+  ]);
   for (const query of ['', 'label:all']) {
     const stream = client.search(query, { since: from }).follow();
     expect((await stream.next()).value).toMatchObject({ text: 'alice 1' });

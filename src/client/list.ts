@@ -12,11 +12,11 @@ import {
   type Check,
   type Checked,
 } from '../verify/checks.ts';
-import { type AcceptedSnapshot, type Session, type TenantOption } from './session.ts';
+import { type Session, type TenantOption } from './session.ts';
 import { countPayloads, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import { queryContext, runPages, runQuery } from './run-query.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
-import { pageQuery, rangeQuery, timeQuery } from '../verify/queries/range.ts';
+import { pageQuery, rangeQuery } from '../verify/queries/range.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 import { parseTime } from '../search/time.ts';
@@ -46,10 +46,10 @@ export interface ListOptions extends Selection {
   readonly detail?: ListDetail | undefined;
   /** Called with what is verified so far: before each page, or once if the interval is empty. */
   readonly onVerdict?: ((verdict: ClientVerdict) => void) | undefined;
-  /** Inclusive lower bound: a version or time. Default: the start of the log. */
-  readonly from?: RangeBound | undefined;
-  /** Inclusive upper bound: a version or time. Default: the end of the log. */
-  readonly to?: RangeBound | undefined;
+  /** The first version. Default: the start of the log. */
+  readonly from?: number | undefined;
+  /** The last version. Default: the end of the log. */
+  readonly to?: number | undefined;
 }
 
 export interface EventFound extends LoggedEvent, Checked {}
@@ -88,15 +88,12 @@ function createReporter(session: Session, { detail = 'payloads', onVerdict }: Li
 
 /** All events are proven in the latest snapshot at the time of the call. */
 export async function* list(session: Session, options: ListOptions): AsyncGenerator<LoggedEvent, void> {
-  const { detail = 'payloads' } = options;
-  const [from = 0, to] = [readBound(session, options.from, 'since'), readBound(session, options.to, 'until')];
+  const { from = 0, to, detail = 'payloads' } = options;
+  for (const version of [from, to]) checkVersion(version ?? 0);
   checkInterval(from, to);
   const pinned = await latest(session);
   const { snapshot } = pinned.signedSnapshot;
-  const range = {
-    from: await firstVersion(session, from, pinned),
-    to: Math.min(snapshot.version, await lastVersion(session, to ?? snapshot.version, pinned)),
-  };
+  const range = { from, to: Math.min(snapshot.version, to ?? Infinity) };
   const report = createReporter(session, options);
   if (range.from > range.to) report(pinned.checks, []);
   const query = rangeQuery(range, detail, { ...queryContext(session), snapshot });
@@ -117,20 +114,4 @@ export function checkInterval(from: Bound, to: Bound | undefined): void {
   if (to === undefined || typeof from !== typeof to || !(from > to)) return;
   const name = (bound: Bound): string => (bound instanceof Date ? bound.toISOString() : `version ${bound}`);
   throw new QedError('range-reversed', `invalid interval: ${name(from)} is after ${name(to)}`);
-}
-
-/** The first version at or after the bound, in the pinned snapshot. */
-async function firstVersion(session: Session, bound: Bound, pinned: AcceptedSnapshot): Promise<number> {
-  if (!(bound instanceof Date)) {
-    checkVersion(bound);
-    return bound;
-  }
-  const context = { ...queryContext(session), snapshot: pinned.signedSnapshot.snapshot };
-  return (await runQuery(session, timeQuery(timeOf(bound), context), { pinned })).result;
-}
-
-/** The last version at or before the bound, or -1 if there is none. */
-async function lastVersion(session: Session, bound: Bound, pinned: AcceptedSnapshot): Promise<number> {
-  if (!(bound instanceof Date)) return firstVersion(session, bound, pinned);
-  return (await firstVersion(session, new Date(bound.getTime() + 1), pinned)) - 1;
 }
