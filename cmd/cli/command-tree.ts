@@ -18,8 +18,6 @@ export interface CommandInfo {
   readonly positionals: readonly FlagInfo[];
   readonly flags: readonly FlagInfo[];
   readonly examples: readonly (readonly [line: string, description: string])[];
-  /** True if it runs when its parent is given no subcommand. */
-  readonly isDefault: boolean;
   readonly commands: readonly CommandInfo[];
 }
 
@@ -41,7 +39,6 @@ interface Internals {
   readonly getInternalMethods: () => {
     readonly getCommandInstance: () => {
       readonly getCommandHandlers: () => Readonly<Record<string, Handler>>;
-      readonly defaultCommand?: Handler;
     };
     readonly getUsageInstance: () => {
       readonly getDescriptions: () => Readonly<Record<string, string | undefined>>;
@@ -69,7 +66,6 @@ export function readCommands(parser: Argv, parent?: Pick<CommandInfo, 'path' | '
         ...inherited,
       ];
       const { description } = handler;
-      const isDefault = registry.defaultCommand === handler;
       const commands = readCommands(child, { path, flags });
       // An unnamed default subcommand, as in `qed gateway`, is the command itself.
       const unnamed = (child as Argv & Internals)
@@ -83,7 +79,6 @@ export function readCommands(parser: Argv, parent?: Pick<CommandInfo, 'path' | '
         positionals,
         flags: unnamed ? readFlags(child) : flags,
         examples,
-        isDefault,
         commands,
       };
     });

@@ -7,8 +7,7 @@ import { withSettings } from './settings.ts';
 import { type ProcessContext } from './process-context.ts';
 
 export interface Command<Table extends Record<string, Options>> {
-  /** `$0` as a second name makes it the default subcommand. */
-  readonly command: string | readonly string[];
+  readonly command: string;
   readonly describe: string;
   readonly options: Table;
   readonly examples: readonly (readonly [string, string])[];

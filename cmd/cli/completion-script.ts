@@ -51,8 +51,7 @@ export function completionScript(shell: (typeof SHELLS)[number], commands: reado
 }
 
 function caseOf(command: Pick<CommandInfo, 'path' | 'positionals' | 'flags' | 'commands'>): string {
-  const { path, positionals, commands } = command;
-  const flags = commands.find(({ isDefault }) => isDefault)?.flags ?? command.flags;
+  const { path, positionals, flags, commands } = command;
   const spellings = ({ name, aliases }: FlagInfo): string[] => [name, ...aliases].map(dashed);
   const offered = flags.map(({ name, type, default: value }) =>
     type === 'boolean' && value === 'true' ? `--no-${name}` : `--${name}`,

@@ -54,7 +54,7 @@ function formatPage(tree: readonly CommandInfo[]): string {
   const isShared = (flag: FlagInfo): boolean => shared.get(flag.name) === rowOf(flag);
 
   function section(command: CommandInfo): string[] {
-    const { positionals, commands, description, isDefault } = command;
+    const { positionals, commands, description } = command;
     // A command refers to an earlier, related one whose flags it includes.
     const base = all
       .slice(0, all.indexOf(command))
@@ -70,7 +70,6 @@ function formatPage(tree: readonly CommandInfo[]): string {
       `### ${nameOf(command)}`,
       [
         `${escape(description)}.`,
-        ...(isDefault ? ['This is the default subcommand.'] : []),
         ...(commands.length > 0 ? [`Subcommands: ${subcommands.join(', ')}.`] : []),
         ...(base ? [`Also takes the flags of ${linkTo(nameOf(base))}.`] : []),
       ].join(' '),
