@@ -1,11 +1,12 @@
 // Label and bulk membership routes: validation and response size limits.
-import { verifyMemberships } from '../protocol/proofs/multiproof.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { labelResponse, membershipsResponse } from './label-routes.ts';
 import { clientOf } from '../../testutils/fixtures/api-client.ts';
+import { membershipsQuery } from '../verify/queries/membership.ts';
+import { runOnResponse } from '../../testutils/fixtures/run-query.ts';
 
 let api: TestApi;
 beforeAll(async () => {
@@ -58,7 +59,7 @@ it('proves up to 1,000 memberships at once', async () => {
   );
   const response = await post('/proofs/membership/bulk', { eventDigests: eventDigests.map(encodeHex) });
   membershipsResponse.parse(response.json());
-  const { events } = verifyMemberships(response.json(), { eventDigests }, trust(), NATIVE);
+  const { events } = runOnResponse(membershipsQuery(eventDigests, NATIVE.hash), response.json(), trust());
   expect(events.slice(0, 12).map((event) => event?.version ?? null)).toEqual([
     ...Array.from({ length: 10 }, (_, i) => i),
     null,

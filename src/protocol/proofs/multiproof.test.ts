@@ -4,7 +4,9 @@ import { digestOf } from '../../../testutils/reference/balloon.ts';
 import { labelledLog } from '../../../testutils/fixtures/labelled-log.ts';
 import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { digestNear, NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
-import { MEMBERSHIPS_MAX, verifyMemberships } from './multiproof.ts';
+import { checkEventsQuery, MEMBERSHIPS_MAX } from './multiproof.ts';
+import { membershipsQuery } from '../../verify/queries/membership.ts';
+import { runOnResponse } from '../../../testutils/fixtures/run-query.ts';
 
 const seed = testSeed();
 
@@ -13,7 +15,7 @@ describe(`bulk membership, seed ${seed}`, () => {
   const requested = ['c', 'z', 'a', 'b', 'a', 'y'].map(digestOf);
   const honest = log.memberships(requested);
   const verify = (json: unknown, eventDigests = requested) =>
-    verifyMemberships(json, { eventDigests }, log.trust, NATIVE);
+    runOnResponse(membershipsQuery(eventDigests, NATIVE.hash), json, log.trust);
 
   it('returns the first version of each event', () => {
     expect(verify(honest).events.map((found) => found?.version ?? null)).toEqual([4, null, 0, 2, 0, null]);
@@ -46,23 +48,22 @@ describe(`bulk membership, seed ${seed}`, () => {
     const some = Array.from({ length: 200 }, () =>
       random.chance(0.7) ? random.pick(digests) : digestNear(random, random.pick(digests), random.below(256)),
     );
-    const { events } = verifyMemberships(
+    const { events } = runOnResponse(
+      membershipsQuery(some, NATIVE.hash),
       large.memberships(some),
-      { eventDigests: some },
       large.trust,
-      NATIVE,
     );
     for (const [i, eventDigest] of some.entries()) {
       const { version, entry } = large.membership(eventDigest);
-      expect(events[i]).toEqual(version === null ? null : { version, eventDigest, time: entry!.time });
+      expect(events[i]).toEqual(
+        version === null ? null : expect.objectContaining({ version, eventDigest, time: entry!.time }),
+      );
     }
   });
 });
 
-it('validates the query before parsing the response', () => {
-  const { trust } = signedLog([]);
-  const many = (eventDigests: Uint8Array[]) =>
-    codeOf(() => verifyMemberships({}, { eventDigests }, trust, NATIVE));
+it('validates the query', () => {
+  const many = (eventDigests: Uint8Array[]) => codeOf(() => checkEventsQuery(eventDigests));
   expect(many([])).toBe('bad-request');
   expect(many(Array.from({ length: MEMBERSHIPS_MAX + 1 }, () => digestOf('a')))).toBe('bad-request');
   expect(many([digestOf('a').subarray(1)])).toBe('digest-malformed');

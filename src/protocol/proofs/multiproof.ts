@@ -1,7 +1,6 @@
 // Bulk membership proofs, based on a pruned hyper tree. Parsing is as strict as in
 // proof.ts. As in verify.ts, only the caller's keys and query are trusted. Browser-safe.
 import { decodeDecimal, decodeHex, encodeDecimal, encodeHex, equalBytes } from '../../crypto/encoding.ts';
-import { rejectUnknownOptions } from '../../base/options.ts';
 import { DIGEST_BYTES, portableHash, type Hash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { DEPTH_MAX, type HyperLeaf } from '../../trees/hyper/verify.ts';
@@ -35,13 +34,6 @@ import {
   type SignedSnapshotJson,
   type Snapshot,
 } from './proof.ts';
-import {
-  checkSignedSnapshot,
-  PORTABLE,
-  type Primitives,
-  type Trust,
-  type VerifiedSnapshot,
-} from './verify.ts';
 import { checkDigest } from '../arguments.ts';
 
 /** Maximum events per bulk membership proof. */
@@ -146,35 +138,6 @@ export interface FoundEvent {
   readonly eventDigest: Uint8Array;
   /** When it was logged, according to the log's clock. */
   readonly time: number;
-}
-
-export interface MembershipsQuery {
-  /** In any order. The same event may occur twice. */
-  readonly eventDigests: readonly Uint8Array[];
-}
-
-export interface VerifiedMemberships extends VerifiedSnapshot {
-  /** The first entry of each event, or null if absent, in query order. */
-  readonly events: readonly (FoundEvent | null)[];
-}
-
-export function verifyMemberships(
-  json: unknown,
-  query: MembershipsQuery,
-  trust: Trust,
-  primitives: Primitives = PORTABLE,
-): VerifiedMemberships {
-  const { eventDigests } = rejectUnknownOptions('verifyMemberships', query, { eventDigests: true });
-  checkEventsQuery(eventDigests);
-  const { proof, signedSnapshot } = parseMemberships(json);
-  const verified = checkSignedSnapshot(signedSnapshot, trust, primitives);
-  checkMemberships(proof, eventDigests, verified.snapshot, primitives.hash);
-  const found = new Map(proof.events.map((event) => [encodeHex(event.eventDigest), foundEvent(event)]));
-  return { ...verified, events: eventDigests.map((digest) => found.get(encodeHex(digest)) ?? null) };
-}
-
-function foundEvent({ version, eventDigest, time }: ListedEntry): FoundEvent {
-  return { version, eventDigest, time };
 }
 
 /**

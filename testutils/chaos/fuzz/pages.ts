@@ -5,12 +5,13 @@ import {
   formatTree,
   parseMemberships,
   parseTree,
-  verifyMemberships,
 } from '../../../src/protocol/proofs/multiproof.ts';
 import { labelledLog } from '../../fixtures/labelled-log.ts';
 import { type Random } from '../../fixtures/random.ts';
 import { digestNear, NATIVE, signedLog } from '../../fixtures/signed-log.ts';
 import { input, parserTarget, assertSound, withoutSignatures, type Target } from './target.ts';
+import { membershipsQuery } from '../../../src/verify/queries/membership.ts';
+import { runOnResponse } from '../../fixtures/run-query.ts';
 
 /**
  * Uses two sizes of one log, so that mutations can splice stale
@@ -41,17 +42,21 @@ export function treeTargets(source: Random): Target[] {
   };
   return [
     {
-      name: 'verifyMemberships',
+      name: 'membershipsQuery',
       weight: 6,
       kinds: ['verification'],
       run(random) {
         const { eventDigests, json } = random.pick(many);
         const candidate = input(random, json, responses);
-        const { snapshot, events } = verifyMemberships(candidate, { eventDigests }, trust, NATIVE);
+        const { signedSnapshot, events } = runOnResponse(
+          membershipsQuery(eventDigests, NATIVE.hash),
+          candidate,
+          trust,
+        );
         assertSound(
           isDeepStrictEqual(
             events.map((event) => event?.version),
-            eventDigests.map((digest) => first(digest, snapshot.version)),
+            eventDigests.map((digest) => first(digest, signedSnapshot.snapshot.version)),
           ),
           'memberships',
         );
