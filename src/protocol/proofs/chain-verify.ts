@@ -5,7 +5,6 @@
 //
 // The first page pins the snapshot and the head. Only `next` ends a query, never a short page.
 import { QedError } from '../../base/errors.ts';
-import { rejectUnknownOptions, SWITCH, type OptionNames } from '../../base/options.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { checkPruned, keysQuery, leavesOf } from '../../trees/hyper/multiproof.ts';
@@ -56,26 +55,6 @@ export interface ChainQuery extends ChainOptions, Partial<PayloadClock> {
   readonly tenant?: Tenant | undefined;
   readonly pin?: ChainPin | undefined;
 }
-
-const QUERY_OPTIONS: OptionNames<ChainQuery> = {
-  label: true,
-  kind: true,
-  chains: true,
-  read: true,
-  among: true,
-  order: true,
-  limit: true,
-  payloads: SWITCH,
-  match: true,
-  from: true,
-  to: true,
-  since: true,
-  until: true,
-  tenant: true,
-  pin: true,
-  now: true,
-  asOf: true,
-};
 
 export interface CheckedChain {
   /** One per chain, null if it is empty. A chain has `position + 1` events. */
@@ -149,7 +128,7 @@ export function verifyChain(
   trust: Trust,
   primitives = PORTABLE,
 ): VerifiedChain {
-  resolveChainRequest(chainRequest(rejectUnknownOptions('verifyChain', query, QUERY_OPTIONS)));
+  resolveChainRequest(chainRequest(query));
   const { proof, signedSnapshot } = parseChain(json);
   const verified = query.pin?.verified ?? checkSignedSnapshot(signedSnapshot, trust, primitives);
   if (proof.erasures) checkSignedSnapshot(proof.erasures.signedSnapshot, trust, primitives);

@@ -1,6 +1,5 @@
 // Formats, parses and verifies proofs for a contiguous range of entries. Browser-safe.
 import { encodeHex, isSize } from '../../crypto/encoding.ts';
-import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
 import { portableHash, type Hash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { KIND } from '../entry-kinds.ts';
@@ -68,15 +67,6 @@ export interface ListQuery extends Partial<PayloadClock> {
 export interface ListRequest extends ListQuery {
   readonly encoding?: PageEncoding | undefined;
 }
-
-const QUERY_OPTIONS: OptionNames<ListQuery> = {
-  detail: true,
-  from: true,
-  order: true,
-  limit: true,
-  now: true,
-  asOf: true,
-};
 
 export interface ListProof {
   readonly entries: readonly ListedEntry[];
@@ -150,7 +140,7 @@ export function verifyList(
   trust: Trust,
   primitives: Primitives = PORTABLE,
 ): VerifiedList {
-  resolveListQuery(rejectUnknownOptions('verifyList', query, QUERY_OPTIONS));
+  resolveListQuery(query);
   const { proof, signedSnapshot } = parseList(json);
   const verified = checkSignedSnapshot(signedSnapshot, trust, primitives);
   if (proof.erasures) checkSignedSnapshot(proof.erasures.signedSnapshot, trust, primitives);

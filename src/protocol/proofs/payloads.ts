@@ -207,8 +207,6 @@ export interface VerifiedEvent extends OpenedEvent {
 export interface Accounting {
   /** Withheld payloads do not throw: pass the counts to `payloadsCheck`. */
   readonly counts: PayloadCounts;
-  /** Extends the page's snapshot. The caller must check it against its other checkpoints. */
-  readonly erasureSnapshot: SignedSnapshot | null;
 }
 
 export interface AccountedPage {
@@ -240,6 +238,5 @@ export function accountPayloads(
   return {
     events: accounted,
     counts: countPayloads(accounted),
-    erasureSnapshot: erasures?.signedSnapshot ?? null,
   };
 }
