@@ -1,7 +1,7 @@
 // The gateway's HTTP API. It accepts the same append requests as a node, and returns 202 with a
 // receipt once the events are durable in the spool.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
-import { Gauge, Registry } from 'prom-client';
+import { Registry } from 'prom-client';
 import { QedError } from '../base/errors.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { createApp, sendJson, type App, type AppOptions } from '../http/create-server.ts';
@@ -14,6 +14,7 @@ import { otlpRoute } from '../ingest/http/otlp-route.ts';
 import { readAll, type Events, type ReadOptions } from '../ingest/http/append-bodies.ts';
 import { DELIVERY_GRACE_MS, type Gateway, type GatewayStatus } from './gateway.ts';
 import { toSpoolRequest } from './validate-events.ts';
+import { gauge as registerGauge } from '../base/metrics.ts';
 
 const config = { scope: 'append' } as const;
 const open = { config: { scope: 'anyone' } } as const;
@@ -98,14 +99,8 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
 }
 
 function registerMetrics(registry: Registry, { status, readinessError }: Gateway): void {
-  const gauge = (name: string, help: string, read: (status: GatewayStatus) => number): void => {
-    const metric: Gauge = new Gauge({
-      name,
-      help,
-      registers: [registry],
-      collect: () => metric.set(read(status())),
-    });
-  };
+  const gauge = (name: string, help: string, read: (status: GatewayStatus) => number): void =>
+    registerGauge(registry, name, help, () => read(status()));
   gauge('qed_gateway_taken', 'Events accepted by the gateway: the next offset.', (now) => now.next);
   gauge('qed_gateway_waiting', 'Events that are not proven to be in the log yet.', (now) => now.waiting);
   gauge('qed_gateway_retained', 'Delivered events that are not archived yet.', (now) => now.retained);

@@ -5,7 +5,7 @@ import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { describeVerdict, type ClientVerdict } from '../../verify/checks.ts';
 import { type QedError } from '../../base/errors.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
-import { formatAgo, formatFullTime, shorten } from './format.ts';
+import { sentence, formatAgo, formatFullTime, shorten } from './format.ts';
 
 /** Receives the verification failures displayed below it, so that no success stays beside them. */
 export const FailureListener = createContext<(error: QedError) => void>(() => undefined);
@@ -51,11 +51,6 @@ export function needsKey(error: QedError | undefined): boolean {
 
 function titleOf({ kind }: QedError): string {
   return kind === 'bug' ? 'Internal console error' : 'Operation failed';
-}
-
-export function sentence(text: string): string {
-  const whole = /[.!?]$/.test(text) ? text : `${text}.`;
-  return whole.slice(0, 1).toUpperCase() + whole.slice(1);
 }
 
 export function Digest({ hex }: { readonly hex: string }) {

@@ -96,6 +96,11 @@ export function describeMembership(
   };
 }
 
+export function sentence(text: string): string {
+  const whole = /[.!?]$/.test(text) ? text : `${text}.`;
+  return whole.slice(0, 1).toUpperCase() + whole.slice(1);
+}
+
 /** Abbreviates a digest, for display only. */
 export function shorten(digest: string): string {
   return `${digest.slice(0, 8)}…`;

@@ -1,9 +1,9 @@
 // Replaces the table if a finished search has no rows.
-import { sentence } from '../console/components.tsx';
 import { revealControls } from './detail/payload-tokens.ts';
 import { hasRange, type ExplorerQuery } from './query.ts';
 import { type Results } from './results.ts';
 import { isUnused } from './summary.ts';
+import { sentence } from '../console/format.ts';
 
 interface Props {
   readonly query: ExplorerQuery;

@@ -1,12 +1,12 @@
 // The search bar. It completes the last word with unverified suggestions, and explains the syntax.
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Client } from '../../client/client.ts';
-import { sentence } from '../console/components.tsx';
 import { type FieldSummary } from './columns.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { completions, lastWord } from './query-text.ts';
 import { type ExplorerQuery } from './query.ts';
 import { type QueryError } from '../../search/parse.ts';
+import { sentence } from '../console/format.ts';
 
 const DEBOUNCE_MS = 120;
 const SYNTAX = [

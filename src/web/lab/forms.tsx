@@ -1,8 +1,8 @@
 // The add form and the event list of a member.
 import { useState } from 'preact/hooks';
 import { asQedError } from '../console/hooks.tsx';
-import { fieldOf, sentence } from '../console/components.tsx';
-import { formatShortTime } from '../console/format.ts';
+import { fieldOf } from '../console/components.tsx';
+import { sentence, formatShortTime } from '../console/format.ts';
 import { type EventView } from './recent-events.ts';
 
 export function AddForm({ add }: { readonly add: (key: string, value: string) => Promise<number> }) {

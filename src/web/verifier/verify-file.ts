@@ -7,7 +7,7 @@ import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { type CheckedFile, type FileContent } from '../../verify/saved/file.ts';
 import { type ProofFile } from '../../verify/saved/format.ts';
 import { type TrustRoot } from '../../verify/trust.ts';
-import { formatCount, describeMembership, formatNumber, INCOMPLETE } from '../console/format.ts';
+import { sentence, formatCount, describeMembership, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { formatInstant } from '../explorer/instant.ts';
 import { scopeOf, type Fact } from './scope.ts';
@@ -94,11 +94,6 @@ function contentOf({ kind, event, text = '' }: LoggedEvent): string {
   if (!erasure) return text;
   const ranges = erasure.ranges.map(([from, to]) => (from === to ? from : `${from} to ${to}`));
   return `Reason: ${JSON.stringify(erasure.reason)}. Erased versions: ${ranges.join(', ')}`;
-}
-
-function sentence(text: string): string {
-  const whole = text.endsWith('.') ? text : `${text}.`;
-  return whole.slice(0, 1).toUpperCase() + whole.slice(1);
 }
 
 function summarize(proven: FileContent, { log }: TrustRoot, now: number): Summary {
