@@ -1075,7 +1075,8 @@ describe('node failures', () => {
           ...store,
           get(key) {
             const value = store.get(key);
-            if (isDamaged && value) value[0]! ^= 1;
+            // Only tiles: a damaged block of a segment does not stop the node.
+            if (isDamaged && value && key[0] === 'h'.charCodeAt(0)) value[0]! ^= 1;
             return value;
           },
           write: (writes, options) => store.write(writes, options).then(wrote),

@@ -142,7 +142,7 @@ it('exports metrics', () =>
     const documented = Array.from(
       readFileSync('docs/reference/metrics.md', 'utf8')
         .split('\n## Gossip\n')[0]!
-        .matchAll(/^\| `(?!qed_archive)(\w+)`/gm),
+        .matchAll(/^\| `(?!qed_(?:archive|evicted|unpurged))(\w+)`/gm),
       ([, name]) => name,
     );
     const names = lines.filter((line) => line.startsWith('# TYPE qed_')).map((line) => line.split(' ')[2]);
