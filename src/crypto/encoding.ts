@@ -2,7 +2,6 @@
 //
 // Decoders accept only the canonical form. They return undefined instead of throwing, so the caller
 // can report the field and error code. Browser-compatible.
-import { hexToBytes } from '@noble/hashes/utils.js';
 import { isSize, readU64, U64_BYTES, viewOf, writeU64 } from '../base/bytes.ts';
 import { assert } from '../base/errors.ts';
 
@@ -31,6 +30,8 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 const hexDigits = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
+/** The value of each ASCII character, or -1 if it is not a digit. */
+const hexValues = Int8Array.from({ length: 128 }, (_, code) => hexDigits.indexOf(code));
 const digestCodes = new Uint8Array(64);
 
 /** Decodes character codes, because a string built by concatenation is slow to serialize. */
@@ -45,7 +46,15 @@ export function encodeHex(bytes: Uint8Array): string {
 
 /** Lower-case hex of exactly `length` bytes, or of any number of bytes. */
 export function decodeHex(text: string, length = text.length / 2): Uint8Array | undefined {
-  return text.length === length * 2 && /^(?:[0-9a-f]{2})*$/.test(text) ? hexToBytes(text) : undefined;
+  if (text.length !== length * 2 || !Number.isInteger(length)) return undefined;
+  const bytes = new Uint8Array(length);
+  for (let at = 0; at < length; at++) {
+    const high = hexValues[text.charCodeAt(2 * at)] ?? -1;
+    const low = hexValues[text.charCodeAt(2 * at + 1)] ?? -1;
+    if (high < 0 || low < 0) return undefined;
+    bytes[at] = 16 * high + low;
+  }
+  return bytes;
 }
 
 const BASE64 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';

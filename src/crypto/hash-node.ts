@@ -3,8 +3,7 @@
 // Batches of other message lengths use WebAssembly (sha256-runs.ts).
 import { createRequire } from 'node:module';
 import { checkBlocks, portableHash, type Hash } from './hash.ts';
-import { digestTo, nativeDigest } from './hash-openssl.ts';
-import { createHashRuns, type HashRuns } from './sha256-runs.ts';
+import { nativeDigest, opensslHash } from './hash-openssl.ts';
 
 type HashInto = (blocks: Uint8Array, out: Uint8Array) => void;
 
@@ -19,23 +18,14 @@ function loadHashtree(): HashInto | undefined {
 
 const hashInto = loadHashtree();
 
-const runHashes = new Map<number, HashRuns>();
-
 export const nativeHash: Hash = {
-  digest: nativeDigest,
-  digestTo,
+  ...opensslHash,
   blocks: hashInto
     ? (blocks, out) => {
         checkBlocks(blocks, out);
         if (blocks.length > 0) hashInto(blocks, out);
       }
     : portableHash.blocks,
-  runs(prefix, runBytes, runs, out, at) {
-    const form = (prefix ?? 256) + 512 * runBytes;
-    let hashRuns = runHashes.get(form);
-    if (!hashRuns) runHashes.set(form, (hashRuns = createHashRuns(prefix, runBytes)));
-    hashRuns(runs, out, at);
-  },
 };
 
 export { nativeDigest };

@@ -1,6 +1,15 @@
-// SHA-256 with Node's OpenSSL alone, for code that must not depend on a native addon.
+// SHA-256 with Node's OpenSSL and WebAssembly, for code that must not depend on a native addon.
 import { hash as nodeHash } from 'node:crypto';
 import { BLOCK_BYTES, checkBlocks, DIGEST_BYTES, type Hash } from './hash.ts';
+import { createHashRuns, type HashRuns } from './sha256-runs.ts';
+
+const runHashes = new Map<number, HashRuns>();
+
+const hashRuns: NonNullable<Hash['runs']> = (prefix, runBytes, runs, out, at) => {
+  const form = (prefix ?? 256) + 512 * runBytes;
+  if (!runHashes.has(form)) runHashes.set(form, createHashRuns(prefix, runBytes));
+  runHashes.get(form)!(runs, out, at);
+};
 
 export const opensslHash: Hash = {
   digest: nativeDigest,
@@ -10,6 +19,8 @@ export const opensslHash: Hash = {
     for (let at = 0; at < blocks.length; at += BLOCK_BYTES)
       digestTo(blocks.subarray(at, at + BLOCK_BYTES), out, at / 2);
   },
+  // An application may run with --jitless.
+  ...('WebAssembly' in globalThis && { runs: hashRuns }),
 };
 
 /** SHA-256 of bytes, or of the UTF-8 bytes of a text. */

@@ -259,10 +259,7 @@ it('rejects appends after a database write fails, and recovers acknowledged even
   await again.close();
 });
 
-it.each([
-  ['a page', ({ reader }: Node) => reader.list({ from: 0, detail: 'payloads' })],
-  ['the archive', ({ reader }: Node) => reader.payloads([0])],
-])('stops serving when a payload read for %s does not match its digest', async (_, read) => {
+it('stops serving when a payload read for the archive does not match its digest', async () => {
   const disks = testDisks();
   const { node, state } = await openTestNode({ disks, storeEvents: true });
   await add(node, 'a');
@@ -270,7 +267,7 @@ it.each([
   Object.assign(state.payloads, {
     read: () => Promise.resolve([{ version: 0, payload: encodeUtf8('another'), labels: [] }]),
   });
-  await expect(read(node)).rejects.toMatchObject({ code: 'store-corrupt' });
+  await expect(node.reader.payloads([0])).rejects.toMatchObject({ code: 'store-corrupt' });
   expect(codeOf(() => node.reader.latest())).toBe('store-corrupt');
   expect(node.health.status()).toMatchObject({ isReady: false, error: { code: 'store-corrupt' } });
   await node.close();

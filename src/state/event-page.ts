@@ -1,15 +1,13 @@
-// Builds a page of events with their payloads and erasures, for lists and chain queries. Everything
-// on it is verified before it is returned, except in a scan.
+// Builds a page of events with their payloads and erasures, for lists and chain queries. Only the
+// client verifies it: local blocks have checksums, and evicted ones are verified as they load.
 import { QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { HEADER_STORED_AT } from '../protocol/header.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { NAMES_REQUIRED_BYTES } from '../protocol/limits.ts';
-import { PAGE_EVENTS_DEFAULT } from '../protocol/proofs/chain-query.ts';
-import { checkEntries, type ListedEntry } from '../protocol/proofs/listed-entry.ts';
+import { type ListedEntry } from '../protocol/proofs/listed-entry.ts';
 import { compactBytesMax, type PageEncoding } from '../protocol/proofs/page-events.ts';
 import { type SignedSnapshot, type Snapshot } from '../protocol/proofs/proof.ts';
-import { eventDigestOf } from '../protocol/tenant.ts';
 import { type StoredPayload } from '../storage/segments/types.ts';
 import { viewEntry, type Entry } from '../trees/history/entry.ts';
 import { entryAt, inclusionsProof } from '../trees/history/reader.ts';
@@ -88,18 +86,9 @@ function proveEvents(
   { balloon: { view } }: ProofSource,
   events: readonly ListedEntry[],
   snapshot: Snapshot,
-  isScan = false,
 ): Uint8Array[] {
   const versions = [...new Set(events.map(({ version }) => version))].sort((a, b) => a - b);
-  const size = snapshot.version + 1;
-  const history = inclusionsProof(view, versions, size);
-  if (isScan) return history;
-  try {
-    checkEntries(view.hash, events, history, snapshot);
-  } catch {
-    throw corrupt(`entries do not match the history digest of size ${size}`);
-  }
-  return history;
+  return inclusionsProof(view, versions, snapshot.version + 1);
 }
 
 /** Drafts a prefix of `candidates`, with the payloads of those that are requested. */
@@ -114,8 +103,6 @@ export function draftPage(
   const wanted = candidates
     .filter(({ kind }, i) => isOwed[i] && kind === KIND.client)
     .map(({ version }) => version);
-  // Hashing would take a fifth of a scan. Checksums cover its reads, and its client verifies it.
-  const isScan = encoding === 'compact' && candidates.length > PAGE_EVENTS_DEFAULT;
   const bytesOf = encoding === 'compact' ? base64Bytes : jsonBytes;
 
   function fill(rows: readonly (StoredPayload | undefined)[], sign: Sign) {
@@ -136,11 +123,10 @@ export function draftPage(
       events.push(event);
       if (erasure) erasures.set(erasure.version, erasure);
     }
-    if (!isScan) for (const event of events) checkPayload(source, event);
     return { events, erasures: proveErasures(source, [...erasures.values()], snapshot, sign) };
   }
 
-  const prove = (events: readonly ListedEntry[]) => proveEvents(source, events, snapshot, isScan);
+  const prove = (events: readonly ListedEntry[]) => proveEvents(source, events, snapshot);
   return { wanted, fill, prove };
 }
 
@@ -160,16 +146,6 @@ function withPayload(source: ProofSource, event: ListedEntry, row?: StoredPayloa
     labels: namesLength(labels) <= NAMES_LENGTH_MAX ? labels : undefined,
     tenant: tenant && { name: tenant.name, key: tenant.key },
   });
-}
-
-function checkPayload({ balloon }: ProofSource, event: ListedEntry): void {
-  const { version, kind, payload, tenant, eventDigest } = event;
-  if (
-    kind === KIND.client &&
-    payload &&
-    !equalBytes(eventDigestOf(balloon.view.hash, payload, tenant), eventDigest)
-  )
-    throw corrupt(`the payload of version ${version} does not match its digest`);
 }
 
 /** Prefers the page's snapshot, which the verifier has to check anyway. */

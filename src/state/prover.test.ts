@@ -202,11 +202,18 @@ it('returns the original receipt for a retry after a policy change', async () =>
   }
 });
 
-it('detects a corrupt payload and a corrupt seek row', () => {
+it('leaves the verification of payloads to the client', async () => {
+  const { log, chain } = await openLog();
+  await append(log, payloadRequest(['a']));
+  const read = () => Promise.resolve([{ version: 1, payload: Uint8Array.of(1), labels: [] }]);
+  Object.assign(log.payloads, { read });
+  await expect(chain({})).rejects.toMatchObject({ code: 'payload-mismatch' });
+});
+
+it('detects a corrupt seek row', () => {
   const { state, chain } = signedLog([payloadRequest(repeated(130, 'x'))]);
   const codes = () => (['asc', 'desc'] as const).map((order) => codeOf(() => chain({ order, limit: 1 })));
-  state.stored.set(129, { version: 129, payload: Uint8Array.of(1), labels: [] });
-  expect(codes()).toEqual(['accepted', 'store-corrupt']);
+  expect(codes()).toEqual(['accepted', 'accepted']);
   state.values.write([
     { type: 'put', key: seekKey(indexKey(hash, chainIdOf(hash, {}, undefined)), 0), value: encodeU64(65) },
   ]);

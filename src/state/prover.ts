@@ -51,7 +51,6 @@ export function createProver(source: ProofSource & Pick<StateMachine, 'entries'>
   };
 }
 
-/** Not verified here, unlike other proofs, because that would hash every appended event twice. */
 export function proveReceipt(
   { balloon, entries }: ProofSource,
   { versionFirst: version, count, seed }: AppendedRange,

@@ -82,7 +82,7 @@ export const nodeDisk: Disk = {
     return {
       readSync: (position, length) => readAt(fd, position, length),
       async read(position, length) {
-        const cached = length <= SHORT_READ_BYTES && readInline(() => readAt(fd, position, length));
+        const cached = length <= SHORT_READ_BYTES && (await readInline(() => readAt(fd, position, length)));
         if (cached) return cached;
         const bytes = new Uint8Array(length);
         let done = 0;

@@ -1,8 +1,8 @@
 // Chain queries (POST /proofs/label): the request, and the rules that prover and verifier share.
 import { QedError } from '../../base/errors.ts';
-import { encodeHex, isSize } from '../../crypto/encoding.ts';
+import { equalBytes, isSize } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
-import { type Header } from '../header.ts';
+import { labelLinksOf, type Header, type LabelLink } from '../header.ts';
 import { KIND, kindName } from '../entry-kinds.ts';
 import { checkLabelText, labelDigest, NO_LABEL, type ChainId } from '../labels.ts';
 import { checkTenantName, tenantIdOf, type Tenant } from '../tenant.ts';
@@ -148,14 +148,18 @@ export function createMatcher(
   match: readonly (readonly string[])[],
   tenant: Tenant | undefined,
 ): (header: Header) => boolean {
-  const clauses = match.map(
-    (labels) => new Set(labels.map((label) => encodeHex(labelDigest(hash, label, tenant)))),
+  const clauses = match.map((labels) =>
+    createLabelTest(labels.map((label) => labelDigest(hash, label, tenant))),
   );
-  if (clauses.length === 0) return () => true;
-  return ({ given, derived }) => {
-    const digests = given.concat(derived).map((link) => encodeHex(link.labelDigest));
-    return clauses.every((clause) => digests.some((digest) => clause.has(digest)));
-  };
+  return (header) => clauses.every((isInClause) => labelLinksOf(header).some(isInClause));
+}
+
+/** Groups the digests by their first byte, because a Set would need each as a string. */
+function createLabelTest(digests: readonly Uint8Array[]): (link: LabelLink) => boolean {
+  const groups: (Uint8Array[] | undefined)[] = [];
+  for (const digest of digests) (groups[digest[0]!] ??= []).push(digest);
+  return ({ labelDigest: sought }) =>
+    groups[sought[0]!]?.some((digest) => equalBytes(digest, sought)) ?? false;
 }
 
 function badRequest(message: string): QedError {

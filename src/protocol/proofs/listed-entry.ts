@@ -141,7 +141,7 @@ export function checkListedEntries(
 }
 
 /** The part of `checkListedEntries` that proves inclusion. */
-export function checkEntries(
+function checkEntries(
   hash: Hash,
   entries: readonly ListedEntry[],
   history: readonly Uint8Array[],

@@ -1,5 +1,4 @@
 // Reads many blocks concurrently, from local files or the archive, merging adjacent ranges.
-import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
 import { QedError } from '../../base/errors.ts';
 import { DamageError } from '../sealed/damage.ts';
 import { decodeBlock, type Block, type ObjectSource } from '../sealed/object.ts';
@@ -85,9 +84,19 @@ export class BlockFetch {
     this.#byName.clear();
     if (spans.length === 0) return;
     if (spans.length === 1) return this.#read(spans[0]!);
-    const limiter = createConcurrencyLimiter(this.#reader.concurrency);
-    for (const span of spans) await limiter.run(() => this.#read(span));
-    await limiter.end();
+    spans.reverse();
+    const length = Math.min(spans.length, this.#reader.concurrency);
+    for (const result of await Promise.allSettled(Array.from({ length }, () => this.#drain(spans))))
+      if (result.status === 'rejected') throw result.reason;
+  }
+
+  /** Concurrent calls share the stack. A failure empties it, which stops them all. */
+  async #drain(stack: Wanted[][]): Promise<void> {
+    try {
+      while (stack.length > 0) await this.#read(stack.pop()!);
+    } finally {
+      stack.length = 0;
+    }
   }
 
   async #read(span: readonly Wanted[]): Promise<void> {

@@ -5,7 +5,7 @@ import { type Hash } from '../../crypto/hash.ts';
 export interface BlockCodec {
   /** CRC-32. */
   readonly checksum: (bytes: Uint8Array, seed: number) => number;
-  /** Brotli. A platform without it returns its input. */
+  /** Raw DEFLATE. A platform without it returns its input. */
   readonly compress: (bytes: Uint8Array) => Uint8Array;
   /** Throws if the result would exceed `bytesMax`. */
   readonly decompress: (bytes: Uint8Array, bytesMax: number) => Uint8Array;

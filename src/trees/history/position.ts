@@ -60,9 +60,12 @@ export function checkPosition(what: string, value: number): void {
  * a tree of `count` entries there.
  */
 export function splitPoint(count: number): number {
-  let point = 1;
-  while (point * 2 < count) point *= 2;
-  return point;
+  return power(heightWithin(count - 1));
+}
+
+/** The height of the largest perfect tree with at most `count` entries, or 0. */
+function heightWithin(count: number): number {
+  return count < 2 ** 32 ? 31 - Math.clz32(Math.max(count, 1)) : 63 - Math.clz32(count / 2 ** 32);
 }
 
 /**
@@ -136,9 +139,7 @@ export function consistencySpans(start: number, end: number): Span[] {
 export function subtreesOf({ from, to }: Span): Subtree[] {
   const subtrees: Subtree[] = [];
   let at = from;
-  let height = 0;
-  while (power(height + 1) <= to - from) height++;
-  for (; at < to; height--) {
+  for (let height = heightWithin(to - from); at < to; height--) {
     const count = power(height);
     if (count > to - at) continue;
     subtrees.push({ height, index: at / count });
