@@ -59,6 +59,24 @@ export function copyWords(source: DataView, from: number, out: DataView, at: num
   for (let i = 0; i < length; i += 4) out.setInt32(at + i, source.getInt32(from + i, true), true);
 }
 
+/** -1 for other characters. A lookup is faster than range checks, which digests mispredict. */
+const hexValues = Int8Array.from({ length: 128 }, (_, code) =>
+  '0123456789abcdef'.indexOf(String.fromCharCode(code)),
+);
+
+/** Lower-case hex of exactly `length` bytes, or of any number of bytes. */
+export function decodeHex(text: string, length = text.length / 2): Uint8Array | undefined {
+  if (text.length !== length * 2 || !Number.isInteger(length)) return undefined;
+  const bytes = new Uint8Array(length);
+  for (let at = 0; at < length; at++) {
+    const high = hexValues[text.charCodeAt(2 * at)] ?? -1;
+    const low = hexValues[text.charCodeAt(2 * at + 1)] ?? -1;
+    if (high < 0 || low < 0) return undefined;
+    bytes[at] = 16 * high + low;
+  }
+  return bytes;
+}
+
 /** Reads from front to back. Returned byte strings are views of the input, not copies. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
@@ -97,6 +115,7 @@ export class ByteReader {
 
   /** Minimal unsigned LEB128, at most 2^53 - 1. */
   varint(): number {
+    if ((this.#bytes[this.#offset] ?? 128) < 128) return this.#bytes[this.#offset++]!;
     for (let value = 0, scale = 1; scale <= 2 ** 49; scale *= 128) {
       const byte = this.u8();
       value += (byte & 127) * scale;

@@ -1,6 +1,5 @@
 // Reads untrusted JSON values without a schema library, which the client SDK must not depend on.
-import { hexToBytes } from '@noble/hashes/utils.js';
-import { isSize } from './bytes.ts';
+import { decodeHex, isSize } from './bytes.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -58,7 +57,8 @@ export function createJsonReader(malformed: (what: string, reason: string) => Er
   }
 
   function readDigest(json: unknown, what: string): Uint8Array {
-    if (typeof json === 'string' && /^[0-9a-f]{64}$/.test(json)) return hexToBytes(json);
+    const digest = typeof json === 'string' && decodeHex(json, 32);
+    if (digest) return digest;
     throw malformed(what, 'is not 64 lower-case hex digits');
   }
 

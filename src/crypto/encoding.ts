@@ -2,10 +2,10 @@
 //
 // Decoders accept only the canonical form. They return undefined instead of throwing, so the caller
 // can report the field and error code. Browser-compatible.
-import { isSize, readU64, U64_BYTES, viewOf, writeU64 } from '../base/bytes.ts';
+import { decodeHex, isSize, readU64, U64_BYTES, viewOf, writeU64 } from '../base/bytes.ts';
 import { assert } from '../base/errors.ts';
 
-export { isSize, readU64, U64_BYTES, writeU64 };
+export { decodeHex, isSize, readU64, U64_BYTES, writeU64 };
 
 export function concat(...parts: readonly Uint8Array[]): Uint8Array {
   return concatAll(parts);
@@ -30,8 +30,6 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 const hexDigits = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
-/** The value of each ASCII character, or -1 if it is not a digit. */
-const hexValues = Int8Array.from({ length: 128 }, (_, code) => hexDigits.indexOf(code));
 const digestCodes = new Uint8Array(64);
 
 /** Decodes character codes, because a string built by concatenation is slow to serialize. */
@@ -42,19 +40,6 @@ export function encodeHex(bytes: Uint8Array): string {
     codes[2 * at + 1] = hexDigits[bytes[at]! & 15]!;
   }
   return utf8Decoder.decode(codes);
-}
-
-/** Lower-case hex of exactly `length` bytes, or of any number of bytes. */
-export function decodeHex(text: string, length = text.length / 2): Uint8Array | undefined {
-  if (text.length !== length * 2 || !Number.isInteger(length)) return undefined;
-  const bytes = new Uint8Array(length);
-  for (let at = 0; at < length; at++) {
-    const high = hexValues[text.charCodeAt(2 * at)] ?? -1;
-    const low = hexValues[text.charCodeAt(2 * at + 1)] ?? -1;
-    if (high < 0 || low < 0) return undefined;
-    bytes[at] = 16 * high + low;
-  }
-  return bytes;
 }
 
 const BASE64 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';

@@ -80,11 +80,11 @@ export const nodeDisk: Disk = {
   openReader(path) {
     const fd = fs.openSync(path, 'r');
     return {
-      readSync: (position, length) => readAt(fd, position, length),
+      readSync: (position, length) => readAt(fd, position, new Uint8Array(length)),
       async read(position, length) {
-        const cached = length <= SHORT_READ_BYTES && (await readInline(() => readAt(fd, position, length)));
-        if (cached) return cached;
         const bytes = new Uint8Array(length);
+        const cached = length <= SHORT_READ_BYTES && (await readInline(() => readAt(fd, position, bytes)));
+        if (cached) return cached;
         let done = 0;
         while (done < length) {
           const { bytesRead } = await files.read(fd, bytes, done, length - done, position + done);
@@ -128,8 +128,8 @@ export async function replaceFile(disk: Disk, path: string, bytes: Uint8Array): 
  */
 const SHORT_WRITE_BYTES = 4 * 1024 * 1024;
 
-function readAt(fd: number, position: number, length: number): Uint8Array {
-  const bytes = new Uint8Array(length);
+function readAt(fd: number, position: number, bytes: Uint8Array): Uint8Array {
+  const { length } = bytes;
   let done = 0;
   while (done < length) {
     const count = fs.readSync(fd, bytes, done, length - done, position + done);
@@ -149,7 +149,7 @@ function nodeFile(fd: number): DiskFile {
         else done += (await files.write(fd, bytes, done, left, position + done)).bytesWritten;
       }
     },
-    readSync: (position, length) => readAt(fd, position, length),
+    readSync: (position, length) => readAt(fd, position, new Uint8Array(length)),
     truncate: (size) => files.ftruncate(fd, size),
     sync: () => files.fdatasync(fd),
     close: () => files.close(fd),

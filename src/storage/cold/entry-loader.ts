@@ -140,13 +140,17 @@ export class EntryLoader {
     const tile = needsTile && (pinned.tiles.get(pageOf(version)) ?? this.#tiles.peek(pageOf(version)));
     if (tile) pinned.tiles.set(pageOf(version), tile);
     if (!pinned.run(version)) {
-      const run = isSealed
-        ? this.#sealedRuns.peek(blockOf(version))
-        : this.#unsealedRuns.peek(this.#unsealedBlock(version).first);
+      const run = isSealed ? this.#sealedRuns.peek(blockOf(version)) : this.#cachedUnsealed(version);
       if (!run) return false;
       pinned.add(run);
     }
     return tile !== undefined;
+  }
+
+  /** Most blocks are aligned, which saves locating them. */
+  #cachedUnsealed(version: number): PackedRun | undefined {
+    const run = this.#unsealedRuns.peek(blockOf(version));
+    return run && version < run.end ? run : this.#unsealedRuns.peek(this.#unsealedBlock(version).first);
   }
 
   async #pinMissing(pinned: Pinned, versions: readonly number[], withTiles: boolean): Promise<void> {

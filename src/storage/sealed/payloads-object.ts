@@ -5,7 +5,7 @@
 //   block = varint(bytes) ‖ varint(bytes before compression) ‖ versions
 import { ByteWriter, type ByteReader } from '../../base/bytes.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
-import { groupBy, pageOf, readVersions, writeVersions } from '../segments/layout.ts';
+import { groupBy, pageOf, readVersions, scanVersions, writeVersions } from '../segments/layout.ts';
 import {
   BLOCK_BYTES,
   compressRows,
@@ -150,9 +150,10 @@ function readIndex(codec: Codec, { name, descriptor }: Named, reader: ByteReader
     withheld.length !== descriptor.withheld
   )
     reader.fail('the index contradicts its summary');
-  let last: { bundle: number; blocks: PayloadBlock[] } | undefined;
+  let last: PayloadBlock | undefined;
 
-  function decodeRow(bundle: number): PayloadBlock[] {
+  /** With `sought`, skips the blocks that lack this version. */
+  function decodeRow(bundle: number, sought?: number): PayloadBlock[] {
     const found = bundles.get(bundle);
     if (!found) return [];
     const first = Math.max(bundle * TILE_WIDTH, descriptor.first);
@@ -160,35 +161,33 @@ function readIndex(codec: Codec, { name, descriptor }: Named, reader: ByteReader
     return decoding({ name, kind: 'payloads', first, end }, () => {
       const row = parserOf(found.row);
       let offset = found.start;
-      const blocks = row.repeat(() => {
-        const [length, plainBytes, versions] = [
-          row.varint(),
-          row.varint(),
-          readVersions(row, { first, end }),
-        ];
-        if (versions.length === 0) row.fail('a block is empty');
+      const blocks: PayloadBlock[] = [];
+      for (let count = 0; count < TILE_WIDTH && row.remaining > 0; count++) {
+        const length = row.varint();
+        const plainBytes = row.varint();
+        const listAt = row.offset;
         offset += length;
-        return payloadBlock(codec, name, { offset: offset - length, length, plainBytes, versions });
-      }, TILE_WIDTH);
+        if (!scanVersions(row, sought ?? -1) && sought !== undefined) continue;
+        const versions = readVersions(parserOf(found.row.subarray(listAt)), { first, end });
+        if (versions.length === 0) row.fail('a block is empty');
+        blocks.push(payloadBlock(codec, name, { offset: offset - length, length, plainBytes, versions }));
+      }
       row.end();
       return offset === found.stop ? blocks : row.fail('the blocks do not fill their bundle');
     });
   }
 
-  function blocksOf(bundle: number): PayloadBlock[] {
-    if (last?.bundle !== bundle) last = { bundle, blocks: decodeRow(bundle) };
-    return last.blocks;
-  }
-
   return {
     erased,
     withheld,
-    block: (version) =>
-      blocksOf(pageOf(version)).find(({ end, versions }) => version < end && versions.includes(version)),
+    block(version) {
+      if (!last?.versions.includes(version)) last = decodeRow(pageOf(version), version)[0];
+      return last;
+    },
     blocks: (from = descriptor.first, to = descriptor.end) =>
       [...bundles.keys()]
         .filter((bundle) => bundle >= pageOf(from) && bundle <= pageOf(to - 1))
-        .flatMap(blocksOf)
+        .flatMap((bundle) => decodeRow(bundle))
         .filter(({ first, end }) => first < to && end > from),
   };
 }

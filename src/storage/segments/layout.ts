@@ -96,6 +96,16 @@ export function readVersions(reader: ByteReader, within = { first: 0, end: Infin
   return versions;
 }
 
+/** Consumes a list like `readVersions`, but only reports whether it has this version. */
+export function scanVersions(reader: ByteReader, version: number): boolean {
+  let isFound = false;
+  for (let last = 0, length = reader.varint(); length > 0; length = reader.varint()) {
+    last += reader.varint() + length - 1;
+    isFound ||= version > last - length && version <= last;
+  }
+  return isFound;
+}
+
 export function groupBy<Item>(items: Iterable<Item>, groupOf: (item: Item) => number): Map<number, Item[]> {
   const groups = new Map<number, Item[]>();
   for (const item of items) {

@@ -137,9 +137,11 @@ export function consistencySpans(start: number, end: number): Span[] {
  * RFC 9162 splits off.
  */
 export function subtreesOf({ from, to }: Span): Subtree[] {
+  const top = heightWithin(to - from);
+  if (power(top) === to - from) return [{ height: top, index: from / power(top) }];
   const subtrees: Subtree[] = [];
   let at = from;
-  for (let height = heightWithin(to - from); at < to; height--) {
+  for (let height = top; at < to; height--) {
     const count = power(height);
     if (count > to - at) continue;
     subtrees.push({ height, index: at / count });
