@@ -21,7 +21,7 @@ import { z } from 'zod';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { continueTrust, parseTrust, trustKey, type TrustRoot } from '../../src/verify/trust.ts';
 import { type Agent } from '../runtime/agent.ts';
-import { startAuditor, type AuditorOptions } from './auditor.ts';
+import { startAuditor } from './auditor.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE, signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
@@ -180,12 +180,12 @@ const statusSchema = z.object({
   states: z.object({ waiting: z.int() }),
 });
 
-interface Options extends Pick<AuditorOptions, 'bootstrapFrom'> {
+interface Options {
   readonly path?: string;
   readonly trust?: TrustRoot;
 }
 
-async function start(at: World, { path, bootstrapFrom, trust = trustKey(log.trust.log) }: Options = {}) {
+async function start(at: World, { path, trust = trustKey(log.trust.log) }: Options = {}) {
   const now = (): number => at.skewMs;
   const active = new Set<string>();
   const raise = (alert: AlertInput): void => {
@@ -220,7 +220,6 @@ async function start(at: World, { path, bootstrapFrom, trust = trustKey(log.trus
     probeIntervalMs: 1,
     pollMs: 10,
     statePath: path,
-    bootstrapFrom,
     now,
   });
   open.push({
@@ -367,15 +366,6 @@ describe('an honest log', () => {
     }
     for (const version of [...ends].reverse()) audit.offer(snapshotOf(version));
     await until('all are compared', async () => (await audit.count('compared')) >= ends.length);
-    expect(kinds(at)).toEqual([]);
-  });
-
-  it('is queried directly, without an alert, when the archive is corrupt', async () => {
-    const at = world();
-    const files = filesOfLog(log);
-    const get = (path: string) => (path === 'checkpoint' ? files : filesOfLog(forked)).get(path);
-    const { audit } = await start(at, { bootstrapFrom: { ...files, get } });
-    await reaches(audit, last + 1);
     expect(kinds(at)).toEqual([]);
   });
 

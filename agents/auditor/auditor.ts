@@ -1,7 +1,6 @@
 // The auditor replays the log and compares the result with the log's responses, gossip and snapshot
 // stores.
 import { randomBytes } from 'node:crypto';
-import { createBootstrap } from '../../src/archive/bootstrap.ts';
 import { openPrivateReaders } from '../../src/archive/private-reader.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { counter, gauge } from '../../src/base/metrics.ts';
@@ -36,8 +35,6 @@ export interface AuditorOptions extends AuditScope {
   readonly statePath?: string | undefined;
   /** Bytes of memory for the hyper tree. */
   readonly memory?: number | undefined;
-  /** An archive to read entries from instead of the log. */
-  readonly bootstrapFrom?: Files | undefined;
   /** The time against which entries are checked for backdating. */
   readonly wallClock?: () => number;
   /** Monotonic time in milliseconds. */
@@ -171,7 +168,7 @@ async function start(
 ): Promise<Running> {
   const { verifier: log, trust } = known;
   const { primitives, conditions, readiness, transport, logger } = agent;
-  const { now = () => performance.now(), wallClock = Date.now, pollMs = POLL_MS, bootstrapFrom } = options;
+  const { now = () => performance.now(), wallClock = Date.now, pollMs = POLL_MS } = options;
   const { metrics, closers, onFatal } = context;
   // First, so that a rewrite below the cut of a recovery is not reported as a mere loss.
   const replayer = await openReplayer({
@@ -208,8 +205,6 @@ async function start(
       return client.files.get(path);
     });
   const files = { ...client.files, get };
-  const onFallback = (err: unknown) =>
-    logger.warn({ err }, 'cannot read --bootstrap-from; falling back to the log');
   const audit = new Audit({
     ...shared,
     tracker,
@@ -217,7 +212,6 @@ async function start(
     signal,
     files,
     readers: openPrivateReaders(files),
-    archived: bootstrapFrom && createBootstrap(bootstrapFrom, log, onFallback),
     evidenceEventsMax: options.statePath === undefined ? SENT_EVENTS_MAX : undefined,
   });
   onVerified = () => audit.wake();

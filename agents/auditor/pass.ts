@@ -41,7 +41,7 @@ export interface ReplayerOptions extends AuditScope, Pick<ReplicaOptions, 'memor
 
 export interface Pass extends Pick<
   ReplayOptions,
-  'archived' | 'counts' | 'rejectsExtraItems' | 'requiresPayloads' | 'signal'
+  'counts' | 'rejectsExtraItems' | 'requiresPayloads' | 'signal'
 > {
   readonly head: SignedHead & { readonly key: Verifier };
   /** The tiles of `head`. */

@@ -1,6 +1,5 @@
 // qed agent auditor: replays the log and verifies snapshots and proofs against the result.
 import { type Argv, type InferredOptionTypes } from 'yargs';
-import { openFiles } from '../archive/locations.ts';
 import { memoryOption, readMemory, readSeconds, readUrls } from '../cli/flags.ts';
 import { withSettings } from '../cli/settings.ts';
 import { agentOptions, pubUrlsOption, qedUrlsOption, runAgent } from './flags.ts';
@@ -14,10 +13,6 @@ const options = {
   ...qedUrlsOption,
   ...pubUrlsOption('Snapshot stores to verify against the log, comma-separated'),
   ...scopeOptions,
-  'bootstrap-from': {
-    type: 'string',
-    describe: 'Archive to read the initial entries from: a directory, s3:// or a URL',
-  },
   ...memoryOption,
   'probe-interval': { type: 'number', default: 1, describe: 'Seconds between random proof requests' },
   ...witnessOptions,
@@ -49,11 +44,6 @@ async function run(flags: Flags): Promise<void> {
   const pubUrls = readUrls(flags.pubUrls, '--pubUrls');
   const probeIntervalMs = readSeconds(flags['probe-interval'], '--probe-interval', 0.01);
   checkWitnessFlags(flags);
-  const { 'bootstrap-from': archive } = flags;
-  const bootstrapFrom =
-    archive === undefined
-      ? undefined
-      : await openFiles(archive, '--bootstrap-from', { 'tls-ca': flags['tls-ca'] });
   const scope = readScope(flags);
   return runAgent(flags, { role: 'auditor', port: PORT, qedUrls }, async (agent) => {
     const auditor = startAuditor(agent, {
@@ -62,7 +52,6 @@ async function run(flags: Flags): Promise<void> {
       probeIntervalMs,
       statePath: flags.state,
       memory: readMemory(flags.memory),
-      bootstrapFrom,
       ...scope,
     });
     const { approve, observe: onSigned } = auditor;

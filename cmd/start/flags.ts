@@ -20,7 +20,7 @@ import {
 import type { Tls } from '../../src/http/create-server.ts';
 import { formatAddress, parseAddress, urlOf } from '../../src/http/listen.ts';
 import type { ServerOptions } from '../../src/server/server.ts';
-import { openFiles, openStoreAt } from '../archive/locations.ts';
+import { openStoreAt } from '../archive/locations.ts';
 import { logOption, readListenAddress } from '../cli/daemon.ts';
 import {
   listOption,
@@ -292,9 +292,7 @@ async function readArchive(flags: StartFlags): Promise<ServerOptions['archive']>
 
 export async function readBootstrap(flags: StartFlags): Promise<ServerOptions['bootstrapFrom']> {
   const { 'bootstrap-from': target } = flags;
-  return target === undefined
-    ? undefined
-    : openFiles(target, '--bootstrap-from', { ...flags, 'api-key': undefined });
+  return target === undefined ? undefined : openStoreAt(target, '--bootstrap-from');
 }
 
 export function readJoin(flags: StartFlags, isTls: boolean): ServerOptions['join'] {

@@ -303,14 +303,12 @@ function catchUpService({ state, signed, health, pipeline }: NodeContext): Servi
 
 function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: () => void): Promise<Pipeline> {
   const { identity, state, log, hash, health, signed, metrics, onEvent } = context;
-  const archived = context.archived?.(identity.signer.verifier);
 
   async function fetchUpTo(index: number, signal: AbortSignal): Promise<number> {
     onEvent({ kind: 'catching-up' });
     const releaseLease = holdPurgeLease(log.peers());
     const reached = await catchUp({
       state,
-      archived,
       peers: log.peers(),
       index,
       log: identity.signer.verifier,

@@ -11,7 +11,6 @@ import { type ListProof, type ListRequest } from '../protocol/proofs/list-proof.
 import { type IncrementalProof, type MembershipProof, type Snapshot } from '../protocol/proofs/proof.ts';
 import { type MembershipsProof } from '../protocol/proofs/multiproof.ts';
 import type { QedError } from '../base/errors.ts';
-import { type Verifier } from '../crypto/vkey.ts';
 import { type Entry } from '../trees/history/entry.ts';
 import { type TileName } from '../trees/history/tlog-tiles.ts';
 import { type ClusterEvent, type ClusterEngine, type MemberStatus } from '../consensus/cluster-engine.ts';
@@ -29,7 +28,6 @@ import { type Hash } from '../crypto/hash.ts';
 import { type Tracing } from './tracing.ts';
 import { type Pipeline } from './write/pipeline.ts';
 import { type SystemEvent, type LogView } from '../protocol/system-events/index.ts';
-import { type ArchivedEntries } from '../replay/log-source.ts';
 import { type Receipt } from '../protocol/proofs/receipt.ts';
 import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
 import { type ChainProof } from '../protocol/proofs/chain-proof.ts';
@@ -107,8 +105,6 @@ export interface NodeOptions {
   readonly monotonic?: (() => number) | undefined;
   readonly metrics: Metrics;
   readonly onEvent?: (event: NodeEvent) => void;
-  /** The preferred source of entries during catch-up. */
-  readonly archived?: ((log: Verifier) => ArchivedEntries) | undefined;
   /** Called when the log has grown. */
   readonly onApplied?: (() => void) | undefined;
   /** Recently published checkpoints from this version on, served to followers. */

@@ -351,7 +351,7 @@ describe('from an archive', () => {
 
   it('uses --bootstrap-from to join a cluster, never to create one', () =>
     withTestCluster(async (cluster) => {
-      const bootstrapFrom = (await archived(cluster)).options.files;
+      const bootstrapFrom = (await archived(cluster)).archive.store;
       expect(await codeOfPromise(cluster.start('new', { bootstrapFrom }))).toBe('option-malformed');
       await append(
         await cluster.start('new', { bootstrapFrom, ...joining(await cluster.start('a')) }),

@@ -72,11 +72,3 @@ export interface LogSource {
    */
   readonly provenEntry?: (version: number) => Promise<Uint8Array | undefined>;
 }
-
-/** An untrusted copy of the entries that is tried first, to reduce load on the log. */
-export interface ArchivedEntries {
-  /** The entries in [from, to), concatenated. Undefined if unavailable. */
-  readonly read: (from: number, to: number) => Promise<Uint8Array | undefined>;
-  /** Disables this copy after a verification failure. */
-  readonly distrust: (error: unknown) => void;
-}

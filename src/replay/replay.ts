@@ -64,14 +64,8 @@ export async function* replay(
       const appended = authenticate(segment, into);
       if (!appended) {
         const message = `entries ${from} to ${to - 1} do not match the signed root`;
-        const mismatch = violation('history-root', from, 'history-mismatch', message);
-        if (!segment.isArchived) {
-          yield { ...mismatch, head };
-          return;
-        }
-        options.archived?.distrust(mismatch.error);
-        next = fetchFrom(from);
-        continue;
+        yield { ...violation('history-root', from, 'history-mismatch', message), head };
+        return;
       }
       next = fetchFrom(to, segment.rest);
       const event = await replaySegment({ ...options, source, into, segment, appended, checkPayloads });

@@ -2,7 +2,7 @@
 import { concat } from '../crypto/encoding.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
 import { ENTRY_BYTES, sharedEntries } from '../trees/history/entry.ts';
-import { type ArchivedEntries, type LogSource, type SignedHead } from './log-source.ts';
+import { type LogSource, type SignedHead } from './log-source.ts';
 
 export interface ReplayBatch {
   readonly versionFirst: number;
@@ -19,26 +19,23 @@ export interface Segment {
   readonly head: SignedHead;
   /** Consistency proof from `to` to the head. */
   readonly proof: readonly Uint8Array[];
-  readonly isArchived: boolean;
 }
 
 export interface SegmentOptions {
   /** Must exceed BATCH_EVENTS_MAX + 1. */
   readonly segmentEntries: number;
-  readonly archived?: ArchivedEntries | undefined;
 }
 
 /** `carried` is the `rest` of the previous segment. */
 export async function fetchSegment(
   source: LogSource,
-  { segmentEntries, archived }: SegmentOptions,
+  { segmentEntries }: SegmentOptions,
   from: number,
   carried: Uint8Array = new Uint8Array(0),
 ): Promise<Segment> {
   const start = from + carried.length / ENTRY_BYTES;
   const { to: end, head } = await source.bounds(from, Math.min(source.size, start + segmentEntries));
-  const copy = await archived?.read(start, end);
-  const fetched = concat(carried, copy ?? (await source.entries(start, end)));
+  const fetched = concat(carried, await source.entries(start, end));
   const batches: ReplayBatch[] = [];
   let to = from;
   while (to < end) {
@@ -52,7 +49,7 @@ export async function fetchSegment(
   const entries = fetched.subarray(0, (to - from) * ENTRY_BYTES);
   const rest = fetched.subarray(entries.length);
   const proof = to < head.size && source.consistency ? await source.consistency(to) : [];
-  return { from, to, entries, batches, rest, head, proof, isArchived: copy !== undefined };
+  return { from, to, entries, batches, rest, head, proof };
 }
 
 /** The size of the log after the batch. */

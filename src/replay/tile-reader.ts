@@ -207,7 +207,7 @@ export function widthAt(size: number, level: number, index: number): number {
  * Falls back to the prefix of the full tile if a partial tile was deleted. Undefined if neither
  * exists.
  */
-export async function readTile(
+async function readTile(
   { files }: Pick<TreeOptions, 'files'>,
   { level, index, width }: TileName,
 ): Promise<Uint8Array | undefined> {
@@ -238,13 +238,6 @@ function parseBundle(
     at = end;
   }
   return { bytes: bundle.subarray(0, at), entries };
-}
-
-/** The entries of a qed bundle, concatenated. Undefined unless it has exactly `width` of them. */
-export function unpackBundle(bundle: Uint8Array, width: number): Uint8Array | undefined {
-  const parsed = parseBundle(bundle, width);
-  if (parsed?.bytes.length !== bundle.length) return undefined;
-  return parsed.entries.every(({ length }) => length === ENTRY_BYTES) ? concatAll(parsed.entries) : undefined;
 }
 
 function leavesOf(hash: Hash, entries: readonly Uint8Array[]): Uint8Array {

@@ -257,7 +257,7 @@ itHere('continues on an empty etcd after a recovery, but not with --bootstrap-fr
     await untilAdded(a, 'one');
     await until('it is archived', () => manifestIn(store)?.size === 1);
     await cluster.stop(a);
-    expect(await codeOfPromise(cluster.start('b', { ...under('b'), bootstrapFrom: files }))).toBe(
+    expect(await codeOfPromise(cluster.start('b', { ...under('b'), bootstrapFrom: store }))).toBe(
       'option-malformed',
     );
 

@@ -3,9 +3,6 @@
 // then closes the node.
 import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
-import { createBootstrap } from '../archive/bootstrap.ts';
-import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
-import { type Files } from '../storage/archive-files.ts';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
 import { createRepairService, type RepairService } from '../node/repair/service.ts';
 import { type Access } from '../http/auth.ts';
@@ -57,8 +54,6 @@ export interface ServerOptions extends Omit<
   readonly mirrors?: readonly Mirror[] | undefined;
   /** The archive. It is also queried before the node signs anything. */
   readonly archive?: ArchiveConfig | undefined;
-  /** An archive from which a new node loads entries, instead of from its peers. */
-  readonly bootstrapFrom?: Files | undefined;
   readonly access: () => Access;
   readonly tls?: Tls | undefined;
   readonly httpLimits?: Partial<HttpLimits>;
@@ -153,7 +148,6 @@ async function openServer(options: ServerOptions): Promise<Server> {
   let archive: NodeArchive | undefined;
   let repair: RepairService | undefined;
   const ports = await reservePorts(options);
-  const bootstrap = options.bootstrapFrom ?? (options.archive && archiveFiles(options.archive.store));
   const archiving: NodeFeature = {
     service(opened, context) {
       archive = options.archive && createNodeArchive({ ...options.archive, node: opened, context, logger });
@@ -171,14 +165,6 @@ async function openServer(options: ServerOptions): Promise<Server> {
       http: ports.http.config.address,
       management: ports.management.config.address,
     },
-    bootstrapStore: bootstrap && isArchiveFiles(bootstrap) ? bootstrap.store : undefined,
-    isExistingLog: options.bootstrapFrom !== undefined,
-    archived:
-      bootstrap &&
-      ((log) =>
-        createBootstrap(bootstrap, log, (error) =>
-          logger.warn({ err: error }, `cannot load entries from ${bootstrap.name}; falling back to peers`),
-        )),
     onApplied: () => publishing?.outbox.notify(),
     published: async (from) => publishing?.outbox.recent(from) ?? [],
   }).catch(async (error: unknown) => {

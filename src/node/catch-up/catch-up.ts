@@ -38,7 +38,6 @@ import {
   headOf,
   type LogSource,
   type SignedHead,
-  type ArchivedEntries,
   type PayloadItem,
 } from '../../replay/log-source.ts';
 import { replay } from '../../replay/replay.ts';
@@ -50,8 +49,6 @@ const RESPONSE_ENTRIES = 65_536;
 export interface CatchUpOptions {
   /** Default: IMPORT_ENTRIES. */
   readonly chunkEntries?: number;
-  /** Tried first, to reduce load on peers. */
-  readonly archived?: ArchivedEntries | undefined;
   readonly state: StateMachine;
   readonly peers: readonly Peer[];
   /** The minimum record index to reach. */
@@ -98,13 +95,13 @@ export async function catchUp(options: CatchUpOptions): Promise<number> {
 }
 
 async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
-  const { state, archived, signal, chunkEntries: segmentEntries = IMPORT_ENTRIES } = options;
+  const { state, signal, chunkEntries: segmentEntries = IMPORT_ENTRIES } = options;
   const head = await fetchHead(peer, options);
   await verifyPrefix(peer, head, options);
   // Fetch the idempotency table first, because the peer expires its oldest rows.
   await state.importRequests(head.rowsFrom, fetchRows(peer, head, options.signal));
   const source = head.signed && peerSource(peer, head.signed, signal);
-  const settings = { now: options.now, segmentEntries, archived, signal };
+  const settings = { now: options.now, segmentEntries, signal };
   for await (const event of source ? replay(source, stateReplica(state), settings) : []) {
     if (event.kind === 'violation') throw event.error;
     options.onProgress?.({ versions: event.size, of: head.size });

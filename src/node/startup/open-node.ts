@@ -87,10 +87,8 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly etcd?: EtcdConfig | undefined;
   /** Sets the existing data aside and joins as a new node would. */
   readonly isRebuilt?: boolean | undefined;
-  /** True if the log already exists, so this node must not bootstrap an empty one. */
-  readonly isExistingLog?: boolean | undefined;
   /** Where a new member looks for a state snapshot. Default: the archive. */
-  readonly bootstrapStore?: ObjectStore | undefined;
+  readonly bootstrapFrom?: ObjectStore | undefined;
   /** Ends the wait for a cluster to join. */
   readonly signal?: AbortSignal | undefined;
   /** Bytes of memory for the hyper tree and the label index. */
@@ -240,7 +238,7 @@ function openState(
     onEvent,
   };
   const evicts = archive !== undefined && options.cacheBytes !== undefined;
-  const source = evicts ? archive.store : (options.bootstrapStore ?? archive?.store);
+  const source = evicts ? archive.store : (options.bootstrapFrom ?? archive?.store);
   const sources = { members, peers, archive: source, evicts, log: signer.verifier, signal, onEvent };
   return openRepairing(target, sources, () => openJoinedState(target, sources));
 }
@@ -393,8 +391,8 @@ function checkState({ path, engine }: OpenNodeOptions): void {
   if (engine === 'etcd' && stateOf(path) === 'read-only') throw readOnlyError('start with --engine etcd');
 }
 
-function checkBootstrap({ isExistingLog }: OpenNodeOptions): void {
-  if (!isExistingLog) return;
+function checkBootstrap({ bootstrapFrom }: OpenNodeOptions): void {
+  if (!bootstrapFrom) return;
   throw new QedError(
     'option-malformed',
     'cannot create a cluster with --bootstrap-from: it would fork the archived log',
