@@ -85,7 +85,7 @@ export async function openReplayer(options: ReplayerOptions): Promise<Replayer> 
     await checkPrefixes(trust, replica, pass);
     const source: LogSource = {
       ...tileSource(tree, head.note, { newestTree }),
-      bounds: (_from, to) => Promise.resolve({ to, head }),
+      head,
       headers: publicOnly ? undefined : readers.headers,
       payloads: publicOnly || skipsPayloads ? undefined : readers.payloads,
     };

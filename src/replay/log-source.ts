@@ -17,13 +17,6 @@ export function headOf(signed: SignedSnapshot): SignedHead {
   return { size: version + 1, root, note: signed.checkpoint, signed };
 }
 
-export interface SegmentBounds {
-  /** Exclusive. May be inside a batch, unless it is the size of `head`. */
-  readonly to: number;
-  /** Covers at least `to` entries. */
-  readonly head: SignedHead;
-}
-
 export interface HeaderItem {
   /** The canonical encoding. */
   readonly header: Uint8Array;
@@ -51,15 +44,13 @@ export interface PayloadReader {
   readonly corruptionError?: (version: number, reason: string) => QedError;
 }
 
-/** Everything except the heads, `tree` and `provenEntry` is untrusted. */
+/** Everything except `head`, `tree` and `provenEntry` is untrusted. */
 export interface LogSource {
-  readonly size: number;
-  /** Chooses the end of the segment that starts at `from`, close to `to`. */
-  readonly bounds: (from: number, to: number) => Promise<SegmentBounds>;
+  readonly head: SignedHead;
   /** The entries in [from, to), concatenated. */
   readonly entries: (from: number, to: number) => Promise<Uint8Array>;
-  /** Proof from a smaller size to the head. Not needed if every segment ends at its head. */
-  readonly consistency?: (size: number) => Promise<readonly Uint8Array[]>;
+  /** Proof from a smaller size to the head. */
+  readonly consistency: (size: number) => Promise<readonly Uint8Array[]>;
   /** Without headers, only the public rules are checked. */
   readonly headers?: HeaderReader | undefined;
   /** Needs `headers`. Without it, payloads are neither checked nor counted. */

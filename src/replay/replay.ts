@@ -20,7 +20,7 @@ import {
 } from './payload-rules.ts';
 import { earlierEntry, type Mismatch, type Replica } from './replica.ts';
 import { checkBatches, timeOf, violation, type Violation } from './public-rules.ts';
-import { endOf, entriesOf, fetchSegment, type Segment, type SegmentOptions } from './segments.ts';
+import { endOf, entriesOf, fetchSegment, type Segment } from './segments.ts';
 import { settled } from './tile-reader.ts';
 import { readEvents, readWellFormed, type ReplayedEvent } from './events.ts';
 import { checkHeaders, configLookup } from './header-rules.ts';
@@ -29,8 +29,10 @@ import { EMPTY_VIEW } from '../protocol/system-events/index.ts';
 import { type AuditReplica } from './audit-replica.ts';
 import { type Link } from '../protocol/header.ts';
 
-export interface ReplayOptions extends SegmentOptions, AccountingOptions {
-  /** Requests evidence. The source needs a `tree`, or segments that end at their heads. */
+export interface ReplayOptions extends AccountingOptions {
+  /** Must exceed BATCH_EVENTS_MAX + 1. */
+  readonly segmentEntries: number;
+  /** Requests evidence. The source needs a `tree`. */
   readonly evidence?: EvidenceOptions;
   /** Called after a segment's payloads are checked, before the replica grows. */
   readonly beforeApply?: (() => Promise<void>) | undefined;
@@ -54,7 +56,9 @@ export async function* replay(
   options: ReplayOptions,
 ): AsyncGenerator<ReplayEvent, undefined> {
   const fetchFrom = (from: number, carried?: Uint8Array) =>
-    from < source.size ? settled(fetchSegment(source, options, from, carried)) : undefined;
+    from < source.head.size
+      ? settled(fetchSegment(source, options.segmentEntries, from, carried))
+      : undefined;
   const checkPayloads = createPayloadCheck({ ...options, source, hash: into.view.hash });
   let next = fetchFrom(into.view.history.size);
   try {

@@ -21,20 +21,16 @@ export interface Segment {
   readonly proof: readonly Uint8Array[];
 }
 
-export interface SegmentOptions {
-  /** Must exceed BATCH_EVENTS_MAX + 1. */
-  readonly segmentEntries: number;
-}
-
 /** `carried` is the `rest` of the previous segment. */
 export async function fetchSegment(
   source: LogSource,
-  { segmentEntries }: SegmentOptions,
+  segmentEntries: number,
   from: number,
   carried: Uint8Array = new Uint8Array(0),
 ): Promise<Segment> {
   const start = from + carried.length / ENTRY_BYTES;
-  const { to: end, head } = await source.bounds(from, Math.min(source.size, start + segmentEntries));
+  const { head } = source;
+  const end = Math.min(head.size, start + segmentEntries);
   const fetched = concat(carried, await source.entries(start, end));
   const batches: ReplayBatch[] = [];
   let to = from;
@@ -48,7 +44,7 @@ export async function fetchSegment(
   }
   const entries = fetched.subarray(0, (to - from) * ENTRY_BYTES);
   const rest = fetched.subarray(entries.length);
-  const proof = to < head.size && source.consistency ? await source.consistency(to) : [];
+  const proof = to < head.size ? await source.consistency(to) : [];
   return { from, to, entries, batches, rest, head, proof };
 }
 

@@ -20,10 +20,9 @@ export function tileSource(
   let newest = tree;
   const { size, root, consistency } = tree;
   return {
-    size,
+    head: { size, root, note },
     tree,
     consistency,
-    bounds: (_from, to) => Promise.resolve({ to, head: { size, root, note } }),
     entries: (from, to) => readEntries(tree, from, to),
     ...readers,
     async provenEntry(version) {

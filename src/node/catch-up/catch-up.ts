@@ -180,8 +180,7 @@ async function verifyPrefix(
 
 function peerSource(peer: Peer, head: SignedHead, signal: AbortSignal): LogSource {
   return {
-    size: head.size,
-    bounds: (_from, to) => Promise.resolve({ to, head }),
+    head,
     entries: (from, to) => fetchEntries(peer, from, to, signal),
     consistency: (size) => fetchProof(peer, size, head.size, signal),
     headers: { items: (from, to) => fetchHeaders(peer, from, to, signal) },
