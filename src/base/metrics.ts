@@ -1,16 +1,18 @@
 // Helpers for registering Prometheus metrics.
 import { Counter, Gauge, type Registry } from 'prom-client';
 
+type Read<Value> = () => Value | Promise<Value>;
+
 /**
  * Registers a metric whose value is read on demand. `read` returns undefined while it is not known.
  */
-export function gauge(registry: Registry, name: string, help: string, read: () => number | undefined): void {
+export function gauge(registry: Registry, name: string, help: string, read: Read<number | undefined>): void {
   const metric: Gauge = new Gauge({
     name,
     help,
     registers: [registry],
-    collect() {
-      const value = read();
+    async collect() {
+      const value = await read();
       if (value !== undefined) metric.set(value);
     },
   });
@@ -22,16 +24,17 @@ export function gauges(
   name: string,
   help: string,
   label: string,
-  read: () => readonly (readonly [who: string, value: number])[],
+  read: Read<readonly (readonly [who: string, value: number])[]>,
 ): void {
   const metric = new Gauge({
     name,
     help,
     labelNames: [label],
     registers: [registry],
-    collect() {
+    async collect() {
+      const values = await read();
       metric.reset();
-      for (const [who, value] of read()) metric.set({ [label]: who }, value);
+      for (const [who, value] of values) metric.set({ [label]: who }, value);
     },
   });
 }

@@ -9,7 +9,6 @@ import { type StateMachine } from '../state/state-machine.ts';
 import { createArchiveFloor } from './archive/archive-floor.ts';
 import { createCatchUpServer } from './catch-up/catch-up-server.ts';
 import { catchUp } from './catch-up/catch-up.ts';
-import { registerClusterMetrics } from './cluster-metrics.ts';
 import { AHEAD_MS_MAX, createClockSkewGuard, type ClockSkewGuard } from './safety/clock-skew.ts';
 import { createDiskGuard, checkWritableAfter, type DiskGuard } from './safety/disk-guard.ts';
 import { createExpiryCutoff } from './safety/expiry-cutoff.ts';
@@ -22,7 +21,6 @@ import { createForkGuard, type ForkGuard } from './safety/fork-guard.ts';
 import { createAppendNotifier } from './read/append-notifier.ts';
 import { watchHealth, type HealthWatch } from './health.ts';
 import { type Identity } from './startup/identity.ts';
-import { registerGauges, type Gauges } from '../http/metrics.ts';
 import { readOnlyError } from './startup/directory-state.ts';
 import {
   createRollbackDetector,
@@ -49,13 +47,14 @@ import { acceptsForwarded, createWriter } from './write/writer.ts';
 import { withheldPayloadService } from './read/withheld-payloads.ts';
 import { holdPurgeLease } from './catch-up/purge-lease.ts';
 import { sealingService } from './storage/sealing.ts';
+import { registerNodeMetrics, type StorageBytes } from './metrics.ts';
 
 export interface NodeParts {
   readonly identity: Identity;
   readonly state: StateMachine;
   readonly openLog: (hooks: NodeHooks) => Promise<ClusterEngine>;
   readonly hash: Hash;
-  readonly storageBytes: Gauges['storageBytes'];
+  readonly storageBytes: StorageBytes;
   readonly handshakes?: Pick<RollbackDetectorOptions, 'book' | 'isNew' | 'everyMs' | 'timeoutMs'>;
   /** Rejects appends and new members (directory-state.ts). */
   readonly isReadOnly?: boolean | undefined;
@@ -158,7 +157,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   });
   startTasks(context, runtime, node);
   if (parts.startCleanup) runtime.tasks.push(parts.startCleanup(node, context));
-  registerMetrics(context, parts);
+  registerNodeMetrics(context, parts.storageBytes);
   return node;
 }
 
@@ -372,22 +371,6 @@ function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): v
     onFailure: (error) => onEvent({ kind: 'leader-task-failed', error }),
   });
   for (const { start } of context.services) if (start) runtime.tasks.push(start());
-}
-
-function registerMetrics({ metrics, log, state, health, pipeline }: NodeContext, parts: NodeParts): void {
-  const { proposer, applier } = pipeline();
-  const { balloon } = state;
-  registerClusterMetrics(metrics.registry, { log, state });
-  registerGauges(metrics.registry, {
-    logEvents: () => balloon.size,
-    distinctEvents: () => balloon.hyper.size,
-    keysPerGib: state.keysPerGib,
-    appliedIndex: () => applier.position,
-    waitingEvents: () => proposer.waiting.events,
-    waitingBytes: () => proposer.waiting.bytes,
-    isReady: () => health.status().isReady,
-    storageBytes: parts.storageBytes,
-  });
 }
 
 async function closeNode({ pipeline, state, tracing }: NodeContext, runtime: Runtime): Promise<void> {

@@ -1,8 +1,8 @@
 // Host metrics: disk space, wall-clock time, build version and certificate expiry.
 import { X509Certificate } from 'node:crypto';
 import { statfs } from 'node:fs/promises';
-import { Gauge, type Registry } from 'prom-client';
-import { gauges } from '../base/metrics.ts';
+import { type Registry } from 'prom-client';
+import { gauges, gauge } from '../base/metrics.ts';
 
 export interface HostMetricsOptions {
   /** The data directory of the node. */
@@ -25,28 +25,18 @@ export function registerHostMetrics(registry: Registry, options: HostMetricsOpti
     'serial',
     () => expiriesOf(certificate()),
   );
-  const registers = [registry];
-  const size = new Gauge({
-    name: 'qed_disk_size_bytes',
-    help: 'Size of the file system that the data directory is on.',
-    registers,
-  });
-  const free: Gauge = new Gauge({
-    name: 'qed_disk_free_bytes',
-    help: 'Available space on the file system of the data directory.',
-    registers,
-    async collect() {
-      const { bsize, blocks, bavail } = await statfs(path);
-      size.set(bsize * blocks);
-      free.set(bsize * bavail);
-    },
-  });
-  const time: Gauge = new Gauge({
-    name: 'qed_time_seconds',
-    help: 'Wall-clock time of the node, in seconds since 1970.',
-    registers,
-    collect: () => time.set(now() / 1000),
-  });
+  gauge(registry, 'qed_disk_size_bytes', 'Size of the file system that the data directory is on.', () =>
+    statfs(path).then(({ bsize, blocks }) => bsize * blocks),
+  );
+  gauge(registry, 'qed_disk_free_bytes', 'Available space on the file system of the data directory.', () =>
+    statfs(path).then(({ bsize, bavail }) => bsize * bavail),
+  );
+  gauge(
+    registry,
+    'qed_time_seconds',
+    'Wall-clock time of the node, in seconds since 1970.',
+    () => now() / 1000,
+  );
 }
 
 function expiriesOf(chain = ''): (readonly [serial: string, seconds: number])[] {
