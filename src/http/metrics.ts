@@ -99,42 +99,12 @@ export function createMetrics() {
   };
 }
 
-export interface ServedRequest {
-  readonly route: string;
-  readonly method: string;
-  readonly status: number;
-  readonly seconds: number;
-}
-
-export interface RequestSeconds {
-  readonly observe: (request: ServedRequest) => void;
-}
-
-/** Observations buffered before a flush to the histogram. */
-const FLUSH_THRESHOLD = 256;
-
-/**
- * The request latency histogram. Observations are buffered and flushed when the buffer is full or
- * on a scrape, which halves their cost.
- */
-export function requestSeconds(registers: Registry[]): RequestSeconds {
-  const served: ServedRequest[] = [];
-  const histogram = new Histogram({
+export function requestSeconds(registers: Registry[]) {
+  return new Histogram({
     name: 'qed_request_seconds',
     help: 'Time from the first byte of a request until its response is sent, by route, method and status.',
     labelNames: ['route', 'method', 'status'] as const,
     buckets: SECONDS,
     registers,
-    collect: flush,
   });
-  function flush(): void {
-    for (const { route, method, status, seconds } of served)
-      histogram.observe({ route, method, status }, seconds);
-    served.length = 0;
-  }
-  return {
-    observe(request) {
-      if (served.push(request) === FLUSH_THRESHOLD) flush();
-    },
-  };
 }
