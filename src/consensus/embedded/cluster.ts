@@ -215,7 +215,6 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       address: options.listen,
       beforeListening: options.beforeListening,
       now: clock.now,
-      random: Math.random,
       tickMs,
       onCertificate,
       callersOf: (key) => directory.callersOf(key),

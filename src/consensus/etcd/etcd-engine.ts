@@ -356,7 +356,6 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       address: options.listen,
       beforeListening: options.beforeListening,
       now: clock.now,
-      random: Math.random,
       tickMs: POLL_MS / 10,
       callersOf: (key) =>
         known()

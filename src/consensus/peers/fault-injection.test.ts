@@ -5,7 +5,7 @@ import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { QedError } from '../../base/errors.ts';
-import { createFaults, createDelayQueue } from './fault-injection.ts';
+import { createDelayQueue } from './fault-injection.ts';
 import { createCredentials } from './mutual-tls.ts';
 import { type MemberRecord } from './members.ts';
 import { openTransport, type Transport } from './transport.ts';
@@ -19,32 +19,17 @@ describe('delay queue', () => {
     for (let at = 0; at < 200; at++) {
       const isCut = random.chance(0.2);
       if (!isCut) sent.push(at);
-      line.pass({ isCut, delayMs: random.pick([0, 0, 1.3, 2.9, 0.4]) }, () => passed.push(at));
+      line.pass({ cutTo: isCut, delayMs: random.pick([0, 0, 1.3, 2.9, 0.4]) }, () => passed.push(at));
       if (random.chance(0.1)) await new Promise((resolve) => setTimeout(resolve, 1));
     }
     await until('all messages', () => passed.length === sent.length);
     expect(passed).toEqual(sent);
-    line.pass({ isCut: false, delayMs: 0 }, () => passed.push(-1));
+    line.pass({ delayMs: 0 }, () => passed.push(-1));
     expect(passed.at(-1)).toBe(-1);
-    line.pass({ isCut: false, delayMs: 1 }, () => passed.push(-2));
+    line.pass({ delayMs: 1 }, () => passed.push(-2));
     line.close();
     await new Promise((resolve) => setTimeout(resolve, 5));
     expect(passed).not.toContain(-2);
-  });
-
-  it('applies delay and jitter in each direction', () => {
-    const faults = createFaults(() => 0.5);
-    expect(faults.to(1)).toEqual({ isCut: false, delayMs: 0 });
-    faults.set(1, { delayMs: 10, jitterMs: 4, cutFrom: true });
-    expect([faults.to(1), faults.from(1)]).toEqual([
-      { isCut: false, delayMs: 12 },
-      { isCut: true, delayMs: 0 },
-    ]);
-    faults.set(1, { delayFromMs: 7 });
-    expect([faults.to(1), faults.from(1)]).toEqual([
-      { isCut: false, delayMs: 0 },
-      { isCut: false, delayMs: 7 },
-    ]);
   });
 });
 
@@ -72,7 +57,6 @@ describe('two nodes', () => {
           address: raftAddr,
           ownId: id,
           now: () => performance.now(),
-          random: () => 0,
           tickMs: 8,
           callersOf: (key) =>
             members
@@ -118,18 +102,17 @@ describe('two nodes', () => {
     return [a.roundTripMs(2)!, b.roundTripMs(1)!];
   }
 
-  it('measure a delay injected on either node in either direction', async () => {
+  it('measure a delay injected on either node', async () => {
     const [a, b] = transports;
     for (const [faultA, faultB, leastMs] of [
       [{ delayMs: 20 }, {}, 20],
-      [{ delayFromMs: 20 }, {}, 20],
+      [{}, { delayMs: 20 }, 20],
       [{ delayMs: 12 }, { delayMs: 12 }, 24],
-      [{ delayMs: 6, delayFromMs: 6 }, { delayMs: 6, delayFromMs: 6 }, 24],
     ] as const) {
       a.setFault(2, faultA);
       b.setFault(1, faultB);
       for (const ms of await roundTrip()) {
-        // Each timer may fire slightly more than a millisecond early, and a round trip passes four
+        // Each timer may fire slightly more than a millisecond early, and a round trip passes two
         // at most.
         expect(ms).toBeGreaterThan(leastMs - 5);
         expect(ms).toBeLessThan(leastMs + 500);
@@ -171,7 +154,7 @@ it('starts no negative timer when a delay is lifted with messages queued', () =>
   Object.assign(globalThis, { setTimeout: (_run: unknown, ms: number) => void delays.push(ms) });
   let time = 0;
   const queue = createDelayQueue(() => (time += 10));
-  for (const delayMs of [1, 0]) queue.pass({ isCut: false, delayMs }, () => undefined);
+  for (const delayMs of [1, 0]) queue.pass({ delayMs }, () => undefined);
   globalThis.setTimeout = original;
   expect(delays).toEqual([1, 0]);
 });

@@ -24,7 +24,7 @@ import {
   PONG_FRAME,
   type Frame,
 } from './frames.ts';
-import { createDelayQueue, type Faults } from './fault-injection.ts';
+import { createDelayQueue, type Fault } from './fault-injection.ts';
 import { VERSION_MISMATCH, nodeKeyOf, parseAddress, tlsOptions, type Credentials } from './mutual-tls.ts';
 import { formatError, toQedError } from './peer-error.ts';
 import { limitUnauthenticated } from '../../http/unauthenticated-connections.ts';
@@ -50,7 +50,7 @@ export interface PeerServerOptions {
   readonly onCommand: (from: number, command: unknown, signal: AbortSignal) => Promise<unknown>;
   /** Returns undefined if there is nothing at the path. */
   readonly onFetch: (path: string) => Promise<Uint8Array | undefined>;
-  readonly faults: Pick<Faults, 'to' | 'from'>;
+  readonly faultOf: (id: number) => Fault;
   readonly now: () => number;
   readonly onRejected: (reason: string, remote: string) => void;
 }
@@ -71,7 +71,7 @@ const HANDSHAKE_MS = 5_000;
 const IDLE_TIMEOUT_MS = 30_000;
 
 export async function openPeerServer(options: PeerServerOptions): Promise<PeerServer> {
-  const { callersOf, onRejected, handshakeMs = HANDSHAKE_MS, faults, now } = options;
+  const { callersOf, onRejected, handshakeMs = HANDSHAKE_MS, faultOf, now } = options;
   const sockets = new Set<TLSSocket>();
   const keys = new WeakMap<TLSSocket, Uint8Array>();
   /**
@@ -145,7 +145,7 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
     const { method, url = '' } = request;
     try {
       if (!caller || caller.isRemoved) rejectRequest(request, response, caller ? 410 : 403);
-      else if (faults.from(caller.id).isCut) request.socket.destroy();
+      else if (faultOf(caller.id).cutFrom) request.socket.destroy();
       else if (method === 'POST' && url === '/stream') readStream(caller.id, request, response);
       else await handleUnary(caller.id, method, url, request, response);
     } catch (error) {
@@ -160,7 +160,8 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
     request: IncomingMessage,
     response: ServerResponse,
   ): Promise<void> {
-    await wait(faults.from(from).delayMs + faults.to(from).delayMs);
+    const { delayMs } = faultOf(from);
+    if (delayMs) await sleep(delayMs);
     if (method === 'POST' && url === '/order') await handleCommand(from, request, response);
     else if (method === 'GET' && url.startsWith('/fetch/')) await handleFetch(url.slice(7), response);
     else rejectRequest(request, response, 404);
@@ -180,11 +181,10 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
     request.socket.setTimeout(options.idleTimeoutMs ?? IDLE_TIMEOUT_MS, () => request.socket.destroy());
     response.writeHead(200, { 'content-type': 'application/octet-stream' }).flushHeaders();
     const read = createFrameReader();
-    const inbound = createDelayQueue(now);
     const outbound = createDelayQueue(now);
     const isOver = (): boolean => request.socket.destroyed;
     const reply = (pong: Uint8Array): void =>
-      outbound.pass(faults.to(from), () => {
+      outbound.pass(faultOf(from), () => {
         if (!isOver()) writePong(pong, response);
       });
     const take = (frame: Frame): void => {
@@ -195,14 +195,11 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
       onRejected('malformed peer message', remoteOf(request.socket));
       request.socket.destroy();
     };
-    request.once('close', () => {
-      inbound.close();
-      outbound.close();
-    });
+    request.once('close', outbound.close);
     request.on('data', (chunk: Buffer) => {
       const frames = read(chunk);
       if (!frames) rejectStream();
-      for (const frame of frames ?? []) inbound.pass(faults.from(from), () => take(frame));
+      else if (!faultOf(from).cutFrom) frames.forEach(take);
     });
   }
 
@@ -265,11 +262,6 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
       await closed;
     },
   };
-}
-
-/** Returns without waiting for a timer if there is no delay. */
-async function wait(ms: number): Promise<void> {
-  if (ms > 0) await sleep(ms);
 }
 
 function sendError(response: ServerResponse, cause: unknown): void {

@@ -14,7 +14,7 @@ import {
   PONG_FRAME,
   type Frame,
 } from './frames.ts';
-import { createDelayQueue, type FaultEffect } from './fault-injection.ts';
+import { createDelayQueue, type Fault } from './fault-injection.ts';
 import { connectTo, type Credentials, type Target } from './mutual-tls.ts';
 
 export interface PeerStreamOptions {
@@ -24,9 +24,7 @@ export interface PeerStreamOptions {
   readonly from: number;
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
-  /** Samples the injected fault. Called once per frame. */
-  readonly outboundFault: () => FaultEffect;
-  readonly inboundFault: () => FaultEffect;
+  readonly fault: () => Fault;
   readonly connectMs: number;
   /** Initial reconnect backoff. Doubles up to 20 times this value. */
   readonly retryMs: number;
@@ -110,16 +108,14 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
 
   function readPongs(opened: ClientRequest, response: NodeJS.ReadableStream): void {
     const read = createFrameReader();
-    const line = createDelayQueue(now);
     const take = (frame: Frame): void => {
       if (stream === opened && !handlePong(frame)) disconnect(opened);
     };
     response.on('error', () => disconnect(opened));
-    response.on('close', line.close);
     response.on('data', (chunk: Buffer) => {
       const frames = read(chunk);
       if (!frames) disconnect(opened);
-      for (const frame of frames ?? []) line.pass(options.inboundFault(), () => take(frame));
+      else if (!options.fault().cutFrom) frames.forEach(take);
     });
   }
 
@@ -171,7 +167,7 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
    */
   function sendFrame(frame: Uint8Array): boolean {
     let isSent = true;
-    outbound.pass(options.outboundFault(), () => (isSent = put(frame)));
+    outbound.pass(options.fault(), () => (isSent = put(frame)));
     return isSent;
   }
 

@@ -15,7 +15,6 @@ import {
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { message, type Message, type MessageType } from '../raft/message.ts';
-import { createFaults } from './fault-injection.ts';
 import { createFrameReader, formatFrame, MESSAGE_FRAME, PING_FRAME } from './frames.ts';
 import { connectTo, createCredentials, parseAddress, tlsOptions, type Credentials } from './mutual-tls.ts';
 import { decodeMessage, encodeMessage } from './message-codec.ts';
@@ -215,7 +214,7 @@ describe('peer server', () => {
       onMessage: () => true,
       onCommand: () => Promise.resolve({}),
       onFetch: () => Promise.resolve(new Uint8Array(3)),
-      faults: createFaults(() => 0),
+      faultOf: () => ({}),
       now: () => performance.now(),
       onRejected: () => undefined,
       ...more,

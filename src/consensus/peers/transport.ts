@@ -5,7 +5,7 @@ import { sleep } from '../../base/sleep.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { readLimited } from '../../base/read-limited.ts';
 import { QedError } from '../../base/errors.ts';
-import { createFaults, type Fault } from './fault-injection.ts';
+import { type Fault } from './fault-injection.ts';
 import { connectTo } from './mutual-tls.ts';
 import { createConnectionPool } from './connection-pool.ts';
 import { type MemberRecord } from './members.ts';
@@ -14,10 +14,8 @@ import { parseError } from './peer-error.ts';
 import { openPeerServer, type PeerServerOptions } from './peer-server.ts';
 import { openPeerStream, type PeerStream } from './peer-stream.ts';
 
-export interface TransportOptions extends Omit<PeerServerOptions, 'faults'> {
+export interface TransportOptions extends Omit<PeerServerOptions, 'faultOf'> {
   readonly ownId: number;
-  /** Returns numbers from 0 to 1. */
-  readonly random: () => number;
   readonly tickMs: number;
   readonly onConnected: () => void;
   readonly onUnreachable: (id: number) => void;
@@ -50,10 +48,11 @@ const REQUEST_CONNECT_MS_MIN = 5_000;
 export async function openTransport(options: TransportOptions): Promise<Transport> {
   const { credentials, ownId, tickMs } = options;
   const streams = new Map<number, { readonly record: MemberRecord; readonly stream: PeerStream }>();
-  const faults = createFaults(options.random);
+  const faults = new Map<number, Fault>();
+  const faultOf = (id: number): Fault => faults.get(id) ?? {};
   const connectMs = Math.max(CONNECT_MS_MIN, 20 * tickMs);
   const pool = createConnectionPool(credentials, connectMs);
-  const server = await openPeerServer({ ...options, faults });
+  const server = await openPeerServer({ ...options, faultOf });
 
   function openStream(record: MemberRecord): PeerStream {
     const { id } = record;
@@ -63,8 +62,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
       from: ownId,
       connectMs,
       retryMs: Math.max(10, tickMs / 2),
-      outboundFault: () => faults.to(id),
-      inboundFault: () => faults.from(id),
+      fault: () => faultOf(id),
       onUnreachable: () => options.onUnreachable(id),
     });
   }
@@ -75,10 +73,9 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
   }
 
   async function sendWithSignal(to: MemberRecord, what: PeerRequest, stop: AbortSignal): Promise<Uint8Array> {
-    const effects = [faults.to(to.id), faults.from(to.id)];
-    if (effects.some(({ isCut }) => isCut))
+    const { cutTo, cutFrom, delayMs = 0 } = faultOf(to.id);
+    if (cutTo || cutFrom)
       throw new QedError('unreachable', `node ${to.nodeId} is partitioned by an injected fault`);
-    const delayMs = effects.reduce((sum, route) => sum + route.delayMs, 0);
     if (delayMs > 0) await sleep(delayMs);
     if (what.isFrequent === true) return send({ agent: pool.agent(to), signal: stop }, ownId, to, what);
     return sendOnce({ credentials, ownId, connectMs }, to, what, stop);
@@ -115,7 +112,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
       });
       return JSON.parse(Buffer.from(bytes).toString('utf8')) as unknown;
     },
-    setFault: faults.set,
+    setFault: (id, fault) => void faults.set(id, fault),
     async close() {
       for (const { stream } of streams.values()) stream.close();
       streams.clear();
