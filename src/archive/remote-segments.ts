@@ -2,13 +2,14 @@
 // segment. The manifest serves only to find objects: the node verifies what it reads from them.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { QedError } from '../base/errors.ts';
-import { Lru } from '../base/lru.ts';
+import { Lru, shared } from '../base/lru.ts';
 import { concatAll } from '../crypto/encoding.ts';
 import { type NamedObject, type RemoteSegments } from '../storage/cold/fetch-blocks.ts';
 import { split } from '../storage/segments/layout.ts';
-import { decodeCatalogPage, parseManifest, type Manifest, type Part } from './manifest.ts';
+import { parseManifest, type Manifest } from './manifest.ts';
 import { MANIFEST } from './object-names.ts';
 import { type ObjectStore } from './store/object-store.ts';
+import { catalogReader } from './read/layout.ts';
 
 /** A request queues only some of its GETs at a time, so requests take turns. */
 const REQUEST_GETS_MAX = 64;
@@ -17,30 +18,25 @@ const QUEUED_GETS_MAX = 4096;
 /** A scan reads whole aligned windows, whose transfer takes about as long as a round trip. */
 const WINDOW_BYTES = 4 * 1024 * 1024;
 const CACHED_WINDOWS = 16;
-const CACHED_CATALOG_PAGES = 16;
 
 /** Sends no request until the first read. */
 export function remoteSegments(store: Pick<ObjectStore, 'name' | 'get' | 'getRange'>): RemoteSegments {
   const manifests = new Lru<string, Promise<Manifest>>(1);
-  const pages = new Lru<string, Promise<Part[]>>(CACHED_CATALOG_PAGES);
+  const segmentAt = catalogReader(store);
   const windows = new Lru<string, Promise<Uint8Array | undefined>>(CACHED_WINDOWS);
   const getRange = limited(store.getRange);
 
-  async function getWhole(name: string): Promise<Uint8Array> {
-    const found = await store.get(name);
-    if (!found) throw new QedError('archive-damaged', `${name} is missing`);
-    return found.bytes;
+  async function loadManifest(): Promise<Manifest> {
+    const found = await store.get(MANIFEST);
+    if (!found) throw new QedError('archive-damaged', `${MANIFEST} is missing`);
+    return parseManifest(found.bytes);
   }
 
   async function find(first: number): Promise<NamedObject[]> {
-    const { catalog } = await shared(manifests, MANIFEST, async () =>
-      parseManifest(await getWhole(MANIFEST)),
-    );
-    const ref = catalog.find(({ end }) => first < end);
-    const page =
-      ref && (await shared(pages, ref.name, async () => decodeCatalogPage(await getWhole(ref.name), ref)));
-    const segment = page?.find((part) => part.first === first);
-    if (!segment) throw new QedError('archive-damaged', 'the manifest does not list that segment');
+    const { catalog } = await shared(manifests, MANIFEST, loadManifest);
+    const segment = await segmentAt(catalog, first);
+    if (segment?.first !== first)
+      throw new QedError('archive-damaged', 'the manifest does not list that segment');
     return segment.objects.map((descriptor) => ({ name: descriptor.name, descriptor }));
   }
 
@@ -86,16 +82,6 @@ export function remoteSegments(store: Pick<ObjectStore, 'name' | 'get' | 'getRan
   }
 
   return { concurrency: REQUEST_GETS_MAX, objects, read, invalidate };
-}
-
-/** Concurrent callers share one request. A failure is not cached. */
-function shared<Value>(cache: Lru<string, Promise<Value>>, key: string, load: () => Promise<Value>) {
-  return cache.get(key, () =>
-    load().catch((error: unknown) => {
-      cache.delete(key);
-      throw error;
-    }),
-  );
 }
 
 function limited(getRange: ObjectStore['getRange']): ObjectStore['getRange'] {

@@ -4,9 +4,9 @@ import { type Verifier } from '../crypto/vkey.ts';
 import { exportSnapshot } from '../state/snapshot/export.ts';
 import { type SegmentSource } from '../state/snapshot/install.ts';
 import { type StateMachine } from '../state/state-machine.ts';
-import { matchesRef, type Contents, type ObjectRef, type Part, type StateSnapshot } from './manifest.ts';
+import { matchesRef, type Contents, type ObjectRef, type StateSnapshot } from './manifest.ts';
 import { type Publisher } from './publish/publisher.ts';
-import { readCatalogPage, readManifest } from './read/layout.ts';
+import { readManifest, catalogReader } from './read/layout.ts';
 import { type ObjectStore } from './store/object-store.ts';
 
 const PART_BYTES = 64 * 1024 * 1024;
@@ -63,7 +63,7 @@ export async function openSnapshots(
   log: Verifier,
   signal?: AbortSignal,
 ): Promise<ArchivedSnapshots> {
-  let page: { readonly name: string; readonly segments: readonly Part[] } | undefined;
+  const segmentAt = catalogReader(store);
 
   async function read(ref: ObjectRef): Promise<Uint8Array> {
     signal?.throwIfAborted();
@@ -86,10 +86,8 @@ export async function openSnapshots(
     async segments(first) {
       signal?.throwIfAborted();
       // Erasure and expiry replace objects during a long download.
-      const ref = (await readManifest(store, log)).catalog.find(({ end }) => first < end);
-      if (!ref) return [];
-      if (page?.name !== ref.name) page = { name: ref.name, segments: await readCatalogPage(store, ref) };
-      const objects = page.segments.find((segment) => segment.first === first)?.objects ?? [];
+      const segment = await segmentAt((await readManifest(store, log)).catalog, first);
+      const objects = segment?.first === first ? segment.objects : [];
       return objects.map(({ name, ...descriptor }) => ({
         name,
         descriptor,

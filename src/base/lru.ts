@@ -59,3 +59,13 @@ export class Lru<Key, Value extends object> {
     }
   }
 }
+
+/** Concurrent callers share one request. A failure is not cached. */
+export function shared<Value>(cache: Lru<string, Promise<Value>>, key: string, load: () => Promise<Value>) {
+  return cache.get(key, () =>
+    load().catch((error: unknown) => {
+      cache.delete(key);
+      throw error;
+    }),
+  );
+}

@@ -1,6 +1,6 @@
 // Finds the objects that hold a version, according to one manifest.
 import { QedError } from '../../base/errors.ts';
-import { Lru } from '../../base/lru.ts';
+import { Lru, shared } from '../../base/lru.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { missingFile } from '../../storage/archive-files.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
@@ -24,7 +24,7 @@ export interface Layout extends Pick<Manifest, 'sequence' | 'checkpoint' | 'size
 /** Resolves with undefined if the location has no archive. */
 export type LoadLayout = () => Promise<Layout | undefined>;
 
-const CACHED_PAGES = 4;
+const CACHED_PAGES = 16;
 
 /** Throws unless the manifest exists and is signed by the key. */
 export async function readManifest(store: ObjectStore, log: Verifier): Promise<Manifest> {
@@ -35,34 +35,34 @@ export async function readManifest(store: ObjectStore, log: Verifier): Promise<M
   });
 }
 
-export async function readCatalogPage(store: ObjectStore, ref: CatalogRef): Promise<Part[]> {
+type PageSource = Pick<ObjectStore, 'name' | 'get'>;
+
+export async function readCatalogPage(store: PageSource, ref: CatalogRef): Promise<Part[]> {
   const found = await store.get(ref.name);
   if (!found) throw missingFile(store, ref.name);
   return decodeCatalogPage(found.bytes, ref);
 }
 
-/** Checks no signature. Catalog pages are read on demand, and outlive the manifest. */
-export function manifestLoader(store: ObjectStore): LoadLayout {
+/** Finds the sealed segment of a version. Pages are read on demand, and outlive their manifest. */
+export function catalogReader(store: PageSource) {
   const pages = new Lru<string, Promise<Part[]>>(CACHED_PAGES);
-
-  async function pageOf(ref: CatalogRef): Promise<Part[]> {
+  return async (catalog: readonly CatalogRef[], version: number): Promise<Part | undefined> => {
+    const ref = covering(catalog, version);
+    if (!ref) return undefined;
     const key = `${ref.name} ${ref.first} ${ref.end}`;
-    try {
-      return await pages.get(key, () => readCatalogPage(store, ref));
-    } catch (error) {
-      pages.delete(key);
-      throw error;
-    }
-  }
+    return covering(await shared(pages, key, () => readCatalogPage(store, ref)), version);
+  };
+}
 
+/** Checks no signature. */
+export function manifestLoader(store: ObjectStore): LoadLayout {
+  const segmentAt = catalogReader(store);
   return async () => {
     const found = await store.get(MANIFEST);
     if (!found) return undefined;
     const manifest = parseManifest(found.bytes);
-    async function partAt(version: number): Promise<Part> {
-      const page = covering(manifest.catalog, version);
-      return covering(page ? await pageOf(page) : manifest.tail, version)!;
-    }
+    const partAt = async (version: number): Promise<Part> =>
+      (await segmentAt(manifest.catalog, version)) ?? covering(manifest.tail, version)!;
     return { ...manifest, partAt };
   };
 }

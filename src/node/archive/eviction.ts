@@ -1,7 +1,7 @@
 // Deletes the oldest local segments while they exceed the cache size. The archive then has the only
 // copy, so a segment goes only after it was read back under a manifest that the floor protects.
 import { isDeepStrictEqual } from 'node:util';
-import { decodeCatalogPage, type Part } from '../../archive/manifest.ts';
+import { type Part } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';
 import { openOwnManifest, REPAIR_HINT } from '../../archive/publish/ownership.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
@@ -18,6 +18,7 @@ import { type SealedSegment, type StoredPayload } from '../../storage/segments/t
 import { type ArchiveFloor, type NodeClock } from '../node.ts';
 import { isOwed } from '../read/withheld-payloads.ts';
 import { download, payloadsOf, rowsIn, storedSource } from './archived-objects.ts';
+import { catalogReader } from '../../archive/read/layout.ts';
 
 export interface EvictionOptions extends Pick<NodeClock, 'expiryTime'> {
   readonly key: Verifier;
@@ -81,17 +82,12 @@ async function findPart(
   first: number,
   floor: number,
 ): Promise<Part | undefined> {
-  async function read(name: string): Promise<Uint8Array> {
-    const stored = await store.get(name);
-    if (!stored) throw damaged(`${name} is missing`);
-    return stored.bytes;
-  }
   if (floor === 0) return undefined;
-  const manifest = openOwnManifest(await read(MANIFEST), [key], store.name);
+  const stored = await store.get(MANIFEST);
+  if (!stored) throw damaged(`${MANIFEST} is missing`);
+  const manifest = openOwnManifest(stored.bytes, [key], store.name);
   if (manifest.sequence < floor) throw damaged('the manifest was rolled back');
-  const page = manifest.catalog.find(({ end }) => end > first);
-  if (!page || manifest.floor > floor) return undefined;
-  return decodeCatalogPage(await read(page.name), page).find((part) => part.first === first);
+  return manifest.floor > floor ? undefined : catalogReader(store)(manifest.catalog, first);
 }
 
 /** Throws unless the archive has the same entries, and every payload that this node must keep. */
