@@ -11,7 +11,7 @@ import { holdOn } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantIdOf } from '../../protocol/tenant.ts';
 import { namedVersions } from '../../state/erasure-scope.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { DamageError } from '../../storage/sealed/damage.ts';
+import { despiteDamage } from '../../storage/sealed/damage.ts';
 import { type EncodedObject } from '../../storage/sealed/object.ts';
 import { encodePayloadsObjects } from '../../storage/sealed/payloads-object.ts';
 import { isExpired, revisePayloads, type Revision } from '../../storage/sealed/revise.ts';
@@ -104,19 +104,13 @@ export class PayloadRewriter {
     change: (part: Part) => Promise<void>,
     signal: AbortSignal,
   ): Promise<void> {
-    let damage: DamageError | undefined;
-    for (const { first } of this.#options.publisher.contents?.segments.filter(isDue) ?? []) {
+    await despiteDamage(this.#options.publisher.contents?.segments.filter(isDue) ?? [], async ({ first }) => {
       signal.throwIfAborted();
       const part = this.#partAt(first);
-      try {
-        await change(part);
-      } catch (error) {
-        if (this.#partAt(first) !== part) throw conflict();
-        if (!(error instanceof DamageError)) throw error;
-        damage ??= error;
-      }
-    }
-    if (damage) throw damage;
+      await change(part).catch((error: unknown) => {
+        throw this.#partAt(first) === part ? error : conflict();
+      });
+    });
   }
 
   async #expire(part: Part, signal: AbortSignal): Promise<void> {

@@ -6,7 +6,6 @@ import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
-import { decodeHeader } from '../../protocol/header.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import {
   readBlock,
@@ -18,7 +17,7 @@ import {
 } from '../../storage/sealed/object.ts';
 import { payloadsFooter, readPayloads } from '../../storage/sealed/payloads-object.ts';
 import { type Node, type NodeContext } from '../node.ts';
-import { payloadMatches } from '../read/payload-matches.ts';
+import { verifiedPayloads } from '../read/payload-matches.ts';
 import { payloadsOf } from './archived-objects.ts';
 
 type Context = Pick<NodeContext, 'state' | 'hash'>;
@@ -89,15 +88,13 @@ async function copyPayloads(
   source: ObjectSource<PayloadsDescriptor>,
   wanted: ReadonlySet<number>,
 ): Promise<void> {
-  const { sealed, entries, payloads, flush } = context.state;
+  const { sealed, payloads, flush } = context.state;
   const index = await readBlock(source, payloadsFooter(sealed.codec, source));
   const blocks = index.blocks().filter(({ versions }) => versions.some((version) => wanted.has(version)));
   for (const block of blocks) {
-    for (const row of (await unlessDamaged(() => readPayloads(source, [block]))) ?? []) {
-      if (!wanted.has(row.version) || !payloadMatches(context, row)) continue;
-      const { expiresAt } = decodeHeader(entries.header(row.version))!;
-      payloads.add([{ ...row, time: entries.time(row.version), expiresAt }]);
-    }
+    const rows = (await unlessDamaged(() => readPayloads(source, [block]))) ?? [];
+    const found = rows.filter(({ version }) => wanted.has(version));
+    payloads.add(verifiedPayloads(context, found));
   }
   await flush();
 }

@@ -7,7 +7,6 @@ import { backoffMs } from '../../base/retry.ts';
 import { sleep } from '../../base/sleep.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
-import { decodeHeader } from '../../protocol/header.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
 import {
   completeSnapshot,
@@ -17,9 +16,8 @@ import {
 } from '../../state/snapshot/install.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
-import { type NewPayload } from '../../storage/segments/types.ts';
 import { type NodeEvent } from '../node.ts';
-import { payloadMatches } from '../read/payload-matches.ts';
+import { verifiedPayloads } from '../read/payload-matches.ts';
 import { createPeerPayloads } from '../read/peer-payloads.ts';
 import { fetchRange, fetchSnapshot, peerSegments } from './transfer.ts';
 
@@ -159,15 +157,8 @@ async function fetchTailPayloads(state: StateMachine, peer: Peer): Promise<void>
   const fetchPage = createPeerPayloads({ peers: () => [peer] }, () => performance.now());
   for (let from = sealed.end; from < entries.size;) {
     const { rows, next } = await fetchPage(from, entries.size);
-    const page: NewPayload[] = [];
-    for (const row of rows) {
-      const { version } = row;
-      if (version < from || version >= next || !payloadMatches({ hash: sealed.codec.hash, state }, row))
-        continue;
-      const { expiresAt } = decodeHeader(entries.header(version))!;
-      page.push({ ...row, time: entries.time(version), expiresAt });
-    }
-    payloads.add(page);
+    const page = rows.filter(({ version }) => version >= from && version < next);
+    payloads.add(verifiedPayloads({ hash: sealed.codec.hash, state }, page));
     await state.flush();
     from = next;
   }
