@@ -5,6 +5,7 @@ import { type QedError } from '../base/errors.ts';
 import { type ClusterEngine } from '../consensus/cluster-engine.ts';
 import { compareStates } from './safety/state-comparison.ts';
 import { type StateMachine } from '../state/state-machine.ts';
+import { repeat } from '../base/sleep.ts';
 
 export interface LeaderTasksOptions {
   readonly log: Pick<ClusterEngine, 'submit' | 'peers' | 'members' | 'resign' | 'status'>;
@@ -29,48 +30,35 @@ const TIMEOUT_MS = 20_000;
 
 export function startLeaderTasks(options: LeaderTasksOptions): LeaderTasks {
   const { log, state, isStuck, onDivergence, onFailure, compareMs = COMPARE_MS } = options;
-  const stop = new AbortController();
   let comparedAt = performance.now();
   let comparedCount = -1;
-  let running: Promise<void> | undefined;
 
   const isDue = (): boolean => performance.now() - comparedAt >= compareMs && state.count !== comparedCount;
 
-  async function tick(): Promise<void> {
+  async function tick(stop: AbortSignal): Promise<void> {
     if (!log.status().isLeader || log.members().length < 2) return;
-    if (isStuck()) await withTimeout(TIMEOUT_MS, stop.signal, log.resign);
+    if (isStuck()) await withTimeout(TIMEOUT_MS, stop, log.resign);
     else if (isDue()) {
       comparedAt = performance.now();
       comparedCount = state.count;
-      await withTimeout(TIMEOUT_MS, stop.signal, (signal) => compareStates({ log, state, signal }));
+      await withTimeout(TIMEOUT_MS, stop, (signal) => compareStates({ log, state, signal }));
     }
   }
 
-  async function run(): Promise<void> {
+  async function run(stop: AbortSignal): Promise<void> {
     try {
-      await tick();
+      await tick(stop);
     } catch (error) {
-      if (!stop.signal.aborted && !state.divergence) onFailure(error);
+      if (!stop.aborted && !state.divergence) onFailure(error);
     }
     if (state.divergence) onDivergence(state.divergence);
-    running = undefined;
   }
 
-  const timer = setInterval(
-    () => {
-      running ??= run();
-    },
-    Math.min(POLL_MS, compareMs),
-  );
   return {
     requestComparison() {
       comparedAt = -Infinity;
       comparedCount = -1;
     },
-    async close() {
-      clearInterval(timer);
-      stop.abort();
-      await running;
-    },
+    close: repeat(Math.min(POLL_MS, compareMs), run),
   };
 }
