@@ -19,7 +19,7 @@
 // only accidental corruption; tampering is detected by the tree digests.
 import { crc32 } from 'node:zlib';
 import { concat, encodeU64, encodeUtf8, equalBytes, readU64, writeU64 } from '../../crypto/encoding.ts';
-import { assert } from '../../base/errors.ts';
+import { ByteWriter, tryDecode } from '../../base/bytes.ts';
 
 export const LOG_ID_BYTES = 16;
 export const HEADER_BYTES = 128;
@@ -67,46 +67,32 @@ export interface SegmentHeader {
 }
 
 const HEADER_MAGIC = concat(encodeUtf8('qed log segment'), Uint8Array.of(1));
-const NUMBERS_AT = 32;
-const CHAIN_AT = 48;
-const PLACES_AT = 56;
 const HEADER_CHECKSUM_AT = HEADER_BYTES - 4;
 
 export function formatHeader(header: SegmentHeader): Uint8Array {
-  const bytes = new Uint8Array(HEADER_BYTES);
-  bytes.set(HEADER_MAGIC);
-  bytes.set(header.logId, HEADER_MAGIC.length);
-  writeU64(bytes, NUMBERS_AT, header.number);
-  writeU64(bytes, NUMBERS_AT + 8, header.sequence);
-  writeU32(bytes, CHAIN_AT, header.chain);
-  const { base, last, hardState } = header;
-  const places = [base.index, base.term, last.index, last.term];
-  places.push(hardState.term, hardState.vote, hardState.commit);
-  places.forEach((value, at) => writeU64(bytes, PLACES_AT + at * 8, value));
-  writeU32(bytes, HEADER_CHECKSUM_AT, crc32(bytes.subarray(0, HEADER_CHECKSUM_AT)));
-  return bytes;
+  const { logId, number, sequence, chain, base, last, hardState } = header;
+  const out = new ByteWriter(HEADER_BYTES).bytes(HEADER_MAGIC).bytes(logId);
+  out.u64(number).u64(sequence).u32(chain).u32(0);
+  for (const { index, term } of [base, last]) out.u64(index).u64(term);
+  out.u64(hardState.term).u64(hardState.vote).u64(hardState.commit);
+  out.bytes(new Uint8Array(HEADER_CHECKSUM_AT - out.offset));
+  return out.u32(crc32(out.finish())).finish();
 }
 
 export function parseHeader(bytes: Uint8Array): SegmentHeader | undefined {
   if (bytes.length < HEADER_BYTES || !equalBytes(bytes.subarray(0, HEADER_MAGIC.length), HEADER_MAGIC))
     return;
   if (crc32(bytes.subarray(0, HEADER_CHECKSUM_AT)) !== readU32(bytes, HEADER_CHECKSUM_AT)) return;
-  const [number, sequence] = [readU64(bytes, NUMBERS_AT), readU64(bytes, NUMBERS_AT + 8)];
-  const base = readPosition(bytes, PLACES_AT);
-  const last = readPosition(bytes, PLACES_AT + 16);
-  const term = readU64(bytes, PLACES_AT + 32);
-  const vote = readU64(bytes, PLACES_AT + 40);
-  const commit = readU64(bytes, PLACES_AT + 48);
-  if (number === undefined || sequence === undefined || !base || !last) return;
-  if (term === undefined || vote === undefined || commit === undefined) return;
-  const logId = bytes.slice(HEADER_MAGIC.length, NUMBERS_AT);
-  const chain = readU32(bytes, CHAIN_AT);
-  return { logId, number, sequence, chain, base, last, hardState: { term, vote, commit } };
-}
-
-function readPosition(bytes: Uint8Array, at: number): Position | undefined {
-  const [index, term] = [readU64(bytes, at), readU64(bytes, at + 8)];
-  return index === undefined || term === undefined ? undefined : { index, term };
+  return tryDecode(bytes.subarray(HEADER_MAGIC.length, HEADER_BYTES), (reader) => {
+    const logId = reader.bytes(LOG_ID_BYTES).slice();
+    const [number, sequence, chain] = [reader.u64(), reader.u64(), reader.u32()];
+    reader.skip(4);
+    const base = { index: reader.u64(), term: reader.u64() };
+    const last = { index: reader.u64(), term: reader.u64() };
+    const hardState = { term: reader.u64(), vote: reader.u64(), commit: reader.u64() };
+    reader.rest();
+    return { logId, number, sequence, chain, base, last, hardState };
+  });
 }
 
 /** Binds a group to its WAL and position. */
@@ -255,11 +241,6 @@ export function positionItem(type: typeof BASE | typeof RESET, { index, term }: 
 
 export function noteItem(payload: Uint8Array): Item {
   return { type: NOTE, index: 0, term: 0, payload };
-}
-
-function writeU32(bytes: Uint8Array, at: number, value: number): void {
-  assert(Number.isInteger(value) && value >= 0 && value < 2 ** 32, `${value} does not fit into 32 bits`);
-  new DataView(bytes.buffer, bytes.byteOffset).setUint32(at, value);
 }
 
 function readU32(bytes: Uint8Array, at: number): number {
