@@ -7,12 +7,13 @@ import { z } from 'zod';
 import { QedError } from '../base/errors.ts';
 import { parseCheckpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { decodeHex, decodeJson, encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
+import { decodeHex, decodeJson, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { openNote, parseNote } from '../crypto/note.ts';
 import { MANIFEST_HEADER, type LogSigner } from '../crypto/signer.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import type { Descriptor, VersionRange } from '../storage/sealed/object.ts';
 import { MANIFEST, parseObjectName } from './object-names.ts';
+import { formatJson } from '../consensus/peers/members.ts';
 
 export const PAGE_SEGMENTS = 1_024;
 
@@ -89,7 +90,7 @@ const manifestSchema = z.object({
 });
 
 export function encodeManifest(manifest: Manifest, signer: Pick<LogSigner, 'signManifest'>): Uint8Array {
-  return encodeUtf8(signer.signManifest(toJson(manifest)));
+  return encodeUtf8(signer.signManifest(formatJson(manifest)));
 }
 
 /** Throws unless one of the keys has signed the manifest. */
@@ -117,7 +118,7 @@ export function parseManifest(bytes: Uint8Array): Manifest {
 }
 
 export function encodeCatalogPage(segments: readonly Part[]): Uint8Array {
-  return encodeUtf8(toJson(segments));
+  return encodeUtf8(formatJson(segments));
 }
 
 /** Throws `archive-damaged`. */
@@ -180,14 +181,6 @@ function covers(ranges: readonly VersionRange[], whole: VersionRange): boolean {
     next = end;
   }
   return next === whole.end;
-}
-
-function toJson(value: unknown): string {
-  // A replacer receives a Buffer only after its `toJSON`, so it reads the field itself.
-  return JSON.stringify(value, function (this: Record<string, unknown>, key, converted: unknown) {
-    const field = this[key];
-    return field instanceof Uint8Array ? encodeHex(field) : converted;
-  });
 }
 
 function corrupt(name: string, reason: string): QedError {

@@ -2,7 +2,7 @@
 import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
 import { QedError } from '../base/errors.ts';
-import { type ApiKey } from '../http/auth.ts';
+import { type ApiKey, type Permission } from '../http/auth.ts';
 import { createApp, OCTETS, type App } from '../http/create-server.ts';
 import { requestSeconds } from '../http/metrics.ts';
 import { type Files } from '../storage/archive-files.ts';
@@ -18,7 +18,6 @@ export interface MirrorOptions {
 
 const TEXT = 'text/plain; charset=utf-8';
 const CACHE_IMMUTABLE = 'public, max-age=31536000, immutable';
-const config = { scope: 'read' } as const;
 
 export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptions): Promise<App> {
   const app = await createApp({
@@ -29,24 +28,17 @@ export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptio
     corsOrigins: ['*'],
   });
 
-  app.get(`/${CHECKPOINT}`, { config }, async (_request, reply) => {
-    const { bytes } = (await files.get(CHECKPOINT)) ?? missing(CHECKPOINT);
-    return reply.header('content-type', TEXT).header('cache-control', 'no-cache').send(bytes);
-  });
-  app.get('/tile/*', { config }, async (request, reply) => {
-    const path = request.url.split('?', 1)[0]!.slice(1);
-    const { bytes } = (await files.get(path)) ?? missing(path);
-    return reply.header('content-type', OCTETS).header('cache-control', CACHE_IMMUTABLE).send(bytes);
-  });
-  if (eventKeys.length > 0)
-    app.get(`/${PRIVATE}/*`, { config: { scope: 'read-private' } }, async (request, reply) => {
+  function serve(route: string, scope: Permission, type: string, caching: string): void {
+    app.get(route, { config: { scope } }, async (request, reply) => {
       const path = request.url.split('?', 1)[0]!.slice(1);
-      const { bytes } = (await files.get(path)) ?? missing(path);
-      return reply.header('content-type', OCTETS).header('cache-control', 'no-store').send(bytes);
+      const file = await files.get(path);
+      if (!file) throw new QedError('not-found', `${path.slice(0, 100)} not found`);
+      return reply.header('content-type', type).header('cache-control', caching).send(file.bytes);
     });
-  return app;
-}
+  }
 
-function missing(path: string): never {
-  throw new QedError('not-found', `${path.slice(0, 100)} not found`);
+  serve(`/${CHECKPOINT}`, 'read', TEXT, 'no-cache');
+  serve('/tile/*', 'read', OCTETS, CACHE_IMMUTABLE);
+  if (eventKeys.length > 0) serve(`/${PRIVATE}/*`, 'read-private', OCTETS, 'no-store');
+  return app;
 }

@@ -2,7 +2,7 @@
 import { QedError } from '../base/errors.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeUtf8 } from '../crypto/encoding.ts';
-import { type File, type Files } from '../storage/archive-files.ts';
+import { type Files } from '../storage/archive-files.ts';
 import { openHead, type Head, type HeadUse } from '../verify/head.ts';
 import { type TrustRoot } from '../verify/trust.ts';
 
@@ -10,7 +10,10 @@ export const CHECKPOINT = 'checkpoint';
 
 export async function readNote(files: Files, path: string): Promise<string | undefined> {
   const file = await files.get(path);
-  return file && textOf(file, `${path} of ${files.name}`);
+  const text = file && decodeUtf8(file.bytes);
+  if (file && text === undefined)
+    throw new QedError('note-malformed', `${path} of ${files.name} is not UTF-8`);
+  return text;
 }
 
 /** Opens the checkpoint of an archive, mirror or node. */
@@ -30,10 +33,4 @@ export async function readHead(files: Files, trust: TrustRoot, use: HeadUse): Pr
       hint: isReplaced ? `Use an archive of ${trust.log.name}.` : error.hint,
     });
   }
-}
-
-function textOf({ bytes }: File, path: string): string {
-  const text = decodeUtf8(bytes);
-  if (text !== undefined) return text;
-  throw new QedError('note-malformed', `${path} is not UTF-8`);
 }

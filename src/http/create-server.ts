@@ -17,7 +17,7 @@ import {
 import { createServer as createHttpsServer } from 'node:https';
 import { type Socket } from 'node:net';
 import { errorTable, QedError, type ErrorCode } from '../base/errors.ts';
-import { fieldOf } from '../base/json.ts';
+import { fieldOf, fieldsOf } from '../base/json.ts';
 import { limitUnauthenticated } from './unauthenticated-connections.ts';
 import {
   ANONYMOUS,
@@ -406,7 +406,8 @@ export function toPublicError(error: unknown, request: FastifyRequest): QedError
 /** Fastify's 4xx errors are caller errors. Any other unknown error is a bug. */
 function toQedError(error: unknown): QedError {
   if (error instanceof QedError) return error;
-  const { code, statusCode, message } = fieldsOf(error);
+  const { code, statusCode, message: text = error } = fieldsOf(error);
+  const message = String(text);
   if (code === 'FST_ERR_CTP_BODY_TOO_LARGE')
     return new QedError('body-too-large', 'the body is larger than the limit');
   if (code === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') {
@@ -414,19 +415,9 @@ function toQedError(error: unknown): QedError {
       hint: 'See GET /openapi.json.',
     });
   }
-  if (statusCode !== undefined && statusCode >= 400 && statusCode < 500)
+  if (typeof statusCode === 'number' && statusCode >= 400 && statusCode < 500)
     return new QedError('bad-request', message);
   return new QedError('bug', message, { cause: error });
-}
-
-function fieldsOf(error: unknown): { code: unknown; statusCode: number | undefined; message: string } {
-  if (typeof error !== 'object' || error === null)
-    return { code: '', statusCode: undefined, message: String(error) };
-  return {
-    code: 'code' in error ? error.code : '',
-    statusCode: 'statusCode' in error && typeof error.statusCode === 'number' ? error.statusCode : undefined,
-    message: 'message' in error ? String(error.message) : 'unknown error',
-  };
 }
 
 type ConnectionError = readonly [status: number, code: ErrorCode, message: string];

@@ -115,13 +115,13 @@ export function isLocalAddress(host: string): boolean {
   return isLoopback({ host: plain }) || own.some(({ address }) => address === plain);
 }
 
-/** An external IPv4 address of this machine, or 127.0.0.1 if it has none. */
-export function ownHost(): string {
-  const external = Object.values(networkInterfaces())
-    .flatMap((list = []) => list)
-    .find(({ family, internal }) => family === 'IPv4' && !internal);
-  return external?.address ?? '127.0.0.1';
+/** The external IPv4 addresses of this machine. */
+export function externalHosts(): string[] {
+  const all = Object.values(networkInterfaces()).flatMap((list = []) => list);
+  return all.filter(({ family, internal }) => family === 'IPv4' && !internal).map(({ address }) => address);
 }
+
+export const ownHost = (): string => externalHosts()[0] ?? '127.0.0.1';
 
 /** Starts listening. Resolves with the actual address. */
 export async function listen(

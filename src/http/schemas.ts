@@ -75,6 +75,13 @@ export const membershipBody = z
   ])
   .meta({ id: 'MembershipRequest', examples: [{ event: 'hello' }] });
 
+export const decimal = (max: number) =>
+  z
+    .string()
+    .refine((text) => (decodeDecimal(text) ?? Infinity) <= max, `expected a decimal up to ${max}`)
+    .transform(Number)
+    .optional();
+
 export const byVersion = z.object({
   version: z
     .string()
@@ -278,7 +285,6 @@ export const errorResponse = z
   })
   .meta({ id: 'Error' });
 
-/** The errors that every route may return. */
 export const addedMultiResponse = z
   .strictObject({
     results: z.array(
@@ -300,4 +306,5 @@ export const addedMultiResponse = z
   })
   .meta({ id: 'AddedMulti' });
 
+/** The errors that every route may return. */
 export const errorResponses = { '4xx': errorResponse, '5xx': errorResponse };

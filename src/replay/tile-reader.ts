@@ -24,6 +24,7 @@ import { formatTilePath, type TileName } from '../trees/history/tlog-tiles.ts';
 import { hashAt, tileOf } from '../trees/history/tile.ts';
 import { corruptFile, missingFile, type Files } from '../storage/archive-files.ts';
 import { ENTRY_BYTES } from '../trees/history/entry.ts';
+import { Lru } from '../base/lru.ts';
 
 /** An entry bundle, truncated to the tree size. */
 export interface Bundle {
@@ -69,7 +70,7 @@ const CACHED_TILES = 16;
 export async function openTree(options: TreeOptions): Promise<Tree> {
   const { files, hash, checkpoint } = options;
   const { size, root } = checkpoint;
-  const cache = new Map<string, Promise<Uint8Array>>();
+  const cache = new Lru<string, Promise<Uint8Array>>(CACHED_TILES);
 
   async function read(level: TileName['level'], index: number): Promise<Uint8Array> {
     const name = { level, index, width: widthAt(size, level === 'entries' ? 0 : level, index) };
@@ -96,17 +97,9 @@ export async function openTree(options: TreeOptions): Promise<Tree> {
   }
 
   function hashes(level: number, index: number): Promise<Uint8Array> {
-    const key = `${level}/${index}`;
-    const known = cache.get(key);
-    if (known) return known;
-    const found = verified(level, index);
-    if (level === 0) return found;
-    cache.set(key, found);
-    for (const oldest of cache.keys()) {
-      if (cache.size <= CACHED_TILES) break;
-      cache.delete(oldest);
-    }
-    return found;
+    return level === 0
+      ? verified(level, index)
+      : cache.get(`${level}/${index}`, () => verified(level, index));
   }
 
   /** The hash of a full tile, from the tile above it. */

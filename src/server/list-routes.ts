@@ -23,7 +23,14 @@ import { validate } from '../http/validation.ts';
 import { checkConnected, NDJSON, sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { checkLeaderContact } from '../http/read-consistency.ts';
-import { errorResponses, listResponse, pageEncoding, byVersion, versionOf } from '../http/schemas.ts';
+import {
+  errorResponses,
+  listResponse,
+  pageEncoding,
+  byVersion,
+  versionOf,
+  decimal,
+} from '../http/schemas.ts';
 import { type Signed } from '../node/read/snapshot-signer.ts';
 import { listJson } from './proof-json.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
@@ -52,13 +59,6 @@ const COALESCE_MS = 100;
 const REAUTHORIZE_MS = 1_000;
 const STREAM_ENTRIES_MAX = 250;
 const EVENT_STREAM = 'text/event-stream';
-
-const decimal = (max: number) =>
-  z
-    .string()
-    .refine((text) => (decodeDecimal(text) ?? Infinity) <= max, `expected a decimal up to ${max}`)
-    .transform(Number)
-    .optional();
 
 const eventQuery = z.object({
   detail: z

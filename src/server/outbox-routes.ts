@@ -1,23 +1,13 @@
 // Lists published snapshots in order, for example for agents that missed some.
 import { z } from 'zod';
-import { decodeDecimal } from '../crypto/encoding.ts';
 import { validate } from '../http/validation.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { signedOf } from '../node/read/snapshot-signer.ts';
 import { type Outbox } from '../node/publish/outbox.ts';
-import { errorResponses, signedSnapshotResponse } from '../http/schemas.ts';
+import { errorResponses, signedSnapshotResponse, decimal } from '../http/schemas.ts';
 
 /** Maximum snapshots per response: about 300 KB. */
 const PUBLISHED_MAX = 256;
-
-const decimal = (max: number) =>
-  z
-    .string()
-    .optional()
-    .refine(
-      (text) => text === undefined || (decodeDecimal(text) ?? Infinity) <= max,
-      `not a decimal up to ${max}`,
-    );
 
 const snapshotsQuery = z.object({
   from: decimal(Number.MAX_SAFE_INTEGER).describe('lowest version; default: 0'),
@@ -42,8 +32,8 @@ export function outboxRoutes(app: App, outbox: Pick<Outbox, 'published'>): void 
       },
     },
     async (request, reply) => {
-      const { from = '0', limit = String(PUBLISHED_MAX) } = validate(snapshotsQuery, request.query);
-      const published = await outbox.published(Number(from), Number(limit));
+      const { from = 0, limit = PUBLISHED_MAX } = validate(snapshotsQuery, request.query);
+      const published = await outbox.published(from, limit);
       const list = published.map((signedSnapshot) => signedOf(signedSnapshot).json);
       return sendJson(reply, `{"snapshots":[${list.join(',')}]}`);
     },

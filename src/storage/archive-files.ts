@@ -13,9 +13,6 @@ export interface Files {
   readonly close: () => Promise<void>;
 }
 
-/** Maximum file size. Exceeds any payload chunk. */
-export const FILE_BYTES_MAX = 512 * 1024 * 1024;
-
 const REPLACE = 'Use another node or copy. To repair an archive, run qed archive repair.';
 
 export function corruptFile({ name }: Pick<Files, 'name'>, path: string, reason: string): QedError {

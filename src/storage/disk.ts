@@ -206,8 +206,5 @@ export async function openGuarded<Opened extends { readonly close: () => Promise
 export function diskError(doing: string, cause: unknown): QedError {
   if (cause instanceof QedError) return cause;
   const { code, hint } = storeError(doing, cause);
-  return new QedError(code, `cannot ${doing}: ${String(cause)}`, {
-    cause,
-    ...(hint === undefined ? {} : { hint }),
-  });
+  return new QedError(code, `cannot ${doing}: ${String(cause)}`, { cause, hint });
 }

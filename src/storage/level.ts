@@ -29,6 +29,8 @@ import { makeDirectory } from '../base/make-directory.ts';
 import { checkRange, checkWrites, type Range, type Span, type Store, type Write } from './store.ts';
 import { checkTables } from './sstable-checksums.ts';
 import { checkFormat, formatTag } from '../base/versions.ts';
+import { rowKey } from './numbered-rows.ts';
+import { readU64 } from '../base/bytes.ts';
 
 export interface LevelOptions {
   /** Block cache size. */
@@ -268,7 +270,7 @@ async function recover(db: Level, path: string, floor: number | undefined): Prom
   if (format === undefined) await initialize(db, path, floor);
   else if (Buffer.from(verifyChecksum(path, FORMAT_KEY, format)).toString() !== FORMAT) throw foreign(path);
   const found = await db.keys({ gte: Uint8Array.of(MARK), lt: Uint8Array.of(MARK + 1), limit: 2 }).all();
-  const last = found.length === 1 ? numberOfMark(found[0]!) : undefined;
+  const last = found.length === 1 ? readU64(found[0]!, 1) : undefined;
   if (last === undefined) throw corruption(path, 'the write sequence has a gap');
   if (last < (floor ?? 0))
     throw corruption(path, `it ends at write ${last}, but previously reached write ${String(floor)}`);
@@ -367,21 +369,10 @@ function ignoreMissing(error: unknown): undefined {
 function marks(number: number): Write[] {
   const put: Write = {
     type: 'put',
-    key: markKey(number),
-    value: addChecksum(markKey(number), new Uint8Array()),
+    key: rowKey(MARK, number),
+    value: addChecksum(rowKey(MARK, number), new Uint8Array()),
   };
-  return number === 0 ? [put] : [put, { type: 'del', key: markKey(number - 1) }];
-}
-
-function markKey(number: number): Uint8Array {
-  const key = new Uint8Array(9);
-  key[0] = MARK;
-  new DataView(key.buffer).setBigUint64(1, BigInt(number));
-  return key;
-}
-
-function numberOfMark(key: Uint8Array): number {
-  return Number(new DataView(key.buffer, key.byteOffset).getBigUint64(1));
+  return number === 0 ? [put] : [put, { type: 'del', key: rowKey(MARK, number - 1) }];
 }
 
 function innerKey(key: Uint8Array): Uint8Array {

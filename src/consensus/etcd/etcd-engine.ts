@@ -31,6 +31,7 @@ import { readClusterView, votersOf, type ClusterView } from './cluster-view.ts';
 import { quorumDurableRevision, compact } from './compaction.ts';
 import { createWriter } from './record-writer.ts';
 import { DURABLE_PATH, fetchPosition } from './removal.ts';
+import { toQedError } from '../peers/peer-error.ts';
 
 export interface EtcdConfig extends EtcdAccess {
   /** The prefix of all keys. */
@@ -89,9 +90,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   let lastNotified: readonly unknown[] = [undefined, false, 0, undefined];
 
   const reportError = (error: unknown): void => {
-    if (isClosed) return;
-    const known = error instanceof QedError ? error : new QedError('bug', String(error), { cause: error });
-    onEvent({ kind: 'etcd-error', error: known });
+    if (!isClosed) onEvent({ kind: 'etcd-error', error: toQedError(error) });
   };
   const { lastRecord, appliedIndex } = options;
   const session = { client, keys, epoch, mac, clock, onError: reportError };

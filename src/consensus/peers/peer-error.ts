@@ -1,6 +1,7 @@
 // Errors between nodes, as JSON.
 import { decodeJson, encodeUtf8 } from '../../crypto/encoding.ts';
 import { isErrorCode, QedError } from '../../base/errors.ts';
+import { fieldsOf } from '../../base/json.ts';
 
 const TEXT_MAX = 1_000;
 
@@ -15,10 +16,7 @@ export function formatError({ code, message, hint }: QedError): Uint8Array {
 
 /** Returns undefined if the bytes are not such an error. */
 export function parseError(bytes: Uint8Array): QedError | undefined {
-  const error = decodeJson(bytes);
-  if (typeof error !== 'object' || error === null || !('code' in error) || !('message' in error))
-    return undefined;
-  const { code, message } = error;
-  const hint = 'hint' in error && typeof error.hint === 'string' ? { hint: error.hint } : {};
-  return isErrorCode(code) && typeof message === 'string' ? new QedError(code, message, hint) : undefined;
+  const { code, message, hint } = fieldsOf(decodeJson(bytes));
+  if (!isErrorCode(code) || typeof message !== 'string') return undefined;
+  return new QedError(code, message, typeof hint === 'string' ? { hint } : {});
 }

@@ -138,12 +138,8 @@ export function keyRoutes(app: App, node: Node, { access }: RouteOptions): void 
 }
 
 function readRoutes(app: App, { reader }: Node, access: () => Access): void {
-  app.get(
-    '/keys',
-    {
-      ...route('List logged keys', { 200: keyList }),
-    },
-    (_request, reply) => sendJson(reply, JSON.stringify({ keys: listKeys(reader.view, access()) })),
+  app.get('/keys', route('List logged keys', { 200: keyList }), (_request, reply) =>
+    sendJson(reply, JSON.stringify({ keys: listKeys(reader.view, access()) })),
   );
   app.get(
     '/whoami',

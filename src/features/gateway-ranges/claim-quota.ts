@@ -3,6 +3,7 @@ import { QedError } from '../../base/errors.ts';
 import { type Node } from '../../node/node.ts';
 import { decodeHeader } from '../../protocol/header.ts';
 import { gatewayClaimEvent } from '../../protocol/system-events/gateway-claim.ts';
+import { Mutex } from '../../base/mutex.ts';
 
 export const CLAIMS_MAX = 256;
 
@@ -13,7 +14,7 @@ type ClaimQuota = (name: string, claim: () => Promise<unknown>) => Promise<unkno
 export function createClaimQuota(reader: Node['reader']): ClaimQuota {
   const counts = new Map<string | undefined, number>();
   let from = 0;
-  let previous: Promise<unknown> = Promise.resolve();
+  const claims = new Mutex();
 
   async function countNewClaims(): Promise<void> {
     for (;;) {
@@ -33,15 +34,12 @@ export function createClaimQuota(reader: Node['reader']): ClaimQuota {
   }
 
   // Serialized, or concurrent claims would all pass the check.
-  return (name, claim) => {
-    const result = previous.then(async () => {
+  return (name, claim) =>
+    claims.run(async () => {
       await countNewClaims();
       if ((counts.get(name) ?? 0) < CLAIMS_MAX) return claim();
       throw new QedError('forbidden', `a bound key can claim at most ${CLAIMS_MAX} gateway ranges`, {
         hint: 'Create another key, and store the spool on a persistent disk.',
       });
     });
-    previous = result.catch(() => undefined);
-    return result;
-  };
 }

@@ -2,7 +2,6 @@
 // publish of the same log. Snapshots that others have seen are compared with the node's own state
 // (node/safety/fork-guard.ts). The node key identifies the server in gossip.
 import { setMaxListeners } from 'node:events';
-import { networkInterfaces } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
 import { type FastifyBaseLogger } from 'fastify';
 import { type Registry } from 'prom-client';
@@ -15,7 +14,7 @@ import { describeMembersEvent, registerGossipMetrics } from '../../gossip/metric
 import { startMembership } from '../../gossip/members.ts';
 import { openGossip, portOf } from '../../gossip/open.ts';
 import { subscribeHeads, joinSnapshots } from '../../gossip/snapshots.ts';
-import { type Address, type ListenConfig } from '../../http/listen.ts';
+import { type Address, type ListenConfig, externalHosts, formatAddress } from '../../http/listen.ts';
 import { type Node } from '../node.ts';
 
 /** Time allowed for a peer to send its latest snapshot, which normally takes 250 ms. */
@@ -146,15 +145,6 @@ function memberName(id: string): string {
  * machine.
  */
 export function urlsOf(address: Address, scheme: 'http' | 'https'): readonly string[] {
-  const hosts =
-    address.host === undefined
-      ? [
-          '127.0.0.1',
-          ...Object.values(networkInterfaces())
-            .flatMap((list = []) => list)
-            .filter(({ family, internal }) => family === 'IPv4' && !internal)
-            .map(({ address: one }) => one),
-        ]
-      : [address.host.includes(':') ? `[${address.host}]` : address.host];
-  return hosts.slice(0, 4).map((host) => `${scheme}://${host}:${address.port}`);
+  const hosts = address.host === undefined ? ['127.0.0.1', ...externalHosts()] : [address.host];
+  return hosts.slice(0, 4).map((host) => `${scheme}://${formatAddress({ ...address, host })}`);
 }

@@ -3,7 +3,7 @@
 // the leader has diverged and must not stop the others. Otherwise it replicates its digest, and any
 // node with a different one stops serving.
 import { encodeComparison } from '../../state/record.ts';
-import { decodeHex, encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { type ClusterEngine } from '../../consensus/cluster-engine.ts';
@@ -56,12 +56,6 @@ async function fetchDigest(
 
 /** The digest that more than half of all voters have, or undefined. */
 function majorityOf(responses: readonly (Uint8Array | undefined)[], voters: number): Uint8Array | undefined {
-  const votes = new Map<string, number>();
-  for (const response of responses) {
-    if (!response) continue;
-    const name = encodeHex(response);
-    votes.set(name, (votes.get(name) ?? 0) + 1);
-  }
-  const name = [...votes.keys()].find((one) => votes.get(one)! * 2 > voters);
-  return name === undefined ? undefined : decodeHex(name);
+  const digests = responses.filter((digest) => digest !== undefined);
+  return digests.find((one) => digests.filter((other) => equalBytes(one, other)).length * 2 > voters);
 }
