@@ -11,8 +11,7 @@
 //   requests/<from>/<to>  one page of the idempotency table, starting at row <from>:
 //                         sized row, for each
 //   entries/<from>/<to>   the entries of versions from … to - 1, 137 bytes each
-//   headers/<from>/<to>   for a prefix of these versions:
-//                         sized header ‖ sized system payload (empty for a client event)
+//   headers/<from>/<to>   a chunk (archive/chunks.ts) with a prefix of these versions
 //   events/<from>/<to>    the stored payloads of these versions:
 //                         u64 version at which the next page starts
 //                         ‖ for each: u64 version ‖ sized payload ‖ sized tenant name (or empty)
@@ -27,6 +26,7 @@ import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 import { tryDecode, type ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { type HeaderItem } from '../../replay/log-source.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
+import { decodeChunk, encodeChunk, HEADERS } from '../../archive/chunks.ts';
 
 export const LENGTH_BYTES = 4;
 
@@ -79,21 +79,9 @@ export function decodeHead(bytes: Uint8Array): HeadResponse | undefined {
   return head && head.rowsFrom <= head.rowsTo && head.lastIndex <= head.position ? head : undefined;
 }
 
-export function encodeHeaderPage(items: readonly HeaderItem[]): Uint8Array {
-  const none = new Uint8Array(0);
-  return items
-    .reduce((out, { header, payload = none }) => out.sized(header).sized(payload), new ByteWriter())
-    .finish();
-}
+export const encodeHeaderPage = (items: readonly HeaderItem[]) => encodeChunk(HEADERS, items);
 
-export function decodeHeaderPage(bytes: Uint8Array): readonly HeaderItem[] | undefined {
-  return tryDecode(bytes, (reader) =>
-    reader.repeat(() => {
-      const [header, payload] = [reader.sized(), reader.sized()];
-      return { header, payload: payload.length > 0 ? payload : undefined };
-    }),
-  );
-}
+export const decodeHeaderPage = (bytes: Uint8Array) => decodeChunk(HEADERS, bytes, Infinity);
 
 /** A page of payloads and the version at which the next page starts. */
 export interface PayloadPage {
