@@ -10,7 +10,7 @@ import { batchOf, digestBatches, digestNear } from '../../testutils/fixtures/sig
 import { concat, encodeHex } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { portableHash } from '../crypto/hash.ts';
-import { bundleKey, pieceKey, tileKey } from '../trees/history/store-layout.ts';
+import { bundleKey, tileKey } from '../trees/history/store-layout.ts';
 import { type Balloon } from './balloon.ts';
 import {
   formatIncremental,
@@ -304,7 +304,7 @@ describe('against the reference implementation', () => {
 
 describe('corruption detection', () => {
   const random = seededRandom(17);
-  // Two full bundles and tiles, followed by pieces of two batches.
+  // Two full bundles and tiles, followed by a partial bundle.
   const batches = digestBatches(random, [1, 99, 156, 200, 56, 3, 4]);
   const log = memoryBalloon(nativeHash);
   for (const [i, digests] of batches.entries()) log.apply(batchOf(i + 1, digests));
@@ -368,8 +368,7 @@ describe('corruption detection', () => {
   const kinds: [string, Uint8Array][] = [
     ['the first bundle', bundleKey(0)],
     ['the second bundle', bundleKey(1)],
-    ['the first piece', pieceKey(512)],
-    ['the last piece', pieceKey(515)],
+    ['the last entries', bundleKey(2)],
     ['the first tile', tileKey(0, 0)],
     ['the second tile', tileKey(0, 1)],
     ['the tile of level 1', tileKey(1, 0)],

@@ -9,7 +9,7 @@
 import { type Hash } from '../../crypto/hash.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { ENTRY_BYTES } from './entry.ts';
-import { BUNDLE_BYTES, bundleKey, type HistoryWrite, pieceKey, tileKey } from './store-layout.ts';
+import { BUNDLE_BYTES, bundleKey, type HistoryWrite, tileKey } from './store-layout.ts';
 import { emptyRoot, nodeHash } from './merkle.ts';
 import { edgeTile, TILE_WIDTH } from './position.ts';
 import { emptyBuffer, type SharedBuffer, appendableBuffer } from './shared-buffer.ts';
@@ -34,8 +34,6 @@ export interface History {
   readonly edge: readonly Tile[];
   /** The entries after the last full bundle, in a buffer sized for a full bundle. */
   readonly bundle: SharedBuffer;
-  /** The first version of each stored piece of these entries. Each batch has written one piece. */
-  readonly pieces: readonly number[];
 }
 
 export interface Appended {
@@ -45,7 +43,7 @@ export interface Appended {
 }
 
 export function emptyHistory(hash: Hash): History {
-  return { size: 0, root: emptyRoot(hash), edge: [], bundle: emptyBuffer(BUNDLE_BYTES), pieces: [] };
+  return { size: 0, root: emptyRoot(hash), edge: [], bundle: emptyBuffer(BUNDLE_BYTES) };
 }
 
 /** The state after a batch of entries, 137 bytes each. */
@@ -56,10 +54,10 @@ export function appendEntries(hash: Hash, history: History, entries: Uint8Array)
   const size = history.size + count;
   assert(Number.isSafeInteger(size), `a log of ${size} entries`);
 
-  const { bundle, pieces, writes: entryWrites } = appendToBundles(history, entries);
+  const { bundle, writes: entryWrites } = appendToBundles(history, entries);
   const { edge, writes: tileWrites } = appendToTiles(hash, history, entries);
   const root = edgeRoot(hash, edge) ?? emptyRoot(hash);
-  return { history: { size, root, edge, bundle, pieces }, writes: [...entryWrites, ...tileWrites] };
+  return { history: { size, root, edge, bundle }, writes: [...entryWrites, ...tileWrites] };
 }
 
 /**
@@ -72,7 +70,6 @@ export function growingEntries({ size, bundle }: History): Uint8Array {
 
 function appendToBundles({ size, ...history }: History, entries: Uint8Array) {
   const writes: HistoryWrite[] = [];
-  let pieces = history.pieces;
   let bundle = appendableBuffer(history.bundle, size % TILE_WIDTH);
   for (let at = 0; at < entries.length;) {
     const first = size + at / ENTRY_BYTES;
@@ -82,17 +79,10 @@ function appendToBundles({ size, ...history }: History, entries: Uint8Array) {
     bundle.bytes.set(run, from);
     bundle.used = to / ENTRY_BYTES;
     at += run.length;
-    if (to < BUNDLE_BYTES) {
-      writes.push({ type: 'put', key: pieceKey(first), value: bundle.bytes.subarray(from, to) });
-      pieces = [...pieces, first];
-    } else {
-      writes.push({ type: 'put', key: bundleKey(Math.floor(first / TILE_WIDTH)), value: bundle.bytes });
-      for (const piece of pieces) writes.push({ type: 'del', key: pieceKey(piece) });
-      pieces = [];
-      bundle = emptyBuffer(BUNDLE_BYTES);
-    }
+    writes.push({ type: 'put', key: bundleKey(edgeTile(first, 0)), value: bundle.bytes.subarray(0, to) });
+    if (to === BUNDLE_BYTES) bundle = emptyBuffer(BUNDLE_BYTES);
   }
-  return { bundle, pieces, writes };
+  return { bundle, writes };
 }
 
 function appendToTiles(hash: Hash, history: History, entries: Uint8Array) {

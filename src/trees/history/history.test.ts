@@ -22,7 +22,7 @@ import { nativeHash } from '../../crypto/hash-node.ts';
 import { appendEntries, emptyHistory, growingEntries, type History } from './append.ts';
 import { HistoryCache } from './cache.ts';
 import { checkConsistency, checkInclusion } from './verify.ts';
-import { bundleKey, type HistoryReader, type HistoryWrite, pieceKey, tileKey } from './store-layout.ts';
+import { bundleKey, type HistoryReader, type HistoryWrite, tileKey } from './store-layout.ts';
 import { leafHash } from './merkle.ts';
 import { openHistory } from './open.ts';
 import { type Tile, tileHashes, tilePeaks } from './tile.ts';
@@ -189,9 +189,8 @@ function sparseReader(log: SparseLog, size: number): HistoryReader {
   const computed: HistoryReader = {
     get(key) {
       const [kind, number] = [key[1]!, readU64(key, 2)!];
-      const edge = size - (size % 256);
-      if (kind === 0x70) return number === edge && edge < size ? run(edge, size - edge) : undefined;
-      if (kind === 0x65) return number * 256 < edge ? run(number * 256, 256) : undefined;
+      const first = number * 256;
+      if (kind === 0x65) return first < size ? run(first, Math.min(256, size - first)) : undefined;
       const width = Math.floor(size / 2 ** (8 * kind)) - number * 256;
       if (width <= 0 || (kind === 0 && width < 256)) return undefined;
       if (width < 256) return concat(...hashes(8 * kind, number * 256, width));
@@ -224,9 +223,9 @@ describe('appending', () => {
           expectSameHistory(history, single[history.size - 1]!.history);
         }
         for (const [key, value] of reader.values) {
-          const isPiece = key.charCodeAt(1) === 0x70;
+          const isLastBundle = key.charCodeAt(1) === 0x65 && value.length < 256 * 137;
           const isPartial = key.charCodeAt(1) === 1;
-          if (!isPiece && !isPartial) expect(hexOf(value)).toBe(hexOf(oneByOne.values.get(key)!));
+          if (!isLastBundle && !isPartial) expect(hexOf(value)).toBe(hexOf(oneByOne.values.get(key)!));
         }
       }),
       { numRuns: 6 },
@@ -242,7 +241,6 @@ describe('appending', () => {
         for (const count of [...batches, more]) {
           const next = appendEntries(hash, history, entries.subarray(0, count * 137));
           const reloaded = openHistory(hash, reader, history.size);
-          expect(reloaded.pieces).toEqual(history.pieces);
           expectSameHistory(reloaded, history);
           const again = appendEntries(hash, reloaded, entries.subarray(0, count * 137));
           expect(again.writes.map(written)).toEqual(next.writes.map(written));
@@ -276,18 +274,11 @@ describe('appending', () => {
     expect(hexOf(growingEntries(history))).toBe(hexOf(testEntries(256, 300)));
   });
 
-  it('writes 137 bytes per event, plus a tile and a bundle every 256', () => {
-    const [before] = growLog(hash, [10 * 256 + 5]);
-    const writes = appendEntries(hash, before!.history, testEntry(0n)).writes;
-    expect(writes).toEqual([{ type: 'put', key: pieceKey(10 * 256 + 5), value: testEntry(0n) }]);
-  });
-
-  it('deletes pieces when their bundle is full', () => {
+  it('extends a partial bundle in place', () => {
     const reader = memoryValues();
     growLog(hash, [...ones(255), 2], reader);
-    expect([...reader.values.keys()].filter((key) => key.charCodeAt(1) === 0x70)).toHaveLength(1);
     expect(reader.get(bundleKey(0))).toEqual(testEntries(0, 256));
-    expect(reader.get(pieceKey(256))).toEqual(testEntries(256, 257));
+    expect(reader.get(bundleKey(1))).toEqual(testEntries(256, 257));
   });
 
   it('rejects an empty batch and half an entry', () => {
@@ -346,8 +337,7 @@ describe('corruption', () => {
     ['hash tile 2 of level 0', tileKey(0, 2), (view) => rootAt(view, 700)],
     ['hash tile 2 of level 0', tileKey(0, 2), (view) => consistencyProof(view, 700, size)],
     ['hash tile 0 of level 1', tileKey(1, 0), (view) => openHistory(hash, view.reader, size)],
-    ['the entry piece at version 768', pieceKey(768), (view) => openHistory(hash, view.reader, size)],
-    ['the entry piece at version 800', pieceKey(800), (view) => openHistory(hash, view.reader, size)],
+    ['entry bundle 3', bundleKey(3), (view) => openHistory(hash, view.reader, size)],
   ];
 
   it.each(rows)('%s missing, short, long or empty is named', (name, key, read) => {
@@ -362,10 +352,7 @@ describe('corruption', () => {
   });
 
   it.each([
-    ['entry bundle 3', bundleKey(3)],
-    ['the entry piece at version 801', pieceKey(801)],
-    [`the entry piece at version ${size}`, pieceKey(size)],
-    ['the entry piece at version 1023', pieceKey(1023)],
+    ['entry bundle 4', bundleKey(4)],
     ['hash tile 3 of level 0', tileKey(0, 3)],
     ['hash tile 0 of level 2', tileKey(2, 0)],
   ])('reports an unexpected %s', (name, key) => {

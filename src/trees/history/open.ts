@@ -3,15 +3,7 @@
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { edgeRoot, type History } from './append.ts';
 import { ENTRY_BYTES } from './entry.ts';
-import {
-  BUNDLE_BYTES,
-  bundleKey,
-  corrupt,
-  type HistoryReader,
-  pieceKey,
-  readStored,
-  tileKey,
-} from './store-layout.ts';
+import { BUNDLE_BYTES, bundleKey, corrupt, type HistoryReader, readStored, tileKey } from './store-layout.ts';
 import { emptyRoot } from './merkle.ts';
 import { checkPosition, edgeTile, edgeWidth, levelsAt, TILE_LEVELS, TILE_WIDTH } from './position.ts';
 import { emptyBuffer, type SharedBuffer } from './shared-buffer.ts';
@@ -24,62 +16,33 @@ import { emptyTile, pushLeaves, type Tile, tileOf } from './tile.ts';
 export function openHistory(hash: Hash, reader: HistoryReader, size: number): History {
   checkPosition('size', size);
   rejectLaterWrites(reader, size);
-  const { bundle, pieces } = openPieces(reader, size);
+  const bundle = openBundle(reader, size);
   const edge: Tile[] = [];
   for (let level = 0; level < levelsAt(size); level++) {
     edge.push(level === 0 ? leafTile(hash, bundle) : tileOf(hash, storedHashes(reader, size, level)));
   }
-  return { size, root: edgeRoot(hash, edge) ?? emptyRoot(hash), edge, bundle, pieces };
+  return { size, root: edgeRoot(hash, edge) ?? emptyRoot(hash), edge, bundle };
 }
 
-/**
- * Throws if the store holds something that only a batch after `size` can have written: a bundle or
- * a tile. `openPieces` looks for later pieces.
- */
+/** Throws if the store holds a bundle or tile that only a batch after `size` can have written. */
 function rejectLaterWrites(reader: HistoryReader, size: number): void {
-  const keys = [bundleKey(edgeTile(size, 0))];
+  const keys = [bundleKey(Math.ceil(size / TILE_WIDTH))];
   for (let level = 0; level < TILE_LEVELS; level++) {
     if (level === 0 || edgeWidth(size, level) === 0) keys.push(tileKey(level, edgeTile(size, level)));
   }
-  for (const key of keys) requireAbsent(reader, key, size);
+  for (const key of keys)
+    if (reader.get(key) !== undefined) throw corrupt(key, `is unexpected in a log of ${size} entries`);
 }
 
-function requireAbsent(reader: HistoryReader, key: Uint8Array, size: number): void {
-  if (reader.get(key) !== undefined) throw corrupt(key, `is unexpected in a log of ${size} entries`);
-}
-
-/**
- * Reads the pieces after the last full bundle. They must reach up to `size` without gap or overlap,
- * and there must be no others.
- */
-function openPieces(reader: HistoryReader, size: number): Pick<History, 'bundle' | 'pieces'> {
+/** Reads the entries after the last full bundle. */
+function openBundle(reader: HistoryReader, size: number): SharedBuffer {
   const bundle = emptyBuffer(BUNDLE_BYTES);
-  const pieces: number[] = [];
-  const start = size - edgeWidth(size, 0);
-  if (reader.entries) {
-    if (start < size) bundle.bytes.set(reader.entries(start, size));
-    bundle.used = size - start;
-    return { bundle, pieces };
-  }
-  let next = start;
-  for (let version = start; version < start + TILE_WIDTH; version++) {
-    const key = pieceKey(version);
-    if (version !== next || version >= size) {
-      requireAbsent(reader, key, size);
-      continue;
-    }
-    const entries = reader.get(key);
-    if (entries === undefined) throw corrupt(key, 'is missing');
-    const count = entries.length / ENTRY_BYTES;
-    if (!Number.isInteger(count) || count === 0 || count > size - version) {
-      throw corrupt(key, `holds ${entries.length} bytes in a log of ${size} entries`);
-    }
-    bundle.bytes.set(entries, (version - start) * ENTRY_BYTES);
-    bundle.used += count;
-    pieces.push(version);
-    next += count;
-  }
-  return { bundle, pieces };
+  const width = edgeWidth(size, 0);
+  if (width === 0) return bundle;
+  const key = bundleKey(edgeTile(size, 0));
+  bundle.bytes.set(reader.entries?.(size - width, size) ?? readStored(reader, key, width * ENTRY_BYTES));
+  bundle.used = width;
+  return bundle;
 }
 
 function leafTile(hash: Hash, { bytes, used }: SharedBuffer): Tile {

@@ -1,15 +1,11 @@
 // How an ordered key-value store holds the history tree. Every key has 10 bytes: 'h', the kind, a
 // u64.
-//   'h' 'e' N         entry bundle N: entries 256 N to 256 N + 255, written once, when it is full
-//   'h' 'p' version   entry piece: the entries that one batch added to the bundle that is not full
-//                     yet. Deleted when the full bundle is written
+//   'h' 'e' N         entry bundle N: entries 256 N to 256 N + 255, as far as they exist
 //   'h' level N       hash tile N of a level (0 to 6)
 //
 // A full hash tile is written once. It has its 256 hashes and some of the nodes above them (see
 // tile.ts). A tile of level 1 or higher that is partial is stored with its hashes so far. A
-// partial tile of level 0 is not stored, because it can be computed from the entry pieces.
-//
-// So a batch writes its own entries, and now and then a tile: never much more than its own size.
+// partial tile of level 0 is not stored, because it can be computed from the entries.
 import { readU64, U64_BYTES, writeU64 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { ENTRY_BYTES } from './entry.ts';
@@ -20,7 +16,6 @@ export const BUNDLE_BYTES = TILE_WIDTH * ENTRY_BYTES;
 /** Every key of the history tree begins with this byte, and no other key may begin with it. */
 export const HISTORY_PREFIX = 0x68;
 const BUNDLE = 0x65;
-const PIECE = 0x70;
 const KEY_BYTES = 2 + U64_BYTES;
 
 export type HistoryWrite =
@@ -29,21 +24,17 @@ export type HistoryWrite =
 
 export interface HistoryReader {
   get(key: Uint8Array): Uint8Array | undefined;
-  /** The entries in [from, to), if they are stored elsewhere instead of as bundles and pieces. */
+  /** The entries in [from, to), if they are stored elsewhere instead of as bundles. */
   readonly entries?: (from: number, to: number) => Uint8Array;
 }
 
-/** False for bundles and pieces, which a reader with `entries` does not need. */
+/** False for bundles, which a reader with `entries` does not need. */
 export function isTileWrite({ key: [, kind] }: HistoryWrite): boolean {
-  return kind !== BUNDLE && kind !== PIECE;
+  return kind !== BUNDLE;
 }
 
 export function bundleKey(bundle: number): Uint8Array {
   return key(BUNDLE, bundle);
-}
-
-export function pieceKey(version: number): Uint8Array {
-  return key(PIECE, version);
 }
 
 export function tileKey(level: number, tile: number): Uint8Array {
@@ -68,7 +59,6 @@ function describeKey(bytes: Uint8Array): string {
   const number = String(readU64(bytes, 2));
   const kind = bytes[1];
   if (kind === BUNDLE) return `entry bundle ${number}`;
-  if (kind === PIECE) return `the entry piece at version ${number}`;
   return `hash tile ${number} of level ${String(kind)}`;
 }
 
