@@ -6,7 +6,7 @@ import { invalidItem, readEvents, type ReplayedEvent } from '../replay/events.ts
 import { createPayloadCheck, type AccountingOptions, type OnPage } from '../replay/payload-rules.ts';
 import { type Tree } from '../replay/tile-reader.ts';
 import { readEntries, tileSource } from '../replay/tile-source.ts';
-import { ENTRY_KIND_AT } from '../trees/history/entry.ts';
+import { ENTRY_KIND_AT, ENTRY_BYTES } from '../trees/history/entry.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
 import { bundleEnd, bundleStart } from './chunks.ts';
 import { type PrivateReaders } from './private-reader.ts';
@@ -34,9 +34,9 @@ export async function* eventsOfKind(
   to: number,
 ): AsyncGenerator<ReplayedEvent> {
   for await (const { name, entries } of source.tree.bundles(Math.floor(from / TILE_WIDTH), to)) {
-    for (const [slot, entry] of entries.entries()) {
+    for (let slot = 0; slot * ENTRY_BYTES < entries.length; slot++) {
       const version = name.index * TILE_WIDTH + slot;
-      if (version >= from && version < to && entry[ENTRY_KIND_AT] === kind)
+      if (version >= from && version < to && entries[slot * ENTRY_BYTES + ENTRY_KIND_AT] === kind)
         yield* await eventsIn(source, version, version + 1);
     }
   }

@@ -1,8 +1,6 @@
 // Reads tiles and verifies them against a signed root: right-edge tiles against the root, each full
 // tile against its parent, and each entry bundle against its leaf hashes. Errors name the corrupt
 // file.
-//
-// Works for any C2SP tlog-tiles log, regardless of entry format.
 import { type Checkpoint } from '../crypto/checkpoint.ts';
 import { concatAll, equalBytes } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
@@ -25,15 +23,13 @@ import { hashAt, tileOf } from '../trees/history/tile.ts';
 import { corruptFile, missingFile, type Files } from '../storage/archive-files.ts';
 import { ENTRY_BYTES } from '../trees/history/entry.ts';
 import { Lru } from '../base/lru.ts';
+import { ByteReader } from '../base/bytes.ts';
 
 /** An entry bundle, truncated to the tree size. */
 export interface Bundle {
   readonly name: TileName;
-  /** The C2SP encoding. */
-  readonly bytes: Uint8Array;
-  readonly entries: readonly Uint8Array[];
-  /** The contents of the level-0 tile. */
-  readonly leafHashes: Uint8Array;
+  /** Concatenated. */
+  readonly entries: Uint8Array;
 }
 
 export interface Tree {
@@ -45,7 +41,6 @@ export interface Tree {
   readonly consistency: (start: number) => Promise<readonly Uint8Array[]>;
   /** Proves that an entry is in the tree. */
   readonly inclusion: (version: number) => Promise<readonly Uint8Array[]>;
-  readonly bundle: (index: number) => Promise<Bundle>;
   /**
    * Yields bundles in order, with prefetching, from index `from` through the one containing entry
    * `to` - 1.
@@ -62,6 +57,8 @@ export interface TreeOptions {
   readonly checkpoint: Pick<Checkpoint, 'size' | 'root'>;
 }
 
+/** In a bundle, a u16 length precedes each entry. */
+const BUNDLED_BYTES = 2 + ENTRY_BYTES;
 const PREFETCH = 16;
 /** Tile cache size: enough for the ancestors of the bundles in flight. */
 const CACHED_TILES = 16;
@@ -72,13 +69,9 @@ export async function openTree(options: TreeOptions): Promise<Tree> {
   const { size, root } = checkpoint;
   const cache = new Lru<string, Promise<Uint8Array>>(CACHED_TILES);
 
-  async function read(level: TileName['level'], index: number): Promise<Uint8Array> {
+  function read(level: TileName['level'], index: number): Promise<Uint8Array> {
     const name = { level, index, width: widthAt(size, level === 'entries' ? 0 : level, index) };
-    const bytes = await readTile(options, name);
-    if (bytes === undefined) throw missingFile(files, formatTilePath(name));
-    if (level !== 'entries' && bytes.length !== name.width * DIGEST_BYTES)
-      throw corruptFile(files, formatTilePath(name), `it has ${bytes.length} bytes`);
-    return bytes;
+    return readTile(files, name);
   }
 
   const edge = await Promise.all(
@@ -111,17 +104,14 @@ export async function openTree(options: TreeOptions): Promise<Tree> {
   async function bundle(index: number): Promise<Bundle> {
     const name: TileName = { level: 'entries', index, width: widthAt(size, 0, index) };
     const path = formatTilePath(name);
-    const found = await read('entries', index);
-    const { bytes, entries } = parseBundle(found, name.width) ?? { bytes: found, entries: [] };
-    if (entries.length === 0 || bytes.length !== found.length)
-      throw corruptFile(files, path, `expected exactly ${name.width} entries`);
+    const entries = await read('entries', index);
     const leafHashes = leavesOf(hash, entries);
     const isValid =
       name.width < TILE_WIDTH
         ? equalBytes(leafHashes, edge[0]!)
         : equalBytes(perfectRoot(hash, leafHashes), await above(0, index));
     if (!isValid) throw corruptFile(files, path, 'its entries do not match the signed root');
-    return { name, bytes, entries, leafHashes };
+    return { name, entries };
   }
 
   async function* bundles(from: number, to = size): AsyncGenerator<Bundle> {
@@ -167,8 +157,7 @@ export async function openTree(options: TreeOptions): Promise<Tree> {
 
   async function fromBelow(level: number): Promise<Uint8Array> {
     const index = edgeTile(size, level);
-    if (level === 0)
-      return leavesOf(hash, parseBundle(await read('entries', index), edgeWidth(size, 0))!.entries);
+    if (level === 0) return leavesOf(hash, await read('entries', index));
     const tiles = Array.from({ length: edgeWidth(size, level) }, (_, slot) =>
       read(level - 1, index * TILE_WIDTH + slot),
     );
@@ -184,7 +173,6 @@ export async function openTree(options: TreeOptions): Promise<Tree> {
     },
     consistency: (start) => Promise.all(consistencySpans(start, size).map(spanHash)),
     inclusion: (version) => Promise.all(inclusionSpans(version, size).map(spanHash)),
-    bundle,
     bundles,
     hashes,
   };
@@ -196,55 +184,26 @@ export function widthAt(size: number, level: number, index: number): number {
   return index === growing ? edgeWidth(size, level) : index < growing ? TILE_WIDTH : 0;
 }
 
-/**
- * Falls back to the prefix of the full tile if a partial tile was deleted. Undefined if neither
- * exists.
- */
-async function readTile(
-  { files }: Pick<TreeOptions, 'files'>,
-  { level, index, width }: TileName,
-): Promise<Uint8Array | undefined> {
-  for (const one of new Set([width, TILE_WIDTH])) {
-    const bytes = (await files.get(formatTilePath({ level, index, width: one })))?.bytes;
-    if (bytes === undefined) continue;
-    if (one === width) return bytes;
-    return level === 'entries' ? parseBundle(bytes, width)?.bytes : bytes.subarray(0, width * DIGEST_BYTES);
-  }
-  return undefined;
+/** The concatenated hashes or entries. A deleted partial tile is a prefix of the full one. */
+async function readTile(files: Files, name: TileName): Promise<Uint8Array> {
+  const { level, width } = name;
+  const path = formatTilePath(name);
+  const length = width * (level === 'entries' ? BUNDLED_BYTES : DIGEST_BYTES);
+  let bytes = (await files.get(path))?.bytes;
+  if (!bytes && width < TILE_WIDTH)
+    bytes = (await files.get(formatTilePath({ ...name, width: TILE_WIDTH })))?.bytes.subarray(0, length);
+  if (!bytes) throw missingFile(files, path);
+  if (bytes.length !== length) throw corruptFile(files, path, `it has ${bytes.length} bytes`);
+  if (level !== 'entries') return bytes;
+  const reader = new ByteReader(bytes, (reason) => corruptFile(files, path, reason));
+  const entry = () =>
+    reader.u16() === ENTRY_BYTES ? reader.bytes(ENTRY_BYTES) : reader.fail('not a qed entry');
+  return concatAll(reader.repeat(entry));
 }
 
-/**
- * Parses the first `width` entries and returns them with their encoding. Undefined if there are too
- * few.
- */
-function parseBundle(
-  bundle: Uint8Array,
-  width: number,
-): { readonly bytes: Uint8Array; readonly entries: readonly Uint8Array[] } | undefined {
-  const entries: Uint8Array[] = [];
-  let at = 0;
-  while (entries.length < width) {
-    if (at + 2 > bundle.length) return undefined;
-    const end = at + 2 + 256 * bundle[at]! + bundle[at + 1]!;
-    if (end > bundle.length) return undefined;
-    entries.push(bundle.subarray(at + 2, end));
-    at = end;
-  }
-  return { bytes: bundle.subarray(0, at), entries };
-}
-
-function leavesOf(hash: Hash, entries: readonly Uint8Array[]): Uint8Array {
-  const hashes = new Uint8Array(entries.length * DIGEST_BYTES);
-  if (entries.every(({ length }) => length === ENTRY_BYTES)) {
-    leafHashesTo(hash, concatAll(entries), hashes, 0);
-    return hashes;
-  }
-  const longest = Math.max(...entries.map(({ length }) => length));
-  const input = new Uint8Array(1 + longest);
-  for (const [slot, entry] of entries.entries()) {
-    input.set(entry, 1);
-    hash.digestTo(input.subarray(0, 1 + entry.length), hashes, slot * DIGEST_BYTES);
-  }
+function leavesOf(hash: Hash, entries: Uint8Array): Uint8Array {
+  const hashes = new Uint8Array((entries.length / ENTRY_BYTES) * DIGEST_BYTES);
+  leafHashesTo(hash, entries, hashes, 0);
   return hashes;
 }
 

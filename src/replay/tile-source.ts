@@ -1,5 +1,4 @@
 // Replays from tiles in a directory, in an object store or over HTTP.
-import { QedError } from '../base/errors.ts';
 import { concatAll } from '../crypto/encoding.ts';
 import { ENTRY_BYTES } from '../trees/history/entry.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
@@ -36,10 +35,8 @@ export function tileSource(
 export async function readEntries(tree: Tree, from: number, to: number): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   for await (const { name, entries } of tree.bundles(Math.floor(from / TILE_WIDTH), to)) {
-    if (entries.some(({ length }) => length !== ENTRY_BYTES))
-      throw new QedError('proof-malformed', `bundle ${name.index} has entries that are not qed entries`);
     const start = name.index * TILE_WIDTH;
-    parts.push(concatAll(entries.slice(Math.max(0, from - start), to - start)));
+    parts.push(entries.subarray(Math.max(0, from - start) * ENTRY_BYTES, (to - start) * ENTRY_BYTES));
   }
   return concatAll(parts);
 }

@@ -328,7 +328,7 @@ describe('an audit', () => {
     expect(complaints(await auditFiles(files))[0]).toContain('note-malformed');
     // Entries of another length must not switch off the map check.
     files.content.set('checkpoint', encodeUtf8(signText(text.replace('another line\n', ''))));
-    expect(complaints(await auditFiles(files, { publicOnly: true }))[0]).toContain('proof-malformed');
+    expect(complaints(await auditFiles(files, { publicOnly: true }))[0]).toContain('archive-damaged');
   });
 
   it('reports a time that is beyond the range of dates', async () => {
