@@ -24,7 +24,7 @@ import {
   type AppendRequest,
 } from './record.ts';
 import { IdempotencyTable, requestsFrom, requestsTo, rowKey } from './idempotency.ts';
-import { decodeUtf8, encodeHex, encodeU64, encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
+import { encodeHex, encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { checkClusterVersion, PEER_VERSION_MIN } from '../base/versions.ts';
 import { importInto, loadEarlierScopes } from './import-batches.ts';
@@ -42,6 +42,18 @@ import { admit, type Admitted } from './admission.ts';
 import { type Appended } from '../trees/history/append.ts';
 import { FLUSH_BYTES, openStorage } from './open-storage.ts';
 import { readSystemEvents } from './system-rows.ts';
+import {
+  DIVERGED_KEY,
+  FLOOR_KEY,
+  IMPORTING_KEY,
+  INSTALLING_KEY,
+  POSITION_KEY,
+  storedPosition,
+  VERSION_KEY,
+  diverged,
+  putNumber,
+  readDivergence,
+} from './state-rows.ts';
 
 /**
  * Approximate number of events per write. Preparing a write blocks the event loop for tens of
@@ -133,7 +145,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     }
     const final = steps.at(-1);
     position = next[steps.length - 1]?.index ?? position;
-    writeBuffer.add([{ type: 'put', key: POSITION_KEY, value: encodeU64(position) }]);
+    writeBuffer.add([putNumber(POSITION_KEY, position)]);
     let backpressure: Promise<void> | undefined;
     /** Runs maintenance immediately: leaves can only be evicted before the next `prepare`. */
     function commit(): void {
@@ -216,7 +228,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     if (version <= clusterVersion) return noop;
     return {
       ...noop,
-      write: () => writeBuffer.add([{ type: 'put', key: VERSION_KEY, value: encodeU64(version) }]),
+      write: () => writeBuffer.add([putNumber(VERSION_KEY, version)]),
       commit: () => void (clusterVersion = version),
     };
   }
@@ -225,7 +237,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     if (sequence <= archiveFloor) return noop;
     return {
       ...noop,
-      write: () => writeBuffer.add([{ type: 'put', key: FLOOR_KEY, value: encodeU64(sequence) }]),
+      write: () => writeBuffer.add([putNumber(FLOOR_KEY, sequence)]),
       commit() {
         archiveFloor = sequence;
         // The floor rises whenever sealed objects are replaced.
@@ -368,7 +380,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   function skipTo(index: number): void {
     if (index <= position) return;
     position = index;
-    writeBuffer.add([{ type: 'put', key: POSITION_KEY, value: encodeU64(position) }]);
+    writeBuffer.add([putNumber(POSITION_KEY, position)]);
   }
 
   async function importRequests(first: number, pieces: AsyncIterable<readonly Uint8Array[]>): Promise<void> {
@@ -398,10 +410,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
       writeBuffer.add([{ type: 'del', key }]);
     writeBuffer.add(rows);
     for (const step of steps) step.write();
-    writeBuffer.add([
-      { type: 'put', key: POSITION_KEY, value: encodeU64(upTo) },
-      { type: 'del', key: IMPORTING_KEY },
-    ]);
+    writeBuffer.add([putNumber(POSITION_KEY, upTo), { type: 'del', key: IMPORTING_KEY }]);
     await flush({ durable: true });
     ({ requests, records } = await loadTables());
     position = upTo;
@@ -481,29 +490,6 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     eventsBy: (index) => sizes.at(index),
     close: storage.close,
   };
-}
-
-export const storedPosition = (store: StateMachineOptions['store']): number =>
-  readU64(store.get(POSITION_KEY) ?? encodeU64(0)) ?? 0;
-
-// 'b' 'p': applied position. 'b' 'a': set during an import. 'b' 'd': reason for a divergence.
-// 'b' 'v': cluster version.
-const VERSION_KEY = Uint8Array.of(0x62, 0x76);
-const FLOOR_KEY = Uint8Array.of(0x62, 0x66);
-const POSITION_KEY = Uint8Array.of(0x62, 0x70);
-/** Set while a state snapshot is installed (snapshot/install.ts). */
-export const INSTALLING_KEY = Uint8Array.of(0x62, 0x6e);
-export const IMPORTING_KEY = Uint8Array.of(0x62, 0x61);
-export const DIVERGED_KEY = Uint8Array.of(0x62, 0x64);
-
-function readDivergence(text: Uint8Array | undefined): QedError | undefined {
-  return text && diverged(decodeUtf8(text) ?? 'the stored reason is unreadable');
-}
-
-function diverged(text: string): QedError {
-  return new QedError('diverged', `this node has diverged from the cluster: ${text}`, {
-    hint: 'Stop the node and run qed rebuild to fetch its data from the cluster. The existing data is moved aside.',
-  });
 }
 
 function lastVersionOf({ versionFirst, count }: Effect): number {

@@ -15,7 +15,6 @@ import { type JoinResponse, type MemberRecord } from '../../consensus/peers/memb
 import { nodeDisk } from '../../storage/disk.ts';
 import { diskSpace, openDiskReserve, type DiskSpace } from '../../storage/disk-reserve.ts';
 import { VERIFIED_ROWS, type StateMachine } from '../../state/state-machine.ts';
-import { storedPosition } from '../../state/open-state-machine.ts';
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
@@ -71,6 +70,7 @@ import { openJoinedState } from '../snapshot/join.ts';
 import { openTracing } from '../tracing.ts';
 import { type TableType } from '../../state/table.ts';
 import { diskFiles } from '../../storage/segments/disk-files.ts';
+import { storedPosition } from '../../state/state-rows.ts';
 
 export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly tables: readonly TableType[];

@@ -8,10 +8,10 @@ import { EMPTY, ROW, split } from '../../storage/segments/layout.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { leafTileOf } from '../../trees/history/store-layout.ts';
 import { readState, STATE_KEY } from '../balloon-rows.ts';
-import { DIVERGED_KEY, IMPORTING_KEY } from '../open-state-machine.ts';
 import { versionsFrom } from '../payloads.ts';
 import { type StateMachine } from '../state-machine.ts';
 import { FRAME, type Frame } from './format.ts';
+import { DIVERGED_KEY, IMPORTING_KEY } from '../state-rows.ts';
 
 export interface SnapshotPart {
   readonly bytes: Uint8Array;

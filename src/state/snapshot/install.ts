@@ -18,11 +18,12 @@ import { type SealedSegments, type SegmentFiles, type Segments } from '../../sto
 import { type Store, type Write } from '../../storage/store.ts';
 import { headerRunOf } from '../chains/label-index.ts';
 import { appendTreeFile, isTreeFile, removeTreeFiles } from '../hyper-disk/tree-files.ts';
-import { IMPORTING_KEY, INSTALLING_KEY, openStateMachine } from '../open-state-machine.ts';
+import { openStateMachine } from '../open-state-machine.ts';
 import { FLUSH_BYTES } from '../open-storage.ts';
 import { versionsFrom } from '../payloads.ts';
 import { type StateMachineOptions } from '../state-machine.ts';
 import { FRAME, invalidSnapshot, snapshotReader, type Frame } from './format.ts';
+import { IMPORTING_KEY, INSTALLING_KEY } from '../state-rows.ts';
 
 export interface SnapshotTarget extends Omit<StateMachineOptions, 'files'> {
   readonly openFiles: () => SegmentFiles;
