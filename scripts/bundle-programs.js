@@ -20,6 +20,9 @@ const THREADS = [
   'src/state/hyper-disk/leaf-thread.ts',
   'src/state/hyper-disk/staging-thread.ts',
   'src/state/hyper-disk/reading-thread.ts',
+  'src/ingest/http/parsing-thread.ts',
+  'src/storage/segments/compressing-thread.ts',
+  'src/storage/segments/hashing-thread.ts',
 ];
 /** CommonJS dependencies need `require`. */
 const REQUIRE =

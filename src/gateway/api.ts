@@ -8,10 +8,10 @@ import { createApp, sendJson, type App, type AppOptions } from '../http/create-s
 import { livenessRoute } from '../http/liveness.ts';
 import { requestSeconds } from '../http/metrics.ts';
 import { ingestRoute } from '../ingest/http/ingest-route.ts';
-import { bulkOf, digestsOf, eventOf, requestKey } from '../ingest/http/append-request.ts';
+import { bulkBodyOf, digestsOf, eventOf, requestKey } from '../ingest/http/append-request.ts';
 import { type AddPart } from '../ingest/http/shipper-requests.ts';
 import { otlpRoute } from '../ingest/http/otlp-route.ts';
-import { readAll, type Events, type ReadOptions } from '../ingest/http/append-bodies.ts';
+import { readAll, readBulkBody, type Events, type ReadOptions } from '../ingest/http/append-bodies.ts';
 import { DELIVERY_GRACE_MS, type Gateway, type GatewayStatus } from './gateway.ts';
 import { toSpoolRequest } from './validate-events.ts';
 import { gauge as registerGauge } from '../base/metrics.ts';
@@ -61,7 +61,7 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     return sendJson(reply.code(202), JSON.stringify(receipt));
   });
   app.post('/events/bulk', { config }, (request, reply) =>
-    acceptMany(request, reply, (read) => bulkOf(request, read)),
+    acceptMany(request, reply, (read) => readBulkBody(bulkBodyOf(request, read))),
   );
   app.post('/events/bulk/digests', { config }, (request, reply) =>
     acceptMany(request, reply, () => digestsOf(request)),

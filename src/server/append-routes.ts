@@ -113,7 +113,7 @@ export function appendRoutes(app: App, node: Node): void {
         response: { 201: addedBulkResponse, ...errorResponses },
       },
     },
-    (request, reply) => addMany(request, reply, bulkOf(request, reader)),
+    async (request, reply) => addMany(request, reply, await bulkOf(request, reader)),
   );
   app.post(
     '/events/bulk/digests',

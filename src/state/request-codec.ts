@@ -9,7 +9,7 @@
 //             ‖ (0 | 1 ‖ names(tenants)) ‖ (0 | 1 ‖ u8 number of labels per event ‖ names(labels))
 //   flags     0 if none is set | 1 ‖ u8 per event
 //   names     u32 length ‖ all names in UTF-8 ‖ u16 per name: its length in UTF-16 code units
-import { ByteWriter, isSize, U64_BYTES, type ByteReader } from '../base/bytes.ts';
+import { ByteReader, ByteWriter, isSize, U64_BYTES } from '../base/bytes.ts';
 import { QedError } from '../base/errors.ts';
 import { decodeUtf8, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
@@ -20,7 +20,7 @@ import { SEED_BYTES } from '../protocol/salt.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { upgradeRequired } from '../base/versions.ts';
 import { parseWriter, RANGE_MAX } from '../protocol/writer-identity.ts';
-import { REQUEST_KEY_BYTES, type AppendRequest, type ErasureScope, type GatewayDelivery } from './request.ts';
+import { REQUEST_KEY_BYTES, type AppendRequest, type ErasureScope, type Events, type GatewayDelivery } from './request.ts';
 
 const NO_KEY = new Uint8Array(REQUEST_KEY_BYTES);
 const LENGTH_BYTES = 4;
@@ -102,6 +102,21 @@ export function encodeContent(request: AppendRequest): Uint8Array {
   const out = new ByteWriter(2 + request.eventDigests.length + 3);
   writeContent(out, request);
   return out.finish();
+}
+
+/** For passing events between threads, where cloning their lists would cost as much as parsing. */
+export function encodeEvents(events: Events): Uint8Array {
+  const request = { ...events, key: undefined, seed: new Uint8Array(SEED_BYTES), writer: '' };
+  const out = new ByteWriter(requestBytes(request));
+  writeRequest(out, request);
+  for (const event of request.events ?? []) if (event) out.sized(event);
+  return out.finish();
+}
+
+export function decodeEvents(bytes: Uint8Array): Events {
+  const reader = new ByteReader(bytes, (reason) => new QedError('bug', reason));
+  const { eventDigests, events, labels, tenants } = readRequest(reader)();
+  return { eventDigests, events, labels, tenants };
 }
 
 function writeContent(out: ByteWriter, request: AppendRequest): void {

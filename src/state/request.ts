@@ -33,6 +33,8 @@ export interface AppendRequest {
   readonly scope?: ErasureScope | undefined;
 }
 
+export type Events = Pick<AppendRequest, 'eventDigests' | 'events' | 'labels' | 'tenants'>;
+
 export interface ErasureScope {
   /** The versions whose payloads are erased, ascending. */
   readonly covered: readonly number[];

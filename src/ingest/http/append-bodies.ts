@@ -5,7 +5,7 @@
 // byte or surrogate would be silently replaced, and a different event logged.
 import { isUtf8 } from 'node:buffer';
 import { checkGivenLabels } from '../../protocol/labels.ts';
-import { type AppendRequest } from '../../state/request.ts';
+import { type Events } from '../../state/request.ts';
 import { CANONICAL_DEPTH_MAX, canonicalJson } from '../../crypto/canonical.ts';
 import { isUnicode } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
@@ -26,7 +26,7 @@ export const BULK_LIMITS: JsonLimits = {
   valuesMax: 5 * BATCH_EVENTS_MAX + REQUEST_LABELS_MAX,
 };
 
-export type Events = Pick<AppendRequest, 'eventDigests' | 'events' | 'labels' | 'tenants'>;
+export { type Events };
 
 /** `keepsEvents` is true if payloads are needed in addition to digests. */
 export interface ReadOptions {
@@ -82,6 +82,15 @@ function isPlain(json: unknown): json is Plain {
 
 const DIGEST = /^[0-9a-f]{64}$/;
 const isText = (value: unknown): value is string => typeof value === 'string';
+
+export interface BulkBody extends ReadOptions {
+  readonly bytes: Uint8Array;
+  readonly isNdjson: boolean;
+}
+
+export function readBulkBody(body: BulkBody): Events {
+  return body.isNdjson ? readLines(body.bytes, body) : readBulk(parseJson(body.bytes, BULK_LIMITS), body);
+}
 
 /** Parses {"events":[…]}. Each item is a string, or an object as for POST /events. */
 export function readBulk(json: unknown, options: ReadOptions): Events {

@@ -3,17 +3,18 @@ import { type FastifyRequest } from 'fastify';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { QedError } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
+import { createPool, poolSize, startWorker } from '../../base/workers.ts';
+import { decodeEvents } from '../../state/request-codec.ts';
 import { JSON_TYPE, NDJSON, OCTETS } from '../../http/create-server.ts';
 import { bytesOf, checkMedia, parseJson } from '../../http/request-body.ts';
 import { idempotencyKeyFromText } from '../../protocol/salt.ts';
 import {
-  BULK_LIMITS,
   emptyEvent,
   EVENT_LIMITS,
-  readBulk,
+  readBulkBody,
   readDigests,
   readEvent,
-  readLines,
+  type BulkBody,
   type Events,
   type ReadEvent,
   type ReadOptions,
@@ -21,6 +22,13 @@ import {
 
 export const KEY_HEADER = 'idempotency-key';
 const KEY_TEXT_BYTES_MAX = 200;
+/** Below this size, the trip to another thread only adds latency. */
+const POOLED_BYTES_MIN = 64 * 1024;
+
+/** Two threads parse faster than one node can append. */
+const parsers = createPool<BulkBody, Uint8Array>(poolSize(2), () =>
+  startWorker('parsing-thread', import.meta.url, { resourceLimits: { maxYoungGenerationSizeMb: 24 } }),
+);
 
 export function eventOf(request: FastifyRequest): ReadEvent {
   rejectRequestTenant(request);
@@ -31,13 +39,17 @@ export function eventOf(request: FastifyRequest): ReadEvent {
   throw emptyEvent('the body is empty');
 }
 
-export function bulkOf(request: FastifyRequest, options: ReadOptions): Events {
+export function bulkBodyOf(request: FastifyRequest, { keepsEvents }: ReadOptions): BulkBody {
   rejectRequestTenant(request);
   checkMedia(request.mediaType, [JSON_TYPE, NDJSON]);
-  const bytes = bytesOf(request.body);
-  return request.mediaType === NDJSON
-    ? readLines(bytes, options)
-    : readBulk(parseJson(bytes, BULK_LIMITS), options);
+  return { bytes: bytesOf(request.body), isNdjson: request.mediaType === NDJSON, keepsEvents };
+}
+
+/** Parses a large body in another thread. */
+export async function bulkOf(request: FastifyRequest, options: ReadOptions): Promise<Events> {
+  const body = bulkBodyOf(request, options);
+  const encoded = body.bytes.length < POOLED_BYTES_MIN ? undefined : await parsers(body, body.bytes.length);
+  return encoded ? decodeEvents(encoded) : readBulkBody(body);
 }
 
 export function digestsOf(request: FastifyRequest): Events {

@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { LEAF_WORDS } from '../../trees/hyper/leaf.ts';
 import { openLeafStore } from './leaf-files.ts';
-import { startWorker } from './start-worker.ts';
+import { startWorker } from '../../base/workers.ts';
 
 const evaluated = (code: string): Worker => new Worker(code, { eval: true });
 
@@ -12,7 +12,7 @@ it('fails a write when the worker dies and starts a new worker', async () => {
     const threads = [
       () => evaluated("require('node:worker_threads').parentPort.once('message', () => process.exit())"),
       () => evaluated('throw new Error("no memory")'),
-      () => startWorker('leaf-thread'),
+      () => startWorker('leaf-thread', import.meta.url),
     ];
     const files = openLeafStore(
       directory,

@@ -13,7 +13,7 @@ import { NEEDED_WORDS } from '../../trees/hyper/prefetch-plan.ts';
 import { type LeafFiles } from '../../trees/hyper/buckets.ts';
 import { type LeafJob } from './leaf-thread.ts';
 import { ReadAhead } from './read-ahead.ts';
-import { startWorker } from './start-worker.ts';
+import { startWorker } from '../../base/workers.ts';
 
 const NAME = /^leaves-([0-9]{1,9})$/;
 
@@ -55,7 +55,7 @@ export function openLeafStore(
   directory: string,
   onCorruption: () => void,
   { diskMs, stride }: { readonly diskMs: number; readonly stride: number },
-  startThread = () => startWorker('leaf-thread'),
+  startThread = () => startWorker('leaf-thread', import.meta.url),
 ): LeafStore {
   const files = new Map<number, LeafFile>();
   const pathOf = (file: number): string => join(directory, `leaves-${file}`);

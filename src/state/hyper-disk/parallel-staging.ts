@@ -6,7 +6,7 @@ import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } f
 import { type ParallelStager } from '../../trees/hyper/batch-insert.ts';
 import { type Staged } from '../../trees/hyper/stager.ts';
 import { type Trie, type TrieMemory } from '../../trees/hyper/trie.ts';
-import { startWorker } from './start-worker.ts';
+import { startWorker } from '../../base/workers.ts';
 
 export interface StagingLimits {
   /** With fewer buckets, the tree is fast enough without a second thread. */
@@ -89,7 +89,7 @@ export class StagingWorker implements ParallelStager {
     if (availableParallelism() === 1) return;
     const { port1, port2 } = new MessageChannel();
     const data: ThreadData = { port: port2, responses: this.#responses, stride };
-    this.#worker = startWorker('staging-thread', { workerData: data, transferList: [port2] });
+    this.#worker = startWorker('staging-thread', import.meta.url, { workerData: data, transferList: [port2] });
     this.#worker.on('error', () => this.close());
     this.#port = port1;
     port1.once('message', () => (this.#isReady = true));

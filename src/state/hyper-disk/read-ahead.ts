@@ -6,7 +6,7 @@
 import { type Worker } from 'node:worker_threads';
 import { NEEDED_WORDS } from '../../trees/hyper/prefetch-plan.ts';
 import { ReadCounts, readLeaves } from './read-leaves.ts';
-import { startWorker } from './start-worker.ts';
+import { startWorker } from '../../base/workers.ts';
 
 /** Disks serve many reads in parallel, but each thread costs 8 MB. */
 const THREADS = 8;
@@ -63,7 +63,7 @@ export class ReadAhead {
     if (requests.length === 0) return;
     // Ignore worker errors: prefetching only affects latency.
     const startReader = (): Worker =>
-      startWorker('reading-thread', { workerData: this.#data }).on('error', () => undefined);
+      startWorker('reading-thread', import.meta.url, { workerData: this.#data }).on('error', () => undefined);
     if (this.#threads.length === 0) this.#threads = Array.from({ length: THREADS }, startReader);
     for (const [i, thread] of this.#threads.entries())
       thread.postMessage(requests.map((needed) => partOf(needed, i)));

@@ -44,6 +44,17 @@ export interface Bundle {
   readonly systemPayloads: ReadonlyMap<number, Uint8Array>;
 }
 
+export interface PackedBundle extends VersionRange, Pick<Bundle, 'systemPayloads'> {
+  readonly time: number;
+  /** From `packBlock`, one for every 32 events. */
+  readonly blocks: readonly Uint8Array[];
+}
+
+export interface BundleHashes {
+  readonly root: Uint8Array;
+  readonly tile: Uint8Array;
+}
+
 export interface BundleSummary extends VersionRange {
   /** The time of the first entry. */
   readonly time: number;
@@ -76,7 +87,7 @@ function partialRoot(hash: Hash, tile: Tile): Uint8Array {
   return tilePeaks(tile).reduce((right, left) => nodeHash(hash, left, right));
 }
 
-function hashEntries(hash: Hash, entries: Uint8Array): { root: Uint8Array; tile: Uint8Array } {
+function hashEntries(hash: Hash, entries: Uint8Array): BundleHashes {
   const tile = emptyTile();
   const root = pushLeaves(hash, tile, entries);
   return root ? { root, tile: storedTile(tile) } : { root: partialRoot(hash, tile), tile: tileHashes(tile) };
@@ -94,14 +105,31 @@ export function encodeBundle(
   assert(first % TILE_WIDTH === 0 && headers.length > 0, 'a bundle must be aligned and not empty');
   const run = plainRunOf(first, entries, headers);
   const runOf = () => run;
-  const frames = Array.from(split(first, run.end, BLOCK_EVENTS), ([from, to]) =>
-    frame(codec, packBlock(from, to, runOf), from),
-  );
-  const { root, tile } = hashEntries(codec.hash, entries);
+  const blocks = Array.from(split(first, run.end, BLOCK_EVENTS), ([from, to]) => packBlock(from, to, runOf));
+  const packed = { first, end: run.end, time: run.time(first), blocks, systemPayloads };
+  return frameBundle(codec, packed, hashEntries(codec.hash, entries));
+}
+
+export function hashBundle(hash: Hash, { first, end, blocks }: PackedBundle): BundleHashes {
+  const entries = new Uint8Array((end - first) * ENTRY_BYTES);
+  for (const [from, to] of split(first, end, BLOCK_EVENTS)) {
+    const run = new PackedRun(hash, blocks[runCount(from - first)]!, from, to);
+    for (let version = from; version < to; version++)
+      run.copyEntry(version, entries, (version - first) * ENTRY_BYTES);
+  }
+  return hashEntries(hash, entries);
+}
+
+export function frameBundle(
+  codec: Codec,
+  { first, end, time, blocks, systemPayloads }: PackedBundle,
+  { root, tile }: BundleHashes,
+): EncodedBundle {
+  const frames = blocks.map((block, i) => frame(codec, block, first + i * BLOCK_EVENTS));
   const system = new ByteWriter();
   for (const [version, payload] of systemPayloads) system.u8(version - first).sized(payload);
   frames.push(frame(codec, tile, first), frame(codec, system.finish(), first));
-  return { first, end: run.end, time: run.time(first), root, frames };
+  return { first, end, time, root, frames };
 }
 
 /**

@@ -2,11 +2,18 @@
 import { QedError } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
 import { Lru } from '../../base/lru.ts';
+import { createPool, poolSize, startWorker } from '../../base/workers.ts';
 import { diskError, type Disk, type DiskFile, type DiskReader } from '../disk.ts';
 import { nodeCodec } from '../sealed/codec-node.ts';
 import { type SegmentFiles } from './types.ts';
 
 export const OPEN_FILES_MAX = 64;
+
+/** Separate, so that a flush never waits for a seal. Each thread outpaces the appends of a node. */
+const pools: NonNullable<SegmentFiles['pools']> = {
+  compress: createPool(poolSize(1), () => startWorker('compressing-thread', import.meta.url)),
+  hash: createPool(poolSize(1), () => startWorker('hashing-thread', import.meta.url)),
+};
 
 /** Lets tests with real processes seal small logs. */
 function segmentLengthForTests(): number | undefined {
@@ -75,6 +82,7 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
 
   return {
     ...nodeCodec,
+    pools,
     segmentLength: segmentLengthForTests(),
     list: () =>
       attempt('list', '', async () => {

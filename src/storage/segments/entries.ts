@@ -138,16 +138,12 @@ export class Entries implements EntrySegments {
     return this.#sealed.at(version)?.isLocal === false;
   }
 
-  /** Unpacks each header only once. */
-  withHeaders(from: number, to: number): { entries: Uint8Array; headers: Uint8Array[] } {
-    const entries = new Uint8Array((to - from) * ENTRY_BYTES);
-    const headers: Uint8Array[] = [];
-    for (let version = from; version < to; version++) {
-      const run = this.#runOf(version);
-      headers.push(run.header(version));
-      run.copyEntry(version, entries, (version - from) * ENTRY_BYTES);
-    }
-    return { entries, headers };
+  /** Packing is deterministic, so only a block that a flush has split must be packed again. */
+  packed(from: number, to: number): Uint8Array {
+    const stored = this.#runOf(from);
+    if (stored instanceof PackedRun && stored.first === from && stored.end === to) return stored.bytes;
+    const run = plainRunOf(from, this.entries(from, to), this.headers(from, to));
+    return packBlock(from, to, () => run);
   }
 
   /** A level-0 tile that sealing has removed from the Store. */

@@ -307,6 +307,10 @@ export class PackedRun implements EventRun {
     reader.end();
   }
 
+  get bytes(): Uint8Array {
+    return this.#bytes;
+  }
+
   /** Approximate, including the objects. */
   get memoryBytes(): number {
     return this.#bytes.length + this.#table.byteLength + 512;

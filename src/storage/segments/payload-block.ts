@@ -8,7 +8,7 @@ import { frame, unframe, type BlockCodec } from '../sealed/codec.ts';
 import { decoding } from '../sealed/damage.ts';
 import { decodeBlock, parserOf, type Block } from '../sealed/object.ts';
 import { pageOf, type BlockLocation } from './layout.ts';
-import { type NewPayload, type StoredPayload } from './types.ts';
+import { type NewPayload, type PlainBlock, type StoredPayload } from './types.ts';
 
 export const BLOCK_BYTES = 8 * 1024;
 /** Above the largest event with its names. Bounds the memory that a forged block can claim. */
@@ -63,12 +63,23 @@ export function splitIntoBlocks<Row extends StoredPayload>(rows: readonly Row[])
   return blocks;
 }
 
-export function compressBlock(codec: BlockCodec, rows: readonly StoredPayload[]): CompressedRows {
-  const plain = encodePayloads(rows);
+export function plainBlock(rows: readonly StoredPayload[]): PlainBlock {
+  return { first: rows[0]!.version, plain: encodePayloads(rows) };
+}
+
+export function storedBlock(codec: BlockCodec, { first, plain }: PlainBlock): Uint8Array {
   const compressed = codec.compress(plain);
   const body = new ByteWriter(1 + compressed.length).flag(compressed !== plain).bytes(compressed);
-  const bytes = frame(codec, body.finish(), rows[0]!.version);
-  return { versions: rows.map(({ version }) => version), plainBytes: plain.length, bytes };
+  return frame(codec, body.finish(), first);
+}
+
+export function compressBlock(
+  codec: BlockCodec,
+  rows: readonly StoredPayload[],
+  block = plainBlock(rows),
+  bytes = storedBlock(codec, block),
+): CompressedRows {
+  return { versions: rows.map(({ version }) => version), plainBytes: block.plain.length, bytes };
 }
 
 export function compressRows(codec: BlockCodec, rows: readonly StoredPayload[]): CompressedRows[] {

@@ -30,6 +30,7 @@ import {
   compressBlock,
   deadlineOf,
   payloadBlock,
+  plainBlock,
   retainRows,
   splitIntoBlocks,
   type BlockContent,
@@ -42,6 +43,8 @@ import { type NewPayload, type SegmentFiles } from './types.ts';
 
 const CACHE_PAGES = 512;
 const CONCURRENT_FILES = 4;
+/** Smaller flushes are compressed in about a millisecond, and are not worth a thread. */
+const POOLED_BYTES_MIN = 64 * 1024;
 
 export interface PayloadFile extends VersionRange {
   readonly id: number;
@@ -185,17 +188,25 @@ export class PayloadFiles {
     const [first, end] = [rows[0]!.version, rows.at(-1)!.version + 1];
     const active = this.#active.get(this.#groupOf({ first, deadline }));
     const file = active ?? { id: this.#nextId++, first, end, length: 0, deadline, expiresAt: 0 };
-    const encoded: CompressedRows[] = [];
-    for (const block of splitIntoBlocks(rows)) {
-      await this.#files.pause();
-      encoded.push(compressBlock(this.#files, block));
-    }
+    const encoded = await this.#compress(splitIntoBlocks(rows));
     await this.#files.write(nameOf(file.id), file.length, concatAll(encoded.map(({ bytes }) => bytes)));
     const expiresAt = rows.reduce((latest, row) => Math.max(latest, row.expiresAt), file.expiresAt);
     return extend(
       { ...file, first: Math.min(first, file.first), end: Math.max(end, file.end), expiresAt },
       encoded,
     );
+  }
+
+  async #compress(groups: readonly NewPayload[][]): Promise<CompressedRows[]> {
+    const blocks = groups.map(plainBlock);
+    const bytes = blocks.reduce((sum, { plain }) => sum + plain.length, 0);
+    const stored = bytes < POOLED_BYTES_MIN ? undefined : await this.#files.pools?.compress(blocks, bytes);
+    const encoded: CompressedRows[] = [];
+    for (const [i, rows] of groups.entries()) {
+      if (!stored) await this.#files.pause();
+      encoded.push(compressBlock(this.#files, rows, blocks[i], stored?.[i]));
+    }
+    return encoded;
   }
 
   async #copy(

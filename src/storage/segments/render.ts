@@ -2,21 +2,24 @@
 // happens in short synchronous steps, so appends and rewrites continue meanwhile.
 import { Lru } from '../../base/lru.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { tileKey } from '../../trees/history/store-layout.ts';
 import { hashAt } from '../../trees/history/tile.ts';
 import { type Codec } from '../sealed/codec.ts';
 import { DamageError } from '../sealed/damage.ts';
 import {
-  encodeBundle,
   encodeEntriesObject,
-  systemVersions,
+  frameBundle,
+  hashBundle,
   type EncodedBundle,
+  type PackedBundle,
 } from '../sealed/entries-object.ts';
 import { type Absences, type EncodedObject, type VersionRange } from '../sealed/object.ts';
 import { encodePayloadsObjects } from '../sealed/payloads-object.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
 import { type Entries } from './entries.ts';
+import { BLOCK_EVENTS } from './entry-block.ts';
 import { corrupt, pageOf, split } from './layout.ts';
 import { retainRows, type CompressedRows, type PayloadBlock } from './payload-block.ts';
 import { type Payloads } from './payloads.ts';
@@ -37,17 +40,35 @@ export interface RendererParts {
 /** Holds a typical segment, so that the growing tail and the seal encode each bundle only once. */
 const CACHE_BYTES = 24 * 1024 * 1024;
 
+const bytesOf = (blocks: readonly Uint8Array[]): number => blocks.reduce((sum, { length }) => sum + length, 0);
+
 export function createRenderer(parts: RendererParts) {
   const { codec, files, sealed, payloads } = parts;
-  const bundles = new Lru<number, EncodedBundle>(CACHE_BYTES, {
-    weigh: ({ frames }) => frames.reduce((sum, { length }) => sum + length, 0),
-  });
+  const bundles = new Lru<number, EncodedBundle>(CACHE_BYTES, { weigh: ({ frames }) => bytesOf(frames) });
+
+  /** Starts hashing a full bundle in another thread. Returns the function that completes it. */
+  function startBundle(first: number, end: number): () => EncodedBundle | Promise<EncodedBundle> {
+    const isFull = end - first === TILE_WIDTH;
+    const cached = isFull && bundles.peek(first);
+    if (cached) return () => cached;
+    const packed = packedBundle(parts, first, end);
+    if (!isFull) return () => verifiedBundle(parts, packed);
+    const hashing = files.pools?.hash(packed, bytesOf(packed.blocks));
+    return async () => {
+      const hashes = await hashing;
+      return bundles.get(first, () => verifiedBundle(parts, packed, hashes));
+    };
+  }
 
   async function entriesObject({ first, end }: VersionRange) {
-    const encoded: EncodedBundle[] = [];
+    const started = [];
     for (const [from, to] of split(first, end, TILE_WIDTH)) {
-      const encode = () => verifiedBundle(parts, from, to);
-      encoded.push(to - from === TILE_WIDTH ? bundles.get(from, encode) : encode());
+      started.push(startBundle(from, to));
+      await codec.pause();
+    }
+    const encoded: EncodedBundle[] = [];
+    for (const complete of started) {
+      encoded.push(await complete());
       await codec.pause();
     }
     return encodeEntriesObject(codec, encoded);
@@ -84,27 +105,30 @@ export function createRenderer(parts: RendererParts) {
   async function check(bundle: VersionRange): Promise<void> {
     const absences = await payloads.absences(bundle);
     parts.entries.forget('unsealed');
-    verifiedBundle(parts, bundle.first, bundle.end);
+    verifiedBundle(parts, packedBundle(parts, bundle.first, bundle.end));
     for (const _ of currentBlocks(bundle, absences)) await codec.pause();
   }
 
   return { entriesObject, withoutErased, render, check, clear: () => bundles.clear() };
 }
 
-/** Only a full bundle has a stored hash. The blocks of a partial one have just their checksums. */
-function verifiedBundle(parts: RendererParts, first: number, end: number): EncodedBundle {
-  const { entries, headers } = parts.entries.withHeaders(first, end);
+function packedBundle({ codec, entries, systemPayload }: RendererParts, first: number, end: number): PackedBundle {
+  const blocks = Array.from(split(first, end, BLOCK_EVENTS), ([from, to]) => entries.packed(from, to));
   const systemPayloads = new Map<number, Uint8Array>();
-  for (const version of systemVersions({ first, entries })) {
-    const payload = parts.systemPayload(version);
-    if (
-      !payload ||
-      !equalBytes(parts.codec.hash.digest(payload), parts.entries.eventDigests(version, version + 1))
-    )
+  for (let version = first; version < end; version++) {
+    if (entries.kind(version) === KIND.client) continue;
+    const payload = systemPayload(version);
+    if (!payload || !equalBytes(codec.hash.digest(payload), entries.eventDigests(version, version + 1)))
       throw corrupt(`the system event at version ${version} is missing or modified`);
     systemPayloads.set(version, payload);
   }
-  const bundle = encodeBundle(parts.codec, { first, entries, headers, systemPayloads });
+  return { first, end, time: entries.time(first), blocks, systemPayloads };
+}
+
+/** Only a full bundle has a stored hash. The blocks of a partial one have just their checksums. */
+function verifiedBundle(parts: RendererParts, packed: PackedBundle, computed = hashBundle(parts.codec.hash, packed)): EncodedBundle {
+  const { first, end } = packed;
+  const bundle = frameBundle(parts.codec, packed, computed);
   if (end - first < TILE_WIDTH) return bundle;
   const hashes = parts.buffer.get(tileKey(1, pageOf(pageOf(first))));
   if (!hashes) throw corrupt(`the level-1 tile of version ${first} is missing`);

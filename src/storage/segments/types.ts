@@ -1,7 +1,8 @@
 // The interfaces of segment storage. See open.ts for how segments and the Store stay consistent.
+import type { Pool } from '../../base/workers.ts';
 import { type HistoryReader } from '../../trees/history/store-layout.ts';
 import { type BlockCodec, type Codec } from '../sealed/codec.ts';
-import { type EntriesIndex } from '../sealed/entries-object.ts';
+import { type BundleHashes, type EntriesIndex, type PackedBundle } from '../sealed/entries-object.ts';
 import {
   type Absences,
   type EncodedObject,
@@ -186,6 +187,11 @@ export interface PayloadSegments {
 
 /** The platform below segments: disk-files.ts on a node, store-files.ts in memory and browsers. */
 export interface SegmentFiles extends BlockCodec {
+  /** Threads for `storedBlock` and `hashBundle`. */
+  readonly pools?: {
+    readonly compress: Pool<readonly PlainBlock[], Uint8Array[]>;
+    readonly hash: Pool<PackedBundle, BundleHashes>;
+  };
   /** For a new log. Only tests change the default. */
   readonly segmentLength?: number | undefined;
   /** The size of each file, by name. Must be the first call. */
@@ -204,4 +210,10 @@ export interface SegmentFiles extends BlockCodec {
   /** Succeeds if the file does not exist. */
   remove(name: string): Promise<void>;
   close(): void;
+}
+
+/** A block of payloads before compression, and its first version. */
+export interface PlainBlock {
+  readonly first: number;
+  readonly plain: Uint8Array;
 }

@@ -1,0 +1,117 @@
+// Worker threads, and pools of them that evaluate one pure function. A pool is only an accelerator:
+// whenever it has no result, the caller evaluates the function itself and reports any error.
+import { availableParallelism } from 'node:os';
+import { parentPort, Worker, type WorkerOptions } from 'node:worker_threads';
+
+const IS_COMPILED = !import.meta.url.endsWith('.ts');
+/** Per thread. It admits all bundles of a segment. */
+export const QUEUED_MAX = 256;
+export const QUEUED_BYTES_MAX = 32 * 1024 * 1024;
+/** A pool gives up after this many crashes without a response in between. */
+export const CRASHES_MAX = 3;
+
+/** Uncompiled sources need a loader, and worker threads do not inherit that of the main thread. */
+function typeScriptLoader(): string {
+  const code = `import { register } from ${JSON.stringify(import.meta.resolve('tsx/esm/api'))}; register();`;
+  return `data:text/javascript,${encodeURIComponent(code)}`;
+}
+
+/** The file is beside the module `base`. List it in scripts/bundle-programs.js. */
+export function startWorker(name: string, base: string, options?: WorkerOptions): Worker {
+  const worker = new Worker(new URL(`./${name}.${IS_COMPILED ? 'js' : 'ts'}`, base), {
+    // Most threads make little garbage. By default, each would let it grow to 48 MB.
+    resourceLimits: { maxYoungGenerationSizeMb: 3 },
+    ...options,
+    execArgv: IS_COMPILED ? [] : ['--import', typeScriptLoader()],
+  });
+  // Do not keep the process alive.
+  worker.unref();
+  return worker;
+}
+
+/**
+ * Leaves one core to the main thread. Uncompiled sources get no threads, which keeps simulations
+ * deterministic.
+ */
+export function poolSize(max: number): number {
+  return IS_COMPILED ? Math.min(max, availableParallelism() - 1) : 0;
+}
+
+/**
+ * `bytes` is the size of the input, which is copied. Never rejects: the result is undefined if the
+ * pool is empty or full, if the function throws, and if the thread crashes.
+ */
+export type Pool<Input, Output> = (input: Input, bytes: number) => Promise<Output | undefined>;
+
+interface Thread<Output> {
+  readonly worker: Worker;
+  /** In the order of the responses. */
+  readonly jobs: ((output?: Output) => void)[];
+  bytes: number;
+}
+
+/** Threads start on demand. Jobs queue in the threads, which never wait for the event loop. */
+export function createPool<Input, Output>(size: number, start: () => Worker): Pool<Input, Output> {
+  const threads = new Set<Thread<Output>>();
+  let crashes = 0;
+
+  function reportCrash(error: unknown): void {
+    crashes += 1;
+    process.emitWarning(`a worker thread failed, and the main thread repeats its work: ${String(error)}`);
+  }
+
+  function addThread(worker: Worker): Thread<Output> {
+    const thread: Thread<Output> = { worker, jobs: [], bytes: 0 };
+    let failure: unknown = 'it exited';
+    worker.on('message', (output?: Output) => {
+      crashes = 0;
+      thread.jobs.shift()?.(output);
+      if (thread.jobs.length === 0) worker.unref();
+    });
+    worker.on('error', (error) => (failure = error));
+    worker.on('exit', () => {
+      threads.delete(thread);
+      reportCrash(failure);
+      for (const finish of thread.jobs) finish();
+    });
+    threads.add(thread);
+    return thread;
+  }
+
+  function leastLoaded(): Thread<Output> | undefined {
+    const [best] = [...threads].sort((a, b) => a.bytes - b.bytes);
+    if (best?.jobs.length === 0 || threads.size >= size || crashes >= CRASHES_MAX) return best;
+    try {
+      return addThread(start());
+    } catch (error) {
+      reportCrash(error);
+      return best;
+    }
+  }
+
+  return (input, bytes) => {
+    const thread = leastLoaded();
+    if (!thread || thread.jobs.length >= QUEUED_MAX || thread.bytes >= QUEUED_BYTES_MAX)
+      return Promise.resolve(undefined);
+    thread.worker.postMessage(input);
+    thread.worker.ref();
+    thread.bytes += bytes;
+    return new Promise((resolve) => {
+      thread.jobs.push((output) => {
+        thread.bytes -= bytes;
+        resolve(output);
+      });
+    });
+  };
+}
+
+/** The main loop of a pool's thread. */
+export function serve(evaluate: (input: never) => unknown): void {
+  parentPort!.on('message', (input: never) => {
+    try {
+      parentPort!.postMessage(evaluate(input));
+    } catch {
+      parentPort!.postMessage(undefined);
+    }
+  });
+}
