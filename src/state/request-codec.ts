@@ -20,7 +20,13 @@ import { SEED_BYTES } from '../protocol/salt.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { upgradeRequired } from '../base/versions.ts';
 import { parseWriter, RANGE_MAX } from '../protocol/writer-identity.ts';
-import { REQUEST_KEY_BYTES, type AppendRequest, type ErasureScope, type Events, type GatewayDelivery } from './request.ts';
+import {
+  REQUEST_KEY_BYTES,
+  type AppendRequest,
+  type ErasureScope,
+  type Events,
+  type GatewayDelivery,
+} from './request.ts';
 
 const NO_KEY = new Uint8Array(REQUEST_KEY_BYTES);
 const LENGTH_BYTES = 4;

@@ -1,6 +1,7 @@
 // Extends an archive to a checkpoint: uploads new sealed segments and the changed parts of the
 // tail. A sealed segment is uploaded once. Erasure and expiry later rewrite the archive's own
 // objects, because payload files differ between nodes.
+import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
 import { parseCheckpoint } from '../../crypto/checkpoint.ts';
 import { parseNote } from '../../crypto/note.ts';
 import type { EncodedObject, VersionRange } from '../../storage/sealed/object.ts';
@@ -31,6 +32,9 @@ export interface Extension {
 
 export type Edit = (latest: Contents) => Contents;
 
+/** An upload takes many turns of the event loop, and bulk appends make each of them long. */
+const CONCURRENT_PARTS = 4;
+
 /** Returns undefined if the archive is up to date. */
 export async function extend(
   base: Contents,
@@ -49,10 +53,13 @@ export async function extend(
   for (const part of base.tail) if (!kept.includes(part)) await log.fillWithheld(part);
 
   const segments: Part[] = [];
-  for (const range of ranges.segments) segments.push(await uploadSegment(range, extension));
   const tail: Part[] = [];
-  for (const [index, range] of ranges.tail.entries())
-    tail.push(kept[index] ?? (await uploadTailPart(range, extension)));
+  const limiter = createConcurrencyLimiter(CONCURRENT_PARTS);
+  for (const [i, range] of ranges.segments.entries())
+    await limiter.run(async () => (segments[i] = await uploadSegment(range, extension)));
+  for (const [i, range] of ranges.tail.entries())
+    await limiter.run(async () => (tail[i] = kept[i] ?? (await uploadTailPart(range, extension))));
+  await limiter.end();
 
   const isPurged = base.segments.length === 0 || !(await log.hasErasure({ first: base.purged, end: size }));
   return (latest) => ({

@@ -111,7 +111,7 @@ function bulkItems(json: unknown): readonly unknown[] {
 }
 
 /** Reads one event from each line, in the same form as for POST /events. */
-export function readLines(bytes: Uint8Array, options: ReadOptions): Events {
+function readLines(bytes: Uint8Array, options: ReadOptions): Events {
   if (!isUtf8(bytes)) throw badRequest('the body is not UTF-8');
   const body = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   const lines: Uint8Array[] = [];

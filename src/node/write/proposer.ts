@@ -71,8 +71,7 @@ export interface ProposerOptions {
 }
 
 export interface Proposer {
-  /** `derivedMax` bounds the labels that rules can derive for one event. */
-  readonly add: (request: AddRequest, derivedMax?: number) => Promise<Added>;
+  readonly add: (request: AddRequest) => Promise<Added>;
   /** Total size of the queued requests. */
   readonly waiting: Weight;
   /** Call this after the state has changed. */
@@ -123,14 +122,14 @@ export function createProposer(options: ProposerOptions): Proposer {
   // Delayed, because the engine may call back while `submit` is still running.
   const stopListening = engine.onChange(() => clock.soon(() => advance()));
 
-  function add(request: AddRequest, derivedMax = 0): Promise<Added> {
+  function add(request: AddRequest): Promise<Added> {
     if (failure) return Promise.reject(failure);
     if (closing) return Promise.reject(new QedError('store-closed', 'cannot append: the node is stopping'));
     return new Promise((resolve, reject) => {
       const deadline = clock.now() + limits.waitMs;
       const events = entryCountOf(request);
       // A system event is alone in its record.
-      const labels = request.kind === undefined ? labelCountOf(request) + events * derivedMax : Infinity;
+      const labels = request.kind === undefined ? labelCountOf(request) : Infinity;
       const bytes = requestBytes(request);
       const waiter: Waiter = { request, events, bytes, labels, deadline, resolve, reject };
       if (!queue.offer(waiter)) {

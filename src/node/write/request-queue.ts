@@ -7,7 +7,7 @@ export interface Weight {
   readonly events: number;
   /** Encoded size within a record. */
   readonly bytes: number;
-  /** Upper bound on its labels. `Infinity` keeps all other requests out of its record. */
+  /** Its given labels. `Infinity` keeps all other requests out of its record. */
   readonly labels?: number;
 }
 

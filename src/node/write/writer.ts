@@ -7,13 +7,9 @@ import { QedError } from '../../base/errors.ts';
 import { type Added, type AddRequest } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Writer } from '../node.ts';
-import { type LogView } from '../../protocol/system-events/index.ts';
 import { randomSeed, systemRequest } from '../../state/request.ts';
-import { DEFAULT_TENANT_ID, TENANT_SECRET_BYTES, tenantIdOf } from '../../protocol/tenant.ts';
-import { DERIVED_LABELS_MAX } from '../../protocol/header.ts';
-import { effectiveRules } from '../../protocol/system-events/label-rules.ts';
+import { TENANT_SECRET_BYTES, tenantIdOf } from '../../protocol/tenant.ts';
 import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts';
-import { RULE_LABELS_MAX } from '../../protocol/label-rules/derive.ts';
 import { nodeClock } from '../../base/clock.ts';
 import { type ClockSkewGuard } from '../safety/clock-skew.ts';
 import { createTenantRateLimit } from './tenant-rate-limit.ts';
@@ -32,7 +28,7 @@ export function createWriter(context: NodeContext): Writer {
     const { alarm } = log.status();
     if (alarm) throw alarm;
     if (request.tenants?.some(Boolean) && !state.view.tenantSecret) await logTenantSecret(request.writer);
-    return pipeline().proposer.add(request, derivedLabelsMax(state.view, request));
+    return pipeline().proposer.add(request);
   }
 
   /** Retries are refunded, or an OTLP export in several parts would never get past the first. */
@@ -115,12 +111,6 @@ export function createWriter(context: NodeContext): Writer {
 
 function reasonFor({ reason = 'the request conflicts with the state of the log' }: Added): string {
   return reason;
-}
-
-/** An upper bound per event, which avoids resolving the rules of each named tenant. */
-function derivedLabelsMax(view: LogView, { tenants }: AddRequest): number {
-  if (view.rules.size === 0) return 0;
-  return tenants ? DERIVED_LABELS_MAX : effectiveRules(view, DEFAULT_TENANT_ID).length * RULE_LABELS_MAX;
 }
 
 /**

@@ -89,7 +89,10 @@ export class StagingWorker implements ParallelStager {
     if (availableParallelism() === 1) return;
     const { port1, port2 } = new MessageChannel();
     const data: ThreadData = { port: port2, responses: this.#responses, stride };
-    this.#worker = startWorker('staging-thread', import.meta.url, { workerData: data, transferList: [port2] });
+    this.#worker = startWorker('staging-thread', import.meta.url, {
+      workerData: data,
+      transferList: [port2],
+    });
     this.#worker.on('error', () => this.close());
     this.#port = port1;
     port1.once('message', () => (this.#isReady = true));

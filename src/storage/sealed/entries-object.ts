@@ -275,7 +275,7 @@ function bundleBlock(
   return { ...last, offset, length: last.offset + last.length - offset, parse };
 }
 
-export function systemVersions({ first, entries }: Pick<Bundle, 'first' | 'entries'>): number[] {
+function systemVersions({ first, entries }: Pick<Bundle, 'first' | 'entries'>): number[] {
   const versions: number[] = [];
   for (let i = 0; i * ENTRY_BYTES < entries.length; i++)
     if (entries[i * ENTRY_BYTES + ENTRY_KIND_AT] !== KIND.client) versions.push(first + i);

@@ -6,6 +6,7 @@ import { encodeU64 } from '../../crypto/encoding.ts';
 import { despiteDamage } from '../sealed/damage.ts';
 import { copyOf, type Location, type PayloadLoader } from '../cold/payload-loader.ts';
 import { type Absences, type VersionRange } from '../sealed/object.ts';
+import { NO_ABSENCES } from '../sealed/payloads-object.ts';
 import { isExpired, type Revision } from '../sealed/revise.ts';
 import { type Store } from '../store.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
@@ -235,6 +236,7 @@ export class Payloads implements PayloadSegments {
 
   /** Clears the marks of payloads that were installed. */
   async clearPresent(range: VersionRange): Promise<void> {
+    if (pageOf(range.first) > this.#lastWithheldPage) return;
     const { withheld } = await this.absences(range);
     this.clearWithheld(withheld.filter((version) => this.#isStored(version)));
   }
@@ -264,6 +266,7 @@ export class Payloads implements PayloadSegments {
   /** Flushes first, so the files have every payload that is no longer withheld. */
   async absences({ first, end }: VersionRange): Promise<Absences> {
     await this.#buffer.flush({ durable: false });
+    if (first > this.#lastErased && pageOf(first) > this.#lastWithheldPage) return NO_ABSENCES;
     // An erasure moves a version from the first list to the second, so this order misses none.
     const marked: number[] = [];
     const pages = { from: keyOf(ROW.withheld, pageOf(first)), to: keyOf(ROW.withheld, pageOf(end - 1) + 1) };

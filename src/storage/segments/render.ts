@@ -40,7 +40,8 @@ export interface RendererParts {
 /** Holds a typical segment, so that the growing tail and the seal encode each bundle only once. */
 const CACHE_BYTES = 24 * 1024 * 1024;
 
-const bytesOf = (blocks: readonly Uint8Array[]): number => blocks.reduce((sum, { length }) => sum + length, 0);
+const bytesOf = (blocks: readonly Uint8Array[]): number =>
+  blocks.reduce((sum, { length }) => sum + length, 0);
 
 export function createRenderer(parts: RendererParts) {
   const { codec, files, sealed, payloads } = parts;
@@ -112,7 +113,11 @@ export function createRenderer(parts: RendererParts) {
   return { entriesObject, withoutErased, render, check, clear: () => bundles.clear() };
 }
 
-function packedBundle({ codec, entries, systemPayload }: RendererParts, first: number, end: number): PackedBundle {
+function packedBundle(
+  { codec, entries, systemPayload }: RendererParts,
+  first: number,
+  end: number,
+): PackedBundle {
   const blocks = Array.from(split(first, end, BLOCK_EVENTS), ([from, to]) => entries.packed(from, to));
   const systemPayloads = new Map<number, Uint8Array>();
   for (let version = first; version < end; version++) {
@@ -126,7 +131,11 @@ function packedBundle({ codec, entries, systemPayload }: RendererParts, first: n
 }
 
 /** Only a full bundle has a stored hash. The blocks of a partial one have just their checksums. */
-function verifiedBundle(parts: RendererParts, packed: PackedBundle, computed = hashBundle(parts.codec.hash, packed)): EncodedBundle {
+function verifiedBundle(
+  parts: RendererParts,
+  packed: PackedBundle,
+  computed = hashBundle(parts.codec.hash, packed),
+): EncodedBundle {
   const { first, end } = packed;
   const bundle = frameBundle(parts.codec, packed, computed);
   if (end - first < TILE_WIDTH) return bundle;

@@ -1,6 +1,7 @@
 // Turns full segments into sealed files, and keeps those in step with the database. A payload that
 // arrives late is flushed like any other, and moves into a sealed file when its segment is settled.
 import { assert } from '../../base/errors.ts';
+import { Mutex } from '../../base/mutex.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type Codec } from '../sealed/codec.ts';
 import { despiteDamage } from '../sealed/damage.ts';
@@ -36,6 +37,8 @@ type SealedPayloads = SealedSegment['payloads'];
 export class Sealer implements SealedSegments {
   readonly codec: Codec;
   readonly #parts: SealerParts;
+  /** Concurrent calls of `seal` must not repeat each other's work. */
+  readonly #sealing = new Mutex();
   readonly #renderer: ReturnType<typeof createRenderer>;
 
   constructor(parts: SealerParts) {
@@ -69,9 +72,12 @@ export class Sealer implements SealedSegments {
     const due = changes.unsettled();
     for (let first = this.end; first + this.segmentLength <= entries.size; first += this.segmentLength)
       due.push(first);
-    await despiteDamage(due, async (first) => {
-      if (first <= this.end && !signal?.aborted) await this.#settle(first);
-    });
+    await despiteDamage(due, (first) =>
+      this.#sealing.run(async () => {
+        const isDue = first < this.end ? !this.isSettled(first) : first === this.end;
+        if (isDue && !signal?.aborted) await this.#settle(first);
+      }),
+    );
   }
 
   /** Only within a rewrite. */
