@@ -15,18 +15,11 @@ import { portableHash } from '../crypto/hash.ts';
 import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 import { QedError } from '../base/errors.ts';
 import { copyArgument, rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
-import {
-  add,
-  addBulk,
-  addDigests,
-  type Added,
-  type AddedBulk,
-  type AddOptions,
-  type BulkOptions,
-} from './append.ts';
+import { add, addBulk, addDigests, type AddOptions, type BulkOptions } from './append/append.ts';
 import { auditPayload, type AuditEvent } from './audit-event.ts';
 import { requireComplete, type Checked } from '../verify/checks.ts';
-import { createCoalescer } from './transport/coalesce.ts';
+import { type Added, type AddedBulk } from './append/send.ts';
+import { createCoalescer } from './append/coalesce.ts';
 import { type Info } from './responses.ts';
 import {
   incremental,
@@ -214,6 +207,7 @@ export function createClient(options: ClientOptions): Client {
     copyArgument(rejectUnknownOptions(subject, given, names));
   const session = openSession(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS));
   const interactive = { ...session, deadlineMs: options.deadlineMs ?? INTERACTIVE_DEADLINE_MS };
+  const coalesce = options.coalesce === false ? undefined : createCoalescer(interactive);
   function complete<Result extends Checked>(result: Result, hint?: string): Result {
     requireComplete(session, result.verdict.checks, hint);
     return result;
@@ -227,11 +221,11 @@ export function createClient(options: ClientOptions): Client {
         throw new QedError('bad-request', 'cannot record the event: its tenant is undefined', {
           hint: 'Omit the field to use the tenant of the client.',
         });
-      const added = add(interactive, payload, { tenant: copyArgument(one.tenant) });
+      const added = add(interactive, coalesce, payload, { tenant: copyArgument(one.tenant) });
       return complete(await added.catch(throwWithRecordHint), RECORD_HINT);
     },
     add: async (one, given) =>
-      complete(await add(interactive, one, known('add', given, NAMES.ADD)), APPEND_HINT),
+      complete(await add(interactive, coalesce, one, known('add', given, NAMES.ADD)), APPEND_HINT),
     addBulk: async (events, given) =>
       complete(await addBulk(session, events, known('addBulk', given, NAMES.BULK)), APPEND_HINT),
     addDigests: async (digests, given) =>
@@ -287,13 +281,12 @@ export function openSession(options: ClientOptions): Session {
   if (!trust && maxAgeMs !== undefined)
     throw new QedError('bad-request', "cannot check maxAgeMs with trust: 'none'");
   const { secret, tenant } = readCredential(options.apiKey, copyArgument(options.tenant));
-  const { transport: plain = fetchTransport(), coalesce = true, defer = queueMicrotask } = options;
+  const { transport: plain = fetchTransport(), defer = queueMicrotask } = options;
   const transport = trust ? detectMissingSuffix(plain, secret, tenant) : plain;
   const caller = createCaller({
     endpoints: checkEndpoints(options.endpoints),
     apiKey: secret,
     transport,
-    coalesce: coalesce ? createCoalescer(transport, defer) : undefined,
     now,
     sleep,
     after: options.sleep ? undefined : startTimer,

@@ -1,7 +1,7 @@
 // The options that the client's methods accept.
 import { SWITCH, type OptionNames } from '../base/options.ts';
 import { LIST_DETAILS } from '../protocol/proofs/list-proof.ts';
-import { type AddOptions, type BulkOptions } from './append.ts';
+import { type AddOptions, type BulkOptions } from './append/append.ts';
 import { type FindOptions } from './find.ts';
 import { type ListOptions, type Selection } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';

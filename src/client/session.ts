@@ -89,11 +89,11 @@ export function deadline({ now, deadlineMs }: Session): number {
 
 /** Returns a session whose reads are linearizable, even if the client accepts stale ones. */
 export function linearizableSession(session: Session): Session {
-  const { call, callJson, rotate } = session.caller;
+  const { call, callJson } = session.caller;
   const caller: Caller = {
+    ...session.caller,
     call: (request, until) => call({ ...request, stale: false }, until),
     callJson: (request, until) => callJson({ ...request, stale: false }, until),
-    rotate,
   };
   return { ...session, caller };
 }
@@ -114,8 +114,7 @@ export async function notRolledBack<Result>(
       return await send(tries === 1 ? session : linearizableSession(session), Math.max(since, 0));
     } catch (caught) {
       const error = since >= 0 && isCode(caught, 'log-empty') ? rolledBack('no events', since) : caught;
-      const lags = isCode(error, 'head-rollback') || isCode(error, 'head-stale');
-      if (!lags || tries === ROLLBACK_TRIES) throw error;
+      if (!mayBeLag(error) || tries === ROLLBACK_TRIES) throw error;
       session.caller.rotate();
       await session.sleep(backoffMs(tries - 1, ROLLBACK_BACKOFF));
     }
@@ -157,6 +156,10 @@ function headSource(session: Session, until: number, known?: unknown): HeadSourc
         : fetchIncremental(session, start, end, until),
     latest: () => session.caller.callJson(get('/snapshots/latest'), until),
   };
+}
+
+export function mayBeLag(error: unknown): boolean {
+  return isCode(error, 'head-rollback') || isCode(error, 'head-stale');
 }
 
 function isCode(error: unknown, code: ErrorCode): boolean {

@@ -114,8 +114,6 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
   let stored: unknown;
   /** Whether the log is proven to extend the newest `past` root. */
   let hasPastRoot = trust.past.length === 0;
-  /** Coalesced appends share one snapshot object. */
-  const checked = new WeakMap<SignedSnapshot, OpenedSnapshot>();
   let opened: Promise<void> | undefined;
   /** Serialises the actions, because each must see the head left by the previous one. */
   const mutex = new Mutex();
@@ -139,9 +137,7 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
   }
 
   function openLive(signed: SignedSnapshot): OpenedSnapshot {
-    const head = checked.get(signed) ?? openSnapshot(trust, signed, 'live', primitives);
-    checked.set(signed, head);
-    return head;
+    return openSnapshot(trust, signed, 'live', primitives);
   }
 
   /** Saves a head. Returns it, or a consistent later one that another client has saved. */

@@ -289,12 +289,7 @@ export const addedMultiResponse = z
   .strictObject({
     results: z.array(
       z.union([
-        z.strictObject({
-          status: z.literal(201),
-          version,
-          receipt,
-          snapshot: z.int().describe('an index into `snapshots`'),
-        }),
+        addedBulkResponse,
         z.strictObject({
           status: z.int(),
           retryAfter: z.int().optional().describe('in seconds'),
@@ -302,7 +297,6 @@ export const addedMultiResponse = z
         }),
       ]),
     ),
-    snapshots: z.array(z.strictObject({ signedSnapshot: signedSnapshotResponse, incremental })),
   })
   .meta({ id: 'AddedMulti' });
 

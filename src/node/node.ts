@@ -152,6 +152,8 @@ export interface NodeClock {
 
 /** `writer` is the name of the credential, and empty by default. */
 export type ClientRequest = Omit<AddRequest, 'seed' | 'writer' | 'kind'> & {
+  /** From `randomSeed`, for requests that share a receipt. */
+  readonly seed?: Uint8Array | undefined;
   readonly writer?: string | undefined;
 };
 

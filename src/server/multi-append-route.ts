@@ -1,5 +1,5 @@
 // POST /events/multi: independent single appends in one HTTP request. Each has its own idempotency
-// key, outcome and receipt. They share only the signed snapshots.
+// key and outcome. Those that are logged together share a receipt.
 import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { errorTable } from '../base/errors.ts';
@@ -9,8 +9,9 @@ import { badRequest, bytesOf, checkMedia, parseJson } from '../http/request-body
 import { addedMultiResponse, errorResponses, eventBody } from '../http/schemas.ts';
 import { bindEvents } from '../http/tenant-access.ts';
 import { type Node } from '../node/node.ts';
-import { loadReceipt, withIncremental } from '../node/read/receipt-json.ts';
-import { formatReceipt } from '../protocol/proofs/receipt.ts';
+import { bulkReceiptJson, loadReceipt, withIncremental } from '../node/read/receipt-json.ts';
+import { type Added } from '../node/write/proposer.ts';
+import { randomSeed } from '../state/request.ts';
 import { BULK_LIMITS, readAll, readEvent } from '../ingest/http/append-bodies.ts';
 import { keyOf, rejectRequestTenant } from '../ingest/http/append-request.ts';
 import { checkAdded, verifiedHeader, verifiedVersion } from './append-routes.ts';
@@ -30,7 +31,7 @@ const multiBody = z
   });
 
 export function multiAppendRoute(app: App, { reader, writer }: Node): void {
-  async function append({ credential }: FastifyRequest, item: unknown) {
+  async function append({ credential }: FastifyRequest, item: unknown, seed: Uint8Array) {
     const text = fieldOf(item, 'idempotencyKey');
     if (!isObject(item) || typeof text !== 'string' || !text.isWellFormed() || Object.keys(item).length !== 2)
       throw badRequest('a request must be {"idempotencyKey":"…","event":{…}} with no other fields');
@@ -39,7 +40,15 @@ export function multiAppendRoute(app: App, { reader, writer }: Node): void {
       credential,
       readAll(1, reader, () => readEvent(item['event'])),
     );
-    return checkAdded(await writer.add({ key, writer: credential.name, ...events }));
+    return checkAdded(await writer.add({ key, seed, writer: credential.name, ...events }));
+  }
+
+  function errorJson(request: FastifyRequest, caught: unknown): string {
+    const error = toPublicError(caught, request);
+    const { status } = errorTable[error.code];
+    if (status === 403) app.countDenied?.(request);
+    const retryAfter = error.retryAfterSeconds ?? (status === 503 ? 1 : undefined);
+    return JSON.stringify({ status, retryAfter, error: errorBody(error) });
   }
 
   app.post(
@@ -50,7 +59,7 @@ export function multiAppendRoute(app: App, { reader, writer }: Node): void {
         tags: ['add'],
         summary: `Add up to ${REQUESTS_MAX} independent events`,
         description:
-          'Each request succeeds or fails alone, and has its own idempotency key and receipt. The results are in the order of the requests.',
+          'Each request succeeds or fails alone, and has its own idempotency key. The results are in the order of the requests: an error covers one, and a receipt one per version.',
         headers: verifiedHeader,
         body: { content: { [JSON_TYPE]: { schema: multiBody } } },
         response: { 200: addedMultiResponse, ...errorResponses },
@@ -58,30 +67,46 @@ export function multiAppendRoute(app: App, { reader, writer }: Node): void {
     },
     async (request, reply) => {
       const verified = verifiedVersion(request);
-      const snapshots: string[] = [];
-      const indexes = new Map<number, number>();
-      async function resultOf(item: unknown): Promise<object> {
+      // A receipt has one seed. The idempotency keys make the salts distinct.
+      const seed = randomSeed();
+      const outcomes = await Promise.allSettled(
+        requestsOf(request).map((item) => append(request, item, seed)),
+      );
+      const results = joinAdjacent(outcomes).map(async (outcome) => {
+        if (outcome.status === 'rejected') return [errorJson(request, outcome.reason)];
+        const added = outcome.value;
         try {
-          const added = await append(request, item);
-          const { proof, signed } = await loadReceipt(reader, added, () => reader.receipt(added));
-          let snapshot = indexes.get(added.snapshotVersion);
-          if (snapshot === undefined) {
-            const json = withIncremental(`{"signedSnapshot":${signed.json}}`, reader, added, verified);
-            snapshot = snapshots.push(json) - 1;
-            indexes.set(added.snapshotVersion, snapshot);
-          }
-          return { status: 201, version: added.versionFirst, receipt: formatReceipt(proof), snapshot };
-        } catch (caught) {
-          const error = toPublicError(caught, request);
-          const { status } = errorTable[error.code];
-          if (status === 403) app.countDenied?.(request);
-          const retryAfter = error.retryAfterSeconds ?? (status === 503 ? 1 : undefined);
-          return { status, retryAfter, error: errorBody(error) };
+          const json = await loadReceipt(reader, added, () => bulkReceiptJson(reader, added));
+          return [withIncremental(json, reader, added, verified)];
+        } catch (error) {
+          return new Array<string>(added.count).fill(errorJson(request, error));
         }
-      }
-      const results = await Promise.all(requestsOf(request).map(resultOf));
-      return sendJson(reply, `{"results":${JSON.stringify(results)},"snapshots":[${snapshots.join(',')}]}`);
+      });
+      return sendJson(reply, `{"results":[${(await Promise.all(results)).flat().join(',')}]}`);
     },
+  );
+}
+
+type Outcome = PromiseSettledResult<Added>;
+
+function joinAdjacent(outcomes: readonly Outcome[]): readonly Outcome[] {
+  const joined: Outcome[] = [];
+  for (const next of outcomes) {
+    const last = joined.at(-1);
+    if (last?.status === 'fulfilled' && next.status === 'fulfilled' && isAdjacent(last.value, next.value))
+      last.value = { ...last.value, count: last.value.count + 1 };
+    else joined.push(next);
+  }
+  return joined;
+}
+
+/** A repeated request has the seed and batch of its first attempt. */
+function isAdjacent(last: Added, next: Added): boolean {
+  return (
+    last.kind === 'logged' &&
+    next.kind === 'logged' &&
+    last.snapshotVersion === next.snapshotVersion &&
+    last.versionFirst + last.count === next.versionFirst
   );
 }
 

@@ -9,11 +9,6 @@ import { type TransportResponse } from './transport.ts';
 
 export type AttemptResult = AttemptSuccess | Failure;
 
-/** A part of a coalesced response is already parsed. */
-export interface ParsedResponse extends TransportResponse {
-  readonly json?: unknown;
-}
-
 export interface AttemptSuccess {
   readonly kind: 'success';
   readonly response: TransportResponse;
@@ -37,11 +32,13 @@ export interface Failure {
   /** A rate limit applies to the caller, so the delay also holds for other nodes. */
   readonly isRateLimit?: boolean;
   readonly isTimeout?: boolean;
+  /** The status of a permanent rejection. */
+  readonly rejectedWith?: number;
 }
 
 const RETRY_AFTER_MAX_MS = 30_000;
 
-export function classifyResponse(response: ParsedResponse, url: string, isJson: boolean): AttemptResult {
+export function classifyResponse(response: TransportResponse, url: string, isJson: boolean): AttemptResult {
   const { status } = response;
   if (status === 202) {
     const hint = 'The endpoint may be a gateway, which returns no proofs. Use a node.';
@@ -49,7 +46,7 @@ export function classifyResponse(response: ParsedResponse, url: string, isJson: 
     return { kind: 'invalid', error, maybeDone: true };
   }
   if (status >= 200 && status < 300) {
-    const json = isJson ? (response.json ?? readJson(response)) : undefined;
+    const json = isJson ? readJson(response) : undefined;
     if (isJson && json === undefined)
       return { kind: 'broken', error: notJson(response, url), maybeDone: true };
     return { kind: 'success', response, json };
@@ -73,7 +70,7 @@ export function classifyResponse(response: ParsedResponse, url: string, isJson: 
     };
   }
   if (status >= 500) return { kind: 'broken', error, maybeDone: true };
-  return { kind: 'invalid', error, maybeDone: false };
+  return { kind: 'invalid', error, maybeDone: false, rejectedWith: status };
 }
 
 const REJECTIONS: readonly ErrorCode[] = [

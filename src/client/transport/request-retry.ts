@@ -6,7 +6,6 @@
 import { backoffMs } from '../../base/retry.ts';
 import type { Clock } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
-import { type Call, type Coalesce } from './coalesce.ts';
 import { createDiscovery } from './node-discovery.ts';
 import { createNodePool, type KnownNode, type ReadFrom } from './node-pool.ts';
 import { type Transport, type TransportResponse } from './transport.ts';
@@ -36,8 +35,16 @@ export interface ApiRequest {
   /** Additional timeout for long polling. */
   readonly waitMs?: number;
   readonly signal?: AbortSignal | undefined;
-  /** Set for an append that may share an HTTP request with others. */
-  readonly coalescible?: Pick<Call, 'item' | 'headers'> | undefined;
+  /** True for an append of small events, which a healthy node completes quickly. */
+  readonly isSmall?: boolean;
+  /** Continues after this attempt, which the request shared with others. */
+  readonly first?: FirstAttempt | undefined;
+}
+
+export interface FirstAttempt {
+  /** The first round, beginning with the node that was tried. */
+  readonly nodes: readonly KnownNode[];
+  readonly result: AttemptResult;
 }
 
 /** Injected dependencies: network, clock, randomness and timers. */
@@ -62,7 +69,6 @@ export interface CallerOptions extends RetryDependencies {
   readonly stale?: boolean | undefined;
   /** Enables discovery of other cluster members. */
   readonly discover?: boolean | undefined;
-  readonly coalesce?: Coalesce | undefined;
   /** The timer for attempts. Default: `sleep`, which needs a costly AbortSignal to be cancelled. */
   readonly after?: Clock['after'] | undefined;
 }
@@ -72,6 +78,8 @@ export interface Caller {
   readonly call: (request: ApiRequest, until: number) => Promise<TransportResponse>;
   /** Like `call`, but parses the response as JSON. */
   readonly callJson: (request: ApiRequest, until: number) => Promise<unknown>;
+  /** Makes only the first attempt of a write with a JSON response. */
+  readonly begin: (request: ApiRequest, until: number) => Promise<FirstAttempt>;
   /** Makes the next call begin with another node. */
   readonly rotate: () => void;
 }
@@ -87,11 +95,11 @@ export function createCaller(options: CallerOptions): Caller {
   const nodes = createNodePool(options.endpoints, options.readFrom ?? 'stay', now);
   const discover = options.discover === true ? createDiscovery(nodes, fetchJson, now) : () => undefined;
 
-  async function send(first: ApiRequest, until: number, isJson: boolean): Promise<AttemptSuccess> {
-    let request = options.stale && !first.isWrite ? { stale: true, ...first } : first;
+  async function send(given: ApiRequest, until: number, isJson: boolean): Promise<AttemptSuccess> {
+    let request = options.stale && !given.isWrite ? { stale: true, ...given } : given;
     let maybeDone = false;
     let error: QedError | undefined;
-    let queue: readonly KnownNode[] = [];
+    let { nodes: queue = [], result: shared } = given.first ?? {};
     let failures: readonly Failure[] = [];
     const backoff = backoffWithin(until - now());
     discover('when old');
@@ -99,7 +107,9 @@ export function createCaller(options: CallerOptions): Caller {
       if (queue.length === 0) queue = nodes.round(isForLeader(request) ? 'write' : 'read');
       const [node, ...others] = queue;
       const [timeoutMs, remainingMs] = [timeoutOf(request, round), until - now()];
-      const result = await tryNode(node!, request, Math.min(timeoutMs, remainingMs), isJson);
+      const result = shared ?? (await attempt(node!, request, Math.min(timeoutMs, remainingMs), isJson));
+      shared = undefined;
+      updateHealth(node!, request, result);
       if (result.kind === 'success') return result;
       // An attempt that the deadline cut short must not hide why the earlier ones failed.
       const isCutShort = result.isTimeout === true && remainingMs < timeoutMs;
@@ -124,9 +134,17 @@ export function createCaller(options: CallerOptions): Caller {
     }
   }
 
-  function timeoutOf({ atMostOnce, coalescible }: ApiRequest, round: number): number {
+  async function begin(request: ApiRequest, until: number): Promise<FirstAttempt> {
+    discover('when old');
+    const round = nodes.round('write');
+    const result = await attempt(round[0]!, request, Math.min(timeoutOf(request, 0), until - now()), true);
+    if (result.kind === 'success') nodes.succeeded(round[0]!);
+    return { nodes: round, result };
+  }
+
+  function timeoutOf({ atMostOnce, isSmall }: ApiRequest, round: number): number {
     // One endpoint may be a load balancer, so a small append keeps time for a retry.
-    if ((nodes.count === 1 && !coalescible) || atMostOnce === true) return attemptMs;
+    if ((nodes.count === 1 && !isSmall) || atMostOnce === true) return attemptMs;
     return Math.min(attemptMs * FIRST_TIMEOUT_FRACTION * 2 ** round, attemptMs);
   }
 
@@ -136,18 +154,10 @@ export function createCaller(options: CallerOptions): Caller {
     return isBehind && stale === true;
   }
 
-  async function tryNode(
-    node: KnownNode,
-    request: ApiRequest,
-    timeoutMs: number,
-    isJson: boolean,
-  ): Promise<AttemptResult> {
-    const longestMs = Math.max(timeoutMs, 0) + (request.waitMs ?? 0);
-    const result = await attempt(node, request, longestMs, isJson);
+  function updateHealth(node: KnownNode, request: ApiRequest, result: AttemptResult): void {
     if (result.kind === 'success') nodes.succeeded(node);
     else if (result.kind !== 'invalid' && result.isRateLimit !== true && !request.signal?.aborted)
       nodes.failed(node, result.retryAfterMs);
-    return result;
   }
 
   /** For discovery requests, whose success does not change the preferred node. */
@@ -167,11 +177,13 @@ export function createCaller(options: CallerOptions): Caller {
     const url = node.url + pathOf(request);
     const timeout = new AbortController();
     const abort = (): void => timeout.abort();
-    const cancelTimer = after(timeoutMs, abort);
+    const cancelTimer = after(Math.max(timeoutMs, 0) + (request.waitMs ?? 0), abort);
     request.signal?.addEventListener('abort', abort);
     try {
       if (request.signal?.aborted) abort();
-      const response = await orAborted(transmit(node, url, request, timeout.signal), timeout.signal);
+      const headers = { ...request.headers, ...authorization(options.apiKey) };
+      const sent = options.transport(request.method, url, headers, request.body, timeout.signal);
+      const response = await orAborted(sent, timeout.signal);
       return request.once === true
         ? { kind: 'success', response, json: isJson ? readJson(response) : undefined }
         : classifyResponse(response, url, isJson);
@@ -183,18 +195,10 @@ export function createCaller(options: CallerOptions): Caller {
     }
   }
 
-  function transmit(node: KnownNode, url: string, request: ApiRequest, signal: AbortSignal) {
-    const credential = authorization(options.apiKey);
-    const sendAlone = () =>
-      options.transport(request.method, url, { ...request.headers, ...credential }, request.body, signal);
-    if (!request.coalescible || !options.coalesce) return sendAlone();
-    const { item, headers } = request.coalescible;
-    return options.coalesce(node.url, { item, headers: { ...headers, ...credential }, signal, sendAlone });
-  }
-
   return {
     call: async (request, until) => (await send(request, until, false)).response,
     callJson: async (request, until) => (await send(request, until, true)).json,
+    begin,
     rotate: nodes.rotate,
   };
 }

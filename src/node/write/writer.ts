@@ -75,14 +75,23 @@ export function createWriter(context: NodeContext): Writer {
   return {
     ensureTenantSecret,
     chargeErasure: (tenant) => void chargeErasure?.(1, [tenant]),
-    async add({ key, writer = '', eventDigests, tenants, labels, events: sent, gateway }) {
+    async add({
+      key,
+      seed = randomSeed(),
+      writer = '',
+      eventDigests,
+      tenants,
+      labels,
+      events: sent,
+      gateway,
+    }) {
       try {
         const events = identity.keepsEvents ? sent : sent?.map((payload) => payload && null);
         const count = eventDigests.length / DIGEST_BYTES;
         tracing?.recorder.add(gateway ? 'gateway' : 'client', count);
         const added = await proposeLimited({
           key,
-          seed: randomSeed(),
+          seed,
           writer,
           eventDigests,
           tenants,

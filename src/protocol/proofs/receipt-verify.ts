@@ -39,6 +39,8 @@ export interface ReceiptQuery {
   readonly events: readonly SentEvent[];
   /** 16 bytes. Unused for gateways. */
   readonly idempotencyKey?: Uint8Array | undefined;
+  /** For a multi append, in which each event is a request with its own idempotency key. */
+  readonly eventKeys?: readonly Uint8Array[] | undefined;
   /** `offset` is that of the first event. */
   readonly gateway?:
     | { readonly secret: Uint8Array; readonly range: number; readonly offset: number }
@@ -96,7 +98,7 @@ export function checkAppendResponse(
   return checked;
 }
 
-export function parseAppendResponse(json: unknown, readSnapshot = readSignedSnapshot): AppendResponse {
+export function parseAppendResponse(json: unknown): AppendResponse {
   return guarded(() => {
     const fields = readFields(json, 'the response');
     const isBulk = 'versions' in fields;
@@ -112,7 +114,7 @@ export function parseAppendResponse(json: unknown, readSnapshot = readSignedSnap
       versions: [readNumber(first, 'version'), readNumber(last, 'version')],
       eventDigest: isBulk ? undefined : readDigest(fields['eventDigest'], 'eventDigest'),
       receipt: readReceipt(fields['receipt']),
-      signedSnapshot: readSnapshot(fields['signedSnapshot'], 'signedSnapshot'),
+      signedSnapshot: readSignedSnapshot(fields['signedSnapshot'], 'signedSnapshot'),
     };
   });
 }
@@ -168,12 +170,12 @@ export function checkReceipt(
 }
 
 function rebuildHeaders(receipt: Receipt, query: ReceiptQuery, hash: Hash): readonly Header[] {
-  const salts = saltsOf(
-    hash,
-    saltKeyOf(receipt, query, hash),
-    query.gateway?.offset ?? 0,
-    query.events.length,
-  );
+  const { eventKeys, gateway, events } = query;
+  const salts = eventKeys
+    ? concatAll(
+        eventKeys.map((key) => saltsOf(hash, saltKeyOf(receipt, { idempotencyKey: key }, hash), 0, 1)),
+      )
+    : saltsOf(hash, saltKeyOf(receipt, query, hash), gateway?.offset ?? 0, events.length);
   const reader = new ByteReader(receipt.headers, (reason) =>
     mismatch(`cannot decode its headers: ${reason}`),
   );
@@ -203,7 +205,11 @@ function cachedLabelDigests(hash: Hash): (label: string, tenant: Tenant | undefi
   };
 }
 
-function saltKeyOf({ seed }: Receipt, { gateway, idempotencyKey }: ReceiptQuery, hash: Hash): Uint8Array {
+function saltKeyOf(
+  { seed }: Receipt,
+  { gateway, idempotencyKey }: Partial<ReceiptQuery>,
+  hash: Hash,
+): Uint8Array {
   if (gateway && !seed) return gatewaySaltKey(hash, gateway.secret, gateway.range);
   if (!gateway && seed) return requestSaltKey(hash, seed, idempotencyKey);
   throw mismatch(gateway ? 'a gateway receipt must not have a seed' : 'it has no seed');
@@ -229,8 +235,8 @@ function checkExpectations(
   });
 }
 
-function incompleteChecks(
-  { version, time }: Receipt,
+export function incompleteChecks(
+  { version, time }: Pick<Receipt, 'version' | 'time'>,
   query: ReceiptQuery,
   headers: readonly Header[],
 ): QedError[] {

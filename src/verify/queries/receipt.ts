@@ -64,8 +64,6 @@ export function formatSavedReceipt(
   events: readonly (ReceiptEvent & Sent)[],
   index?: number,
 ) {
-  if (index !== undefined && !events[index])
-    throw new QedError('bad-request', `the append has no event at index ${index}`);
   const [start, end] = index === undefined ? [0, events.length] : [index, index + 1];
   const entries = events.map(({ version, eventDigest, header: decoded }) => {
     const header = encodeHeader(decoded);

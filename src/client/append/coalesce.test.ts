@@ -3,12 +3,10 @@ import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { digestOf, jsonResponse } from '../../../testutils/fakes/log-transport.ts';
 import { postAs } from '../../../testutils/fixtures/api-client.ts';
 import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
-import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { type QedError } from '../../base/errors.ts';
-import { sleep } from '../../base/sleep.ts';
-import { decodeJson, encodeHex } from '../../crypto/encoding.ts';
+import { decodeJson, decodeUtf8, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
 import { singleKey } from '../../http/auth.ts';
-import { COALESCED_BYTES_MAX } from './coalesce.ts';
+import { COALESCED_BYTES_MAX } from './append.ts';
 import {
   createClient,
   formatBoundCredential,
@@ -57,8 +55,7 @@ async function outcomes(calls: readonly Promise<Added>[]): Promise<string[]> {
 }
 
 interface MultiJson {
-  results: { version: number; receipt: { seed: string }; snapshot: number }[];
-  snapshots: { signedSnapshot: { checkpoint: string } }[];
+  results: { versions: number[]; signedSnapshot?: { checkpoint: string } }[];
 }
 
 function altering(change: (json: never) => unknown): Proxy {
@@ -78,6 +75,9 @@ it('sends concurrent calls in one request, and each proof covers only its own ca
     names.map((name) => client.add(`${name} pays`, { labels: [`user:${name}`], tenant: `${name}-org` })),
   );
   expect(paths).toEqual([MULTI]);
+  expect(new Set(added.map((one) => one.signedSnapshot)).size).toBe(1);
+  await expect(added[0]!.save(1)).rejects.toMatchObject({ code: 'bad-request' });
+  expect(await added[1]!.save(0)).toBe(await added[1]!.save());
   const proofs = await Promise.all(added.map((one) => one.save()));
   for (const [i, name] of names.entries()) {
     const expected = { eventDigest: digestOf(`${name} pays`), tenant: `${name}-org` };
@@ -98,9 +98,10 @@ it('logs binary, empty and large events and digests as sent', async () => {
   const client = clientOf();
   const events = [Uint8Array.of(0xff, 0), '', 'é', 'x'.repeat(COALESCED_BYTES_MAX + 1)];
   const calls = events.map((event) => client.add(event));
-  await client.addDigests([digestOf('secret')]);
   expect(await outcomes(calls)).toEqual(events.map(() => 'verified'));
   expect(paths.filter((path) => path.startsWith('/events')).toSorted()).toEqual(['/events', MULTI]);
+  const hashing = clientOf(undefined, { sendEvents: false });
+  expect(await outcomes([hashing.add('a'), hashing.add('b')])).toEqual(['verified', 'verified']);
 });
 
 it('splits many calls into bounded requests, and can be disabled', async () => {
@@ -113,7 +114,7 @@ it('splits many calls into bounded requests, and can be disabled', async () => {
   expect(paths).not.toContain(MULTI);
 });
 
-it('logs each event once when responses are lost and retries are regrouped', async () => {
+it('logs each event once when responses are lost', async () => {
   let losses = 3;
   const client = clientOf(async (forward) => {
     const response = await forward();
@@ -149,6 +150,20 @@ it('fails only the invalid or forbidden calls', async () => {
     client.add('e'),
   ];
   expect(await outcomes(calls)).toEqual(['verified', 'forbidden', 'bad-request', 'bad-request', 'verified']);
+  expect(paths.toSorted()).toEqual(['/events/bulk', MULTI]);
+});
+
+it('fails only the call with a wrong tenant key', async () => {
+  const client = clientOf();
+  const tenants = ['acme', { name: 'acme', key: digestOf('wrong') }, 'globex'];
+  const calls = tenants.map((tenant) => client.add('a', { tenant }));
+  expect(await outcomes(calls)).toEqual(['verified', 'receipt-mismatch', 'verified']);
+});
+
+it('checks the time for each call of a shared receipt', async () => {
+  const client = clientOf(undefined, { allowIncomplete: true });
+  const late = { idempotencyKey: 'late', keyCreatedAt: Date.now() + 86_400_000 };
+  expect(await outcomes([client.add('a'), client.add('b', late)])).toEqual(['verified', 'incomplete']);
   expect(paths).toEqual([MULTI]);
 });
 
@@ -163,28 +178,45 @@ it('fails only the rate-limited call, and passes on its delay', async () => {
   expect(paths).toEqual([MULTI]);
 });
 
-it('lets one call time out while another still waits for the shared response', async () => {
-  const timers: (() => void)[] = [];
-  const [stalled, clock] = [new AbortController(), { skewMs: 0 }];
+it('reports an unknown outcome with its own key if the retry of a lost call is rejected', async () => {
+  const client = clientOf(async (forward, path) => {
+    if (path !== MULTI) return jsonResponse(403, { code: 'forbidden', message: 'revoked' });
+    await forward();
+    throw new Error('connection reset');
+  });
+  const keys = ['order-1', 'order-2'];
+  const calls = keys.map((idempotencyKey) => client.add('a', { idempotencyKey }));
+  expect(await outcomes(calls)).toEqual(['outcome-unknown', 'outcome-unknown']);
+  for (const [i, key] of keys.entries())
+    await expect(calls[i]).rejects.toHaveProperty('hint', expect.stringContaining(key));
+});
+
+it('lets one call time out while a later one of its group retries', async () => {
+  let time = Date.now();
   const client = clientOf(
-    async (forward) => {
+    async (forward, path) => {
       const response = await forward();
-      await sleep(60_000, stalled.signal);
-      return response;
+      if (path !== MULTI) return response;
+      time += 5_000;
+      throw new Error('connection reset');
     },
-    {
-      now: () => Date.now() + clock.skewMs,
-      deadlineMs: 1_000,
-      sleep: () => new Promise((wake) => timers.push(wake)),
-    },
+    { now: () => time },
   );
-  const [first, second] = [client.add('a'), client.add('b')];
-  await until('both are logged', () => size() === 2);
-  clock.skewMs = 1_000;
-  timers[0]!();
-  expect(await outcomes([first])).toEqual(['outcome-unknown']);
-  stalled.abort();
-  expect([await outcomes([second]), paths]).toEqual([['verified'], [MULTI]]);
+  const first = client.add('a');
+  time += 5_000;
+  expect([await outcomes([first, client.add('b')]), size()]).toEqual([['outcome-unknown', 'verified'], 2]);
+});
+
+it('does not accept a replayed receipt that is older than the head', async () => {
+  let replayed: TransportResponse | undefined;
+  const client = clientOf(async (forward, path) =>
+    path === MULTI ? (replayed ??= await forward()) : forward(),
+  );
+  const addBoth = () => Promise.all(['1', '2'].map((idempotencyKey) => client.add('a', { idempotencyKey })));
+  await addBoth();
+  await client.add('b');
+  const signedSnapshot = { snapshot: { version: 2 } };
+  expect(await addBoth()).toMatchObject([0, 1].map((version) => ({ version, signedSnapshot })));
 });
 
 it.each([403, 404, 413])('sends the calls separately if a proxy returns %i', async (status) => {
@@ -196,29 +228,36 @@ it.each([403, 404, 413])('sends the calls separately if a proxy returns %i', asy
   expect([size(), paths.filter((path) => path === MULTI).length]).toEqual([4, status === 404 ? 1 : 2]);
 });
 
-const [MISMATCH, UNKNOWN] = ['receipt-mismatch', 'outcome-unknown'];
+const [OK, MISMATCH, MALFORMED] = ['verified', 'receipt-mismatch', 'proof-malformed'];
+const all = (outcome: string) => [outcome, outcome, outcome, outcome];
 it.each<[string, (json: MultiJson) => unknown, string[]]>([
-  [
-    'swaps two receipts',
-    ({ results }) => results.unshift(...results.splice(1, 1)),
-    [MISMATCH, MISMATCH, 'verified'],
-  ],
-  ['reuses a receipt', ({ results }) => (results[1] = results[0]!), ['verified', MISMATCH, 'verified']],
-  ['omits a result', ({ results }) => results.pop(), [UNKNOWN, UNKNOWN, UNKNOWN]],
-  [
-    'names a missing snapshot',
-    ({ results }) => (results[2]!.snapshot = 9),
-    ['verified', 'verified', 'proof-malformed'],
-  ],
+  ['swaps two receipts', (json) => (json.results = json.results.toReversed()), all(MISMATCH)],
+  ['reuses a receipt', ({ results }) => (results[2] = results[0]!), [OK, OK, MISMATCH, MISMATCH]],
+  ['omits a result', ({ results }) => results.pop(), all('outcome-unknown')],
+  ['extends a receipt', (json) => (json.results = [{ ...json.results[0], versions: [0, 4] }]), all(MISMATCH)],
+  ['omits a snapshot', ({ results }) => delete results[2]!.signedSnapshot, [OK, OK, MALFORMED, MALFORMED]],
   [
     'alters the checkpoint',
-    ({ snapshots: [first] }) =>
-      (first!.signedSnapshot.checkpoint = first!.signedSnapshot.checkpoint.replace('\n3\n', '\n4\n')),
-    Array.from({ length: 3 }, () => 'signature-invalid'),
+    ({ results: [first] }) =>
+      (first!.signedSnapshot!.checkpoint = first!.signedSnapshot!.checkpoint.replace('\n4\n', '\n5\n')),
+    ['signature-invalid', 'signature-invalid', OK, OK],
   ],
 ])('detects a proxy that %s, even for identical events', async (_name, change, expected) => {
   const client = clientOf(altering(change));
-  expect(await outcomes([1, 2, 3].map(() => client.add('same')))).toEqual(expected);
+  // The invalid call separates two receipts.
+  const calls = [[], [], [''], [], []].map((labels) => client.add('same', { labels }));
+  expect((await outcomes(calls)).toSpliced(2, 1)).toEqual(expected);
+});
+
+it('detects a proxy that swaps the keys of identical events', async () => {
+  const swap = (text: string) =>
+    text.replace(/a{32}|b{32}/g, (key) => (key.startsWith('a') ? 'b' : 'a').repeat(32));
+  const client = clientOf(undefined, {
+    transport: (method, url, headers, body, signal) =>
+      injectTransport(api.app)(method, url, headers, encodeUtf8(swap(decodeUtf8(body!)!)), signal),
+  });
+  const calls = ['c', 'a', 'b'].map((digit) => client.add('same', { idempotencyKey: digit.repeat(32) }));
+  expect(await outcomes(calls)).toEqual([MISMATCH, MISMATCH, MISMATCH]);
 });
 
 describe('with another writer', () => {

@@ -1,0 +1,156 @@
+// Validates and encodes appends of events or precomputed digests.
+import { concatAll, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
+import { copyArgument } from '../../base/options.ts';
+import { QedError } from '../../base/errors.ts';
+import { type ApiRequest } from '../transport/request-retry.ts';
+import {
+  bytesOf,
+  deadline,
+  IDEMPOTENCY_KEY_BYTES,
+  post,
+  postBytes,
+  type Content,
+  type IdempotencyKey,
+  type Session,
+  tenantName,
+  type TenantOption,
+} from '../session.ts';
+import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
+import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
+import { idempotencyKeyFromText } from '../../protocol/salt.ts';
+import { checkDigest } from '../../protocol/arguments.ts';
+import { type Coalesce } from './coalesce.ts';
+import { sendAlone, type Added, type AddedBulk, type Call, type Item } from './send.ts';
+
+/** Larger events are sent alone, which bounds the size of a coalesced request. */
+export const COALESCED_BYTES_MAX = 16 * 1024;
+
+export interface AddOptions {
+  /**
+   * 16 bytes, or a string such as `shop/order-4711`. Requests with the same key and events are
+   * logged once. Keys are scoped to the credential. Default: random.
+   */
+  readonly idempotencyKey?: Uint8Array | string | undefined;
+  /** Up to 15 labels, such as `user:alice`, for use with `find`. */
+  readonly labels?: readonly string[] | undefined;
+  /** Default: the tenant of the client. */
+  readonly tenant?: TenantOption | undefined;
+  /** When the caller generated a random `idempotencyKey`. The events must not be dated earlier. */
+  readonly keyCreatedAt?: number | undefined;
+}
+
+export interface BulkOptions extends Omit<AddOptions, 'labels'> {
+  /** The labels of each event, in the order of the events. */
+  readonly labels?: readonly (readonly string[])[] | undefined;
+  /** The tenant of each event. Undefined selects `tenant`. */
+  readonly tenants?: readonly (TenantOption | undefined)[] | undefined;
+}
+
+export async function add(
+  session: Session,
+  coalesce: Coalesce | undefined,
+  event: Content,
+  { idempotencyKey, labels, tenant, keyCreatedAt }: AddOptions = {},
+): Promise<Added> {
+  // Rest and spread syntax would take a twentieth of the call.
+  const options = { idempotencyKey, labels: labels && [labels], tenant, keyCreatedAt };
+  const call = callOf(session, eventItems(session, [event], options), options);
+  const added = await (coalesce && call.item !== undefined ? coalesce(call) : sendAlone(session, call));
+  const { included, writer, time, signedSnapshot, save, verified, verdict } = added;
+  const [eventDigest, version] = [added.eventDigests[0]!, added.versionFirst];
+  return { eventDigest, version, included, writer, time, signedSnapshot, save, verified, verdict };
+}
+
+export async function addBulk(
+  session: Session,
+  events: readonly Content[],
+  options: BulkOptions = {},
+): Promise<AddedBulk> {
+  return sendAlone(session, callOf(session, eventItems(session, events, options), options));
+}
+
+function eventItems(session: Session, events: readonly Content[], options: BulkOptions): readonly Item[] {
+  const payloads = events.map(bytesOf);
+  const digests = payloads.map((payload) => session.primitives.hash.digest(payload));
+  return itemsOf(session, digests, session.sendEvents ? payloads : [], options);
+}
+
+/** Takes the SHA-256 of each payload, also for a named tenant. */
+export async function addDigests(
+  session: Session,
+  digests: readonly Uint8Array[],
+  options: BulkOptions = {},
+): Promise<AddedBulk> {
+  digests.forEach(checkDigest);
+  return sendAlone(session, callOf(session, itemsOf(session, copyArgument(digests), [], options), options));
+}
+
+function itemsOf(
+  session: Session,
+  digests: readonly Uint8Array[],
+  payloads: readonly Uint8Array[],
+  { labels, tenants, tenant = session.tenant }: BulkOptions,
+): readonly Item[] {
+  const count = digests.length;
+  if (count === 0) throw new QedError('batch-empty', 'there is no event to add');
+  if (count > BATCH_EVENTS_MAX)
+    throw new QedError('batch-too-large', `batch has ${count} events; the maximum is ${BATCH_EVENTS_MAX}`);
+  if (labels && labels.length !== count)
+    throw new QedError('bad-request', `got ${labels.length} label lists for ${count} events`);
+  // JavaScript callers are not type-checked. Each character of a string would select a tenant.
+  const isList: boolean = tenants === undefined || Array.isArray(tenants);
+  if (!isList) throw new QedError('bad-request', 'tenants must be an array with one tenant per event');
+  if (tenants && tenants.length !== count)
+    throw new QedError('bad-request', `got ${tenants.length} tenants for ${count} events`);
+  if (labels?.some((one) => !Array.isArray(one)))
+    throw new QedError('bad-request', 'labels must be an array of strings', {
+      hint: "Write labels: ['user:alice'].",
+    });
+  return digests.map((payloadDigest, i) => ({
+    payloadDigest,
+    payload: payloads[i],
+    labels: labels?.[i]?.length ? [...labels[i]] : undefined,
+    tenant: tenants?.[i] ?? tenant,
+  }));
+}
+
+/** Uses a binary body if the events need no other fields. */
+function requestOf(items: readonly Item[], key: IdempotencyKey, itemsJson: () => string): ApiRequest {
+  if (items.every(({ labels, tenant }) => !labels && tenant === undefined)) {
+    const first = items[0]!.payload;
+    if (!first)
+      return postBytes('/events/bulk/digests', concatAll(items.map((item) => item.payloadDigest)), key);
+    // Copied, because the caller may reuse the event's buffer.
+    if (items.length === 1 && first.length > 0) return postBytes('/events', new Uint8Array(first), key);
+  }
+  return post('/events/bulk', 'application/json', encodeUtf8(`{"events":${itemsJson()}}`), key);
+}
+
+function formatItem({ payload, payloadDigest, labels, tenant }: Item): object {
+  // Spreading would cost as much as hashing the event.
+  const { event, eventBase64 } = payload ? formatPayload(payload) : {};
+  return {
+    event,
+    eventBase64,
+    eventDigest: payload ? undefined : encodeHex(payloadDigest),
+    empty: payload?.length === 0 ? true : undefined,
+    labels,
+    tenant: tenantName(tenant),
+  };
+}
+
+function callOf(session: Session, items: readonly Item[], options: BulkOptions): Call {
+  const key = options.idempotencyKey ?? session.random(IDEMPOTENCY_KEY_BYTES);
+  const createdAt = options.idempotencyKey === undefined ? session.now() : options.keyCreatedAt;
+  let json: string | undefined;
+  const itemsJson = (): string => (json ??= JSON.stringify(items.map(formatItem)));
+  const [request, until] = [requestOf(items, key, itemsJson), deadline(session)];
+  const idempotencyKey =
+    typeof key === 'string' ? idempotencyKeyFromText(session.primitives.hash, encodeUtf8(key)) : key;
+  // Encoded now, because the caller may reuse the event's buffer.
+  const item =
+    items.length === 1 && request.body!.length <= COALESCED_BYTES_MAX
+      ? `{"idempotencyKey":"${encodeHex(idempotencyKey)}","event":${itemsJson().slice(1, -1)}}`
+      : undefined;
+  return { items, idempotencyKey, createdAt, until, request, item };
+}
