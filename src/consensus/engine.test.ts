@@ -26,6 +26,7 @@ function embedded(): Promise<EngineBench> {
         listen: place.address,
         start,
         tickMs: TICK_MS,
+        electionTicks: 13,
         segmentBytes: 600,
         tail: { records: 0, bytes: 0 },
         ...hooks,

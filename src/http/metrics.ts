@@ -16,7 +16,8 @@ let processRegistry: Registry | undefined;
 export function registerProcessMetrics(registry: Registry): void {
   if (!processRegistry) {
     processRegistry = new Registry();
-    collectDefaultMetrics({ register: processRegistry });
+    // Each sample of the event loop lag wakes an idle process.
+    collectDefaultMetrics({ register: processRegistry, eventLoopMonitoringPrecision: 100 });
   }
   for (const { name } of processRegistry.getMetricsAsArray())
     registry.registerMetric(processRegistry.getSingleMetric(name)!);

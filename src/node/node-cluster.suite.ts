@@ -17,7 +17,7 @@ import { type Added } from './write/proposer.ts';
 const logKey = privateKeyFromSeed(new Uint8Array(32).fill(1));
 export const random = seededRandom(17);
 /** Compact early, so that a stopped node needs a catch-up. */
-const engine = { tickMs: 25, tail: { records: 3, bytes: 1e6 }, segmentBytes: 2000 };
+const engine = { tickMs: 25, electionTicks: 13, tail: { records: 3, bytes: 1e6 }, segmentBytes: 2000 };
 
 export interface TestMember {
   disks: TestDisks;

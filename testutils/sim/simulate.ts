@@ -42,6 +42,7 @@ export async function simulate(
   const env = new Environment(seed, isTraced);
   const { random } = env;
   const settings: Settings = {
+    tickMs: 50,
     electionTicks: random.pick([3, 8]),
     segmentBytes: random.pick([1_000, 10_000]),
     tail: { records: random.pick([2, 10]), bytes: 1e6 },

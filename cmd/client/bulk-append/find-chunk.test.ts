@@ -1,5 +1,5 @@
 import { API_KEY, withMemoryServer } from '../../../testutils/fixtures/memory-server.ts';
-import { type BulkOptions } from '../../../src/client/append.ts';
+import { type BulkOptions } from '../../../src/client/append/append.ts';
 import { createClient } from '../../../src/client/index-node.ts';
 import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { findChunk } from './find-chunk.ts';

@@ -355,7 +355,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       address: options.listen,
       beforeListening: options.beforeListening,
       now: clock.now,
-      tickMs: POLL_MS / 10,
+      tickMs: POLL_MS / 5,
       callersOf: (key) =>
         known()
           .filter(({ nodeKey: other }) => equalBytes(other, key))

@@ -50,7 +50,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
   const streams = new Map<number, { readonly record: MemberRecord; readonly stream: PeerStream }>();
   const faults = new Map<number, Fault>();
   const faultOf = (id: number): Fault => faults.get(id) ?? {};
-  const connectMs = Math.max(CONNECT_MS_MIN, 20 * tickMs);
+  const connectMs = Math.max(CONNECT_MS_MIN, 10 * tickMs);
   const pool = createConnectionPool(credentials, connectMs);
   const server = await openPeerServer({ ...options, faultOf });
 
@@ -61,7 +61,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
       target: record,
       from: ownId,
       connectMs,
-      retryMs: Math.max(10, tickMs / 2),
+      retryMs: Math.max(10, tickMs / 4),
       fault: () => faultOf(id),
       onUnreachable: () => options.onUnreachable(id),
     });

@@ -22,7 +22,7 @@ const SLOT_MESSAGES = 60;
 const FREQUENT = /^Msg(?:Prop|App|Heartbeat|ReadIndex)/;
 /** Minimum interval between log growth events, and between add events. */
 const GROWTH_MS = 10;
-/** Raft ticks every 50 ms, so a gap this long means that the process was paused. */
+/** Raft ticks every 100 ms, so a gap this long means that the process was paused. */
 const PAUSE_MS = 1_000;
 /**
  * The initial sequence number is derived from the time. The event rate stays below this value, so
