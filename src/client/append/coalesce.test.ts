@@ -155,7 +155,9 @@ it('fails only the invalid or forbidden calls', async () => {
 
 it('fails only the call with a wrong tenant key', async () => {
   const client = clientOf();
-  const tenants = ['acme', { name: 'acme', key: digestOf('wrong') }, 'globex'];
+  await client.add('creates the tenant secret', { tenant: 'first' });
+  const { key } = await client.tenantKey('other');
+  const tenants = ['acme', { name: 'acme', key }, 'globex'];
   const calls = tenants.map((tenant) => client.add('a', { tenant }));
   expect(await outcomes(calls)).toEqual(['verified', 'receipt-mismatch', 'verified']);
 });
