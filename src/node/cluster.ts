@@ -5,7 +5,7 @@ import { type BackgroundTask, type Cluster, type NodeContext } from './node.ts';
 import { readOnlyError } from './startup/directory-state.ts';
 
 const GOSSIP_PATH = 'gossip';
-const GOSSIP_LIMITS = { bytesMax: 300, timeoutMs: 2_000 } as const;
+const GOSSIP_LIMITS = { bytesMax: 300, timeoutMs: 2_000, isFrequent: true } as const;
 
 export function createCluster(context: NodeContext, isReadOnly = false): Cluster {
   const { identity, log, state, tracing } = context;

@@ -11,8 +11,8 @@ export interface ConnectionPool {
   readonly close: () => void;
 }
 
-/** Below the server's 5 s idle timeout, so that a request never races with a close. */
-const IDLE_MS = 3_000;
+/** Below the server's 15 s idle timeout, so that a request never races with a close. */
+const IDLE_MS = 12_000;
 
 export function createConnectionPool(credentials: Credentials, connectMs: number): ConnectionPool {
   const pool = new Map<string, Agent>();
@@ -22,7 +22,7 @@ export function createConnectionPool(credentials: Credentials, connectMs: number
     const name = nameOf(to);
     const known = pool.get(name);
     if (known) return known;
-    const made = new Agent({ keepAlive: true, maxSockets: 2, maxFreeSockets: 1, timeout: IDLE_MS });
+    const made = new Agent({ keepAlive: true, maxSockets: 2, timeout: IDLE_MS });
     Object.assign(made, {
       createConnection(_options: unknown, done: (error: unknown, socket?: unknown) => void): void {
         connectTo(to, credentials, { timeoutMs: connectMs }).then(

@@ -58,7 +58,6 @@ describe('two nodes', () => {
           ownId: id,
           now: () => performance.now(),
           tickMs: 8,
-          electionTicks: 13,
           callersOf: (key) =>
             members
               .filter(({ nodeKey }) => Buffer.from(nodeKey).equals(key))

@@ -90,6 +90,8 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
     connectionsCheckingInterval: Math.min(handshakeMs, 1000),
     // Streams are long-lived requests. `readStream` sets their idle timeout.
     requestTimeout: 0,
+    // Spans the periodic requests of an idle cluster.
+    keepAliveTimeout: 15_000,
     maxHeaderSize: 4096,
     sessionTimeout: 1,
   });

@@ -96,6 +96,8 @@ export function createCosigning(options: CosigningOptions): Cosigning {
   /** Peers whose last request timed out. */
   const unresponsive = new Set<string>();
   const disagreeing = new Set<string | undefined>();
+  /** A follower of an idle log fetches the same note repeatedly. */
+  let verified = { input: '', lines: '' };
 
   const cosign = (checkpoint: Checkpoint): string => cosigner.cosign(checkpoint, Math.floor(now() / 1000));
 
@@ -198,8 +200,11 @@ export function createCosigning(options: CosigningOptions): Cosigning {
     },
     handle,
     verifiedLines(note, others = []) {
-      const nodes = options.members().map((member) => verifierOf(member));
-      return knownLines(note, [...nodes, ...others]);
+      const members = options.members();
+      const input = JSON.stringify([note, members.map(({ nodeId, nodeKey }) => [nodeId, nodeKey]), others]);
+      if (input !== verified.input)
+        verified = { input, lines: knownLines(note, [...members.map(verifierOf), ...others]) };
+      return verified.lines;
     },
   };
 }

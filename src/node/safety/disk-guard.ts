@@ -3,7 +3,6 @@
 // no majority has space. If a write fails nevertheless, reports when the node can be reopened.
 import { QedError } from '../../base/errors.ts';
 import { repeat } from '../../base/sleep.ts';
-import { type Peer } from '../../consensus/peers/peer.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { type NodeContext, type Service } from '../node.ts';
 
@@ -17,6 +16,8 @@ export interface DiskGuard extends Service {
 const DISK_PATH = 'disk-full';
 const TICK_MS = 250;
 const PEER_POLL_MS = 1_000;
+/** An idle log uses no space, so peers that have some are polled less often. */
+const IDLE_POLL_MS = 5_000;
 const TIMEOUT_MS = 5_000;
 
 export function createDiskGuard(
@@ -27,6 +28,7 @@ export function createDiskGuard(
   const resumeBytes = reserve.bytes / 2;
   let isFull = reserve.available() < resumeBytes;
   let fullPeers: readonly string[] = [];
+  let allHadSpace: { readonly committed: number; readonly at: number } | undefined;
   let isReported = false;
 
   function error(): QedError | undefined {
@@ -56,12 +58,15 @@ export function createDiskGuard(
   }
 
   async function pollPeers(signal: AbortSignal): Promise<void> {
+    const [{ committed }, at] = [log.status(), performance.now()];
+    if (committed === allHadSpace?.committed && at - allHadSpace.at < IDLE_POLL_MS) return;
     const limits = { bytesMax: 1, timeoutMs: TIMEOUT_MS, signal, isFrequent: true };
-    async function nameIfFull({ nodeId, fetch }: Peer): Promise<string[]> {
-      const response = await fetch(DISK_PATH, limits).catch(() => undefined);
-      return response?.[0] === 1 ? [nodeId] : [];
-    }
-    fullPeers = (await Promise.all(log.peers().map(nameIfFull))).flat();
+    const peers = log.peers();
+    const responses = await Promise.all(
+      peers.map(({ fetch }) => fetch(DISK_PATH, limits).catch(() => undefined)),
+    );
+    fullPeers = peers.filter((_, i) => responses[i]?.[0] === 1).map(({ nodeId }) => nodeId);
+    allHadSpace = responses.every((response) => response?.[0] === 0) ? { committed, at } : undefined;
   }
 
   return {
