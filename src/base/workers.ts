@@ -107,9 +107,9 @@ export function createPool<Input, Output>(size: number, start: () => Worker): Po
 
 /** The main loop of a pool's thread. */
 export function serve(evaluate: (input: never) => unknown): void {
-  parentPort!.on('message', (input: never) => {
+  parentPort!.on('message', (input: unknown) => {
     try {
-      parentPort!.postMessage(evaluate(input));
+      parentPort!.postMessage(evaluate(input as never));
     } catch {
       parentPort!.postMessage(undefined);
     }
