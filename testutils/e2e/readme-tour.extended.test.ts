@@ -73,7 +73,8 @@ describeUnless(!ready && 'there is no dist; run npm run build')('the tour', () =
               env,
               encoding: 'utf8',
             });
-            expect({ command, output }).toEqual({
+            // A busy machine causes this notice.
+            expect({ command, output: output.replace(/^\S+ has not responded for .*\n/, '') }).toEqual({
               command,
               output: expect.stringMatching(pattern(shown)) as string,
             });
