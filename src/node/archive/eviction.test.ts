@@ -1,4 +1,5 @@
 // The conditions for an eviction, step by step: one state publishes, and a replica evicts.
+import { randomBytes } from 'node:crypto';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
@@ -96,6 +97,14 @@ it('evicts down to the cache size, but never the last entry', () =>
     store.calls.length = 0;
     expect([await evict(bytes), store.calls.length]).toEqual([0, 0]);
     expect([await evict(bytes - 1), await evict(), state.imagedSize()]).toEqual([256, 512, 768]);
+  }));
+
+it('counts the payloads of the open segment', () =>
+  withPair(async ({ state, evict }) => {
+    expect(await evict(200_000)).toBe(0);
+    await append(state, payloadRequest(versionsFrom(0, 10).map(() => randomBytes(20_000).toString('hex'))));
+    await state.flush();
+    expect(await evict(200_000)).toBe(768);
   }));
 
 it('evicts nothing if the archive is rolled back, ahead of the floor or damaged', () =>

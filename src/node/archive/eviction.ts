@@ -35,7 +35,7 @@ const IMAGE_PAUSE = 9;
 export async function evictExcess(options: EvictionOptions, signal: AbortSignal): Promise<void> {
   const { state, cacheBytes } = options;
   const local = state.sealed.all().filter(({ isLocal }) => isLocal);
-  let bytes = local.reduce((sum, segment) => sum + bytesOf(segment), 0);
+  let bytes = local.reduce((sum, segment) => sum + bytesOf(segment), state.sealed.unsealedPayloadBytes);
   let imagingMs = 0;
   for (const segment of local) {
     // Opening reads the last entry of each image and all later ones.

@@ -59,6 +59,10 @@ export class Sealer implements SealedSegments {
     return this.#parts.sealed.evictedEnd;
   }
 
+  get unsealedPayloadBytes(): number {
+    return this.#parts.payloadFiles.all().reduce((sum, { length }) => sum + length, 0);
+  }
+
   readonly all = () => this.#parts.sealed.all();
   readonly at = (version: number) => this.#parts.sealed.at(version);
   readonly isSettled = (first: number) => this.#parts.changes.isSettled(first);

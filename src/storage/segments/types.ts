@@ -45,6 +45,7 @@ export interface SealedSegments {
   readonly end: number;
   /** Versions from here on are local. */
   readonly evictedEnd: number;
+  readonly unsealedPayloadBytes: number;
   /** Ascending from version 0, without gaps. */
   all(): readonly SealedSegment[];
   at(version: number): SealedSegment | undefined;
