@@ -44,7 +44,7 @@ const options = {
     describe: 'Tenant of the events',
     defaultDescription: 'all tenants with --query, else the default tenant',
   },
-  wait: { type: 'number', default: 30, describe: 'Seconds to wait for the archive, if the node has one' },
+  wait: { type: 'number', default: 30, describe: 'Seconds to wait for the archive, if the log has one' },
   reason: {
     type: 'string',
     demandOption: true,
@@ -238,7 +238,7 @@ function printResult(result: QueryResult, flags: Flags, context: ProcessContext)
 function archiveLine(archived: boolean | undefined, { wait }: Flags): string {
   if (archived === undefined) return 'No erasure was logged, so the archive was not checked.';
   if (archived) return 'Not verified: the node reports that the erasure is in the archive.';
-  return `Incomplete: the erasure did not reach the archive within ${wait} s, so a restore could undo it.`;
+  return `Incomplete: the erasure did not reach the archive within ${wait} s, so a restore could undo it. Run qed status.`;
 }
 
 function formatRanges(ranges: Ranges): string {

@@ -164,7 +164,7 @@ export const startOptions = {
   },
   archive: {
     type: 'string',
-    describe: 'Archive directory or s3://bucket/prefix; also checked before the log signs',
+    describe: 'Archive directory or s3://bucket/prefix, also checked before signing; none stops archiving',
   },
   'archive-every': {
     type: 'number',
@@ -228,6 +228,7 @@ export async function readNodeOptions(flags: StartFlags) {
     witnesses: await readWitnesses(flags),
     mirrors: await readMirrors(flags),
     archive: await readArchive(flags),
+    isArchiveDisabled: flags.archive === 'none',
   };
 }
 
@@ -279,15 +280,15 @@ async function readMirrors(flags: StartFlags): Promise<ServerOptions['mirrors']>
   }));
 }
 
-function readCacheSize({ archive, 'cache-size': size }: StartFlags): number | undefined {
-  if (size !== undefined && archive === undefined) throw usage('--cache-size requires --archive');
+function readCacheSize({ archive = 'none', 'cache-size': size }: StartFlags): number | undefined {
+  if (size !== undefined && archive === 'none') throw usage('--cache-size requires --archive');
   return readSize(size, '--cache-size');
 }
 
 async function readArchive(flags: StartFlags): Promise<ServerOptions['archive']> {
-  const { archive: target } = flags;
+  const { archive: target = 'none' } = flags;
   const everyMs = readSeconds(flags['archive-every'], '--archive-every', 0.1);
-  return target === undefined ? undefined : { store: await openStoreAt(target, '--archive'), everyMs };
+  return target === 'none' ? undefined : { store: await openStoreAt(target, '--archive'), everyMs };
 }
 
 export async function readBootstrap(flags: StartFlags): Promise<ServerOptions['bootstrapFrom']> {

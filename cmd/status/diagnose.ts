@@ -148,7 +148,7 @@ function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean): 
     case 'disk-low':
       return 'Enlarge the disk. To limit its growth, run qed retention set --lifetime.';
     case 'archive-failing':
-      return `Restore the access of ${nodeId} to the archive, or run qed member transfer-leadership.`;
+      return hint ?? `Restore the access of ${nodeId} to the archive, or run qed member transfer-leadership.`;
     case 'block-damaged':
       return `Repair is automatic. If this persists, run qed archive repair on ${nodeId}.`;
     case 'record-malformed':

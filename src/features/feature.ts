@@ -23,7 +23,7 @@ export type TokenResolver = (
 export interface RouteOptions {
   readonly access: () => Access;
   /** The number of entries known to be archived. Undefined without an archive. */
-  readonly archivedSize?: (() => number) | undefined;
+  readonly archivedSize?: (() => number | undefined) | undefined;
   /** The version below which all erasures are known to be applied to the archive. */
-  readonly archivePurged?: (() => number) | undefined;
+  readonly archivePurged?: (() => number | undefined) | undefined;
 }

@@ -131,6 +131,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     clock,
     expiryCutoff: cutoff.request,
     archiveFloor: createArchiveFloor(context, reader),
+    firstWithheld: async () => (await context.state.payloads.withheld(0, 1))[0],
     diskSpace: parts.reserve?.space,
     writer: createWriter(context),
     cluster: createCluster(context, parts.isReadOnly),

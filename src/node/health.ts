@@ -18,6 +18,8 @@ export interface Health {
   readonly damage: readonly Damage[];
 }
 
+export type Warning = Pick<QedError, 'message' | 'hint'> & { readonly code: string };
+
 export interface HealthWatch {
   readonly status: () => Health;
   /** Throws if appends are disabled. */

@@ -121,6 +121,7 @@ export interface Node {
   /** The time up to which expired payloads without a hold may be deleted, or 0 if none may. */
   readonly expiryCutoff: (signal?: AbortSignal) => Promise<number>;
   readonly archiveFloor: ArchiveFloor;
+  readonly firstWithheld?: () => Promise<number | undefined>;
   readonly diskSpace?: (() => DiskSpace) | undefined;
   readonly writer: Writer;
   readonly reader: Reader;

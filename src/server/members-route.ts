@@ -6,7 +6,7 @@ import { type MemberStatus } from '../consensus/cluster-engine.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { errorResponses, version } from '../http/schemas.ts';
-import { nodeStatus, statusOf, type StatusOptions } from './node-status.ts';
+import { nodeStatus, statusOf, type NodeStatus, type StatusOptions } from './node-status.ts';
 
 const membersResponse = z
   .strictObject({
@@ -44,11 +44,12 @@ export function membersRoute(app: App, node: Node, options: StatusOptions): void
         response: { 200: membersResponse, ...errorResponses },
       },
     },
-    (_request, reply) => sendJson(reply, JSON.stringify(describeMembers(node, options))),
+    async (_request, reply) =>
+      sendJson(reply, JSON.stringify(describeMembers(node, await statusOf(node, options)))),
   );
 }
 
-function describeMembers(node: Node, options: StatusOptions): unknown {
+function describeMembers(node: Node, status: NodeStatus): unknown {
   const describe = (member: MemberStatus) => ({
     nodeId: member.nodeId,
     nodeKey: encodeHex(member.nodeKey),
@@ -69,7 +70,7 @@ function describeMembers(node: Node, options: StatusOptions): unknown {
     term,
     committedIndex: committed,
     version: node.reader.version ?? null,
-    status: statusOf(node, options),
+    status,
     members,
   };
 }

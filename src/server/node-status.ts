@@ -1,8 +1,8 @@
 // What a node reports about itself for qed status. It uses only local state, so it needs no leader.
 import { z } from 'zod';
 import { PEER_VERSION } from '../base/versions.ts';
-import { type NodeArchive } from '../node/archive/node-archive.ts';
-import { damageWarning } from '../node/health.ts';
+import { type RouteOptions } from '../features/feature.ts';
+import { damageWarning, type Warning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
 
 const problem = z.object({ code: z.string(), message: z.string(), hint: z.string().optional() });
@@ -32,28 +32,36 @@ export const repairStatus = z.object({
   error: problem.optional(),
 });
 
-export interface StatusOptions {
+export interface StatusOptions extends Pick<RouteOptions, 'archivedSize'> {
   readonly software: string;
-  readonly archive?: Pick<NodeArchive, 'size' | 'failure'> | undefined;
+  readonly archiveWarning?: (() => Warning | undefined) | undefined;
 }
 
-export function statusOf(node: Node, { software, archive }: StatusOptions): NodeStatus {
+export async function statusOf(node: Node, options: StatusOptions): Promise<NodeStatus> {
+  // A failed database must not fail the report.
+  const withheld = await node.firstWithheld?.().catch(() => undefined);
   const { error, warning, damage } = node.health.status();
   const damaged = damageWarning(damage);
   const clockError = node.clock.error();
-  const archiveFailure = archive?.failure();
+  const archiveWarning = options.archiveWarning?.();
   const warnings = clockError ? [problem.parse(clockError)] : [];
   if (warning !== undefined) warnings.push({ code: 'record-malformed', message: warning });
   if (damaged !== undefined) warnings.push({ code: 'block-damaged', message: damaged });
-  if (archiveFailure !== undefined) warnings.push({ code: 'archive-failing', message: archiveFailure });
+  if (archiveWarning) warnings.push(archiveWarning);
+  if (withheld !== undefined && !node.isCatchingUp?.())
+    warnings.push({
+      code: 'payload-withheld',
+      message: `payloads are missing, the first at version ${withheld}`,
+      hint: 'Start the other nodes, or run qed archive repair --from BACKUP. Without any copy, erase them.',
+    });
   return {
-    software,
+    software: options.software,
     peerVersion: PEER_VERSION,
     clusterVersion: node.cluster.version(),
     events: (node.reader.version ?? -1) + 1,
     isCatchingUp: node.isCatchingUp?.() ?? false,
     disk: node.diskSpace?.() ?? null,
-    archivedEvents: archive?.size() ?? null,
+    archivedEvents: options.archivedSize?.() ?? null,
     error: error ? problem.parse(error) : null,
     warnings,
   };

@@ -4,6 +4,7 @@
 import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
+import { watchUnconfigured } from '../node/archive/unconfigured.ts';
 import { createRepairService, type RepairService } from '../node/repair/service.ts';
 import { type Access } from '../http/auth.ts';
 import { buildApi } from './api.ts';
@@ -54,6 +55,8 @@ export interface ServerOptions extends Omit<
   readonly mirrors?: readonly Mirror[] | undefined;
   /** The archive. It is also queried before the node signs anything. */
   readonly archive?: ArchiveConfig | undefined;
+  /** The operator has stopped archiving, rather than omitted the archive. */
+  readonly isArchiveDisabled?: boolean | undefined;
   readonly access: () => Access;
   readonly tls?: Tls | undefined;
   readonly httpLimits?: Partial<HttpLimits>;
@@ -155,10 +158,11 @@ async function openServer(options: ServerOptions): Promise<Server> {
       return repair;
     },
   };
+  const unconfigured = options.archive || options.isArchiveDisabled ? undefined : watchUnconfigured(logger);
   const node = await openNode({
     tables: TABLES,
     ...options,
-    features: [...FEATURES, archiving],
+    features: [...FEATURES, archiving, unconfigured ?? {}],
     metrics,
     listeners: {
       raft: ports.raft,
@@ -189,6 +193,9 @@ async function openServer(options: ServerOptions): Promise<Server> {
     limits: options.httpLimits ?? {},
     allowedHosts: options.allowedHosts,
     addresses: () => addresses,
+    archivedSize: archive?.size ?? unconfigured?.progress,
+    archivePurged: archive?.purged ?? unconfigured?.progress,
+    archiveWarning: (archive ?? unconfigured)?.warning,
   };
   const isTls = tls !== undefined;
 
@@ -226,9 +233,6 @@ async function openServer(options: ServerOptions): Promise<Server> {
     const { corsOrigins, embedOrigins, console: pages } = options;
     const api = await buildApi(node, {
       ...shared,
-      archive,
-      archivedSize: archive?.size,
-      archivePurged: archive?.purged,
       tls,
       isTls,
       outbox,
@@ -246,9 +250,6 @@ async function openServer(options: ServerOptions): Promise<Server> {
         isTls,
         hasDrills: options.hasDrills,
         repair,
-        archive,
-        archivedSize: archive?.size,
-        archivePurged: archive?.purged,
       }),
       ports.management,
     );

@@ -47,7 +47,7 @@ export class Publisher {
     return this.#writer.contents && this.#contents;
   }
 
-  /** Whether a sweep was attempted since the last takeover. */
+  /** Whether a sweep was attempted since the last takeover or request. */
   get hasSwept(): boolean {
     return this.#tenure.hasSwept;
   }
@@ -130,6 +130,11 @@ export class Publisher {
   /** Detects a rollback or another writer while the log is idle. */
   confirm(): Promise<void> {
     return this.#exclusively(() => this.#run(this.#writer.confirm()));
+  }
+
+  /** After a repair, the failure of the last sweep is outdated. */
+  requestSweep(): void {
+    this.#tenure.hasSwept = false;
   }
 
   sweep(): Promise<void> {

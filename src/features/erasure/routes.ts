@@ -35,7 +35,7 @@ const erasureBody = z
 
 export const erasedResponse = systemEventResponse
   .extend({
-    archived: z.boolean().nullable().describe('null if this node has no archive'),
+    archived: z.boolean().nullable().describe('null if the log has no archive'),
     ignored: z.array(version).describe('named versions that are not erased events of this tenant'),
   })
   .meta({ id: 'Erased' });
@@ -48,9 +48,9 @@ export function eraseRoute(app: App, node: Node, { archivePurged }: RouteOptions
   });
 
   async function waitForArchive(version: number, seconds: number): Promise<boolean | null> {
-    if (!archivePurged) return null;
+    if (archivePurged?.() === undefined) return null;
     const deadline = performance.now() + seconds * 1000;
-    while (archivePurged() <= version) {
+    while ((archivePurged() ?? 0) <= version) {
       if (isClosing || performance.now() >= deadline) return false;
       await sleep(POLL_MS);
     }

@@ -96,7 +96,7 @@ it('erases nothing while the clock or the log is ahead, and reports both', () =>
     await add(server, 'payment');
     const attempt = async () => [
       await codeOfPromise(eraseEvents(node, { ranges: [[1, 1]], reason: 'on request' })),
-      statusOf(node, { software: '' }).warnings[0]?.message,
+      (await statusOf(node, { software: '' })).warnings[0]?.message,
     ];
     ahead = YEAR_MS / 20;
     const during = await attempt();

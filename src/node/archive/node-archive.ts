@@ -9,7 +9,9 @@ import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
+import { type Warning } from '../health.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
+import { hasGaps } from '../repair/archive-repair.ts';
 import { startSnapshots } from '../snapshot/publish.ts';
 import { startPublishLoop, type PublishLoop } from './publish-loop.ts';
 import { publishedLog } from './published-log.ts';
@@ -44,8 +46,8 @@ export interface NodeArchive {
   readonly size: () => number;
   /** Likewise, the version below which all erasures are applied to the archive. */
   readonly purged: () => number;
-  /** Why publishing fails. Undefined on followers, which do not write the archive. */
-  readonly failure: () => string | undefined;
+  /** A failure or a gap. Undefined on followers, which do not write the archive. */
+  readonly warning: () => Warning | undefined;
   readonly close: () => Promise<void>;
 }
 
@@ -88,7 +90,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     },
     size: () => progress().size,
     purged: () => progress().purged,
-    failure: () => loop?.failure(),
+    warning: () => loop?.failure() ?? gapWarning(publisher.contents, options),
     async close() {
       // The last acknowledged events may not be cosigned yet.
       newest = () =>
@@ -96,6 +98,13 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       await Promise.all([...tasks, loop].map(async (task) => task?.close()));
     },
   };
+}
+
+function gapWarning(contents: Contents | undefined, { store, context }: NodeArchiveOptions) {
+  const parts = contents?.segments.filter((part) => hasGaps(context.state, part)) ?? [];
+  if (parts.length === 0) return undefined;
+  const message = `${store.name} lacks events between versions ${parts[0]!.first} and ${parts.at(-1)!.end - 1}`;
+  return { code: 'archive-incomplete', message, hint: 'Run qed archive repair --from BACKUP.' };
 }
 
 /** A node that is not the writer reads the manifest, but only while something asks for it. */

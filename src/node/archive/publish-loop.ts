@@ -7,6 +7,7 @@ import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { backoffMs } from '../../base/retry.ts';
 import { sleep } from '../../base/sleep.ts';
+import { type Warning } from '../health.ts';
 import { type Node, type NodeContext } from '../node.ts';
 
 interface PublishLoopOptions {
@@ -20,7 +21,7 @@ interface PublishLoopOptions {
 }
 
 export interface PublishLoop {
-  readonly failure: () => string | undefined;
+  readonly failure: () => Warning | undefined;
   /** Runs a last round, so that a stopping log is fully archived. */
   readonly close: () => Promise<void>;
 }
@@ -39,16 +40,23 @@ export function startPublishLoop(options: PublishLoopOptions): PublishLoop {
   });
   const stop = new AbortController();
   let lastError: unknown;
+  /** Failed publications in a row. A failed sweep does not stop them. */
   let attempts = 0;
   let term = 0;
+
+  function failureOf(error: unknown): Warning {
+    const { message, hint } = error instanceof QedError ? error : { message: String(error) };
+    const subject = attempts > 0 ? 'cannot archive to' : 'new events are archived, but a check failed for';
+    return { code: 'archive-failing', message: `${subject} ${store.name}: ${message}`, hint };
+  }
 
   function report(error: unknown): void {
     if (error === lastError) return;
     if (error === undefined) logger.info(`archiving to ${store.name} recovered`);
     else {
       failures.inc();
-      if (describe(error) !== describe(lastError))
-        logger.error({ err: error }, `cannot archive to ${store.name}; retrying`);
+      const { message } = failureOf(error);
+      if (message !== failureOf(lastError).message) logger.error({ err: error }, `${message}; retrying`);
     }
     lastError = error;
   }
@@ -78,8 +86,9 @@ export function startPublishLoop(options: PublishLoopOptions): PublishLoop {
       report(sweepError);
       return pauseMs;
     } catch (error) {
+      attempts++;
       if (mayWrite()) report(health.reportReadError(error));
-      return backoffMs(attempts++, { initialMs: everyMs, maxMs: BACKOFF_INTERVALS * everyMs });
+      return backoffMs(attempts - 1, { initialMs: everyMs, maxMs: BACKOFF_INTERVALS * everyMs });
     }
   }
 
@@ -90,16 +99,11 @@ export function startPublishLoop(options: PublishLoopOptions): PublishLoop {
 
   const running = run();
   return {
-    failure: () =>
-      lastError === undefined ? undefined : `cannot archive to ${store.name}: ${describe(lastError)}`,
+    failure: () => (lastError === undefined ? undefined : failureOf(lastError)),
     async close() {
       stop.abort();
       await waitAtMost(GRACE_MS, running);
       publisher.release();
     },
   };
-}
-
-function describe(error: unknown): string {
-  return error instanceof QedError && error.hint ? `${error.message}. ${error.hint}` : String(error);
 }

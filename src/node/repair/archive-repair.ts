@@ -52,15 +52,20 @@ export function checkObjects(context: ArchiveContext, range: VersionRange): Prom
   return firstDamaged(context, within(contentsOf(context).segments, range)[0]?.objects ?? []);
 }
 
+export function hasGaps({ sealed }: RepairContext['state'], part: Part): boolean {
+  const own = sealed.at(part.first)?.entries.descriptor ?? entriesOf(part);
+  return totalOf(part.objects, 'withheld') > 0 || !equalBytes(entriesOf(part).sha256, own.sha256);
+}
+
 /** Uploads a segment again if it is damaged, or has gaps that a listed object may fill. */
 export async function repairObjects(context: ArchiveContext, range: VersionRange): Promise<boolean> {
   const [part] = within(contentsOf(context).segments, range);
   if (!part) return false;
   const withheld = totalOf(part.objects, 'withheld');
-  const own = context.state.sealed.at(part.first)?.entries.descriptor;
-  if (!own) throw new QedError('busy', `this node has not sealed version ${part.first} yet`);
-  const hasGaps = withheld > 0 || !equalBytes(entriesOf(part).sha256, own.sha256);
-  if (!(hasGaps && context.listed) && !(await checkObjects(context, range))) return false;
+  if (!context.state.sealed.at(part.first))
+    throw new QedError('busy', `this node has not sealed version ${part.first} yet`);
+  if (!(hasGaps(context.state, part) && context.listed) && !(await checkObjects(context, range)))
+    return false;
   await context.publisher.update(async (transaction) => {
     const repaired = await upload(context, transaction, part, withheld);
     return (latest) => {

@@ -83,6 +83,7 @@ async function repairArchive(
     retryBusy(context, () => repairObjects(context, segment)),
   );
   await retryBusy(context, () => repairDerived(context));
+  publisher.requestSweep();
   return losses;
 }
 

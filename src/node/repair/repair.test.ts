@@ -47,7 +47,7 @@ it('keeps a damaged file and its alert without a source, and repairs it from the
     await stop(a);
     a = await start('a');
     await until('the damage is known again', () => a.node.health.status().damage.length > 0 && isReady(a));
-    expect(statusOf(a.node, { software: '' }).warnings).toMatchObject([{ code: 'block-damaged' }]);
+    expect((await statusOf(a.node, { software: '' })).warnings).toMatchObject([{ code: 'block-damaged' }]);
     expect([await add(a, 'more'), await read(a, [500])]).toEqual([{ status: 201 }, [EVENTS[500]]]);
     await stop(a);
     expect(readFileSync(sealed).equals(damaged)).toBe(true);

@@ -1,0 +1,83 @@
+// What qed status and qed erase report when a node or the archive lacks something.
+import { join } from 'node:path';
+import { pino } from 'pino';
+import { type Server } from '../../src/server/server.ts';
+import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
+import { fill, flipBit, segmentFiles, SEGMENTS } from '../../testutils/fixtures/damaged-log.ts';
+import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { add, isReady, joining, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { addArchive } from '../archive/archive.ts';
+import { addErase } from '../erase/erase.ts';
+import { type Diagnosis } from './diagnose.ts';
+import { addStatus } from './status.ts';
+
+const flagsOf = ({ addresses }: Server) => ['-k', OPERATOR_KEY, '--mgmt-endpoint', addresses.mgmtAddr!];
+const repair = (server: Server) =>
+  runCommand(addArchive, ['archive', 'repair', '--accept-data-loss', ...flagsOf(server)]);
+
+async function problems(server: Server, code: string) {
+  const { out } = await runCommand(addStatus, ['status', '--json', ...flagsOf(server)]);
+  return (JSON.parse(out) as Diagnosis).problems.filter((problem) => problem.code === code);
+}
+
+async function erase(server: Server, versions: string) {
+  await until('the node is ready', () => isReady(server));
+  const { vkey } = server.node.identity.signer;
+  const flags = ['-k', OPERATOR_KEY, '-e', `http://${server.addresses.httpAddr}`, '--trust', vkey];
+  return runCommand(addErase, ['erase', '--version', versions, '--reason', 'r', '--wait', '0', ...flags]);
+}
+
+it('names a node without the archive, whose erasures are incomplete unless archiving was stopped', () =>
+  withTestCluster(async ({ start, stop }) => {
+    const store = memoryObjectStore();
+    const a = await start('a', { archive: { store, everyMs: 20 } });
+    for (const event of ['one', 'two']) await add(a, event);
+    await until('they are archived', () => manifestIn(store)?.size === 2);
+    let logged = '';
+    const logger = pino({}, { write: (line) => void (logged += line) });
+    let b = await start('b', { ...joining(a), logger });
+    const { exitCode, out } = await erase(b, '0');
+    expect([exitCode, out]).toEqual([2, expect.stringContaining('did not reach the archive')]);
+    expect(await problems(a, 'archive-unconfigured')).toMatchObject([{ nodeId: 'b' }]);
+    await until('it is logged', () => logged.includes('without --archive'));
+    await stop(b);
+    b = await start('b', { isArchiveDisabled: true });
+    expect(await erase(b, '1')).toMatchObject({ exitCode: 0 });
+    expect(await problems(b, 'archive-unconfigured')).toEqual([]);
+  }));
+
+it('reports withheld payloads until they are erased', () =>
+  withTestCluster(async ({ start, path }) => {
+    const server = await start('a', SEGMENTS);
+    await fill(server);
+    const sealed = () => segmentFiles(join(path, 'a'), /-.*\.payloads/);
+    await until('the segments are sealed', () => sealed().length === 2);
+    flipBit(sealed()[0]!);
+    await repair(server);
+    expect(await problems(server, 'payload-withheld')).toHaveLength(1);
+    await erase(server, '0-511');
+    expect(await problems(server, 'payload-withheld')).toEqual([]);
+  }));
+
+it.each(['entries/', 'payloads/'])('suggests a repair of missing %s, and reports an accepted gap', (prefix) =>
+  withTestCluster(async ({ start, stop }) => {
+    const store = memoryObjectStore();
+    const options = { ...SEGMENTS, cacheBytes: 0, archive: { store, everyMs: 20 } };
+    let server = await start('a', options);
+    await fill(server);
+    await until('the segments are evicted', () => server.node.reader.isEvicted(1023));
+    expect(await problems(server, 'archive-incomplete')).toEqual([]);
+    await stop(server);
+    for (const name of store.content.keys())
+      if (name.startsWith(prefix + '0'.repeat(16))) store.content.delete(name);
+    server = await start('a', options);
+    await until('it is reported', async () => (await problems(server, 'archive-failing')).length > 0);
+    const [problem] = await problems(server, 'archive-failing');
+    expect(problem!.next).toContain('qed archive repair');
+    expect(problem!.message).not.toContain('cannot archive');
+    expect(await repair(server)).toMatchObject({ exitCode: 0 });
+    await until('the gap is reported', async () => (await problems(server, 'archive-incomplete')).length > 0);
+  }),
+);
