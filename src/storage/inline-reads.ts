@@ -5,7 +5,7 @@ import { type Clock } from '../base/clock.ts';
 /** A longer read has waited for the disk, the CPU or the garbage collector. */
 const CACHED_MS_MAX = 0.2;
 /** After this many fast reads, a single slow one does not indicate a slow disk. */
-const FAST_READS_MIN = 32;
+const FAST_READS_MIN = 8;
 /** Limits waiting for a slow disk to one read at a time, and to 2 % of this thread's time. */
 const BACKOFF_FACTOR = 50;
 /** Later reads wait for the next turn of the event loop, which lets appends proceed. */
