@@ -47,3 +47,7 @@ it.each(['', 'relative'])('ignores XDG_CONFIG_HOME="%s"', (value) => {
 it('points to qed status for the list of members', async () => {
   expect(await captureOutput(() => run(['member', '--help']))).toContain('run qed status');
 });
+
+it('describes every option of qed start', async () => {
+  expect(await captureOutput(() => run(['start', '--help']))).not.toMatch(/^ +--[a-z-]+ *$/m);
+});

@@ -241,3 +241,17 @@ it('restores with --replay without a catalog, and up to the last checkpoint with
       json: { size: 1000, payloads: { present: 1000 } },
     });
   }));
+
+it('suspects --archive if the location of evicted events is empty', () =>
+  withLog({ cacheBytes: 0 }, async ({ server, start, stop, options, repair }) => {
+    await stop(server);
+    const mistyped = await start('a', { ...options, archive: { store: memoryObjectStore(), everyMs: 20 } });
+    await until('the node is ready', () => isReady(mistyped));
+    expect((await repair()).err).toMatch(/memory is empty.*\n\s*Check --archive/);
+    expect((await repair('--accept-data-loss')).out).toContain('Check --archive');
+    await stop(mistyped);
+    const corrected = await start('a', options);
+    await until('the node is ready', () => isReady(corrected));
+    expect(await repair()).toMatchObject({ exitCode: 0 });
+    expect(await read(corrected)).toEqual(EVENTS);
+  }));

@@ -64,6 +64,8 @@ export const repair: Command<typeof options> = {
     const lines = [`Segments checked: ${checked}. Repaired: ${repaired}.`];
     if (isManifestRebuilt) lines.push('The manifest was rebuilt.');
     if (lost > 0) lines.push(`ATTENTION: events without an intact copy: ${lost}. Audits will be incomplete.`);
+    if (lost > 0 && isManifestRebuilt)
+      lines.push('Check --archive: if it is wrong, correct it and repair again to get them back.');
     printUnverified(context, flags.json, { checked, repaired, lost, isManifestRebuilt }, lines.join('\n'));
   },
 };

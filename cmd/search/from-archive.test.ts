@@ -1,10 +1,11 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import pino from 'pino';
 import { openDirectory } from '../../src/archive/store/directory.ts';
 import { createClient } from '../../src/client/client.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { parseTrust } from '../../src/verify/trust.ts';
+import { flipBit } from '../../testutils/fixtures/damaged-log.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { isReady, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { parseManifest } from '../../src/archive/manifest.ts';
@@ -50,6 +51,12 @@ it('searches an archive with only the trust file', () =>
     });
     expect(await search('payment', testDisks().identity.signer.vkey)).toMatchObject({ exitCode: 2, out: '' });
     expect(await search('--follow')).toMatchObject({ exitCode: 64 });
+
+    const payloads = join(archive, 'payloads');
+    for (const name of readdirSync(payloads)) if (/^0+256-/.test(name)) flipBit(join(payloads, name));
+    const damaged = await search('payment --count');
+    expect([damaged.exitCode, damaged.err]).toEqual([2, expect.stringContaining('qed archive repair')]);
+    expect(damaged.err).not.toContain('Retry');
   }));
 
 const statusOf = async (url: string) => (await fetch(url)).status;

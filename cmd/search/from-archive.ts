@@ -1,6 +1,10 @@
 // Searches an archive through a private server, so that one client verifies nodes and archives.
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
+import { QedError } from '../../src/base/errors.ts';
+import { classifyResponse } from '../../src/client/transport/classify-response.ts';
+import { nodeTransport } from '../../src/client/transport/transport-node.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { withArchiveServer } from '../archive/archive-server.ts';
 import { isUrl, openFiles } from '../archive/locations.ts';
@@ -14,7 +18,7 @@ export async function searchArchive(
   from: string,
   flags: Flags,
   context: ProcessContext,
-  search: (flags: Flags) => Promise<void>,
+  search: (flags: Flags, context: ProcessContext) => Promise<void>,
 ): Promise<void> {
   if (isUrl(from))
     throw usage('--from takes a directory or s3://bucket/prefix', { hint: 'Pass a URL as --endpoint.' });
@@ -35,6 +39,18 @@ export async function searchArchive(
     if (!flags.json) context.err(extent!);
     // An archive may lag behind the head that a node has shown, which is not a rollback.
     const heads = join(scratch, 'heads.json');
-    await search({ ...flags, endpoint: [url], 'api-key': key, discover: false, heads });
+    const { transport, close } = nodeTransport({});
+    const local = { ...context, network: { transport: failOnDamage(transport) } };
+    await search({ ...flags, endpoint: [url], 'api-key': key, discover: false, heads }, local).finally(close);
   });
+}
+
+/** Unlike a node, an archive does not repair itself, so a retry is pointless. */
+function failOnDamage(transport: Transport): Transport {
+  return async (method, url, ...rest) => {
+    const response = await transport(method, url, ...rest);
+    const result = classifyResponse(response, url, false);
+    if (result.kind === 'success' || result.error.code !== 'block-damaged') return response;
+    throw new QedError('block-damaged', result.error.message, { hint: 'Use a copy, or qed archive repair.' });
+  };
 }

@@ -42,7 +42,7 @@ export const addSearch = commandAdder({
     if (flags.save !== undefined) checkReplaceable(flags.save);
     if (flags.from === undefined) return searchEndpoint(request, flags, context);
     const { searchArchive } = await import('./from-archive.ts');
-    return searchArchive(flags.from, flags, context, (local) => searchEndpoint(request, local, context));
+    return searchArchive(flags.from, flags, context, (...local) => searchEndpoint(request, ...local));
   },
 });
 

@@ -18,6 +18,8 @@ it('suggests only what the node serves', () =>
     await server.close();
     expect(served).toContain('client add');
     expect(readOnly).not.toContain('client add');
+    // A node that joins has no events yet either, although its log does.
+    expect(served).not.toContain('no events');
     expect(served).toContain('/docs');
     expect(absent).not.toContain('/docs');
   }));

@@ -213,6 +213,7 @@ export function formatBanner(
   { isTls, hasConsole }: { readonly isTls: boolean; readonly hasConsole: boolean },
 ): string {
   const { origin, nodeId, signer } = node.identity;
+  const { version } = node.reader;
   const url = (address: string | null, scheme: string): string =>
     `${scheme}://${address?.replace(/^:/, 'localhost:') ?? ''}`;
   const api = url(addresses.httpAddr, isTls ? 'https' : 'http');
@@ -225,10 +226,7 @@ export function formatBanner(
     ['raft', addresses.raftAddr ?? ''],
     ...(flags.engine === 'etcd' ? [['etcd', flags['etcd-endpoints']?.join() ?? ''] as const] : []),
     ['gossip', addresses.gossipAddr ?? 'off'],
-    [
-      'data',
-      `${resolve(flags.path)}   (${node.reader.version === undefined ? 'no events yet' : `last version ${node.reader.version}`})`,
-    ],
+    ['data', resolve(flags.path) + (version === undefined ? '' : `   (last version ${version})`)],
     ['node', nodeId],
     ['origin', origin],
     ['vkey', signer.vkey],

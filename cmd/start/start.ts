@@ -64,7 +64,7 @@ function inGroups(command: Argv<StartFlags>): Argv<StartFlags> {
       'Engine:',
     )
     .group(['tls-cert', 'tls-key', 'tls-ca'], 'TLS:')
-    .group(['archive', 'archive-every', 'conditional-writes', 'bootstrap-from'], 'Archive:')
+    .group(['archive', 'archive-every', 'bootstrap-from'], 'Archive:')
     .group(
       [
         'join-addr',

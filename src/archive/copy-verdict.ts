@@ -15,6 +15,9 @@ export interface CopyResult {
   readonly isReplayed?: boolean | undefined;
 }
 
+export const LOST_MANIFEST_HINT =
+  'If the manifest is lost, run qed archive repair on a node, put back an old version of it, or pass a saved checkpoint to qed recover --from as --head.';
+
 const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
   headers: ['payloads, because of --no-events'],
   payloads: [],
@@ -32,7 +35,7 @@ export function copyVerdict(
           name: 'entries',
           status: 'incomplete',
           code: 'block-damaged',
-          message: `${message} ${knownSize - size} more lack a checkpoint or an intact object.`,
+          message: `${message} ${knownSize - size} more lack a checkpoint or an intact object. ${LOST_MANIFEST_HINT}`,
         }
       : { name: 'entries', status: 'verified', message },
     ...(scope === 'payloads' ? [payloadsCheck(payloads)] : []),

@@ -53,7 +53,7 @@ export function remoteSegments(store: Pick<ObjectStore, 'name' | 'get' | 'getRan
             'store-failed',
             `cannot find version ${first} in ${store.name}: ${cause.message}`,
             {
-              hint: 'Check --archive, or run qed archive repair.',
+              hint: 'Check --archive. If it is correct, run qed archive repair.',
             },
           );
       }

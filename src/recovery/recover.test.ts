@@ -5,6 +5,7 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
 import { archiveFiles } from '../archive/open-archive.ts';
+import { discoverArchive } from '../archive/repair/discover.ts';
 import {
   add,
   codeOf,
@@ -274,6 +275,18 @@ describe('from an archive', () => {
       },
     };
   }
+
+  it('needs a saved checkpoint if the manifest of a small log is lost', () =>
+    withTestCluster(async (cluster) => {
+      const {
+        archive: { store },
+        options,
+      } = await archived(cluster);
+      const { checkpoint: head, size } = manifestIn(store)!;
+      store.content.delete('manifest');
+      await expect(discoverArchive(store, options.log)).rejects.toMatchObject({ kind: 'unavailable' });
+      expect((await recoverIn(cluster, 'new', { ...consent, from: options.files, head })).cut).toBe(size);
+    }));
 
   it('keeps a restored log read-only across restarts, until data loss is accepted', () =>
     withTestCluster(async (cluster) => {

@@ -5,9 +5,11 @@
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { archiveFiles } from '../archive/open-archive.ts';
-import { handOverArchive } from '../archive/publish/hand-over.ts';
+import { MANIFEST } from '../archive/object-names.ts';
+import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
+import { checkEvicted, handOverArchive } from '../archive/publish/hand-over.ts';
 import { remoteSegments } from '../archive/remote-segments.ts';
+import { discoverArchive } from '../archive/repair/discover.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { writeFileAtomic } from '../base/atomic-file.ts';
 import { assert, QedError } from '../base/errors.ts';
@@ -50,7 +52,7 @@ import { openLevelStore } from '../storage/level.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
 import { emptyRoot } from '../trees/history/merkle.ts';
 import { openHead } from '../verify/head.ts';
-import { continueTrust, parseTrust, type TrustRoot } from '../verify/trust.ts';
+import { continueTrust, keysOf, parseTrust, type TrustRoot } from '../verify/trust.ts';
 import {
   checkEarlierKeys,
   checkEtcd,
@@ -132,12 +134,15 @@ async function run(context: Context): Promise<RecoveryReport> {
     const remote = context.archive && remoteSegments(context.archive);
     state = await openStateMachine({ tables: TABLES, store, files, remote, hash, openHyper, durable: false });
     checkArchiveGiven(state, context);
+    const evictedTo = state.sealed.evictedEnd > 0 && context.archive;
+    if (evictedTo) await checkEvicted(evictedTo, [context.key, ...keysOf(context.trustRoot)], state.sealed);
     const saved = savedPlan(context);
     const { plan, term } = saved
       ? { plan: saved, term: undefined }
       : await planRecovery(state, vkey, context);
     const warnings = [...plan.warnings];
     if (!context.isDryRun) {
+      if (evictedTo) await takeOverArchive(state, { ...context, isDryRun: true });
       await carryOut(plan, state, context);
       warnings.push(...(await takeOverArchive(state, context)));
     }
@@ -205,9 +210,10 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
   if (isRevokedKey(formatVkey(log), context) && head === undefined) throw headRequired();
   const { now, disk, memory, segmentLength, onProgress } = context;
   const leavesSegments = context.cacheBytes !== undefined && context.archive?.name === files.name;
+  const lacksManifest = isArchiveFiles(files) && !(await files.store.get(MANIFEST));
   await restore({
     tables: TABLES,
-    files,
+    files: lacksManifest ? (await discoverArchive(files.store, log, head)).files : files,
     path,
     log,
     hash,
@@ -320,10 +326,10 @@ async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Contex
   await writeState(path, { state: 'recovered', vkey: plan.vkey, plan });
 }
 
-/** Returns a warning on failure, because the log is recovered either way. */
+/** A failure is only a warning if the node has all events, and so can fill a new location. */
 async function takeOverArchive(
   state: StateMachine,
-  { archive, signer, trustRoot }: Context,
+  { archive, signer, trustRoot, isDryRun = false }: Context,
 ): Promise<string[]> {
   if (!archive) return [];
   const tree = treeOf(state);
@@ -331,15 +337,18 @@ async function takeOverArchive(
     await handOverArchive(archive, {
       signer,
       oldKeys: [trustRoot.log, ...trustRoot.past.map(({ verifier }) => verifier)],
+      isDryRun,
       floor: state.archiveFloor,
       isPrefix: async ({ size, root }) => size <= tree.size && equalBytes(await tree.rootAt(size), root),
     });
     return [];
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
-    return [
-      `the new key has not taken over the archive: ${error.message}. Repeat this command, or use a new location`,
-    ];
+    const message = `the new key has not taken over the archive: ${error.message}`;
+    if (state.sealed.evictedEnd === 0) return [`${message}. Repeat this command, or use a new location`];
+    throw new QedError(error.code, message, {
+      hint: `${error.hint ?? 'Repeat this command.'} This node needs the archive for its evicted events.`,
+    });
   }
 }
 

@@ -74,6 +74,17 @@ it('copies every object once, and again if the copy has lost it', async () => {
   expect(await audit(to)).toMatchObject({ size: 262, payloads: { present: 261 } });
 });
 
+it('copies a sealed object again if its length is wrong', async () => {
+  const from = await archiveOf(sealed);
+  const to = await backupOf(from);
+  const [name, bytes] = [...to.content].find(([one]) => one.startsWith('payloads/'))!;
+  for (const damaged of [bytes.slice(0, -1), Uint8Array.of(...bytes, 0)]) {
+    to.content.set(name, damaged);
+    expect((await copy(from, to)).objects.copied).toBe(1);
+    expect(to.content.get(name)).toEqual(bytes);
+  }
+});
+
 it('follows a source that replaces its tail meanwhile', async () => {
   const [from, to] = [await archiveOf(small), memoryObjectStore()];
   to.onCall = async ({ method }) => {

@@ -47,8 +47,7 @@ const ATTEMPTS_MAX = 20;
 
 export async function copyArchive(options: CopyOptions): Promise<Copied> {
   const destination = await openDestination(options.to, options.trust);
-  const { archive: old, listed } = destination;
-  const kept = old ? referencesOf(old).filter(({ name }) => listed.has(name)) : [];
+  const kept = await completeObjects(destination);
   const run = { ...options, destination, present: new Map(kept.map(({ name, sha256 }) => [name, sha256])) };
   const archive = await transferNewest(run);
 
@@ -71,6 +70,18 @@ export async function copyArchive(options: CopyOptions): Promise<Copied> {
     objects,
     skipped,
   };
+}
+
+/** Checks only lengths, because hashing would read the whole backup on every run. */
+async function completeObjects({ store, archive }: Destination): Promise<ObjectRef[]> {
+  const complete: ObjectRef[] = [];
+  const limiter = createConcurrencyLimiter(CONCURRENCY);
+  for (const object of archive ? referencesOf(archive) : [])
+    await limiter.run(async () => {
+      if ((await store.getRange(object.name, object.length - 1, 2))?.length === 1) complete.push(object);
+    });
+  await limiter.end();
+  return complete;
 }
 
 /** A live source deletes what it replaces, so only a failure under its newest manifest counts. */
@@ -152,7 +163,7 @@ async function copyObject(
   const known = present.get(name);
   if (known && equalBytes(known, sha256)) return;
   if (known) throw corruptFile(from, MANIFEST, `it reuses the name ${name}`);
-  // An interrupted run may have uploaded it.
+  // An interrupted run may have uploaded it, or it has the wrong length.
   const leftover = destination.listed.has(name) ? await to.get(name) : undefined;
   if (!leftover || !matchesRef(leftover.bytes, object)) {
     const found = await from.get(name);

@@ -57,6 +57,8 @@ export async function openSignedArchive(
 
 /** Writes nothing. */
 export async function openDestination(store: ObjectStore, trust: TrustRoot): Promise<Destination> {
+  // Fails first without access, so that the error does not name the mark.
+  await store.getRange(MANIFEST, 0, 1);
   const storedMark = await store.get(COPY_MARK);
   const stored = await store.get(MANIFEST);
   const listed = new Set<string>();

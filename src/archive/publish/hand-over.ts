@@ -7,6 +7,7 @@ import { type LogSigner } from '../../crypto/signer.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { encodeManifest } from '../manifest.ts';
 import { COPY_MARK, MANIFEST } from '../object-names.ts';
+import { listObjects } from '../repair/discover.ts';
 import { type ObjectStore } from '../store/object-store.ts';
 import { type LogEffects } from './effects.ts';
 import { notPrefixError, openOwnManifest } from './ownership.ts';
@@ -15,12 +16,33 @@ export interface HandOver extends Pick<LogEffects, 'isPrefix'> {
   readonly signer: LogSigner;
   readonly oldKeys: readonly Verifier[];
   readonly floor: number;
+  readonly isDryRun?: boolean;
+}
+
+/** Throws unless the location has the segments that the node has evicted. */
+export async function checkEvicted(
+  store: ObjectStore,
+  keys: readonly Verifier[],
+  { evictedEnd, segmentLength }: { readonly evictedEnd: number; readonly segmentLength: number },
+): Promise<void> {
+  const stored = await store.get(MANIFEST);
+  let end = 0;
+  if (stored) end = openOwnManifest(stored.bytes, keys, store.name).catalog.at(-1)?.end ?? 0;
+  else {
+    // Only a leader can rebuild the manifest, and there may be none before the recovery.
+    const firsts = new Set((await listObjects(store)).map(({ first }) => first));
+    while (firsts.has(end)) end += segmentLength;
+  }
+  if (end >= evictedEnd) return;
+  throw new QedError('option-malformed', `${store.name} lacks the evicted events from version ${end}`, {
+    hint: 'Set --archive to the old archive, or to a current qed archive copy of it.',
+  });
 }
 
 /** Idempotent. Throws `archive-foreign` or `archive-damaged` without changing anything. */
 export async function handOverArchive(
   store: ObjectStore,
-  { signer, oldKeys, floor, isPrefix }: HandOver,
+  { signer, oldKeys, floor, isPrefix, isDryRun }: HandOver,
 ): Promise<void> {
   const stored = await store.get(MANIFEST);
   if (!stored) return;
@@ -32,6 +54,7 @@ export async function handOverArchive(
   // Only the old key, which may be stolen, vouches for the snapshots and for `purged`.
   const manifest = { ...old, sequence, floor: sequence, epoch: old.epoch + 1, purged: 0, snapshots: [] };
   await store.checkWritable();
+  if (isDryRun) return;
   if ((await store.swap(MANIFEST, encodeManifest(manifest, signer), stored.tag)) === undefined)
     throw new QedError('busy', `cannot take over ${store.name}: another process is writing to it`, {
       hint: 'Stop all old nodes and copy jobs, and repeat the command.',

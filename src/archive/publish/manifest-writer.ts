@@ -41,7 +41,7 @@ import {
 } from '../object-names.ts';
 import { type LockClass } from '../store/object-store.ts';
 import { perform, type Steps } from './effects.ts';
-import { copyError, notPrefixError, openOwnManifest, REPAIR_HINT } from './ownership.ts';
+import { copyError, emptyLocationError, notPrefixError, openOwnManifest, REPAIR_HINT } from './ownership.ts';
 
 export interface WriterOptions {
   /** For messages. */
@@ -79,8 +79,8 @@ export class ManifestWriter {
   /** Takes over the archive in a new epoch, or creates it in an empty location. */
   *claim(): Steps<void> {
     const { location, signer } = this.#options;
-    if (yield* perform('get', COPY_MARK)) throw copyError(location);
     const stored = yield* perform('get', MANIFEST);
+    if (yield* perform('get', COPY_MARK)) throw copyError(location);
     const floor = yield* perform('readFloor');
     if (!stored) yield* this.#checkCreatable();
     const found = stored
@@ -102,8 +102,8 @@ export class ManifestWriter {
    */
   *claimDamaged(): Steps<void> {
     const { location, signer } = this.#options;
-    if (yield* perform('get', COPY_MARK)) throw copyError(location);
     const stored = yield* perform('get', MANIFEST);
+    if (yield* perform('get', COPY_MARK)) throw copyError(location);
     const floor = yield* perform('readFloor');
     let found = this.#emptyManifest(floor);
     try {
@@ -253,7 +253,9 @@ export class ManifestWriter {
   *#checkCreatable(): Steps<void> {
     const names = yield* perform('list');
     const isEmpty = !names.some((name) => parseObjectName(name) ?? parseCheckpointName(name));
-    if (!isEmpty || (yield* perform('hasEvicted'))) throw this.#damaged(MANIFEST, 'missing');
+    if (!isEmpty) throw this.#damaged(MANIFEST, 'missing');
+    if (yield* perform('hasEvicted'))
+      throw emptyLocationError(this.#options.location, 'archive-damaged', 'run qed archive repair');
   }
 
   #checkFloor({ sequence }: Manifest, floor: number): void {

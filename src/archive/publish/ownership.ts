@@ -1,5 +1,5 @@
 // Decides whether a log may write to a location. The key owns the archive.
-import { QedError } from '../../base/errors.ts';
+import { QedError, type ErrorCode } from '../../base/errors.ts';
 import { parseNote } from '../../crypto/note.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { openManifest, type Manifest } from '../manifest.ts';
@@ -23,6 +23,12 @@ export function openOwnManifest(bytes: Uint8Array, keys: readonly Verifier[], lo
       hint: REPAIR_HINT,
     });
   }
+}
+
+export function emptyLocationError(location: string, code: ErrorCode, next: string): QedError {
+  return new QedError(code, `${location} is empty, but this node has evicted events to its archive`, {
+    hint: `Check --archive, and that its volume is mounted. Only if the archive is lost, ${next}.`,
+  });
 }
 
 export function copyError(location: string): QedError {

@@ -11,6 +11,7 @@ import { entriesFooter } from '../../storage/sealed/entries-object.ts';
 import { describeObject, memorySource, readBlock, type EncodedObject } from '../../storage/sealed/object.ts';
 import { groupBy } from '../../storage/segments/layout.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { LOST_MANIFEST_HINT } from '../copy-verdict.ts';
 import { parseManifest, type ArchivedObject, type Part } from '../manifest.ts';
 import { MANIFEST, parseCheckpointName, parseObjectName } from '../object-names.ts';
 import { archiveFiles, type ArchiveFiles } from '../open-archive.ts';
@@ -58,6 +59,7 @@ function objectsAmong(store: ObjectStore, listed: readonly Listed[]): ListedObje
 export async function discoverArchive(
   store: ObjectStore,
   log: Verifier,
+  saved?: string,
 ): Promise<{ readonly files: ArchiveFiles; readonly knownSize: number }> {
   // First, so that the listing covers its checkpoint.
   const current = await readCheckpoint(store, { name: MANIFEST }, log);
@@ -65,6 +67,7 @@ export async function discoverArchive(
   const { objects, bytesOf } = await describeAll(objectsAmong(store, listed));
   const segments = consecutiveParts(objects);
   const checkpoints = current ? [current] : [];
+  if (saved) checkpoints.push({ checkpoint: saved, size: openCheckpoint(saved, log, nativeVerify).size });
   for (const one of listed) {
     const isOldManifest = one.name === MANIFEST && one.version !== undefined;
     const found = (isOldManifest || parseCheckpointName(one.name)) && (await readCheckpoint(store, one, log));
@@ -74,11 +77,9 @@ export async function discoverArchive(
   const head = checkpoints.sort((a, b) => b.size - a.size).find(({ size }) => size <= end);
   if (!head)
     throw new QedError(
-      'archive-damaged',
+      'block-damaged',
       `found no checkpoint of ${log.name} with intact entries in ${store.name}`,
-      {
-        hint: 'Check the location and --trust, or use another copy.',
-      },
+      { hint: `Check the location and --trust. ${LOST_MANIFEST_HINT}` },
     );
   const discovered: ObjectStore = {
     ...store,

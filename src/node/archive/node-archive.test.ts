@@ -100,6 +100,8 @@ it('starts during an outage, but not on a copy, an unsafe store or the archive o
     const { store, options } = newArchive();
     store.onCall = () => 'lost';
     await cluster.stop(await cluster.start('a', options));
+    store.onCall = ({ name }) => Promise.reject(new QedError('store-failed', `cannot read ${name}`));
+    await expect(cluster.start('a', options)).rejects.toThrow('cannot read manifest');
     store.onCall = ({ method }) =>
       method === 'checkWritable'
         ? Promise.reject(new QedError('store-failed', 'no conditional writes'))

@@ -9,8 +9,8 @@ import { type Verifier } from '../../crypto/vkey.ts';
 /** Rejects only for a wrong configuration. The publisher reports outages and damage. */
 export async function checkLocation(store: ObjectStore, key: Verifier, isWriter: boolean): Promise<void> {
   try {
-    if (isWriter && (await store.get(COPY_MARK))) throw copyError(store.name);
     const stored = await store.get(MANIFEST);
+    if (isWriter && (await store.get(COPY_MARK))) throw copyError(store.name);
     if (stored) openOwnManifest(stored.bytes, [key], store.name);
     if (isWriter) await store.checkWritable();
   } catch (error) {

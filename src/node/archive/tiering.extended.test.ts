@@ -5,6 +5,7 @@ import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { filesContaining } from '../../../testutils/fixtures/files-containing.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
+import { newKey, recoverIn } from '../../../testutils/fixtures/recovery.ts';
 import {
   add,
   OPERATOR_KEY,
@@ -21,6 +22,7 @@ import { eraseEvents } from '../../features/erasure/service.ts';
 import { setRetention } from '../../features/retention/service.ts';
 import { type Server } from '../../server/server.ts';
 import { versionsFrom } from '../../state/payloads.ts';
+import { stateOf } from '../startup/directory-state.ts';
 
 const HOUR_MS = 3_600_000;
 const textOf = (version: number): string => `<event ${version}>`;
@@ -167,4 +169,28 @@ it('starts and appends without its evicted objects, but needs them to rebuild a 
     await expect(start()).rejects.toMatchObject({ kind: 'unavailable' });
     store.onCall = undefined;
     expect(await textAt(await start(), 8)).toBe(textOf(8));
+  }));
+
+it('recovers only with an archive that holds the evicted events and can be taken over', () =>
+  withTestCluster(async (cluster) => {
+    const { server, store, start } = await evictedLog(cluster);
+    await cluster.stop(server);
+    await cluster.copy('a');
+    const copy = memoryObjectStore(new Map(store.content));
+    const later = await start();
+    await add(later, 'later');
+    await until('it is archived', () => manifestIn(store)!.size === 523);
+    await cluster.stop(later);
+    await cluster.restore('a');
+    const recover = (archive = copy) => recoverIn(cluster, 'a', { archive, acceptsDataLoss: true });
+
+    await expect(recover(memoryObjectStore())).rejects.toThrow('lacks the evicted events from version 0');
+    await expect(recover(store)).rejects.toThrow('does not extend');
+    expect(stateOf(join(cluster.path, 'a'))).toBeUndefined();
+    copy.onCall = ({ method }) => (method === 'swap' ? 'lost' : undefined);
+    await expect(recover()).rejects.toThrow('has not taken over');
+    copy.onCall = undefined;
+    await recover();
+    const recovered = await cluster.start('a', { ...newKey(cluster), archive: { store: copy, everyMs: 20 } });
+    expect(await textAt(recovered, 9)).toBe(textOf(9));
   }));

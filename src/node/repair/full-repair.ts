@@ -1,6 +1,7 @@
 // The repair that an operator requests. It checks everything at once, also uses unreferenced
 // objects, their old versions and a backup, and may replace the manifest.
 import { parseObjectName } from '../../archive/object-names.ts';
+import { emptyLocationError } from '../../archive/publish/ownership.ts';
 import { type Candidate } from '../../archive/repair/copies.ts';
 import { listObjects } from '../../archive/repair/discover.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
@@ -69,13 +70,18 @@ async function repairArchive(
   backup: readonly Candidate[],
   progress: RepairProgress,
 ): Promise<unknown[]> {
-  const { publisher, health, state } = context;
+  const { publisher, health, state, store, listed } = context;
   health.checkWritable();
   try {
     await retryBusy(context, () => publisher.takeOver());
   } catch (error) {
     if (fieldOf(error, 'code') !== 'archive-damaged') throw error;
-    await rebuildManifest(context, backup, (isUploaded) => count(progress, isUploaded));
+    const onSegment = (isUploaded: boolean) => count(progress, isUploaded);
+    await rebuildManifest(context, backup, onSegment).catch((cause: unknown) => {
+      const isSuspect = listed?.length === 0 && state.sealed.evictedEnd > 0;
+      if (!isSuspect || fieldOf(cause, 'code') !== 'block-damaged') throw cause;
+      throw emptyLocationError(store.name, 'block-damaged', 'pass --from BACKUP or --accept-data-loss');
+    });
     progress.isManifestRebuilt = true;
     return [];
   }
