@@ -46,7 +46,7 @@ export function pinnedVersion({ query, body }: FastifyRequest): number | undefin
   return typeof at === 'string' ? decodeDecimal(at) : undefined;
 }
 
-/** Ends a stream or long poll on a node that no longer learns of appends and revocations. */
+/** Ends a long poll on a node that no longer learns of appends and revocations. */
 export async function checkLeaderContact({ barrier, keys }: Access, request: FastifyRequest): Promise<void> {
   const { name, isToken = false } = request.credential;
   const isLocal = name === '' || (!isToken && keys.some((key) => key.name === name));

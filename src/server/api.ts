@@ -7,7 +7,7 @@ import { consoleRoutes, embeddable, type ConsolePages } from './console-routes.t
 import { infoRoutes, type InfoOptions } from './info-routes.ts';
 import { ingestRoute } from '../ingest/http/ingest-route.ts';
 import { labelRoutes } from './label-routes.ts';
-import { listRoutes, type ReadersLimits } from './list-routes.ts';
+import { listRoutes } from './list-routes.ts';
 import { type StatusOptions } from './node-status.ts';
 import { membersRoute } from './members-route.ts';
 import { type Node } from '../node/node.ts';
@@ -28,7 +28,7 @@ import { checkOriginHeader, ORIGIN_HEADER } from '../protocol/origin-header.ts';
 
 export interface ApiOptions extends AppOptions, InfoOptions, RouteOptions, StatusOptions {
   readonly outbox: Pick<Outbox, 'published' | 'newest'>;
-  readonly readers?: Partial<ReadersLimits> | undefined;
+  readonly readersMax?: number | undefined;
   /** The pages at /. Default: none. */
   readonly console?: ConsolePages | undefined;
 }
@@ -54,7 +54,7 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   const schedule = scheduledReads();
   proofRoutes(app, node, schedule);
   labelRoutes(app, node, access, schedule);
-  listRoutes(app, node, access, schedule, options.readers);
+  listRoutes(app, node, access, schedule, options.readersMax);
   outboxRoutes(app, outbox);
   for (const { routes } of FEATURES) routes?.(app, node, options);
   infoRoutes(app, node, options);

@@ -114,12 +114,9 @@ beforeAll(async () => {
   keys['default-token'] = await token('local', {});
   keys['expired'] = await token('acme', { ttlSeconds: 2 });
   settings = { publicProofs: true };
-  // Resolves only when expiry ends the stream.
-  const stream = await api.app.inject({
-    url: '/events',
-    headers: { ...headersOf('expired'), accept: 'text/event-stream' },
-  });
-  if (stream.statusCode !== 200) throw new Error(stream.body);
+  // Resolves when expiry ends the long poll.
+  const poll = await api.app.inject({ url: '/events?from=9999&wait=30', headers: headersOf('expired') });
+  if (poll.statusCode !== 401) throw new Error(poll.body);
 });
 
 afterAll(async () => {

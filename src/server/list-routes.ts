@@ -1,26 +1,19 @@
-// Lists entries in order: as JSON or NDJSON pages, or as a live event stream.
-//
-// Slow readers do not block others. Each has at most one page buffered, and the next is read only
-// after it is consumed. A stalled reader is disconnected and can resume.
+// Lists entries in order, as pages with proofs. A request can wait for its first entry.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
-import { Readable } from 'node:stream';
 import { z } from 'zod';
 import {
   LIST_ENTRIES_DEFAULT,
   LIST_ENTRIES_MAX,
-  formatList,
   type ListProof,
   type ListQuery,
   type ListRequest,
 } from '../protocol/proofs/list-proof.ts';
-import { formatListedEntry } from '../protocol/proofs/listed-entry.ts';
 import { withTimeout } from '../base/clock.ts';
-import { decodeDecimal } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { hasKeys, hasValidKey, type Access, checkAccess, credentialOf, isPermitted } from '../http/auth.ts';
 import { createTenantShare } from '../http/tenant-resource-limit.ts';
 import { validate } from '../http/validation.ts';
-import { checkConnected, NDJSON, sendJson, type App } from '../http/create-server.ts';
+import { checkConnected, sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { checkLeaderContact } from '../http/read-consistency.ts';
 import {
@@ -35,20 +28,11 @@ import { type Signed } from '../node/read/snapshot-signer.ts';
 import { listJson } from './proof-json.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 
-export interface ReadersLimits {
-  /**
-   * Maximum concurrent streams and long polls. If the node has API keys, a quarter is reserved for
-   * authenticated clients.
-   */
-  readonly readersMax: number;
-  /** A stream is closed if the client reads nothing for this long. */
-  readonly stallMs: number;
-  /** The heartbeat interval of idle streams. */
-  readonly heartbeatMs: number;
-}
-
-const readersLimits: ReadersLimits = { readersMax: 256, stallMs: 30_000, heartbeatMs: 15_000 };
-
+/**
+ * Maximum concurrent long polls. If the node has API keys, a quarter is reserved for authenticated
+ * clients.
+ */
+const READERS_MAX = 256;
 const WAIT_SECONDS_MAX = 30;
 /**
  * Delay before waking waiting readers, so that a busy log sends each at most ten responses per
@@ -57,8 +41,6 @@ const WAIT_SECONDS_MAX = 30;
 const COALESCE_MS = 100;
 /** How soon an idle reader ends after its credential is revoked or expires. */
 const REAUTHORIZE_MS = 1_000;
-const STREAM_ENTRIES_MAX = 250;
-const EVENT_STREAM = 'text/event-stream';
 
 const eventQuery = z.object({
   detail: z
@@ -71,9 +53,7 @@ const eventQuery = z.object({
 });
 
 const listQuery = eventQuery.extend({
-  from: decimal(Number.MAX_SAFE_INTEGER).describe(
-    'first version; default: 0 for a page, the next event for a stream',
-  ),
+  from: decimal(Number.MAX_SAFE_INTEGER).describe('first version; default: 0'),
   order: z
     .enum(['asc', 'desc'])
     .optional()
@@ -90,9 +70,8 @@ export function listRoutes(
   node: Pick<Node, 'reader'>,
   access: () => Access,
   schedule: ScheduleRead,
-  limits: Partial<ReadersLimits> = {},
+  readersMax = READERS_MAX,
 ): void {
-  const { readersMax, stallMs, heartbeatMs } = { ...readersLimits, ...limits };
   const readers = new Set<AbortController>();
   const unauthenticated = new Set<AbortController>();
   const holdForTenant = createTenantShare(readersMax / 8, 'waiting readers');
@@ -136,7 +115,6 @@ export function listRoutes(
 
   /** Resolves when the log reaches version `from`, on timeout, or on abort. */
   async function waitFor(from: number, milliseconds: number, signal: AbortSignal): Promise<void> {
-    if (hasVersion(from)) return;
     await withTimeout(milliseconds, signal, async (timeout) => {
       while (!hasVersion(from) && !timeout.aborted) await node.reader.nextAppend(timeout);
     });
@@ -159,18 +137,11 @@ export function listRoutes(
     authorize({ credential }, detail);
   }
 
-  function isStillAuthorized(request: FastifyRequest, detail: ListQuery['detail']): Promise<boolean> {
-    return reauthorize(request, detail).then(
-      () => true,
-      () => false,
-    );
-  }
-
-  async function pageOf<Page>(
+  async function pageOf(
     reply: FastifyReply,
     { at, ...query }: ListRequest & { readonly at?: number | undefined },
-    format: (proof: ListProof, signed: Signed) => Page,
-  ): Promise<Page> {
+    format: (proof: ListProof, signed: Signed) => Uint8Array,
+  ): Promise<Uint8Array> {
     const { request } = reply;
     const { reader } = node;
     const { limit, detail } = query;
@@ -184,62 +155,15 @@ export function listRoutes(
     });
   }
 
-  async function* follow(
-    reply: FastifyReply,
-    { from, detail }: ListQuery,
-    signal: AbortSignal,
-    drop: () => void,
-  ): AsyncGenerator<string> {
-    let next = from;
-    let text = 'retry: 1000\n\n';
-    while (!signal.aborted) {
-      const stalled = setTimeout(drop, stallMs);
-      try {
-        yield text;
-      } finally {
-        clearTimeout(stalled);
-      }
-      await waitFor(next, heartbeatMs, signal);
-      text = ': nothing new\n\n';
-      if (!hasVersion(next)) continue;
-      if (!(await isStillAuthorized(reply.request, detail))) return;
-      const entries = await pageOf(reply, { from: next, limit: STREAM_ENTRIES_MAX, detail }, (proof) =>
-        proof.entries.map(formatListedEntry),
-      );
-      // eslint-disable-next-line no-useless-assignment -- the next iteration reads it
-      next += entries.length;
-      text = entries.map((entry) => `id: ${entry.version}\ndata: ${JSON.stringify(entry)}\n\n`).join('');
-    }
-  }
-
-  function stream(
-    request: FastifyRequest,
-    reply: FastifyReply,
-    from: number | undefined,
-    detail: ListQuery['detail'],
-  ): FastifyReply {
-    authorize(request, detail);
-    const last = request.headers['last-event-id'];
-    const seen = typeof last === 'string' ? decodeDecimal(last) : undefined;
-    const begin = seen === undefined ? (from ?? (node.reader.version ?? -1) + 1) : seen + 1;
-    const messages = follow(reply, { from: begin, detail }, registerReader(reply, detail), () =>
-      reply.raw.destroy(),
-    );
-    return reply
-      .headers({ 'content-type': EVENT_STREAM, 'cache-control': 'no-store', 'x-accel-buffering': 'no' })
-      .send(Readable.from(messages, { highWaterMark: 1 }));
-  }
-
   app.get(
     '/events',
     {
       config: { scope: 'read' },
       schema: {
         tags: ['read'],
-        summary: 'List entries, as pages or as a live stream',
+        summary: 'List entries',
         description:
-          'As JSON, with a proof for the whole page. With `Accept: application/x-ndjson`, a line for each entry, and the proof in the last line. ' +
-          'With `Accept: text/event-stream`, one message per event; browsers resume automatically after a disconnect. ' +
+          'Returns a page with one proof. To follow the log, repeat the request with `wait`. ' +
           'For a caller that may not read payloads, `detail` defaults to entries.',
         querystring: listQuery,
         response: { 200: listResponse, ...errorResponses },
@@ -248,7 +172,7 @@ export function listRoutes(
     async (request, reply) => {
       const permitted = isPermitted(access(), 'read-private', request.credential) ? 'payloads' : 'entries';
       const {
-        from,
+        from = 0,
         limit = LIST_ENTRIES_DEFAULT,
         detail = permitted,
         at,
@@ -256,18 +180,13 @@ export function listRoutes(
         encoding,
         wait = 0,
       } = validate(listQuery, request.query);
-      const { accept = '' } = request.headers;
-      if (accept.includes(EVENT_STREAM)) return stream(request, reply, from, detail);
-      const first = from ?? 0;
-      if (wait > 0 && !hasVersion(first)) {
+      if (wait > 0 && !hasVersion(from)) {
         authorize(request, detail);
-        await waitFor(first, wait * 1000, registerReader(reply, detail));
+        await waitFor(from, wait * 1000, registerReader(reply, detail));
         await reauthorize(request, detail);
       }
-      const query = { from: first, limit, detail, order, at };
-      if (accept.includes(NDJSON)) return sendLines(reply, await pageOf(reply, query, formatLines));
       const format = (proof: ListProof, signed: Signed) => listJson(proof, signed, encoding);
-      return sendJson(reply, await pageOf(reply, { ...query, encoding }, format));
+      return sendJson(reply, await pageOf(reply, { from, limit, detail, order, at, encoding }, format));
     },
   );
   app.get(
@@ -301,15 +220,4 @@ function aborted(signal: AbortSignal): Promise<void> {
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve(), { once: true });
   });
-}
-
-function formatLines(proof: ListProof, { signedSnapshot }: Signed): string {
-  const { entries, ...rest } = formatList({ proof, signedSnapshot });
-  return [...entries, rest].map((line) => `${JSON.stringify(line)}\n`).join('');
-}
-
-function sendLines(reply: FastifyReply, lines: string): FastifyReply {
-  return reply
-    .headers({ 'content-type': `${NDJSON}; charset=utf-8`, 'cache-control': 'no-store' })
-    .send(lines);
 }

@@ -38,30 +38,17 @@ beforeAll(async () => {
 beforeEach(() => {
   access = { keys };
 });
-afterAll(() => {
-  // After a cancelled stream, fetch leaves a connection open that would delay the shutdown.
-  api.app.server.closeAllConnections();
-  return api.close();
-});
+afterAll(() => api.close());
 
 /** The response of every route that can return the payload of version 0. */
 async function responses(apiKey?: string): Promise<readonly string[]> {
   const headers = apiKey === undefined ? {} : { 'api-key': apiKey };
   const injected = await Promise.all([
     api.app.inject({ url: '/events', headers }),
-    api.app.inject({ url: '/events', headers: { ...headers, accept: 'application/x-ndjson' } }),
     api.app.inject({ url: '/events/0', headers }),
     api.app.inject({ method: 'POST', url: '/proofs/label', headers, body: { label: 'user:alice' } }),
   ]);
-  const stream = await fetch(`${url}/events?from=0`, {
-    headers: { ...headers, accept: 'text/event-stream' },
-  });
-  let streamed = '';
-  for await (const text of stream.body!.pipeThrough(new TextDecoderStream())) {
-    streamed += text;
-    if (streamed.includes('}\n\n')) break;
-  }
-  return [...injected.map(({ body }) => body), streamed];
+  return injected.map(({ body }) => body);
 }
 
 it.each([

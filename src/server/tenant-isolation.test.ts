@@ -45,12 +45,7 @@ function callerOf({ addresses, node }: Server, key?: string, address = addresses
       },
       ...(body && { method: 'POST', body: JSON.stringify(body) }),
     });
-    let text = '';
-    for await (const chunk of response.body ?? []) {
-      text += Buffer.from(chunk as Uint8Array).toString('latin1');
-      // A stream never ends.
-      if (text.includes(`id: ${node.reader.version}\n`) && text.endsWith('\n\n')) break;
-    }
+    const text = Buffer.from(await response.arrayBuffer()).toString('latin1');
     return { status: response.status, text, headers: [...response.headers].join('\n') };
   };
 }
@@ -120,13 +115,7 @@ function probesUpTo(last: number): Probe[] {
   const tiles = ['0', 'entries'].map((level) => `/tile/${level}/000.p/${last + 1}`);
   return [
     ...[...tiles, '/private/headers/000/0', '/private/payloads/000/0'].map((path): Probe => [path]),
-    ...['', '&detail=headers', '&detail=payloads'].flatMap((detail) =>
-      ['application/json', 'application/x-ndjson', 'text/event-stream'].map((accept): Probe => [
-        `/events?from=0${detail}`,
-        undefined,
-        { accept },
-      ]),
-    ),
+    ...['', '&detail=headers', '&detail=payloads'].map((detail): Probe => [`/events?from=0${detail}`]),
     ...versions.flatMap((version): Probe[] => [
       [`/events/${version}`],
       ['/proofs/label', { label: 'common', from: version, to: version }],
@@ -253,7 +242,7 @@ it('reveals no text, key or guessable digest of another tenant on any listener',
     for (const known of [undefined, a])
       for (const id of [tenantIdOf(known), b.id]) expect(foundIn(seen, digestsOfB(known, id))).toEqual([]);
 
-    const visible = { ...A, unblinded: nativeDigest(UNBLINDED), metrics: 'qed_ready 1', stream: '\ndata: ' };
+    const visible = { ...A, unblinded: nativeDigest(UNBLINDED), metrics: 'qed_ready 1' };
     expect(foundIn(seen, visible)).toEqual(Object.keys(visible));
     expect(foundIn(seen, digestsOfB(b, b.id))).toContain('digest of event');
     const all = decodings(await collect(server, [OPERATOR_KEY]));

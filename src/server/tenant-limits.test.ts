@@ -11,7 +11,7 @@ import { randomSeed } from '../state/request.ts';
 
 // Bound keys can stream entries only if those are public.
 const access = () => ({ ...administrators('root')(), publicProofs: true });
-const options = { api: { access, readers: { readersMax: 8 } } };
+const options = { api: { access, readersMax: 8 } };
 
 async function keyFor(api: TestApi, tenant: string): Promise<string> {
   const body = { name: tenant, tenant, scopes: ['append', 'read'] };
@@ -46,10 +46,15 @@ it(
 
 const upload = { method: 'POST', url: '/events', body: { event: 'x'.repeat(5_000) } } as const;
 it.each([
-  ['streams', 'GET', 'accept: text/event-stream', { url: '/events?from=9999&wait=1' }],
-  ['unfinished bodies', 'POST', `content-length: ${2 ** 22}`, upload],
-  ['chunked bodies', 'POST', 'transfer-encoding: chunked', upload],
-])('serves other tenants while one holds its share of %s', (_, method, header, probe) =>
+  [
+    'long polls',
+    'GET /events?from=9999&wait=30',
+    'accept: application/json',
+    { url: '/events?from=9999&wait=1' },
+  ],
+  ['unfinished bodies', 'POST /events', `content-length: ${2 ** 22}`, upload],
+  ['chunked bodies', 'POST /events', 'transfer-encoding: chunked', upload],
+])('serves other tenants while one holds its share of %s', (_, request, header, probe) =>
   withApi(options, async (api) => {
     const [acme, globex] = [await keyFor(api, 'acme'), await keyFor(api, 'globex')];
     const { port } = new URL(await api.app.listen({ host: '127.0.0.1', port: 0 }));
@@ -60,7 +65,7 @@ it.each([
       net.connect(Number(port), '127.0.0.1').on('error', () => undefined),
     );
     try {
-      for (const socket of sockets) socket.write(`${method} /events HTTP/1.1\r\n${headers}\r\n\r\n`);
+      for (const socket of sockets) socket.write(`${request} HTTP/1.1\r\n${headers}\r\n\r\n`);
       await Promise.any(sockets.map((socket) => once(socket, 'data')));
       await until('the share is used up', async () => (await status(acme)) === 503);
       expect(await status(globex)).toBeLessThan(300);

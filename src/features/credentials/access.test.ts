@@ -1,6 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../../testutils/fixtures/logged-keys.ts';
+import { startLongPoll } from '../../../testutils/fixtures/long-poll.ts';
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
@@ -131,13 +132,13 @@ it('applies the deny list', () => {
 
 function send({ addresses }: Server, key: string, url: string, body?: object) {
   return fetch(`http://${addresses.httpAddr}${url}`, {
-    headers: { 'api-key': key, 'content-type': 'application/json', accept: 'text/event-stream' },
+    headers: { 'api-key': key, 'content-type': 'application/json' },
     ...(body && { method: 'POST', body: JSON.stringify(body) }),
   });
 }
 
 it(
-  'replicates keys, ends streams on revocation, and accepts only local keys without a leader',
+  'replicates keys, ends long polls on revocation, and accepts only local keys without a leader',
   () =>
     withTestCluster(async (cluster) => {
       const a = await cluster.start('a');
@@ -151,13 +152,15 @@ it(
         return ((await response.json()) as { key: string }).key;
       }
       const [kept, revoked] = [await create('kept'), await create('revoked')];
-      const [live, idle] = [await send(b, revoked, '/events'), await send(b, revoked, '/events?from=99')];
-      expect([live.status, idle.status]).toEqual([200, 200]);
+      const poll = (key: string, query: string) =>
+        startLongPoll(b.node, () => send(b, key, `/events?wait=30&${query}`));
+      const live = await poll(revoked, `from=${a.node.reader.version! + 1}`);
+      const idle = await poll(revoked, 'from=99');
       await send(a, OPERATOR_KEY, '/keys/revoked/revoke', {});
-      expect(await live.text()).not.toContain('data:');
-      expect(await idle.text()).not.toContain('data:');
+      expect((await live.response).status).toBe(401);
+      expect((await idle.response).status).toBe(401);
 
-      const orphaned = await send(b, kept, '/events?from=99&stale=true');
+      const orphaned = await poll(kept, 'from=99&stale=true');
       await cluster.stop(a);
       const statuses = (url: string) =>
         Promise.all([kept, UNKNOWN, OPERATOR_KEY].map(async (key) => (await send(b, key, url)).status));
@@ -166,7 +169,7 @@ it(
       expect(await statuses('/members')).toEqual([503, 503, 200]);
       expect(await statuses('/snapshots/latest?stale=true')).toEqual([200, 200, 200]);
       expect((await send(b, revoked, '/events/0?stale=true')).status).toBe(401);
-      expect(await orphaned.text()).not.toContain('data:');
+      expect((await orphaned.response).status).toBe(503);
     }),
   40_000,
 );
