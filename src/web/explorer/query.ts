@@ -40,17 +40,6 @@ export function describeScope({ tenant, viewerScope }: ExplorerQuery): string {
   return tenant === null ? 'the default tenant' : `tenant ${tenant}`;
 }
 
-/** The text, tenant and time range. */
-export function describe(query: ExplorerQuery): string {
-  const { text, since, until, time } = query;
-  return [
-    `${text || 'all events'} in ${describeScope(query)}`,
-    ...(since === undefined ? [] : [`from ${new Date(since).toISOString()}`]),
-    ...(until === undefined ? [] : [`until ${new Date(until).toISOString()}`]),
-    ...(hasRange(query) ? [`by ${time} time`] : []),
-  ].join(' ');
-}
-
 /** Everything that a link to the explorer restores. */
 export interface View {
   readonly query: ExplorerQuery;
