@@ -61,26 +61,31 @@ export async function event(session: Session, version: number): Promise<EventFou
   const { result: events, pinned } = await runQuery(session, query);
   const [found] = events;
   if (!found) throw new QedError('version-unknown', `the log has no version ${version}`);
+  return concludeEvent(session, found, pinned.checks);
+}
+
+export function concludeEvent(session: Session, found: VerifiedEvent, checks: readonly Check[]): EventFound {
   const results = [
-    ...pinned.checks,
-    inclusionCheck(found.eventDigest, version),
-    countsCheck(countPayloads(events)),
+    ...checks,
+    inclusionCheck(found.eventDigest, found.version),
+    countsCheck(countPayloads([found])),
   ];
   return Object.assign(asLogged(found, true), conclude(session, ['event', 'payloads'], results));
 }
 
 /** Returns a function that reports the verdict on all the consecutive events passed to it. */
-function createReporter(session: Session, { detail = 'payloads', onVerdict }: ListOptions) {
-  let [from, to, counts] = [Infinity, -1, countPayloads()];
+export function createReporter(
+  session: Session,
+  name: 'range' | 'label',
+  { detail = 'payloads', onVerdict }: ListOptions,
+) {
+  let counts = countPayloads();
   return (checks: readonly Check[], events: readonly VerifiedEvent[]): void => {
-    from = Math.min(from, events[0]?.version ?? from);
-    to = events.at(-1)?.version ?? to;
     counts = countPayloads(events, counts);
-    const results = [...checks, rangeCheck({ from, to })];
     const { verdict } =
       detail === 'payloads'
-        ? conclude(session, ['range', 'payloads'], [...results, countsCheck(counts)])
-        : conclude(session, ['range'], results, ['payloads']);
+        ? conclude(session, [name, 'payloads'], [...checks, countsCheck(counts)])
+        : conclude(session, [name], checks, ['payloads']);
     onVerdict?.(verdict);
     requireComplete(session, verdict.checks);
   };
@@ -94,11 +99,13 @@ export async function* list(session: Session, options: ListOptions): AsyncGenera
   const pinned = await latest(session);
   const { snapshot } = pinned.signedSnapshot;
   const range = { from, to: Math.min(snapshot.version, to ?? Infinity) };
-  const report = createReporter(session, options);
-  if (range.from > range.to) report(pinned.checks, []);
+  const report = createReporter(session, 'range', options);
+  if (range.from > range.to) report([...pinned.checks, rangeCheck(range)], []);
   const query = rangeQuery(range, detail, { ...queryContext(session), snapshot });
+  let reached = from - 1;
   for await (const page of runPages(session, query, { pinned })) {
-    report(pinned.checks, page.events);
+    reached += page.events.length;
+    report([...pinned.checks, rangeCheck({ from, to: reached })], page.events);
     for (const one of page.events) yield asLogged(one, session.trust !== undefined);
   }
 }

@@ -1,10 +1,8 @@
 // `list` and `event` for a tenant or label. They read chains, because a range of the log also
 // contains the events of other tenants.
 import { QedError } from '../base/errors.ts';
-import { countPayloads } from '../protocol/proofs/payloads.ts';
-import { conclude, inclusionCheck, requireComplete } from '../verify/checks.ts';
-import { type EventFound, type ListOptions, type Selection } from './list.ts';
-import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
+import { concludeEvent, createReporter, type EventFound, type ListOptions, type Selection } from './list.ts';
+import { asLogged, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, type QueryPage } from './query-pages.ts';
 import { type Session } from './session.ts';
 import { checkVersion } from '../protocol/arguments.ts';
@@ -30,18 +28,10 @@ export async function* listSelected(
   session: Session,
   options: ListOptions,
 ): AsyncGenerator<LoggedEvent, void> {
-  const { detail = 'payloads', onVerdict } = options;
-  let counts = countPayloads();
+  const report = createReporter(session, 'label', options);
   for await (const { events, pinned, run } of selectedPages(session, options)) {
     if (events.length === 0 && run.next) continue;
-    counts = countPayloads(events, counts);
-    const results = [...pinned.checks, run.check()];
-    const { verdict } =
-      detail === 'payloads'
-        ? conclude(session, ['label', 'payloads'], [...results, countsCheck(counts)])
-        : conclude(session, ['label'], results, ['payloads']);
-    onVerdict?.(verdict);
-    requireComplete(session, verdict.checks);
+    report([...pinned.checks, run.check()], events);
     for (const one of events) yield asLogged(one, session.trust !== undefined);
   }
 }
@@ -59,13 +49,7 @@ export async function selectedEvent(
     to: version,
   })) {
     const [found] = events;
-    if (!found) continue;
-    const results = [
-      ...pinned.checks,
-      inclusionCheck(found.eventDigest, version),
-      countsCheck(countPayloads(events)),
-    ];
-    return Object.assign(asLogged(found, true), conclude(session, ['event', 'payloads'], results));
+    if (found) return concludeEvent(session, found, pinned.checks);
   }
   throw new QedError('version-unknown', `the tenant or label has no event at version ${version}`);
 }
