@@ -111,7 +111,8 @@ export async function startQed(
     stop: (signal: 'SIGTERM' | 'SIGKILL') => server.kill(signal),
     restart: async () => void (server = await start()),
     /** Excludes the replicated log, which is a write-ahead log of bounded size. */
-    diskBytes: () => bytesUnder(path) - statSync(join(path, 'reserve')).size,
+    diskBytes: () =>
+      bytesUnder(path) - (statSync(join(path, 'reserve'), { throwIfNoEntry: false })?.size ?? 0),
   };
 }
 

@@ -1,20 +1,23 @@
-// Preloaded into a node, to make reads of segment files as slow as on a cloud volume. Appends one
-// byte per delayed read to the file that DELAYED_READS names.
+// Preloaded into a node, to make reads of segment files as slow as on a cloud volume. Takes effect
+// once the file that DELAYED_READS names exists, and appends one byte to it per delayed read.
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import process from 'node:process';
 import { setTimeout } from 'node:timers';
 
 const READ_MS = 0.5;
-const counter = fs.openSync(process.env.DELAYED_READS, 'a');
+const counter = process.env.DELAYED_READS;
 const neverNotified = new Int32Array(new SharedArrayBuffer(4));
+
+const isSlow = (fd) =>
+  fs.existsSync(counter) && fs.readlinkSync(`/proc/self/fd/${fd}`).includes('/segments/');
 
 /** A proxy keeps the properties that `promisify` needs. */
 function delay(name, runLater) {
   fs[name] = new Proxy(fs[name], {
     apply(read, _this, args) {
-      if (!fs.readlinkSync(`/proc/self/fd/${args[0]}`).includes('/segments/')) return read(...args);
-      fs.writeSync(counter, '.');
+      if (!isSlow(args[0])) return read(...args);
+      fs.appendFileSync(counter, '.');
       return runLater(() => read(...args));
     },
   });

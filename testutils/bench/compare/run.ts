@@ -15,7 +15,7 @@ import { compareSlowDisks, SLOW_DISK_ROWS } from './slow-disk.ts';
 
 const { events, runs, seconds, warmup, json } = settings;
 /** Four minutes with the default options. */
-const ROW_TIMEOUT_MS = 240_000 * Math.max(1, runs / 7) * Math.max(1, events / 400_000, seconds, warmup / 5);
+const ROW_TIMEOUT_MS = 240_000 * Math.max(1, runs / 7) * Math.max(1, events / 300_000, seconds, warmup / 5);
 
 const machine = describeMachine();
 const summary = `${events.toLocaleString('en')} events, medians of ${runs} runs`;

@@ -15,7 +15,7 @@ const { values } = parseArgs({
 export const settings = z
   .object({
     only: z.array(z.enum(IDS)).default(IDS),
-    events: z.coerce.number().int().min(20_000).default(400_000),
+    events: z.coerce.number().int().min(20_000).default(300_000),
     seconds: z.coerce.number().positive().default(1),
     runs: z.coerce.number().int().positive().default(7),
     /** Seconds of load on code that has not run before, so that it is optimised. */

@@ -1,6 +1,6 @@
 // Appends to the leader of three nodes while it serves a page of 1,000 events from a slow disk.
 import assert from 'node:assert/strict';
-import { statSync } from 'node:fs';
+import { statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sendAll, withConnections } from '../load.ts';
@@ -40,6 +40,7 @@ export async function compareSlowDisks({ processes, directory, row }: Bench): Pr
       };
       const nodes = await startQedCluster(processes, join(directory, name), { ...options, env });
       await sendAll(await leaderOf(nodes), BULK_CONNECTIONS, fillRequests());
+      writeFileSync(env.DELAYED_READS, '');
       return { nodes, delayedReads: () => statSync(env.DELAYED_READS).size };
     });
     for (const { nodes } of available(builds)) await singles(await leaderOf(nodes), 4)(settings.warmup / 2);
