@@ -21,9 +21,9 @@ describe.each(SHELLS)('%s', (shell) => {
 
   (isMissing ? it.skip : it).each([
     ['qed ar', 'archive'],
-    ['qed archive ', 'sync serve restore clean'],
+    ['qed archive ', 'copy serve restore repair'],
     ['qed key c', 'create confirm'],
-    ['qed archive --tru', '--trust'],
+    ['qed archive copy --tru', '--trust'],
     ['qed status --m', '--mgmt-endpoint'],
     ['qed gateway --tru', '--trust'],
     ['qed gateway status --pol', ''],
