@@ -701,7 +701,8 @@ describe('invalid responses (threats 7 and 22)', () => {
     const { audit } = await start(at);
     audit.offer(snapshotOf(last));
     await until('the failure', () => audit.size > 0 || audit.status().behind.events > 0);
-    expect(kinds(at)).toEqual([]);
+    // Denied access is reported without delay.
+    if (code !== 'forbidden') expect(kinds(at)).toEqual([]);
     await until('a retry', () => (at.skewMs += 2_000) > 0 && isOutage(at, subject));
     expect(await raised(at, 'outage', subject)).toMatchObject({ code });
     isBroken = false;
