@@ -130,18 +130,18 @@ it('rejects forged content with valid checksums', async () => {
     await expect(readAll(forged)).rejects.toMatchObject({ code: 'block-damaged' });
 });
 
-it('starts a new object after 8 MiB', async () => {
-  const rows = sequence(0, 9).map((version) => ({ version, payload: new Uint8Array(2 ** 20), labels: [] }));
+it('starts a new object after 12 MiB', async () => {
+  const rows = sequence(0, 13).map((version) => ({ version, payload: new Uint8Array(2 ** 20), labels: [] }));
   const blocks = compressRows({ ...codec, compress: uncompressedCodec.compress }, rows);
   const descriptors = [];
   for await (const { descriptor } of encodePayloadsObjects(codec, blocks, 0, {
     erased: new Map(),
-    withheld: [9],
+    withheld: [13],
   }))
     descriptors.push(descriptor);
   expect(descriptors).toMatchObject([
-    { first: 0, end: 8, withheld: 0 },
-    { first: 8, end: 10, withheld: 1 },
+    { first: 0, end: 12, withheld: 0 },
+    { first: 12, end: 14, withheld: 1 },
   ]);
 });
 

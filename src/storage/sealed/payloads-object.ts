@@ -30,7 +30,7 @@ import {
 } from './object.ts';
 
 /** Bounds the cost of erasing one payload. */
-export const OBJECT_BYTES = 8 * 1024 * 1024;
+export const OBJECT_BYTES = 12 * 1024 * 1024;
 export const NO_ABSENCES: Absences = { erased: new Map(), withheld: [] };
 
 export interface PayloadsIndex extends Absences {
@@ -77,7 +77,7 @@ export function encodePayloadsObject(
 }
 
 /**
- * Encodes any number of blocks as objects of about 8 MiB. The last one has the absences.
+ * Encodes any number of blocks as objects of about 12 MiB. The last one has the absences.
  * `compressRows` makes blocks from payloads.
  */
 export async function* encodePayloadsObjects(
