@@ -50,7 +50,8 @@ export async function extend(
     ),
   );
   if (checkpoint === base.checkpoint && kept.every(Boolean)) return undefined;
-  for (const part of base.tail) if (!kept.includes(part)) await log.fillWithheld(part);
+  const replaced = base.tail.filter((part) => !kept.includes(part));
+  for (const part of replaced) await log.fillWithheld(part);
 
   const segments: Part[] = [];
   const tail: Part[] = [];
@@ -60,6 +61,8 @@ export async function extend(
   for (const [i, range] of ranges.tail.entries())
     await limiter.run(async () => (tail[i] = kept[i] ?? (await uploadTailPart(range, extension))));
   await limiter.end();
+  // A repair may have discarded a corrupt block meanwhile, so that the uploads lack its payloads.
+  for (const part of replaced) await log.fillWithheld(part);
 
   const isPurged = base.segments.length === 0 || !(await log.hasErasure({ first: base.purged, end: size }));
   return (latest) => ({

@@ -119,7 +119,9 @@ export class Payloads implements PayloadSegments {
       this.#lastStored = Math.max(this.#lastStored, row.version);
       this.pendingBytes += sizeOf(row);
     }
-    if (this.#lastWithheldPage >= 0) this.clearWithheld(rows.map(({ version }) => version));
+    // A skipped row keeps its mark: its stored copy may be in a corrupt block that a rewrite drops.
+    if (this.#lastWithheldPage >= 0)
+      this.clearWithheld(rows.map(({ version }) => version).filter((version) => this.#pending.has(version)));
   }
 
   has(version: number): boolean {

@@ -91,6 +91,23 @@ it('seals corrupt blocks only after their repair', async () => {
   await expectContent(log);
 });
 
+it('still owes a payload that is offered while its corrupt block is being discarded', async () => {
+  const full = await fullLog();
+  flip(full, '0000000000.payloads', 9);
+  let offer = (): void => undefined;
+  const wrapStore = (store: Store): Store => ({
+    ...store,
+    write(writes, options) {
+      offer();
+      return store.write(writes, options);
+    },
+  });
+  const { payloads } = await openOnFakeDisk({ disk: full.disk, db: crashedCopy(full.db, 0), wrapStore });
+  offer = () => payloads.add(payloadsAt(payloads.has(0) ? [0] : []));
+  await payloads.discardDamaged(0);
+  expect(await payloads.withheld(0, 1)).toEqual([0]);
+});
+
 it('keeps tombstones and held payloads when a sealed file expires', async () => {
   const log = await sealedLog();
   log.payloads.erase([25], 599);
