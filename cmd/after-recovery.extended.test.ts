@@ -9,10 +9,9 @@ import { createKeyFiles } from '../src/crypto/keys.ts';
 import { LOG_KEY } from '../src/crypto/vkey.ts';
 import { createGateway } from '../src/gateway/gateway.ts';
 import { jsonResponse } from '../testutils/fakes/log-transport.ts';
-import { runCommand } from '../testutils/fixtures/run-client.ts';
+import { runQed } from '../testutils/fixtures/run-client.ts';
 import { OPERATOR_KEY, withTestCluster, type TestCluster } from '../testutils/fixtures/servers.ts';
 import { until } from '../testutils/fixtures/wait-until.ts';
-import { modules } from './main.ts';
 
 async function openLog(cluster: TestCluster) {
   const file = (name: string): string => join(cluster.path, name);
@@ -26,9 +25,8 @@ async function openLog(cluster: TestCluster) {
   /** `@name` is a file. Each user has separate heads. */
   async function qed(line: string, user = 'user', through = transport) {
     const args = line.split(' ').map((arg) => (arg.startsWith('@') ? file(arg.slice(1)) : arg));
-    const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
     const key = args[0] === 'recover' ? [] : ['-k', OPERATOR_KEY];
-    return runCommand(add, [...args, ...key], {
+    return runQed([...args, ...key], {
       configHome: file(`home-${user}`),
       network: { transport: through },
     });

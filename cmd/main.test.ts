@@ -1,18 +1,18 @@
-// Each module adds the commands under which it is listed, and no others.
-import yargs from 'yargs';
+// Dispatch and help.
 import { captureOutput } from '../testutils/fixtures/capture-output.ts';
 import { createProcessContext } from './cli/process-context.ts';
-import { GROUPS, modules, run } from './main.ts';
+import { GROUPS, loadCommands, run } from './main.ts';
 
-it.each(modules)('the module of $names has these commands, and no others', async ({ names, load }) => {
-  const help = await (await load())(yargs([]).scriptName('qed'), createProcessContext()).getHelp();
-  expect(Array.from(help.matchAll(/^ {2}qed (\S+) /gm), ([, name]) => name)).toEqual(names);
+const names = Object.values(GROUPS).flatMap((group) => Object.keys(group));
+
+it.each(names)('loads only the command %s', async (name) => {
+  expect((await loadCommands(name)).map(({ command }) => command.split(' ')[0])).toEqual([name]);
 });
 
 it('the help lists each command once, under a heading', async () => {
   const [help = ''] = (await captureOutput(() => run(['--help']))).split('Examples:');
   const listed = Array.from(help.matchAll(/^ {2}qed (\S+) +[A-Z]/gm), ([, name]) => name!);
-  expect(listed.sort()).toEqual(modules.flatMap(({ names }) => names).sort());
+  expect(listed.sort()).toEqual(names.toSorted());
   expect(help.match(/^.*(?=:$)/gm)).toEqual(Object.keys(GROUPS));
 });
 

@@ -1,90 +1,68 @@
 // CLI entry point: dispatches the command and maps errors to messages and exit codes. `qed NAME` is
 // implemented in NAME.ts and NAME/; shared code is in cli/.
-import { type Argv } from 'yargs';
 import { QedError, usage } from '../src/base/errors.ts';
-import { readCommands, type CommandInfo } from './cli/command-tree.ts';
+import { type CommandInfo, describeCommand } from './cli/command-tree.ts';
 import { EXIT_FAILED, EXIT_USAGE } from './cli/exit-codes.ts';
 import { createParser } from './cli/parser.ts';
-import { createProcessContext, type ProcessContext } from './cli/process-context.ts';
+import { createProcessContext } from './cli/process-context.ts';
 import { software } from './version/version.ts';
+import { addCommand, type CommandNode } from './cli/command.ts';
 
-type Add = (main: Argv, context: ProcessContext) => Argv;
-
-interface Module {
-  /** The commands that it adds. */
-  readonly names: readonly string[];
-  readonly load: () => Promise<Add>;
-}
-
-/** Only the module of the command is loaded, because the libraries of others take time to load. */
-export const modules: readonly Module[] = [
-  { names: ['start'], load: async () => (await import('./start/start.ts')).addStart },
-  { names: ['gateway'], load: async () => (await import('./gateway/gateway.ts')).addGateway },
-  { names: ['agent'], load: async () => (await import('./agent/agent.ts')).addAgent },
-  { names: ['store'], load: async () => (await import('./store/store.ts')).addStore },
-  {
-    names: ['add', 'import', 'verify'],
-    load: async () => (await import('./client/client.ts')).addEverydayCommands,
+/** The sections of the help. Commands load on demand, because their libraries take time to load. */
+export const GROUPS: Readonly<Record<string, Record<string, () => Promise<CommandNode>>>> = {
+  'Run a log': {
+    start: async () => (await import('./start/start.ts')).startCommand,
+    gateway: async () => (await import('./gateway/gateway.ts')).gatewayCommand,
+    agent: async () => (await import('./agent/agent.ts')).agentCommand,
+    store: async () => (await import('./store/store.ts')).storeCommand,
   },
-  { names: ['client'], load: async () => (await import('./client/client.ts')).addClient },
-  { names: ['search'], load: async () => (await import('./search/search.ts')).addSearch },
-  { names: ['console'], load: async () => (await import('./console/console.ts')).addConsole },
-  { names: ['audit'], load: async () => (await import('./audit/audit.ts')).addAudit },
-  { names: ['archive'], load: async () => (await import('./archive/archive.ts')).addArchive },
-  { names: ['key'], load: async () => (await import('./key/key.ts')).addKey },
-  { names: ['token'], load: async () => (await import('./token/token.ts')).addToken },
-  { names: ['rules'], load: async () => (await import('./rules/rules.ts')).addRules },
-  { names: ['retention'], load: async () => (await import('./retention/retention.ts')).addRetention },
-  { names: ['erase'], load: async () => (await import('./erase/erase.ts')).addErase },
-  { names: ['status'], load: async () => (await import('./status/status.ts')).addStatus },
-  { names: ['rebuild'], load: async () => (await import('./rebuild/rebuild.ts')).addRebuild },
-  { names: ['member'], load: async () => (await import('./member/member.ts')).addMember },
-  { names: ['recover'], load: async () => (await import('./recover/recover.ts')).addRecover },
-  { names: ['generate'], load: async () => (await import('./generate/generate.ts')).addGenerate },
-  { names: ['demo'], load: async () => (await import('./demo/demo.ts')).addDemo },
-  { names: ['lab'], load: async () => (await import('./lab/lab.ts')).addLab },
-  { names: ['cluster'], load: async () => (await import('./cluster/cluster.ts')).addCluster },
-  {
-    names: ['notifierstore'],
-    load: async () => (await import('./notifierstore/notifierstore.ts')).addNotifierstore,
+  'Use a log': {
+    add: async () => (await import('./client/add.ts')).add,
+    import: async () => (await import('./client/import.ts')).importFiles,
+    search: async () => (await import('./search/search.ts')).searchCommand,
+    verify: async () => (await import('./client/verify.ts')).verify,
+    client: async () => (await import('./client/client.ts')).clientCommand,
+    console: async () => (await import('./console/console.ts')).consoleCommand,
   },
-  {
-    names: ['completion'],
-    load: async () => (await import('./completion/completion.ts')).completionAdder(describeCommands),
+  'Audit and archive': {
+    audit: async () => (await import('./audit/audit.ts')).auditCommand,
+    archive: async () => (await import('./archive/archive.ts')).archiveCommand,
   },
-  { names: ['version'], load: async () => (await import('./version/version.ts')).addVersion },
-];
-
-/** The sections of the help and of the reference. */
-export const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  'Run a log': ['start', 'gateway', 'agent', 'store'],
-  'Use a log': ['add', 'import', 'search', 'verify', 'client', 'console'],
-  'Audit and archive': ['audit', 'archive'],
-  Administer: [
-    'status',
-    'key',
-    'token',
-    'rules',
-    'retention',
-    'erase',
-    'member',
-    'rebuild',
-    'recover',
-    'generate',
-  ],
-  'Learn and test': ['demo', 'lab', 'cluster', 'notifierstore'],
-  Other: ['completion', 'version'],
+  Administer: {
+    status: async () => (await import('./status/status.ts')).statusCommand,
+    key: async () => (await import('./key/key.ts')).keyCommand,
+    token: async () => (await import('./token/token.ts')).tokenCommand,
+    rules: async () => (await import('./rules/rules.ts')).rulesCommand,
+    retention: async () => (await import('./retention/retention.ts')).retentionCommand,
+    erase: async () => (await import('./erase/erase.ts')).eraseCommand,
+    member: async () => (await import('./member/member.ts')).memberCommand,
+    rebuild: async () => (await import('./rebuild/rebuild.ts')).rebuildCommand,
+    recover: async () => (await import('./recover/recover.ts')).recoverCommand,
+    generate: async () => (await import('./generate/generate.ts')).generateCommand,
+  },
+  'Learn and test': {
+    demo: async () => (await import('./demo/demo.ts')).demoCommand,
+    lab: async () => (await import('./lab/lab.ts')).labCommand,
+    cluster: async () => (await import('./cluster/cluster.ts')).clusterCommand,
+    notifierstore: async () => (await import('./notifierstore/notifierstore.ts')).notifierstoreCommand,
+  },
+  Other: {
+    completion: async () => (await import('./completion/completion.ts')).completionCommand(describeCommands),
+    version: async () => (await import('./version/version.ts')).versionCommand,
+  },
 };
 
-/** Loads sequentially, because Jest mishandles concurrent imports. */
-async function addModules(main: Argv, context: ProcessContext, wanted = modules): Promise<Argv> {
-  for (const { load } of wanted) (await load())(main, context);
-  return main;
+/** The named command, or else all, so that one can be suggested. */
+export async function loadCommands(name = ''): Promise<CommandNode[]> {
+  const loaders = new Map(Object.values(GROUPS).flatMap((group) => Object.entries(group)));
+  const commands: CommandNode[] = [];
+  // Sequentially, because Jest mishandles concurrent imports.
+  for (const [one, load] of loaders) if (one === name || !loaders.has(name)) commands.push(await load());
+  return commands;
 }
 
-export async function describeCommands(): Promise<readonly CommandInfo[]> {
-  const context = { ...createProcessContext(), hideArguments: () => undefined };
-  return readCommands(await addModules(createParser([]), context));
+export async function describeCommands(): Promise<CommandInfo[]> {
+  return (await loadCommands()).map((command) => describeCommand(command));
 }
 
 /** yargs cannot group commands. */
@@ -94,7 +72,9 @@ function formatHelp(commands: readonly CommandInfo[]): string {
   return [
     'qed <command>',
     'A tamper-evident audit log: signed snapshots, and proofs of membership, absence and growth.',
-    ...Object.entries(GROUPS).map(([title, names]) => [`${title}:`, ...names.map(describe)].join('\n')),
+    ...Object.entries(GROUPS).map(([title, group]) =>
+      [`${title}:`, ...Object.keys(group).map(describe)].join('\n'),
+    ),
     `Examples:
   qed demo                     explore a temporary log with generated events
   qed start                    run a log in ./qed-data, for this machine only
@@ -111,9 +91,7 @@ export async function run(args: readonly string[], printError = console.error): 
     return undefined;
   }
   const main = createParser(args).usage('$0 <command>').version(software).demandCommand(1);
-  const selected = modules.filter(({ names }) => names.includes(args[0] ?? ''));
-  // Suggesting a command needs all of them.
-  await addModules(main, createProcessContext(), selected.length === 0 ? modules : selected);
+  for (const command of await loadCommands(args[0])) addCommand(main, command, createProcessContext());
   try {
     const state = { hasRun: false };
     const flags = await main.middleware(() => void (state.hasRun = true)).parseAsync();

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createClient } from '../src/client/index-node.ts';
 import { createLogSigner } from '../src/crypto/signer.ts';
 import { skipBackoff } from '../testutils/fakes/skip-backoff.ts';
-import { runCommand, type RunOptions } from '../testutils/fixtures/run-client.ts';
+import { type RunOptions, runQed } from '../testutils/fixtures/run-client.ts';
 import { keyOfSeed, witness } from '../testutils/fixtures/signed-log.ts';
 import {
   API_KEY,
@@ -13,7 +13,7 @@ import {
   type MemoryServer,
 } from '../testutils/fixtures/memory-server.ts';
 import { flatten } from './cli/command-tree.ts';
-import { describeCommands, modules } from './main.ts';
+import { describeCommands } from './main.ts';
 
 const TRUST_FLAGS = ['trust', 'heads', 'max-age'];
 const OTHER_VKEY = createLogSigner('example.org/log', keyOfSeed(2)).vkey;
@@ -61,9 +61,8 @@ const OTHERS = /^(?:recover|gateway|agent|store|audit|archive|notifierstore)\b/;
 
 async function qed(log: MemoryServer, line: string, options: RunOptions = {}) {
   const args = line.replaceAll('$DIR', log.directory).replaceAll('$VKEY', log.vkey).split(/ +/);
-  const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
   const stdin = new TextEncoder().encode('add_log a b\n');
-  return runCommand(add, [...args, '-e', log.url, '-k', API_KEY], { stdin, ...options });
+  return runQed([...args, '-e', log.url, '-k', API_KEY], { stdin, ...options });
 }
 
 const commands = flatten(await describeCommands())

@@ -211,7 +211,7 @@ async function start(at: World, { path, trust = trustKey(log.trust.log) }: Optio
     alert: raise,
     readiness,
     registry,
-    setStatus: ignore,
+    addStatus: ignore,
     onUrls: ignore,
     listen: (...given: Parameters<Agent['listen']>) => (listeners = given),
   } as unknown as Agent;

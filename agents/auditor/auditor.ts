@@ -24,6 +24,7 @@ import { createProbe } from './membership-probes.ts';
 import { openReplayer, PRIVATE_CHECKS, type AuditScope, type Replayer } from './pass.ts';
 import { createListCheck } from './published-list.ts';
 import { createRateLimiter, type RateLimiter } from './rate-limiter.ts';
+import { Cleanup } from '../../src/base/cleanup.ts';
 
 export interface AuditorOptions extends AuditScope {
   /** Snapshot stores. */
@@ -85,7 +86,7 @@ interface Running {
 export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
   const { logger, trustResolver, conditions } = agent;
   const stop = new AbortController();
-  const closers: Closer[] = [];
+  const { defer, close } = new Cleanup();
   const failures: string[] = [];
   let running: Running | undefined;
   const metrics = registerMetrics(agent, () => running);
@@ -93,7 +94,7 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
     wrong: [...failures, ...conditions.open()],
     ...(running && statusOf(running, options)),
   });
-  agent.setStatus(status);
+  agent.addStatus(status);
   if (options.publicOnly) logger.warn(`running public checks only; not checked: ${PRIVATE_CHECKS}`);
   else if (options.skipsPayloads) logger.warn('not checked: payloads and the labels derived from them');
 
@@ -113,7 +114,7 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
   const begun = trustResolver.known
     .then(async (known) => {
       if (stop.signal.aborted) return;
-      running = await start(agent, options, known, { metrics, closers, onFatal });
+      running = await start(agent, options, known, { metrics, defer, onFatal });
       logger.info(`auditing ${known.verifier.name}, ${running.audit.size} events already verified`);
     })
     .catch(onFatal);
@@ -127,7 +128,7 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
       stop.abort();
       // Nothing is running while the log is not known.
       if (trustResolver.log !== undefined) await begun;
-      for (const close of closers.splice(0).reverse()) await close();
+      await close();
     },
   };
 }
@@ -151,12 +152,10 @@ async function approveCheckpoint(
   return 'later';
 }
 
-type Closer = () => Promise<void>;
-
 interface AuditorContext {
   readonly metrics: Metrics;
   /** Called in reverse order, also after a failed start. */
-  readonly closers: Closer[];
+  readonly defer: Cleanup['defer'];
   readonly onFatal: (error: unknown) => void;
 }
 
@@ -169,7 +168,7 @@ async function start(
   const { verifier: log, trust } = known;
   const { primitives, conditions, readiness, transport, logger } = agent;
   const { now = () => performance.now(), wallClock = Date.now, pollMs = POLL_MS } = options;
-  const { metrics, closers, onFatal } = context;
+  const { metrics, defer, onFatal } = context;
   // First, so that a rewrite below the cut of a recovery is not reported as a mere loss.
   const replayer = await openReplayer({
     ...options,
@@ -178,20 +177,20 @@ async function start(
     now: Date.now,
     onEvent: (event) => logger.info(describe(event)),
   });
-  closers.push(replayer.close);
+  defer(replayer.close);
   let onVerified = (): void => undefined;
   const follower = await followLog(agent, known, {
     now,
     timing: { everyMs: pollMs },
     onVerified: () => onVerified(),
   });
-  closers.push(follower.close);
+  defer(follower.close);
 
   const [{ tracker, recheck }, { replica }] = [follower, replayer];
   const client = createLogClient(agent.source, Date.now);
   const shared = { log, primitives, conditions, readiness, raise: agent.alert, now, client, replica };
   const checks = createChecks({ ...shared, onFatal });
-  closers.push(checks.close);
+  defer(checks.close);
   const { signal } = checks;
   const limiter = createRateLimiter({
     widthMax: CONCURRENCY_MAX,
@@ -256,7 +255,7 @@ async function start(
       hasRoom: () => tracker.hasRoom(),
     }),
   );
-  closers.push(...stores.map(({ close }) => close));
+  for (const store of stores) defer(store.close);
 
   /** Unset until the first heartbeat, because a log may have no gossip. */
   let heartbeat: { readonly size: number; readonly at: number } | undefined;

@@ -232,7 +232,7 @@ async function agentOf(at: World): Promise<Agent> {
     },
     onUrls: () => undefined,
     health: () => 'ready',
-    setStatus: () => undefined,
+    addStatus: () => undefined,
     close: () => state.close(),
   };
 }

@@ -55,6 +55,8 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
   const timing = { ...monitorTiming, ...options.timing };
   let parts: MonitorComponents | undefined;
   registerMetrics(registry, () => parts);
+  const status = () => (parts ? statusOf(parts) : {});
+  agent.addStatus(status);
 
   const close = await startRole(agent, 'monitor', async (log) => {
     const shared = { ...agent, ...timing, log: log.verifier, raise: agent.alert, now, jitter };
@@ -96,7 +98,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
     head: () => parts?.tracker.head,
     knownSize: () => parts?.tracker.knownSize() ?? 0,
     observe: (checkpoint) => parts?.observe(checkpoint),
-    status: () => (parts ? statusOf(parts) : {}),
+    status,
     close,
   };
 }

@@ -91,7 +91,7 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
     };
   });
 
-  agent.setStatus(() => statusOf(journal, workers, servers, ingester));
+  agent.addStatus(() => statusOf(journal, workers, servers, ingester));
   return {
     async close() {
       await stop();

@@ -22,7 +22,7 @@ import { openAgent, type Agent, type AgentOptions } from './agent.ts';
 import { type AlertInput } from './alerts/alerts.ts';
 import { openEvidence } from './alerts/evidence-files.ts';
 import { serveStore } from '../store/serve.ts';
-import { addAgent } from '../../cmd/agent/agent.ts';
+import { agentCommand } from '../../cmd/agent/agent.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { trustKey } from '../../src/verify/trust.ts';
 import { trackReadiness } from './readiness.ts';
@@ -171,7 +171,7 @@ it('names a sink that has received nothing, and stays reachable', async () => {
     unmet: [{ check: `sink ${stub.url}`, state: 'missing', passedSecondsAgo: null }],
   });
   agent.readiness.declare('replay', 1_000).pass(90_000);
-  const { out } = await runCommand(addAgent, ['agent', 'status', '--agent-endpoint', agent.metricsAddr]);
+  const { out } = await runCommand(agentCommand, ['agent', 'status', '--agent-endpoint', agent.metricsAddr]);
   expect(out).toContain(`missing   sink ${stub.url}: has not succeeded yet`);
   expect(out).toMatch(/overdue +replay: last succeeded \d+ s ago/);
   expect((await fetch(`http://${agent.metricsAddr}/readyz`)).status).toBe(200);
@@ -262,7 +262,7 @@ async function listener(directory: string): Promise<void> {
   const health = async ({ metricsAddr }: Agent): Promise<number> =>
     (await fetch(`http://${metricsAddr}/healthcheck`)).status;
   const exitCode = async ({ metricsAddr }: Agent): Promise<number> =>
-    (await runCommand(addAgent, ['agent', 'status', '--agent-endpoint', metricsAddr])).exitCode;
+    (await runCommand(agentCommand, ['agent', 'status', '--agent-endpoint', metricsAddr])).exitCode;
 
   const unknowing = await agentOf({});
   expect([await health(unknowing), await exitCode(unknowing)]).toEqual([503, 2]);

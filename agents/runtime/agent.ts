@@ -41,6 +41,7 @@ import { gauge, gauges, counters } from '../../src/base/metrics.ts';
 import { openAgentIdentity, type AgentIdentity } from './identity.ts';
 import { openTrustResolver, watchVkey, type TrustedLog, type TrustResolver } from './log/resolve-trust.ts';
 import { createSnapshotSource, gossipAddressOf, type SnapshotSource } from './log/snapshot-source.ts';
+import { Cleanup } from '../../src/base/cleanup.ts';
 
 export interface AgentOptions {
   readonly role: 'publisher' | 'auditor' | 'monitor';
@@ -99,7 +100,7 @@ export interface Agent {
   readonly onUrls: (listener: () => void) => void;
   readonly health: () => Health;
   /** Adds the role's own fields to GET /status. */
-  readonly setStatus: (getStatus: () => Readonly<Record<string, unknown>>) => void;
+  readonly addStatus: (getStatus: () => Readonly<Record<string, unknown>>) => void;
   readonly close: () => Promise<void>;
 }
 
@@ -112,32 +113,26 @@ const DEGRADED_KINDS: readonly AlertKind[] = ['inconsistent', 'stale', 'outage']
 
 /** Opens an agent. If one part cannot be opened, those opened before it are closed again. */
 export async function openAgent(options: AgentOptions): Promise<Agent> {
-  const opened: (() => Promise<void> | void)[] = [];
-  async function close(): Promise<void> {
-    for (const closePart of opened.splice(0).reverse()) await closePart();
-  }
+  const { defer, close } = new Cleanup();
   try {
-    return { ...(await composeAgent(options, (part) => void opened.push(part))), close };
+    return { ...(await composeAgent(options, defer)), close };
   } catch (error) {
     await close();
     throw error;
   }
 }
 
-async function composeAgent(
-  options: AgentOptions,
-  closeLater: (close: () => Promise<void> | void) => void,
-): Promise<Omit<Agent, 'close'>> {
+async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Promise<Omit<Agent, 'close'>> {
   const { name, role, logger } = options;
   let onWriteFailed: ((error: unknown) => void) | undefined;
   const state = watchWrites(await openState(options), (error) => onWriteFailed?.(error));
-  closeLater(() => state.close());
+  defer(() => state.close());
   const identity = openAgentIdentity(options.identityPath, name, options.passphrase);
   const registry = new Registry();
   registerProcessMetrics(registry);
   const ca = options.ca === undefined ? undefined : [options.ca, ...rootCertificates].join('\n');
   const { transport, close: closeTransport } = nodeTransport({ ca });
-  closeLater(closeTransport);
+  defer(closeTransport);
   const clock = { now: Date.now, jitter: Math.random };
   const source = createSnapshotSource({
     ...clock,
@@ -155,7 +150,7 @@ async function composeAgent(
       logger.warn(`no --trust was given: the vkey ${how} is trusted from now on: ${vkey}`),
   });
   const evidence = openEvidence(options.statePath);
-  closeLater(evidence.flush);
+  defer(evidence.flush);
   const alerts = await openAlerts({
     ...clock,
     store: state,
@@ -170,13 +165,13 @@ async function composeAgent(
     onRaised: (alert) => raised(alert, evidence, logger),
     onFailure: (url, error) => logger.warn({ err: error }, `cannot deliver an alert to ${url}; retrying`),
   });
-  closeLater(alerts.close);
+  defer(alerts.close);
   onWriteFailed = (error) => {
     onWriteFailed = undefined;
     const message = `cannot write the state; repair the disk and restart: ${reasonOf(error)}`;
     alerts.raise({ kind: 'outage', subject: 'state', message });
   };
-  closeLater(() => void (onWriteFailed = undefined));
+  defer(() => void (onWriteFailed = undefined));
   const conditions = watchConditions({
     raise: alerts.raise,
     clear(kind, subject) {
@@ -187,13 +182,13 @@ async function composeAgent(
   });
   const { bind } = options;
   const gossip = await openGossip({ ...bind, ...bind.address, privateKey: identity.privateKey });
-  closeLater(gossip.close);
+  defer(gossip.close);
   registerGossipMetrics(registry, gossip);
   registerAgentMetrics(registry, alerts, evidence);
   const urlListeners: (() => void)[] = [];
   const members = joinMembers({ options, gossip, source, trustResolver, conditions, urlListeners });
-  closeLater(members.close);
-  let roleStatus: () => Readonly<Record<string, unknown>> = () => ({});
+  defer(members.close);
+  const statusParts: (() => object)[] = [];
   const readiness = trackReadiness(() => performance.now());
   function watch(): void {
     evidence.flush();
@@ -206,7 +201,7 @@ async function composeAgent(
       UNKNOWN_MS,
     );
   }
-  closeLater(repeat(WATCH_MS, () => Promise.resolve().then(watch)));
+  defer(repeat(WATCH_MS, () => Promise.resolve().then(watch)));
   function health(): Health {
     if (evidence.tampering().length > 0) return 'tampering';
     const isChecking =
@@ -218,7 +213,7 @@ async function composeAgent(
     health: health(),
     unmet: readiness.unmet(),
     tampering: evidence.tampering(),
-    ...roleStatus(),
+    ...Object.fromEntries(statusParts.flatMap((part) => Object.entries(part()))),
   });
   const app = await buildMetricsServer(
     {
@@ -229,7 +224,7 @@ async function composeAgent(
     registry,
     { status, health, unmet: readiness.unmet },
   );
-  closeLater(() => app.close());
+  defer(() => app.close());
   const metricsAddr = formatAddress(await listen(app, options.metrics));
   const gossipAddr = formatAddress({ host: bind.address.host, port: portOf(gossip) });
   logger.info(
@@ -266,16 +261,14 @@ async function composeAgent(
           receive(received);
         },
       });
-      closeLater(subscribeHeads(gossip, { trust: { log: log.verifier }, primitives, receive: receiveHead }));
+      defer(subscribeHeads(gossip, { trust: { log: log.verifier }, primitives, receive: receiveHead }));
       members.announce();
-      closeLater(snapshots.close);
+      defer(snapshots.close);
       return snapshots;
     },
     onUrls: (listener) => void urlListeners.push(listener),
     health,
-    setStatus(getStatus) {
-      roleStatus = getStatus;
-    },
+    addStatus: (getStatus) => void statusParts.push(getStatus),
   };
 }
 

@@ -16,35 +16,16 @@ import { counter, gauge } from '../../src/base/metrics.ts';
 import { openWitness, type WitnessOptions, type Witness, type WitnessResponse } from './witness.ts';
 import { bytesOf } from '../../src/http/request-body.ts';
 
-export interface ServeWitnessOptions extends Pick<
-  WitnessOptions,
-  'approve' | 'onSigned' | 'head' | 'knownSize'
-> {
+export interface ServeWitnessOptions {
   /** The state of the agent must be on disk. */
-  readonly agent: Pick<
-    Agent,
-    | 'identity'
-    | 'trustResolver'
-    | 'state'
-    | 'primitives'
-    | 'registry'
-    | 'logger'
-    | 'alert'
-    | 'source'
-    | 'conditions'
-  >;
-  /** True if `approve` accepts only checkpoints that the agent has replayed. */
-  readonly replays?: boolean;
+  readonly agent: Agent;
+  /** A role with `approve` accepts only checkpoints that it has replayed. */
+  readonly role: Pick<WitnessOptions, 'approve' | 'head' | 'knownSize'> & {
+    readonly observe: WitnessOptions['onSigned'];
+  };
   readonly wanted: ListenConfig;
   /** The name in its vkey. The default is the name of the agent's key. */
   readonly name?: string | undefined;
-  readonly now: () => number;
-}
-
-export interface ServedWitness {
-  /** The witness's part of the agent's status. */
-  readonly status: () => Readonly<Record<string, unknown>>;
-  readonly close: () => Promise<void>;
 }
 
 /** Enough for a checkpoint of 16 KB with a proof of 63 lines. */
@@ -54,11 +35,13 @@ const CHECK_MS = 2_000;
 const RECORD_MS = 250;
 const TEXT = 'text/plain; charset=utf-8';
 
-export async function serveWitness(options: ServeWitnessOptions): Promise<ServedWitness> {
+export async function serveWitness(options: ServeWitnessOptions) {
   const { identity, trustResolver, state, primitives, registry, logger, source, conditions } = options.agent;
   const cosigner = createCosigner(options.name ?? identity.verifier.name, identity.privateKey);
   const parts: WitnessOptions = {
-    ...options,
+    ...options.role,
+    onSigned: options.role.observe,
+    now: Date.now,
     log: () => trustResolver.log?.verifier,
     onConflict(evidence, version) {
       const { log } = trustResolver;
@@ -73,16 +56,17 @@ export async function serveWitness(options: ServeWitnessOptions): Promise<Served
   const app = await buildWitness(options.agent, witness, cosigner.vkey, (status) =>
     responses.inc({ status }),
   );
-  const address = formatAddress(await listenOrClose(app, options.wanted));
+  const address = formatAddress(await listen(app, options.wanted));
   logger.info(`witness at http://${address}, its vkey is ${cosigner.vkey}`);
   const client = createLogClient(source, Date.now);
-  const check = options.replays
+  const check = options.role.approve
     ? undefined
     : createCosignedCheck({ ...parts, latest: witness.latest, client, conditions });
   const stopCheck = check && repeat(CHECK_MS, check);
   const recording = setInterval(witness.recordHead, RECORD_MS).unref();
+  options.agent.addStatus(() => ({ witness: { vkey: cosigner.vkey, address, size: witness.size() } }));
   return {
-    status: () => ({ witness: { vkey: cosigner.vkey, address, size: witness.size() } }),
+    address,
     async close() {
       clearInterval(recording);
       await Promise.all([app.close(), stopCheck?.()]);
@@ -130,15 +114,6 @@ function formatResponse(response: WitnessResponse): { readonly type: string; rea
   if ('lines' in response) return { type: TEXT, body: response.lines };
   if ('size' in response) return { type: 'text/x.tlog.size', body: `${response.size}\n` };
   return { type: TEXT, body: `${response.why}\n` };
-}
-
-async function listenOrClose(app: App, wanted: ListenConfig) {
-  try {
-    return await listen(app, wanted);
-  } catch (error) {
-    await app.close();
-    throw error;
-  }
 }
 
 function registerMetrics(registry: Registry, witness: Witness) {

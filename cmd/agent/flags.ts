@@ -1,18 +1,17 @@
 // Flags common to all agents. --alertsUrls may precede or follow the agent name.
 import { type InferredOptionTypes } from 'yargs';
-import type { Agent, AgentOptions } from '../../agents/runtime/agent.ts';
+import type { AgentOptions } from '../../agents/runtime/agent.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
-import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
-import { readCount, readText, readUrls, splitList, usage } from '../cli/flags.ts';
+import { createLogger, restrictNewFiles, logOption, readListenAddress } from '../cli/daemon.ts';
+import { readCount, readUrls, splitList, usage, listOption, readCa } from '../cli/flags.ts';
 import { software } from '../version/version.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
-
-const list = { type: 'string', array: true, nargs: 1 } as const;
+import { type ProcessContext } from '../cli/process-context.ts';
 
 export const alertsOption = {
   alertsUrls: {
-    ...list,
+    ...listOption,
     describe: 'Alert destinations, comma-separated: stores or webhooks (a URL with a path)',
   },
 } as const;
@@ -26,7 +25,7 @@ export function agentOptions(port: number) {
       describe: 'Gossip listen address',
       defaultDescription: `127.0.0.1:${port}, or a free port`,
     },
-    join: { ...list, describe: 'Gossip members to join, comma-separated: host:port or multiaddr' },
+    join: { ...listOption, describe: 'Gossip members to join, comma-separated: host:port or multiaddr' },
     node: { type: 'string', describe: 'Display name of the agent' },
     'api-key': { alias: 'k', type: 'string', describe: 'API key of the log; prefer QED_API_KEY' },
     'store-key': {
@@ -54,7 +53,7 @@ export function agentOptions(port: number) {
 }
 
 export const pubUrlsOption = (describe: string) =>
-  ({ pubUrls: { ...list, alias: 'pub-urls', describe } }) as const;
+  ({ pubUrls: { ...listOption, alias: 'pub-urls', describe } }) as const;
 
 /** In memory, a snapshot takes about three kilobytes. */
 const KEEP_IN_MEMORY = 10_000;
@@ -82,10 +81,10 @@ export function readReceivers(given: AgentFlags['alertsUrls']): readonly string[
 }
 
 export const qedUrlsOption = {
-  qedUrls: { ...list, alias: 'qed-urls', describe: 'Nodes of the log, comma-separated' },
+  qedUrls: { ...listOption, alias: 'qed-urls', describe: 'Nodes of the log, comma-separated' },
 } as const;
 
-export const endpointsOption = (describe: string) => ({ endpoints: { ...list, describe } }) as const;
+export const endpointsOption = (describe: string) => ({ endpoints: { ...listOption, describe } }) as const;
 
 export type AgentFlags = InferredOptionTypes<ReturnType<typeof agentOptions>>;
 
@@ -95,18 +94,10 @@ export interface RoleOptions {
   readonly qedUrls: readonly string[];
 }
 
-export interface Role {
-  readonly close: () => Promise<void>;
-}
-
-/** Runs an agent until shutdown. `start` starts its role. */
-export async function runAgent(
-  flags: AgentFlags,
-  options: RoleOptions,
-  start: (agent: Agent) => Promise<Role>,
-): Promise<void> {
+/** Opens the runtime of an agent until the command ends. */
+export async function startAgent(flags: AgentFlags, options: RoleOptions, context: ProcessContext) {
   const { role, port, qedUrls } = options;
-  hardenProcess(`qed agent ${role}`);
+  restrictNewFiles();
   const name = flags.node ?? `${role}0`;
   const bind = readListenAddress('--bind', flags.bind, port, { allowPortFallback: true });
   const metricsPort = bind.address.port + 10_000;
@@ -134,7 +125,7 @@ export async function runAgent(
     qedUrls,
     apiKey: flags['api-key'],
     storeKey: flags['store-key'],
-    ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
+    ca: readCa(flags['tls-ca']),
     trust: flags.trust === undefined ? undefined : readTrust(flags.trust),
     alertsUrls: readReceivers(flags.alertsUrls),
     statePath: state,
@@ -143,11 +134,6 @@ export async function runAgent(
     logger: createLogger(flags.log),
     software,
   });
-  try {
-    const running = await start(agent);
-    await waitForShutdown();
-    await running.close();
-  } finally {
-    await agent.close();
-  }
+  context.defer(agent.close);
+  return agent;
 }

@@ -1,10 +1,10 @@
 // qed agent monitor: checks the log for forks, outages, stalls and publication lag, and checks that
 // snapshot stores serve what it published.
-import { type Argv, type InferredOptionTypes } from 'yargs';
 import { readSeconds, readUrls } from '../cli/flags.ts';
-import { withSettings } from '../cli/settings.ts';
-import { agentOptions, endpointsOption, keepOption, pubUrlsOption, readKeep, runAgent } from './flags.ts';
-import { checkWitnessFlags, withWitness, witnessOptions } from './witness-flags.ts';
+import { agentOptions, endpointsOption, keepOption, pubUrlsOption, readKeep, startAgent } from './flags.ts';
+import { checkWitnessFlags, startWitness, witnessOptions } from './witness-flags.ts';
+import { type Command } from '../cli/command.ts';
+import { waitForShutdown } from '../cli/daemon.ts';
 
 const PORT = 8200;
 const MIN_S = 0.01;
@@ -33,33 +33,30 @@ const options = {
   ...witnessOptions,
 } as const;
 
-function build(command: Argv) {
-  return withSettings(command, options)
-    .example(
+export const monitorCommand: Command<typeof options> = {
+  command: 'monitor',
+  describe: 'Monitor the log and raise alerts',
+  options,
+  examples: [
+    [
       '$0 agent monitor --endpoints http://127.0.0.1:8800 --pubUrls http://127.0.0.1:8888 --state ./monitor',
       'the log and a snapshot store',
-    )
-    .epilogue('Evidence of tampering is kept in <state>/evidence; check it with qed verify.');
-}
-
-export function addMonitor(agent: Argv): Argv {
-  return agent.command('monitor', 'Monitor the log and raise alerts', build, run);
-}
-
-type Flags = InferredOptionTypes<typeof options>;
-
-async function run(flags: Flags): Promise<void> {
-  const { startMonitor } = await import('../../agents/monitor/monitor.ts');
-  const endpoints = readUrls(flags.endpoints, '--endpoints');
-  const stores = readUrls(flags.pubUrls, '--pubUrls');
-  const timing = {
-    everyMs: readSeconds(flags.every, '--every', MIN_S),
-    maxAgeMs: readSeconds(flags['max-age'], '--max-age', MIN_S),
-    maxLagMs: readSeconds(flags['max-lag'], '--max-lag', MIN_S),
-    maxOutageMs: readSeconds(flags['max-outage'], '--max-outage', MIN_S),
-  };
-  checkWitnessFlags(flags);
-  return runAgent(flags, { role: 'monitor', port: PORT, qedUrls: endpoints }, async (agent) => {
+    ],
+  ],
+  epilogue: 'Evidence of tampering is kept in <state>/evidence; check it with qed verify.',
+  hasVerdict: false,
+  async run(flags, context) {
+    const { startMonitor } = await import('../../agents/monitor/monitor.ts');
+    const endpoints = readUrls(flags.endpoints, '--endpoints');
+    const stores = readUrls(flags.pubUrls, '--pubUrls');
+    const timing = {
+      everyMs: readSeconds(flags.every, '--every', MIN_S),
+      maxAgeMs: readSeconds(flags['max-age'], '--max-age', MIN_S),
+      maxLagMs: readSeconds(flags['max-lag'], '--max-lag', MIN_S),
+      maxOutageMs: readSeconds(flags['max-outage'], '--max-outage', MIN_S),
+    };
+    checkWitnessFlags(flags);
+    const agent = await startAgent(flags, { role: 'monitor', port: PORT, qedUrls: endpoints }, context);
     const monitor = await startMonitor(agent, {
       endpoints,
       stores,
@@ -69,7 +66,8 @@ async function run(flags: Flags): Promise<void> {
       now: Date.now,
       jitter: Math.random,
     });
-    const { observe: onSigned, knownSize } = monitor;
-    return withWitness(monitor, flags, agent, { onSigned, knownSize });
-  });
-}
+    context.defer(monitor.close);
+    await startWitness(monitor, flags, agent, context);
+    await waitForShutdown();
+  },
+};

@@ -1,13 +1,11 @@
 // qed agent status: shows what agents have verified, and how far behind they are. The exit code is
 // that of the worst agent.
-import { type Argv } from 'yargs';
 import { fieldOf, itemsOf } from '../../src/base/json.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
-import { readUrls } from '../cli/flags.ts';
-import { withSettings } from '../cli/settings.ts';
-import { type ProcessContext } from '../cli/process-context.ts';
+import { readUrls, listOption } from '../cli/flags.ts';
+import { type Command } from '../cli/command.ts';
 
 /** Default metrics addresses of the auditor, monitor and publisher. */
 const DEFAULT_ENDPOINTS = ['127.0.0.1:18100', '127.0.0.1:18200', '127.0.0.1:18300'];
@@ -15,28 +13,22 @@ const REQUEST_TIMEOUT_MS = 3_000;
 
 const options = {
   'agent-endpoint': {
-    type: 'string',
-    array: true,
-    nargs: 1,
+    ...listOption,
     describe: 'Metrics addresses of agents, comma-separated',
     defaultDescription: `${DEFAULT_ENDPOINTS.join(', ')}, if listening`,
   },
   json: { type: 'boolean', describe: 'Print the full status as JSON' },
 } as const;
 
-function build(command: Argv) {
-  return withSettings(command, options)
-    .example('$0 agent status', 'show local agents')
-    .epilogue(
-      [
-        'Exit codes: 0 verified; 1 tampering proven (until the evidence file is moved to <state>/evidence/acknowledged);',
-        '2 an agent is unreachable, a check is incomplete, or a check failed without conclusive evidence.',
-      ].join('\n'),
-    );
-}
-
-export function addStatus(agent: Argv, context: ProcessContext): Argv {
-  return agent.command('status', 'Show the verification progress and lag of agents', build, async (flags) => {
+export const status: Command<typeof options> = {
+  command: 'status',
+  describe: 'Show the verification progress and lag of agents',
+  options,
+  examples: [['$0 agent status', 'show local agents']],
+  epilogue:
+    'Exit codes: 0 verified; 1 tampering proven (until the evidence file is moved to <state>/evidence/acknowledged); ' +
+    '2 an agent is unreachable, a check is incomplete, or a check failed without conclusive evidence.',
+  async run(flags, context) {
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');
     const urls = given.length > 0 ? given : readUrls(DEFAULT_ENDPOINTS, '--agent-endpoint');
     const { httpRequest } = await import('../../src/base/http-client.ts');
@@ -60,8 +52,8 @@ export function addStatus(agent: Argv, context: ProcessContext): Argv {
         `cannot reach an agent at ${DEFAULT_ENDPOINTS.join(', ')}; specify one with --agent-endpoint`,
       );
     context.exit(exitCodeOf(found));
-  });
-}
+  },
+};
 
 /** Proven tampering takes precedence over incomplete checks. */
 function exitCodeOf(found: readonly string[]): number {

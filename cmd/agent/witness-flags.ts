@@ -4,7 +4,7 @@ import type { Agent } from '../../agents/runtime/agent.ts';
 import type { ServeWitnessOptions } from '../../agents/witness/serve.ts';
 import { readListenAddress } from '../cli/daemon.ts';
 import { usage } from '../cli/flags.ts';
-import { type Role } from './flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
 
 export const witnessOptions = {
   'witness-addr': {
@@ -33,30 +33,15 @@ export function checkWitnessFlags(flags: WitnessFlags): void {
 }
 
 /** Adds a witness to the agent's role if --witness-addr is set. */
-export async function withWitness(
-  role: Role &
-    Pick<ServeWitnessOptions, 'head'> & { readonly status: () => Readonly<Record<string, unknown>> },
+export async function startWitness(
+  role: ServeWitnessOptions['role'],
   flags: WitnessFlags,
   agent: Agent,
-  options: Pick<ServeWitnessOptions, 'approve' | 'onSigned' | 'replays' | 'knownSize'>,
-): Promise<Role> {
-  agent.setStatus(role.status);
-  if (flags['witness-addr'] === undefined) return role;
+  context: ProcessContext,
+): Promise<void> {
+  if (flags['witness-addr'] === undefined) return;
   const { serveWitness } = await import('../../agents/witness/serve.ts');
   const wanted = readListenAddress('--witness-addr', flags['witness-addr'], 0);
-  const witness = await serveWitness({
-    ...options,
-    agent,
-    head: role.head,
-    wanted,
-    name: flags['witness-name'],
-    now: Date.now,
-  });
-  agent.setStatus(() => ({ ...role.status(), ...witness.status() }));
-  return {
-    async close() {
-      await witness.close();
-      await role.close();
-    },
-  };
+  const witness = await serveWitness({ agent, role, wanted, name: flags['witness-name'] });
+  context.defer(() => witness.close());
 }

@@ -7,7 +7,6 @@ import { openArchivedLog, type ArchivedLog } from '../../src/recovery/archived-l
 import { consoleRoutes, readConsole } from '../../src/server/console-routes.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { openProgressBar } from '../cli/progress-bar.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
 import { software } from '../version/version.ts';
 
@@ -25,41 +24,29 @@ interface ArchiveServer {
   readonly scratch: string;
 }
 
-/** Closes `files`. Events are served only with a key. */
-export async function withArchiveServer(
-  options: Options,
-  context: ProcessContext,
-  work: (server: ArchiveServer) => Promise<void>,
-): Promise<void> {
+/** Runs until the command ends. Events are served only with a key. */
+export async function startArchiveServer(options: Options, context: ProcessContext): Promise<ArchiveServer> {
   const { files, trust, listener, eventKeys, logger } = options;
-  const directory = temporaryDirectory('qed-archive-');
+  const scratch = temporaryDirectory('qed-archive-', context);
   const app = await buildMirror({ files, logger, eventKeys });
-  const bar = await openProgressBar(context, 'events');
   let archived: ArchivedLog | undefined;
-  try {
-    const { key: log } = await readHead(files, trust, 'saved');
-    const scratch = directory.create();
-    if (eventKeys.length > 0) {
-      archived = await openArchivedLog({
-        files,
-        log,
-        software,
-        path: join(scratch, 'data'),
-        now: context.now,
-        onProgress: ({ events, of }) => bar.update(events, of),
-      }).finally(bar.stop);
-      archived.addRoutes(app, () => ({ keys: eventKeys }));
-      consoleRoutes(app, readConsole() ?? new Map());
-    }
-    const address = await listen(app, listener);
-    const url = `http://${formatAddress({ ...address, host: reachableHost(address, ownHost()) })}`;
-    await work({ url, scratch, extent: archived && extentOf(archived) });
-  } finally {
-    await app.close();
-    await archived?.close();
-    await files.close();
-    directory.remove();
+  context.defer(() => app.close().finally(() => archived?.close()));
+  const { key: log } = await readHead(files, trust, 'saved');
+  if (eventKeys.length > 0) {
+    archived = await openArchivedLog({
+      files,
+      log,
+      software,
+      path: join(scratch, 'data'),
+      now: context.now,
+      onProgress: ({ events, of }) => context.progress(events, of),
+    });
+    archived.addRoutes(app, () => ({ keys: eventKeys }));
+    consoleRoutes(app, readConsole() ?? new Map());
   }
+  const address = await listen(app, listener);
+  const url = `http://${formatAddress({ ...address, host: reachableHost(address, ownHost()) })}`;
+  return { url, scratch, extent: archived && extentOf(archived) };
 }
 
 function extentOf({ snapshot: { version, time } }: ArchivedLog): string {

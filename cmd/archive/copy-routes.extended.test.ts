@@ -10,8 +10,8 @@ import { add, withTestCluster, type TestCluster } from '../../testutils/fixtures
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { filesContaining } from '../../testutils/fixtures/files-containing.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { addArchive } from './archive.ts';
-import { addAudit } from '../audit/audit.ts';
+import { archiveCommand } from './archive.ts';
+import { auditCommand } from '../audit/audit.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
 
 const KEY = '-k key-of-the-operator';
@@ -32,7 +32,7 @@ async function startLog({ path, start }: TestCluster, storeEvents = true) {
   /** In the command line, `~` is the test's directory. */
   const text = (line: string) =>
     runCommand(
-      (main, context) => [addArchive, addAudit].reduce((argv, one) => one(argv, context), main),
+      [archiveCommand, auditCommand],
       [
         ...line.split(' ').map((word) => word.replace('~', path)),
         ...(line.includes('--trust') ? [] : ['--vkey', server.node.identity.signer.vkey]),

@@ -2,7 +2,6 @@
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { type CheckResult } from '../../src/base/verdict.ts';
 import { type Command } from '../cli/command.ts';
-import { openProgressBar } from '../cli/progress-bar.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { openStoreAt } from './locations.ts';
 import { printVerdict } from './print-verdict.ts';
@@ -18,37 +17,27 @@ export const copyCommand: Command<typeof options> = {
   command: 'copy',
   describe: 'Create or update a verified backup of an archive',
   options,
-  positional: (command) =>
-    command.epilogue(
-      'Copies and verifies what has changed. The backup loses a payload only through a logged erasure or expiry.\n\n' +
-        'Exit codes: 0 copied, 1 rejected, 2 incomplete, 64 usage error.',
-    ),
+  epilogue:
+    'Copies and verifies what has changed. The backup loses a payload only through a logged erasure or expiry.\n\n' +
+    'Exit codes: 0 copied, 1 rejected, 2 incomplete, 64 usage error.',
   examples: [['$0 archive copy --from s3://audit/log --to /mnt/backup --trust log.pub', 'run periodically']],
   async run(flags, context) {
     const trust = readTrust(flags.trust);
     const { copyArchive } = await import('../../src/archive/copy/copy-archive.ts');
     const [from, to] = [await openStoreAt(flags.from, '--from'), await openStoreAt(flags.to, '--to')];
-    const bar = await openProgressBar(context, 'events');
-    try {
-      const result = await copyArchive({ from, to, trust, now: context.now, onProgress: bar.update });
-      bar.stop();
-      const { copied, deleted, locked } = result.objects;
-      const skipped = result.skipped.map((name): CheckResult => ({
-        name: 'checkpoints',
-        status: 'incomplete',
-        message: `${name} of ${from.name} is corrupt and was not copied.`,
-      }));
-      printVerdict(context, flags.json, copyVerdict(result, 'payloads', skipped), {
-        json: { archive: to.name, ...result },
-        heading: `${to.name} holds ${result.size} events of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
-        footer:
-          locked > 0
-            ? [`Object Lock retains ${locked} replaced objects, which may hold erased payloads.`]
-            : [],
-      });
-    } finally {
-      bar.stop();
-      await Promise.all([from.close(), to.close()]);
-    }
+    context.defer(() => Promise.all([from.close(), to.close()]));
+    const result = await copyArchive({ from, to, trust, now: context.now, onProgress: context.progress });
+    const { copied, deleted, locked } = result.objects;
+    const skipped = result.skipped.map((name): CheckResult => ({
+      name: 'checkpoints',
+      status: 'incomplete',
+      message: `${name} of ${from.name} is corrupt and was not copied.`,
+    }));
+    printVerdict(context, flags.json, copyVerdict(result, 'payloads', skipped), {
+      json: { archive: to.name, ...result },
+      heading: `${to.name} holds ${result.size} events of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
+      footer:
+        locked > 0 ? [`Object Lock retains ${locked} replaced objects, which may hold erased payloads.`] : [],
+    });
   },
 };

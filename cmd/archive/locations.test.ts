@@ -1,14 +1,17 @@
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { secret } from '../../testutils/fixtures/replay-inputs.ts';
-import { addAudit } from '../audit/audit.ts';
+import { auditCommand } from '../audit/audit.ts';
 import { openFiles, openStoreAt } from './locations.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
 
 it.each(['gs://bucket/log', 'S3://bucket/log', 's3:/bucket/log', ' s3://bucket', 'file:///mnt', 'nas:/log'])(
   'does not take "%s" for a local directory',
   async (target) => {
     for (const open of [openStoreAt, openFiles])
-      await expect(open(target, '--to', {})).rejects.toMatchObject({ code: 'option-malformed' });
+      await expect(open(target, '--to', {}, {} as ProcessContext)).rejects.toMatchObject({
+        code: 'option-malformed',
+      });
   },
 );
 
@@ -21,7 +24,7 @@ it.each(['./gs://bucket', '/mnt/nas:/log', 'log-2026-01-01T10:00/a'])(
 
 it.each(['--compare', '--state-dir'])('rejects an audit with an empty %s', async (flag) => {
   const { vkey } = signedLog([secret]).signer;
-  const { err, exitCode } = await runCommand(addAudit, ['audit', 'missing', '--vkey', vkey, flag, '']);
+  const { err, exitCode } = await runCommand(auditCommand, ['audit', 'missing', '--vkey', vkey, flag, '']);
   expect(err).toContain(`${flag} is empty`);
   expect(exitCode).toBe(64);
 });

@@ -1,7 +1,7 @@
 // Opens a log location: a directory, s3://bucket/prefix, or the URL of a node or mirror.
 import type { Files } from '../../src/storage/archive-files.ts';
 import type { ObjectStore } from '../../src/archive/store/object-store.ts';
-import { readCa, readUrls, splitList, usage } from '../cli/flags.ts';
+import { readCa, readUrls, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 
 export const locationOptions = {
@@ -28,26 +28,28 @@ export interface LocationFlags {
 
 export const isUrl = (target: string): boolean => /^https?:\/\//i.test(target);
 
-/** Opens a location read-only. Comma-separated URLs are nodes of the same log. */
+/** Opens a location read-only until the command ends. Comma-separated URLs are nodes of one log. */
 export async function openFiles(
   target: string,
   flag: string,
   flags: LocationFlags,
-  network?: ProcessContext['network'],
+  { network, defer }: ProcessContext,
 ): Promise<Files> {
   if (!isUrl(target)) {
     const { archiveFiles } = await import('../../src/archive/open-archive.ts');
-    return archiveFiles(await openStoreAt(target, flag));
+    const files = archiveFiles(await openStoreAt(target, flag));
+    defer(() => files.close());
+    return files;
   }
   const { openHttpFiles } = await import('../../src/archive/http-files.ts');
   const { nodeTransport } = await import('../../src/client/transport/transport-node.ts');
   const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']) });
+  defer(close);
   return openHttpFiles({
-    urls: readUrls(splitList(target), flag),
+    urls: readUrls(target, flag),
     apiKey: flags['api-key'],
     fetch: network?.transport ?? transport,
     sleep: network?.sleep,
-    close,
   });
 }
 

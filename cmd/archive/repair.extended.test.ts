@@ -31,7 +31,7 @@ import {
 } from '../../testutils/fixtures/servers.ts';
 import { manifestIn, storeContains } from '../../testutils/fixtures/store-contents.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { addArchive } from './archive.ts';
+import { archiveCommand } from './archive.ts';
 
 const DAY_MS = 86_400_000;
 const DAMAGED = { code: 'block-damaged' };
@@ -61,7 +61,7 @@ async function openLog(cluster: TestCluster, more: Partial<ServerOptions>, lifet
   const flip = (name: string) => void (content.get(name)![50]! ^= 1);
   function repair(...args: string[]) {
     const endpoint = [...cluster.servers][0]!.addresses.mgmtAddr!;
-    return runCommand(addArchive, [
+    return runCommand(archiveCommand, [
       'archive',
       'repair',
       '--mgmt-endpoint',
@@ -223,7 +223,7 @@ it('restores with --replay without a catalog, and up to the last checkpoint with
     async function restore(name: string) {
       rmSync(join(backup, name), { recursive: true });
       const flags = ['--from', backup, '--trust', server.node.identity.signer.vkey, '-p', join(path, name)];
-      const { exitCode, out } = await runCommand(addArchive, [
+      const { exitCode, out } = await runCommand(archiveCommand, [
         'archive',
         'restore',
         '--replay',

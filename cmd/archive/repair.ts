@@ -4,10 +4,9 @@ import { isErrorCode, QedError } from '../../src/base/errors.ts';
 import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { repairStatus } from '../../src/server/node-status.ts';
-import { adminUrls, mgmtOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
+import { adminUrls, mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
-import { openProgressBar } from '../cli/progress-bar.ts';
 import { MGMT_HINT, sendAdminRequest } from '../client/admin-request.ts';
 
 const options = {
@@ -27,32 +26,23 @@ export const repair: Command<typeof options> = {
   command: 'repair',
   describe: "Check and repair a running node's files and its archive",
   options,
-  positional: (command) =>
-    withExitCodes(
-      command.epilogue(
-        'The node uses whatever verifies: its files, its peers, listed objects, their old versions and the backup. ' +
-          'It replaces a missing, corrupt or outdated manifest, and never restores erased or expired payloads. ' +
-          'The repair continues if you interrupt this command.',
-      ),
-    ),
+  epilogue:
+    'The node uses whatever verifies: its files, its peers, listed objects, their old versions and the backup. ' +
+    'It replaces a missing, corrupt or outdated manifest, and never restores erased or expired payloads. ' +
+    'The repair continues if you interrupt this command.\n' +
+    EXIT_CODES_HELP,
   examples: [['$0 archive repair --from s3://backups/audit', 'fill gaps from a backup']],
   async run(flags, context) {
-    context.hideArguments('qed archive repair');
     const target = { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint: MGMT_HINT };
     if (target.endpoints.length > 1) throw usage('--mgmt-endpoint must be the address of one node');
     const send = async (request: ApiRequest) =>
       parseResponse(repairStatus, await sendAdminRequest(target, flags, context, request));
     const from = flags.from === undefined || flags.from.includes('://') ? flags.from : resolve(flags.from);
     let job = await send(postJson('/repair', { from, acceptDataLoss: flags['accept-data-loss'] }));
-    const bar = await openProgressBar(context, 'segments');
-    try {
-      for (const { id } = job; !job.isDone;) {
-        job = await send(POLL);
-        bar.update(job.checked, job.total);
-        if (job.id !== id) throw new QedError('busy', 'another repair has started; see the log of the node');
-      }
-    } finally {
-      bar.stop();
+    for (const { id } = job; !job.isDone;) {
+      job = await send(POLL);
+      context.progress(job.checked, job.total, 'segments');
+      if (job.id !== id) throw new QedError('busy', 'another repair has started; see the log of the node');
     }
     const { error, checked, repaired, lost, isManifestRebuilt } = job;
     if (error)

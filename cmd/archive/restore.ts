@@ -1,7 +1,6 @@
 // qed archive restore: rebuilds the data directory of a node from an archive.
 import { resolve } from 'node:path';
 import { payloadOptions, locationOptions, openFiles } from './locations.ts';
-import { openProgressBar } from '../cli/progress-bar.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
@@ -37,64 +36,52 @@ export const restoreCommand: Command<typeof options> = {
   command: 'restore',
   describe: 'Restore a read-only data directory from an archive',
   options,
-  positional: (command) =>
-    command.epilogue(
-      'Installs the newest state snapshot, and verifies and replays the later entries. To resume an interrupted restore, repeat the command.\n\n' +
-        'An archive can lag behind its log, so the directory is read-only. To continue the log, use qed recover.\n\n' +
-        'Exit codes: 0 restored, 1 rejected, 2 incomplete, 64 usage error.',
-    ),
+  epilogue:
+    'Installs the newest state snapshot, and verifies and replays the later entries. To resume an interrupted restore, repeat the command.\n\n' +
+    'An archive can lag behind its log, so the directory is read-only. To continue the log, use qed recover.\n\n' +
+    'Exit codes: 0 restored, 1 rejected, 2 incomplete, 64 usage error.',
   examples: [['$0 archive restore --from s3://backups/audit --trust log.pub -p ./qed-data', 'test a backup']],
   async run(flags, context) {
-    context.hideArguments('qed archive restore');
     if (flags.from === undefined) throw usage('--from is missing: a directory, s3://bucket/prefix or a URL');
     const { log } = readTrust(flags.trust);
     const { restore } = await import('../../src/recovery/restore.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
-    const files = await openFiles(flags.from, '--from', flags, context.network);
-    const bar = await openProgressBar(context, 'events');
-    try {
-      const onProgress = ({ events, of }: { readonly events: number; readonly of: number }): void =>
-        bar.update(events, of);
-      const { path } = flags;
-      const discovered = flags.replay ? await discover(files, log) : undefined;
-      const restored = await restore({
-        tables: TABLES,
-        files: discovered?.files ?? files,
-        replays: flags.replay,
-        skipsPayloads: !flags.events,
-        leavesSegments: !flags.download,
-        now: context.now,
-        path,
-        log,
-        hash,
-        onProgress,
-        onDamage: ({ message }) => context.err(`Warning: ${message}`),
-      });
-      bar.stop();
-      const { size, note, before, payloads } = restored;
-      const lines = [
-        ...restored.skipped.map((reason) => `ATTENTION: skipped a state snapshot: ${reason}.`),
-        'The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.',
-      ];
-      printVerdict(
-        context,
-        flags.json,
-        copyVerdict(
-          { from: before, size, payloads, isReplayed: true, knownSize: discovered?.knownSize },
-          flags.events ? 'payloads' : 'headers',
-        ),
-        {
-          json: { path: resolve(path), size, checkpoint: note, payloads },
-          heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,
-          footer: flags.events
-            ? lines
-            : ['ATTENTION: the restored log reports its payloads as withheld.', ...lines],
-        },
-      );
-    } finally {
-      bar.stop();
-      await files.close();
-    }
+    const files = await openFiles(flags.from, '--from', flags, context);
+    const { path } = flags;
+    const discovered = flags.replay ? await discover(files, log) : undefined;
+    const restored = await restore({
+      tables: TABLES,
+      files: discovered?.files ?? files,
+      replays: flags.replay,
+      skipsPayloads: !flags.events,
+      leavesSegments: !flags.download,
+      now: context.now,
+      path,
+      log,
+      hash,
+      onProgress: ({ events, of }) => context.progress(events, of),
+      onDamage: ({ message }) => context.err(`Warning: ${message}`),
+    });
+    const { size, note, before, payloads } = restored;
+    const lines = [
+      ...restored.skipped.map((reason) => `ATTENTION: skipped a state snapshot: ${reason}.`),
+      'The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.',
+    ];
+    printVerdict(
+      context,
+      flags.json,
+      copyVerdict(
+        { from: before, size, payloads, isReplayed: true, knownSize: discovered?.knownSize },
+        flags.events ? 'payloads' : 'headers',
+      ),
+      {
+        json: { path: resolve(path), size, checkpoint: note, payloads },
+        heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,
+        footer: flags.events
+          ? lines
+          : ['ATTENTION: the restored log reports its payloads as withheld.', ...lines],
+      },
+    );
   },
 };
 

@@ -1,13 +1,13 @@
 import { formatBoundCredential } from '../../src/client/bound-credential.ts';
 import { TENANT_KEY_BYTES } from '../../src/protocol/tenant.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { addArchive } from './archive.ts';
+import { archiveCommand } from './archive.ts';
 
 it.each([
   formatBoundCredential(`qed_${'a'.repeat(43)}`, { name: 'acme', key: new Uint8Array(TENANT_KEY_BYTES) }),
   `eyJh.${Buffer.from('{"exp":1}').toString('base64url')}.c`,
 ])('does not serve the events of all tenants to a bound key or a token (%#)', async (key) => {
-  const { err, exitCode } = await runCommand(addArchive, [
+  const { err, exitCode } = await runCommand(archiveCommand, [
     'archive',
     'serve',
     'none',

@@ -11,6 +11,7 @@ import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { software } from '../version/version.ts';
 
 const options = {
+  archive: { type: 'string', demandOption: true, describe: 'A directory, or s3://bucket/prefix' },
   trust: { ...trustOption, demandOption: true },
   'http-addr': { type: 'string', describe: 'Listen address', defaultDescription: '127.0.0.1:8900' },
   'api-key': {
@@ -26,16 +27,11 @@ export const serve: Command<typeof options> = {
   command: 'serve <archive>',
   describe: 'Serve the explorer, the read API and the tiles of an archive',
   options,
-  positional: (command) =>
-    command.positional('archive', { type: 'string', describe: 'A directory, or s3://bucket/prefix' }),
   examples: [
     ['$0 archive serve /mnt/nas/audit --trust log.pub', 'then open the printed link'],
     ['$0 archive serve s3://audit/log --trust log.pub --http-addr :8900', 'a public mirror, without events'],
   ],
   async run(flags, context) {
-    const target = flags['archive'];
-    if (typeof target !== 'string') throw usage('<archive> is required');
-    context.hideArguments('qed archive serve');
     const listener = readListenAddress('--http-addr', flags['http-addr'], 8900);
     // Other users of this machine can reach the port too.
     const generated =
@@ -46,18 +42,17 @@ export const serve: Command<typeof options> = {
       eventKeys: readEventKeys(flags['api-key'] ?? generated),
       trust: readTrust(flags.trust),
       logger: createLogger(flags.log),
-      files: await openFiles(target, 'ARCHIVE', {}),
+      files: await openFiles(flags.archive, 'ARCHIVE', {}, context),
     };
-    const { withArchiveServer } = await import('./archive-server.ts');
-    await withArchiveServer(settings, context, async ({ url, extent }) => {
-      context.out(`${software} serves the archive ${settings.files.name} at ${url}`);
-      context.out(
-        extent === undefined
-          ? 'Only tiles are served. To serve events at this address, set QED_API_KEY.'
-          : `${extent} Restart for later events and erasures.\nOpen the explorer: ${url}/${fragment}`,
-      );
-      await waitForShutdown();
-    });
+    const { startArchiveServer } = await import('./archive-server.ts');
+    const { url, extent } = await startArchiveServer(settings, context);
+    context.out(`${software} serves the archive ${settings.files.name} at ${url}`);
+    context.out(
+      extent === undefined
+        ? 'Only tiles are served. To serve events at this address, set QED_API_KEY.'
+        : `${extent} Restart for later events and erasures.\nOpen the explorer: ${url}/${fragment}`,
+    );
+    await waitForShutdown();
   },
 };
 

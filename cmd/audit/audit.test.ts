@@ -12,7 +12,7 @@ import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openStoreAt } from '../archive/locations.ts';
-import { addAudit } from './audit.ts';
+import { auditCommand } from './audit.ts';
 
 const logOf = (...events: string[]) => signedLog(events.map((event) => payloadRequest([event])));
 
@@ -28,7 +28,12 @@ it('names qed verify when given a file', () =>
   withTempDir(async (directory) => {
     const proof = join(directory, 'proof.json');
     writeFileSync(proof, '{}');
-    const { exitCode, err } = await runCommand(addAudit, ['audit', proof, '--trust', logOf('a').signer.vkey]);
+    const { exitCode, err } = await runCommand(auditCommand, [
+      'audit',
+      proof,
+      '--trust',
+      logOf('a').signer.vkey,
+    ]);
     expect([exitCode, err]).toEqual([64, expect.stringContaining('qed verify')]);
   }));
 
@@ -39,7 +44,7 @@ it('keeps the evidence of earlier audits', () =>
     writeFileSync(earlier, 'earlier');
     const args = ['audit', path, '--vkey', vkey, '--compare', fork.path, '--evidence', earlier];
     for (let run = 0; run < 2; run++)
-      expect((await runCommand(addAudit, args)).out).toContain(`Evidence is in ${later}.`);
+      expect((await runCommand(auditCommand, args)).out).toContain(`Evidence is in ${later}.`);
     expect(readFileSync(earlier, 'utf8')).toBe('earlier');
     expect(readFileSync(later, 'utf8')).toContain('split-view');
   }));
@@ -50,7 +55,7 @@ it('is incomplete if the state directory cannot be written', () =>
     const state = join(directory, 'state');
     mkdirSync(state);
     symlinkSync(join(directory, 'missing', 'replica'), join(state, 'replica'));
-    const { exitCode, out } = await runCommand(addAudit, [
+    const { exitCode, out } = await runCommand(auditCommand, [
       'audit',
       path,
       '--vkey',
@@ -67,13 +72,13 @@ it('prints the verdict and the evidence if their files cannot be written', () =>
     const missing = join(directory, 'missing', 'file');
     const args = ['audit', path, '--vkey', vkey, '--report', missing, '--evidence', missing];
 
-    const failed = await runCommand(addAudit, [...args, '--compare', fork.path]);
+    const failed = await runCommand(auditCommand, [...args, '--compare', fork.path]);
     expect(failed.exitCode).toBe(1);
     expect(failed.out).toContain('Failed');
     expect(failed.out).not.toContain('Evidence is in');
     expect(failed.err).toContain('split-view');
 
-    const verified = await runCommand(addAudit, args);
+    const verified = await runCommand(auditCommand, args);
     expect(verified.exitCode).toBe(2);
     expect(verified.out).toContain('Verified');
     expect(verified.err).toContain('--report');
@@ -88,7 +93,7 @@ describe('--compare with a sink', () => {
     const { path, vkey } = await archive(directory, 'log', audited);
     const args = ['audit', path, '--vkey', vkey, '--wait', '0', '--evidence', join(directory, 'e.json')];
     return async (sink: string) => {
-      const { exitCode, out } = await runCommand(addAudit, [...args, '--compare', sink]);
+      const { exitCode, out } = await runCommand(auditCommand, [...args, '--compare', sink]);
       return [exitCode, out];
     };
   }
@@ -140,7 +145,13 @@ describe('a recovered log', () => {
   async function run(directory: string, log: typeof kept, trust: string, ...flags: string[]) {
     const { path } = await archive(directory, `archive-${readdirSync(directory).length}`, log);
     writeFileSync(`${path}.txt`, trust);
-    const { exitCode, out } = await runCommand(addAudit, ['audit', path, '--trust', `${path}.txt`, ...flags]);
+    const { exitCode, out } = await runCommand(auditCommand, [
+      'audit',
+      path,
+      '--trust',
+      `${path}.txt`,
+      ...flags,
+    ]);
     return `${exitCode} ${out}`;
   }
 

@@ -5,14 +5,12 @@ import { resolve } from 'node:path';
 import { type InferredOptionTypes } from 'yargs';
 import type { Audit } from '../../agents/auditor/one-shot/audit.ts';
 import type { ExternalSource } from '../../agents/auditor/one-shot/external-checkpoints.ts';
-import type { Files } from '../../src/storage/archive-files.ts';
 import { shellQuote } from '../../src/crypto/private-key.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { isUrl, openFiles, locationOptions } from '../archive/locations.ts';
-import { openProgressBar } from '../cli/progress-bar.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
-import { commandAdder, formatJson, type Command } from '../cli/command.ts';
-import { readSeconds, splitList, usage } from '../cli/flags.ts';
+import { formatJson, type Command } from '../cli/command.ts';
+import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -24,12 +22,14 @@ import { readScope, scopeOptions } from '../agent/audit-flags.ts';
 const IN_MEMORY_MAX = 100_000;
 
 const options = {
+  target: {
+    type: 'string',
+    demandOption: true,
+    describe: 'URL of a node or of a mirror, s3://bucket/prefix, or a directory',
+  },
   trust: { ...trustOption, demandOption: true },
   compare: {
-    type: 'string',
-    array: true,
-    // Otherwise yargs would consume the target as another value.
-    nargs: 1,
+    ...listOption,
     describe: 'Sources to compare: node or store URLs, archives, or sinks (file:PATH, sqlite:PATH)',
   },
   'state-dir': {
@@ -53,17 +53,11 @@ const options = {
   ...locationOptions,
 } as const;
 
-const auditCommand: Command<typeof options> = {
+export const auditCommand: Command<typeof options> = {
   command: 'audit <target>',
   describe: 'Replay and verify a log from a node, mirror or archive',
   options,
-  positional: (command) =>
-    command
-      .positional('target', {
-        type: 'string',
-        describe: 'URL of a node or of a mirror, s3://bucket/prefix, or a directory',
-      })
-      .epilogue('Exit codes: 0 verified, 1 failed, 2 incomplete, 64 usage error.'),
+  epilogue: 'Exit codes: 0 verified, 1 failed, 2 incomplete, 64 usage error.',
   examples: [
     ['$0 audit http://log:8800 --trust trust.txt', 'a node'],
     ['$0 audit s3://backups/audit --trust trust.txt --report audit.html', 'an archive, with an HTML report'],
@@ -73,9 +67,7 @@ const auditCommand: Command<typeof options> = {
     ],
   ],
   async run(flags, context) {
-    context.hideArguments('qed audit');
-    const named = flags['target'];
-    if (typeof named !== 'string') throw usage('<target> is required');
+    const named = flags.target;
     // Use an absolute path, since the report is read elsewhere.
     const target = /^[a-z0-9]+:\/\//i.test(named) ? named : resolve(named);
     if ((await stat(target).catch(() => undefined))?.isFile())
@@ -86,46 +78,32 @@ const auditCommand: Command<typeof options> = {
     const waitMs = readSeconds(flags.wait, '--wait', 0);
     const { audit } = await import('../../agents/auditor/one-shot/audit.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
-    const opened: Files[] = [];
-    async function open(location: string, flag: string): Promise<Files> {
-      const files = await openFiles(location, flag, flags, context.network);
-      opened.push(files);
-      return files;
-    }
+    const open = (location: string, flag: string) => openFiles(location, flag, flags, context);
     const scope = readScope(flags);
-    const temporary = temporaryDirectory('qed-audit-');
-    const bar = await openProgressBar(context, 'events');
-    try {
-      const files = await open(target, 'TARGET');
-      const others: ExternalSource[] = [{ files, isCompared: false, publishes: isUrl(target) }];
-      for (const one of splitList(flags.compare)) {
-        if (/^(?:file|sqlite|ws):/.test(one)) {
-          others.push(await sinkSourceOf(one));
-          continue;
-        }
-        others.push({ files: await open(one, '--compare'), isCompared: true, publishes: isUrl(one) });
+    const files = await open(target, 'TARGET');
+    const others: ExternalSource[] = [{ files, isCompared: false, publishes: isUrl(target) }];
+    for (const one of splitList(flags.compare)) {
+      if (/^(?:file|sqlite|ws):/.test(one)) {
+        others.push(await sinkSourceOf(one));
+        continue;
       }
-      const audited = await audit({
-        files,
-        trust,
-        hash,
-        others,
-        ...scope,
-        waitMs,
-        sleep: context.network?.sleep,
-        isArchive: !isUrl(target),
-        statePath: flags['state-dir'],
-        temporaryPath: (size) => (size > IN_MEMORY_MAX ? temporary.create() : undefined),
-        now: context.now,
-        onProgress: bar.update,
-      });
-      bar.stop();
-      await reportAudit(audited, { ...flags, target }, context);
-    } finally {
-      bar.stop();
-      temporary.remove();
-      await Promise.all(opened.map((one) => one.close()));
+      others.push({ files: await open(one, '--compare'), isCompared: true, publishes: isUrl(one) });
     }
+    const audited = await audit({
+      files,
+      trust,
+      hash,
+      others,
+      ...scope,
+      waitMs,
+      sleep: context.network?.sleep,
+      isArchive: !isUrl(target),
+      statePath: flags['state-dir'],
+      temporaryPath: (size) => (size > IN_MEMORY_MAX ? temporaryDirectory('qed-audit-', context) : undefined),
+      now: context.now,
+      onProgress: context.progress,
+    });
+    await reportAudit(audited, { ...flags, target }, context);
   },
 };
 
@@ -137,7 +115,7 @@ async function sinkSourceOf(name: string): Promise<ExternalSource> {
   return sinkSource({ ...sink, path: resolve(sink.path) });
 }
 
-type ReportFlags = InferredOptionTypes<typeof options> & { readonly target: string };
+type ReportFlags = InferredOptionTypes<typeof options>;
 
 /** The command that repeats this audit with the same scope. */
 function commandLine(flags: ReportFlags): string {
@@ -213,5 +191,3 @@ function userName(): string {
     return `user ${process.getuid?.()}`;
   }
 }
-
-export const addAudit = commandAdder(auditCommand);

@@ -1,5 +1,5 @@
 // Options and output of the administrative commands, whose responses carry no proofs.
-import { type Argv, type InferredOptionTypes } from 'yargs';
+import { type InferredOptionTypes } from 'yargs';
 import { type z } from 'zod';
 import { QedError } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
@@ -58,6 +58,4 @@ export function printUnverified(context: ProcessContext, isJson: boolean, json: 
   print(context, isJson, { ...fieldsOf(json), verified: false }, `${text}\n${UNVERIFIED}`);
 }
 
-export function withExitCodes(command: Argv): Argv {
-  return command.epilogue('Exit codes: 0 success, 1 rejected, 2 incomplete, 64 usage error.');
-}
+export const EXIT_CODES_HELP = 'Exit codes: 0 success, 1 rejected, 2 incomplete, 64 usage error.';

@@ -1,15 +1,9 @@
-// Reads the command definitions back from yargs, for the help, shell completion and the reference.
-import yargs, { type Argv } from 'yargs';
+// Normalises the command definitions for shell completion and the reference.
+import { type Options } from 'yargs';
+import { positionalsOf, type CommandNode } from './command.ts';
+import { configOption } from './settings.ts';
 
-export interface FlagInfo {
-  readonly name: string;
-  readonly aliases: readonly string[];
-  readonly type: 'boolean' | 'number' | 'string';
-  readonly description: string;
-  readonly choices: readonly string[];
-  readonly default: string | undefined;
-  readonly isRequired: boolean;
-}
+export type FlagInfo = ReturnType<typeof describeFlag>;
 
 export interface CommandInfo {
   /** The words after `qed`. */
@@ -21,95 +15,37 @@ export interface CommandInfo {
   readonly commands: readonly CommandInfo[];
 }
 
-interface Handler {
-  readonly description: string;
-  readonly builder: object | ((command: Argv) => unknown);
-  readonly demanded: readonly { readonly cmd: readonly [string] }[];
-  readonly optional: Handler['demanded'];
-}
-
-/** The parts of yargs that its typings omit. */
-interface Internals {
-  readonly getOptions: () => Readonly<
-    Record<'boolean' | 'number' | 'hiddenOptions', readonly string[]> &
-      Record<'alias' | 'choices', Readonly<Record<string, readonly string[]>>> &
-      Record<'default', Readonly<Record<string, string | number | boolean>>> &
-      Record<'defaultDescription' | 'demandedOptions', Readonly<Record<string, string>>>
-  >;
-  readonly getInternalMethods: () => {
-    readonly getCommandInstance: () => {
-      readonly getCommandHandlers: () => Readonly<Record<string, Handler>>;
-    };
-    readonly getUsageInstance: () => {
-      readonly getDescriptions: () => Readonly<Record<string, string | undefined>>;
-    };
+/** A default subcommand, as in `qed gateway`, is described as the command itself. */
+export function describeCommand(node: CommandNode, parent: readonly string[] = []): CommandInfo {
+  const path = [...parent, node.command.split(' ')[0]!];
+  const own = node.commands?.find(({ command }) => command === '$0') ?? node;
+  const options = { ...own.options, ...(own.run && own.options && { config: configOption }) };
+  const all = Object.entries<Options>(options)
+    .filter(([, { hidden }]) => !hidden)
+    .map(describeFlag);
+  const positionals = all.filter(({ name }) => positionalsOf(node).includes(name));
+  return {
+    path,
+    description: node.describe,
+    positionals,
+    flags: all.filter((flag) => !positionals.includes(flag)),
+    examples: own.examples ?? [],
+    commands: (node.commands ?? [])
+      .filter((child) => child !== own)
+      .map((child) => describeCommand(child, path)),
   };
 }
 
-/** The commands of a parser, with their subcommands. No command is run. */
-export function readCommands(parser: Argv, parent?: Pick<CommandInfo, 'path' | 'flags'>): CommandInfo[] {
-  const registry = (parser as Argv & Internals).getInternalMethods().getCommandInstance();
-  return Object.entries(registry.getCommandHandlers())
-    .filter(([name]) => name !== '$0')
-    .map(([name, handler]) => {
-      const child = yargs([]).help(false).version(false);
-      const examples = build(child, handler);
-      const path = [...(parent?.path ?? []), name];
-      const own = readFlags(child);
-      const positionals = [...handler.demanded, ...handler.optional].map(({ cmd: [wanted] }, at) => ({
-        ...own.find((flag) => flag.name === wanted)!,
-        isRequired: at < handler.demanded.length,
-      }));
-      const inherited = parent?.flags.filter((flag) => !own.some((one) => one.name === flag.name)) ?? [];
-      const flags = [
-        ...own.filter((flag) => !positionals.some((one) => one.name === flag.name)),
-        ...inherited,
-      ];
-      const { description } = handler;
-      const commands = readCommands(child, { path, flags });
-      // An unnamed default subcommand, as in `qed gateway`, is the command itself.
-      const unnamed = (child as Argv & Internals)
-        .getInternalMethods()
-        .getCommandInstance()
-        .getCommandHandlers()['$0'];
-      if (unnamed) examples.push(...build(child, unnamed));
-      return {
-        path,
-        description,
-        positionals,
-        flags: unnamed ? readFlags(child) : flags,
-        examples,
-        commands,
-      };
-    });
-}
-
-/** Applies the definition of a command, and returns its examples, for which yargs has no getter. */
-function build(parser: Argv, { builder }: Handler): CommandInfo['examples'][number][] {
-  const examples: CommandInfo['examples'][number][] = [];
-  const example = (line: string | CommandInfo['examples'], description = ''): Argv => {
-    examples.push(...(typeof line === 'string' ? [[line, description] as const] : line));
-    return parser;
+function describeFlag([name, option]: [string, Options]) {
+  return {
+    name,
+    aliases: [option.alias ?? []].flat(),
+    type: option.type === 'boolean' || option.type === 'number' ? option.type : ('string' as const),
+    description: option.describe ?? '',
+    choices: option.choices ?? [],
+    default: option.defaultDescription ?? String(option.default ?? ''),
+    isRequired: option.demandOption === true,
   };
-  if (typeof builder === 'function') builder(Object.assign(parser, { example }));
-  return examples;
-}
-
-function readFlags(parser: Argv): FlagInfo[] {
-  const internals = parser as Argv & Internals;
-  const options = internals.getOptions();
-  return Object.entries(internals.getInternalMethods().getUsageInstance().getDescriptions())
-    .filter(([name, description]) => description && !options.hiddenOptions.includes(name))
-    .filter(([, description]) => !description?.startsWith('__yargsString__'))
-    .map(([name, description = '']) => ({
-      name,
-      aliases: options.alias[name] ?? [],
-      type: options.boolean.includes(name) ? 'boolean' : options.number.includes(name) ? 'number' : 'string',
-      description,
-      choices: options.choices[name] ?? [],
-      default: options.defaultDescription[name] ?? options.default[name]?.toString(),
-      isRequired: name in options.demandedOptions,
-    }));
 }
 
 /** Parents come before their subcommands. */

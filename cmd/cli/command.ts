@@ -1,44 +1,65 @@
-// Declares one-shot commands and maps their errors to messages and exit codes.
-import { type ArgumentsCamelCase, type Argv, type InferredOptionTypes, type Options } from 'yargs';
+// Declares commands as data, runs them, and maps their errors to messages and exit codes.
+import { type Argv, type InferredOptionTypes, type Options } from 'yargs';
 import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
 import { withSettings } from './settings.ts';
-import { type ProcessContext } from './process-context.ts';
+import { type ProcessContext, type Host } from './process-context.ts';
+import { Cleanup } from '../../src/base/cleanup.ts';
+import { withProgressBar } from './progress-bar.ts';
 
-export interface Command<Table extends Record<string, Options>> {
+/** A command, or a group of subcommands. */
+export interface CommandNode {
+  /** The name and the positional arguments, in the syntax of yargs. `$0` is a group's default. */
   readonly command: string;
   readonly describe: string;
+  /** Includes the positional arguments. Those of a group may precede its subcommand. */
+  readonly options?: Record<string, Options>;
+  readonly examples?: [line: string, description: string][];
+  readonly epilogue?: string;
+  readonly commands?: readonly CommandNode[];
+  /** False for servers and local tools, whose errors exit with code 1 instead of a verdict. */
+  readonly hasVerdict?: false;
+  readonly run?: (flags: never, context: ProcessContext) => Promise<void> | void;
+}
+
+export interface Command<Table extends Record<string, Options>> extends CommandNode {
   readonly options: Table;
-  readonly examples: readonly (readonly [string, string])[];
-  readonly run: (
-    flags: ArgumentsCamelCase<InferredOptionTypes<Table>>,
-    context: ProcessContext,
-  ) => Promise<void>;
-  /** Declares positional arguments. */
-  readonly positional?: (command: Argv) => Argv;
+  readonly run: (flags: InferredOptionTypes<Table>, context: ProcessContext) => Promise<void> | void;
 }
 
-export function addCommand<Table extends Record<string, Options>>(
-  parent: Argv,
-  { command, describe, options, examples, run, positional = (same) => same }: Command<Table>,
-  context: ProcessContext,
-): Argv {
-  return parent.command(
-    command,
-    describe,
-    // These commands use --version for a version of the log.
-    (argv) =>
-      withSettings(
-        positional(argv.version(false)).example(examples.map(([line, why]) => [line, why])),
-        options,
-      ),
-    (flags) => run(flags, context).catch((error: unknown) => reportError(error, flags, context)),
-  );
+export function positionalsOf({ command }: CommandNode): string[] {
+  return command.match(/(?<=[<[])\w+/g) ?? [];
 }
 
-export function commandAdder<Table extends Record<string, Options>>(command: Command<Table>) {
-  return (parent: Argv, context: ProcessContext): Argv => addCommand(parent, command, context);
+export function addCommand(parent: Argv, node: CommandNode, host: Host): Argv {
+  const { options, examples = [], epilogue, commands = [], run } = node;
+
+  function build(argv: Argv): void {
+    // Commands use --version for a version of the log.
+    argv.version(false).example(examples).group(positionalsOf(node), 'Positionals:');
+    if (epilogue !== undefined) argv.epilogue(epilogue);
+    for (const child of commands) addCommand(argv, child, host);
+    if (run && options) withSettings(argv, options);
+    if (!run && !commands.some(({ command }) => command === '$0'))
+      argv.options(options ?? {}).demandCommand(1);
+  }
+
+  return parent.command(node.command, node.describe, build, run && ((flags) => execute(node, flags, host)));
+}
+
+async function execute({ run, hasVerdict }: CommandNode, flags: Invocation, host: Host): Promise<void> {
+  const { defer, close } = new Cleanup();
+  const context = withProgressBar({ ...host, defer });
+  host.hideArguments(`qed ${flags._.join(' ')}`);
+  try {
+    await Promise.resolve()
+      .then(() => run?.(flags as never, context))
+      .finally(close);
+  } catch (error) {
+    if (hasVerdict === false) throw error;
+    reportError(error, flags, context);
+  }
 }
 
 interface Invocation {
@@ -49,11 +70,7 @@ interface Invocation {
 }
 
 /** Prints an error, and exits with the code of its verdict. */
-export function reportError(
-  thrown: unknown,
-  { _: words, json, forget }: Invocation,
-  context: ProcessContext,
-): void {
+function reportError(thrown: unknown, { _: words, json, forget }: Invocation, context: ProcessContext): void {
   const error =
     thrown instanceof QedError
       ? thrown

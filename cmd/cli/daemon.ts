@@ -1,4 +1,4 @@
-// Helpers for long-running commands: process hardening, logging, listen addresses and signals.
+// Helpers for long-running commands: file modes, logging, listen addresses and signals.
 import pino, { type DestinationStream, type Logger } from 'pino';
 import pretty from 'pino-pretty';
 import { QedError } from '../../src/base/errors.ts';
@@ -47,12 +47,8 @@ function describeError(error: unknown): unknown {
   return { code, message, hint, ...(error.kind === 'bug' ? { stack, cause: String(cause) } : {}) };
 }
 
-/**
- * Hides arguments and new files from other users. The title replaces the command line, which may
- * contain an API key. The umask is needed because LevelDB has no file mode option.
- */
-export function hardenProcess(title: string): void {
-  process.title = title;
+/** Hides new files from other users. LevelDB has no file mode option. */
+export function restrictNewFiles(): void {
   process.umask(0o077);
 }
 

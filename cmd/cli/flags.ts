@@ -1,4 +1,5 @@
 // Parses flag values. Errors name the flag and are raised before any resource is opened.
+import { type Options } from 'yargs';
 import { readFileSync } from 'node:fs';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { reasonOf, usage } from '../../src/base/errors.ts';
@@ -7,6 +8,12 @@ export { usage };
 
 /** A repeatable, comma-separated flag. Without `nargs`, yargs would consume later arguments. */
 export const listOption = { type: 'string', array: true, nargs: 1 } as const;
+
+/** Lists options under a heading in the help. */
+export function inGroup<const Table extends Record<string, Options>>(group: string, table: Table): Table {
+  const entries = Object.entries(table).map(([name, option]) => [name, { ...option, group }]);
+  return Object.fromEntries(entries) as Table;
+}
 
 /** Flattens a repeatable, comma-separated flag. */
 export function splitList(given: string | readonly string[] = []): readonly string[] {

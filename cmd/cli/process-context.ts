@@ -7,7 +7,15 @@ import type { ClientOptions } from '../../src/client/client.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { EXIT_INCOMPLETE } from './exit-codes.ts';
 
-export interface ProcessContext {
+/** What one run of a command can use. */
+export interface ProcessContext extends Host {
+  /** Releases a resource when the command ends, in reverse order of these calls. */
+  readonly defer: (close: () => unknown) => void;
+  /** Shows a progress bar on a terminal, until the next output. The default unit is events. */
+  readonly progress: (done: number, of: number, unit?: string) => void;
+}
+
+export interface Host {
   readonly stdin: AsyncIterable<Uint8Array>;
   readonly isStdinTerminal: boolean;
   /** True if standard error goes to a terminal. */
@@ -29,7 +37,7 @@ export interface ProcessContext {
   readonly network?: Pick<ClientOptions, 'transport' | 'sleep' | 'now'> | undefined;
 }
 
-export function createProcessContext(): ProcessContext {
+export function createProcessContext(): Host {
   // An empty or relative path would give each working directory its own heads.
   const configHome = process.env['XDG_CONFIG_HOME'] ?? '';
   return {

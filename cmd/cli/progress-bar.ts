@@ -1,27 +1,21 @@
 // A progress bar for work of known size, where standard error is a terminal.
+import { SingleBar } from 'cli-progress';
 import { type ProcessContext } from './process-context.ts';
 
-export interface ProgressBar {
-  readonly update: (done: number, of: number) => void;
-  /** Clears the bar until the next update. */
-  readonly stop: () => void;
-}
-
-export async function openProgressBar(context: ProcessContext, what: string): Promise<ProgressBar> {
-  if (!context.isTerminal) return { update: () => undefined, stop: () => undefined };
-  const { SingleBar } = await import('cli-progress');
-  const format = `{bar} {percentage}% | {value} of {total} ${what} | {eta_formatted} left`;
+export function withProgressBar(context: Omit<ProcessContext, 'progress'>): ProcessContext {
+  if (!context.isTerminal) return { ...context, progress: () => undefined };
+  const format = '{bar} {percentage}% | {value} of {total} {unit} | {eta_formatted} left';
   const bar = new SingleBar({ format, linewrap: true, etaBuffer: 100, clearOnComplete: true });
-  let isStarted = false;
+  const clearing = (print: (text: string) => void) => (text: string) => {
+    bar.stop();
+    print(text);
+  };
+  context.defer(() => bar.stop());
   return {
-    update(done, of) {
-      if (!isStarted) bar.start(of, done);
-      isStarted = true;
-      bar.update(done);
-    },
-    stop() {
-      bar.stop();
-      isStarted = false;
-    },
+    ...context,
+    out: clearing(context.out),
+    err: clearing(context.err),
+    progress: (done, of, unit = 'events') =>
+      bar.isActive ? bar.update(done) : bar.start(of, done, { unit }),
   };
 }

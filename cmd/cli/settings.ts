@@ -6,6 +6,7 @@ import { reasonOf } from '../../src/base/errors.ts';
 import { readText, usage } from './flags.ts';
 
 const PREFIX = 'QED_';
+export const configOption = { describe: 'JSON file with options' };
 
 /** Adds options that are read from flags, the environment and --config. */
 export function withSettings<Table extends Record<string, Options>>(
@@ -20,7 +21,7 @@ export function withSettings<Table extends Record<string, Options>>(
     // Otherwise `--max-age $UNSET` would skip its check, and `--event='"a"'` lose its quotes.
     .requiresArg([...namesOfType(table, 'number'), ...namesOfType(scalars, 'string')])
     .env(PREFIX)
-    .config('config', 'JSON file with options', (path: string) => readSettings(path, table));
+    .config('config', configOption.describe, (path: string) => readSettings(path, table));
   // A variable may be meant for another command, so do not reject it as an unknown option.
   for (const name of foreignVariables(table)) options.option(name, { hidden: true });
   return options;

@@ -1,39 +1,31 @@
-// A private directory that is created on demand, and removed even if a signal ends the command.
+// A private directory that is removed when the command ends, even by a signal.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
-
-export interface TemporaryDirectory {
-  readonly create: () => string;
-  readonly remove: () => void;
-}
+import { type ProcessContext } from './process-context.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-export function temporaryDirectory(prefix: string): TemporaryDirectory {
-  let path: string | undefined;
-
-  function create(): string {
-    if (path !== undefined) return path;
-    try {
-      path = mkdtempSync(join(tmpdir(), prefix));
-    } catch (cause) {
-      throw new QedError('store-failed', `cannot create a temporary directory: ${reasonOf(cause)}`, {
-        hint: 'Set TMPDIR to a writable directory.',
-        cause,
-      });
-    }
-    for (const signal of SIGNALS) process.on(signal, onSignal);
-    // Covers a closed pipe and a forced shutdown.
-    process.on('exit', remove);
-    return path;
+export function temporaryDirectory(prefix: string, context: ProcessContext): string {
+  let path: string;
+  try {
+    path = mkdtempSync(join(tmpdir(), prefix));
+  } catch (cause) {
+    throw new QedError('store-failed', `cannot create a temporary directory: ${reasonOf(cause)}`, {
+      hint: 'Set TMPDIR to a writable directory.',
+      cause,
+    });
   }
+  for (const signal of SIGNALS) process.on(signal, onSignal);
+  // Covers a closed pipe and a forced shutdown.
+  process.on('exit', remove);
+  context.defer(remove);
 
   function remove(): void {
     for (const signal of SIGNALS) process.off(signal, onSignal);
     process.off('exit', remove);
-    if (path !== undefined) rmSync(path, { recursive: true, force: true, maxRetries: 3 });
+    rmSync(path, { recursive: true, force: true, maxRetries: 3 });
   }
 
   function onSignal(signal: NodeJS.Signals): void {
@@ -43,5 +35,5 @@ export function temporaryDirectory(prefix: string): TemporaryDirectory {
     process.kill(process.pid, signal);
   }
 
-  return { create, remove };
+  return path;
 }

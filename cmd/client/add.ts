@@ -7,16 +7,12 @@ import { connect, connectionOptions, sendOptions, tenantOptions } from './connec
 import { digestFields, exitWith, printFields, reportVerdict, verboseOption } from './print.ts';
 import { eventOptions, readEvent } from './event-flags.ts';
 import { saveMembership, saveOptions, wantsProof, saveProof } from './save-proof.ts';
+import { listOption } from '../cli/flags.ts';
 
 const options = {
   text: { type: 'string', describe: 'The event; otherwise --event, --file or standard input' },
   ...eventOptions,
-  label: {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    describe: 'Label for the event; may be repeated',
-  },
+  label: { ...listOption, describe: 'Label for the event; may be repeated' },
   ...saveOptions,
   'save-receipt': {
     type: 'string',
@@ -51,48 +47,43 @@ export const add: Command<typeof options> = {
       throw usage('give the text or --event, not both');
     const source = { ...flags, event: flags.text ?? flags.event };
     const event = await readEvent(source, context);
-    const connection = await connect(flags, context, { sendEvents: flags['send-events'] });
-    const { client, close } = connection;
-    try {
-      const added = await client.add(event, {
-        labels: flags.label,
-        idempotencyKey: flags['idempotency-key'],
-      });
-      const { eventDigest, version, signedSnapshot, verified, verdict } = added;
-      const { snapshot } = signedSnapshot;
-      if (flags.json) {
-        const signed = formatSignedSnapshot(signedSnapshot);
-        context.out(
-          formatJson({
-            eventDigest: encodeHex(eventDigest),
-            version,
-            writer: added.writer,
-            verified,
-            verdict,
-            signedSnapshot: signed,
-          }),
-        );
-      } else {
-        printFields(
-          { Version: version, ...(flags.verbose && digestFields({ ...snapshot, eventDigest })) },
-          context,
-        );
-        reportVerdict(verdict, 'receipt for 1 event', flags, context);
-      }
-      exitWith(verdict, flags, context);
-      if (flags['save-receipt'] !== undefined) saveProof(flags['save-receipt'], await added.save(), context);
-      if (!wantsProof(flags)) return;
-      const found = await client.membership({ event }).catch(explainMissingProof);
-      if ((found.version ?? Infinity) > version)
-        throw new QedError(
-          'hyper-mismatch',
-          `the log proves that the event is absent at version ${version}, which contradicts its receipt`,
-          { hint: 'Do not add it again. Run qed audit to get evidence.' },
-        );
-      await saveMembership(flags, found, context);
-    } finally {
-      await close();
+    const { client } = await connect(flags, context, { sendEvents: flags['send-events'] });
+    const added = await client.add(event, {
+      labels: flags.label,
+      idempotencyKey: flags['idempotency-key'],
+    });
+    const { eventDigest, version, signedSnapshot, verified, verdict } = added;
+    const { snapshot } = signedSnapshot;
+    if (flags.json) {
+      const signed = formatSignedSnapshot(signedSnapshot);
+      context.out(
+        formatJson({
+          eventDigest: encodeHex(eventDigest),
+          version,
+          writer: added.writer,
+          verified,
+          verdict,
+          signedSnapshot: signed,
+        }),
+      );
+    } else {
+      printFields(
+        { Version: version, ...(flags.verbose && digestFields({ ...snapshot, eventDigest })) },
+        context,
+      );
+      reportVerdict(verdict, 'receipt for 1 event', flags, context);
     }
+    exitWith(verdict, flags, context);
+    if (flags['save-receipt'] !== undefined) saveProof(flags['save-receipt'], await added.save(), context);
+    if (!wantsProof(flags)) return;
+    const found = await client.membership({ event }).catch(explainMissingProof);
+    if ((found.version ?? Infinity) > version)
+      throw new QedError(
+        'hyper-mismatch',
+        `the log proves that the event is absent at version ${version}, which contradicts its receipt`,
+        { hint: 'Do not add it again. Run qed audit to get evidence.' },
+      );
+    await saveMembership(flags, found, context);
   },
 };
 

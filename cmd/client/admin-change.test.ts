@@ -6,10 +6,10 @@ import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import { runCommand, type RunOptions } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { addErase } from '../erase/erase.ts';
-import { addKey } from '../key/key.ts';
-import { addRetention } from '../retention/retention.ts';
-import { addRules } from '../rules/rules.ts';
+import { eraseCommand } from '../erase/erase.ts';
+import { keyCommand } from '../key/key.ts';
+import { retentionCommand } from '../retention/retention.ts';
+import { rulesCommand } from '../rules/rules.ts';
 
 interface Proxy {
   /** Replaces the body of a change. */
@@ -57,8 +57,7 @@ async function qed(api: TestApi, line: string, proxy: Proxy = {}, options: RunOp
   const key = line.includes(' -k ') ? '' : ' -k admin';
   try {
     return await runCommand(
-      (main, context) =>
-        [addErase, addKey, addRetention, addRules].reduce((argv, add) => add(argv, context), main),
+      [eraseCommand, keyCommand, retentionCommand, rulesCommand],
       `${line}${key} -e 127.0.0.1:${port} --vkey ${api.node.identity.signer.vkey}`.split(' '),
       options,
     );
@@ -227,7 +226,7 @@ it.each(['retention', 'rules'])('%s show rejects a bound credential without its 
 it('confirms the first key, and the rotation of the key in use', () =>
   withApi({}, async (api) => {
     const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
-    const run = (line: string) => runCommand(addKey, `key ${line} -e ${url}`.split(' '));
+    const run = (line: string) => runCommand(keyCommand, `key ${line} -e ${url}`.split(' '));
     const first = await run('create root --scope admin');
     expect(first).toMatchObject({ exitCode: 0 });
     expect(await run(`rotate root -k ${first.out.trim()}`)).toMatchObject({ exitCode: 0 });

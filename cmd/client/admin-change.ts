@@ -73,40 +73,34 @@ export async function submitChange<Value, Response extends { readonly version: n
 ): Promise<Outcome<Response>> {
   const open = (key: string | undefined) => connect({ ...flags, 'api-key': key, tenant: undefined }, context);
   // First, so that invalid trust settings leave the log unchanged.
-  const { client, close } = change.client
-    ? { client: change.client, close: undefined }
-    : await open(readCredential(flags['api-key'], undefined).secret);
-  try {
-    const nonce = encodeHex(randomBytes(NONCE_BYTES));
-    const current = await currentOrigin(client);
-    const origin = (await change.origin?.(client)) ?? current;
-    const submit = (request: ApiRequest): Promise<unknown> =>
-      apiRequest(flags, context, {
-        ...request,
-        path: `${request.path}?nonce=${nonce}`,
-        headers: { ...request.headers, ...(origin === undefined ? {} : originHeader(origin)) },
-      });
-    const response = await change.send(submit, client);
-    const confirm = (reader: Client) => confirmChange(reader, change, response, nonce);
-    const checks = !flags.verify
-      ? [incomplete('verification is disabled by --no-verify')]
-      : await confirm(client)
-          .catch(async (error: unknown) => {
-            if (!change.nextKey || !(error instanceof QedError) || error.code !== 'unauthorized') throw error;
-            const next = await open(change.nextKey(response));
-            return confirm(next.client).finally(next.close);
-          })
-          .catch((error: unknown) => [checkFromError('change', error)]);
-    const verdict = verdictOn(response, change.confirmed ?? [], checks);
-    return {
-      response,
-      json: { ...response, verified: verdict.status === 'verified', verdict },
-      text: describe(verdict, response.version),
-      exitCode: flags.verify ? VERDICT_EXIT_CODES[verdict.status] : 0,
-    };
-  } finally {
-    await close?.();
-  }
+  const client = change.client ?? (await open(readCredential(flags['api-key'], undefined).secret)).client;
+  const nonce = encodeHex(randomBytes(NONCE_BYTES));
+  const current = await currentOrigin(client);
+  const origin = (await change.origin?.(client)) ?? current;
+  const submit = (request: ApiRequest): Promise<unknown> =>
+    apiRequest(flags, context, {
+      ...request,
+      path: `${request.path}?nonce=${nonce}`,
+      headers: { ...request.headers, ...(origin === undefined ? {} : originHeader(origin)) },
+    });
+  const response = await change.send(submit, client);
+  const confirm = (reader: Client) => confirmChange(reader, change, response, nonce);
+  const checks = !flags.verify
+    ? [incomplete('verification is disabled by --no-verify')]
+    : await confirm(client)
+        .catch(async (error: unknown) => {
+          if (!change.nextKey || !(error instanceof QedError) || error.code !== 'unauthorized') throw error;
+          const next = await open(change.nextKey(response));
+          return confirm(next.client);
+        })
+        .catch((error: unknown) => [checkFromError('change', error)]);
+  const verdict = verdictOn(response, change.confirmed ?? [], checks);
+  return {
+    response,
+    json: { ...response, verified: verdict.status === 'verified', verdict },
+    text: describe(verdict, response.version),
+    exitCode: flags.verify ? VERDICT_EXIT_CODES[verdict.status] : 0,
+  };
 }
 
 /** Verifies the log if it may have been recovered, so that a loss is reported before the change. */

@@ -1,6 +1,6 @@
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { addMember } from '../member/member.ts';
+import { memberCommand } from '../member/member.ts';
 
 const respond = (status: number, json: object): ReturnType<Transport> =>
   Promise.resolve({
@@ -28,6 +28,6 @@ it.each([
     return method === 'POST' ? write() : read();
   };
   const args = 'member transfer-leadership --mgmt-endpoint a:1,b:1 --timeout 2'.split(' ');
-  const { exitCode, err } = await runCommand(addMember, args, { network: { transport } });
+  const { exitCode, err } = await runCommand(memberCommand, args, { network: { transport } });
   expect([sentTo, exitCode, err.includes('(outcome-unknown)')]).toEqual([expected, code, code === 2]);
 });

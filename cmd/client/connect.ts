@@ -14,7 +14,7 @@ import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
-import { readCa, readSeconds, readUrls, usage } from '../cli/flags.ts';
+import { readCa, readSeconds, readUrls, usage, listOption } from '../cli/flags.ts';
 import { readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Cursor } from '../search/cursor.ts';
@@ -33,10 +33,7 @@ export const trustOptions = {
   endpoint: {
     group: CONNECTION,
     alias: ['endpoints', 'e'],
-    type: 'string',
-    array: true,
-    // Otherwise yargs would consume the following arguments as endpoints.
-    nargs: 1,
+    ...listOption,
     default: ['http://127.0.0.1:8800'],
     describe: 'Log nodes, repeated or comma-separated',
   },
@@ -151,7 +148,6 @@ export interface Connection {
   readonly clientOptions: ClientOptions;
   /** Undefined with --no-verify. */
   readonly trust: TrustRoot | undefined;
-  readonly close: () => Promise<void>;
 }
 
 /** Client options that do not depend on the trusted log. */
@@ -159,10 +155,11 @@ function readConnection(flags: ConnectionFlags, context: ProcessContext) {
   const endpoints = readEndpoints(flags.endpoint);
   const deadlineMs = readSeconds(flags.timeout, '--timeout');
   const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });
+  context.defer(close);
   // Scripts that use --json may treat any stderr output as a failure.
   const isQuiet = flags.json && !context.isTerminal;
   const waiting = { endpoints, timeoutMs: deadlineMs, notify: context.err };
-  const options = {
+  return {
     ...readScope(flags),
     endpoints,
     transport: isQuiet ? transport : withRetryNotice(transport, waiting),
@@ -181,7 +178,6 @@ function readConnection(flags: ConnectionFlags, context: ProcessContext) {
     onEvidence: (evidence: Evidence) => saveEvidence(evidence, context),
     ...context.network,
   };
-  return { options, close };
 }
 
 export async function connect(
@@ -194,22 +190,16 @@ export async function connect(
   if (!flags.verify && hasHeadConditions(given, flags))
     throw usage('--no-verify cannot be combined with --max-age or a trust file that lists witnesses');
   if (flags.forget && given) forgetHeads(headsPath(flags, context), given);
-  const { options: shared, close } = readConnection(flags, context);
-  const options = { ...shared, ...extra };
+  const options = { ...readConnection(flags, context), ...extra };
   const open = (clientOptions: ClientOptions) => ({ client: createClient(clientOptions), clientOptions });
-  try {
-    if (!flags.verify) return { ...open({ ...options, trust: 'none' }), trust: undefined, close };
-    // Commands that have --verbose mention the missing trust in their verdict line.
-    const isQuiet = 'verbose' in flags && flags.verbose === false && !flags.json;
-    const trust = given ?? (await loopbackTrust(options, isQuiet ? undefined : context));
-    const heads = given && headsOf(given, flags, context);
-    const store = cursor?.headStore(heads) ?? heads;
-    const headStore = store && { ...store, setAside: (head: unknown) => saveLostHead(head, context) };
-    return { ...open({ ...options, trust, headStore }), trust, close };
-  } catch (error) {
-    await close();
-    throw error;
-  }
+  if (!flags.verify) return { ...open({ ...options, trust: 'none' }), trust: undefined };
+  // Commands that have --verbose mention the missing trust in their verdict line.
+  const isQuiet = 'verbose' in flags && flags.verbose === false && !flags.json;
+  const trust = given ?? (await loopbackTrust(options, isQuiet ? undefined : context));
+  const heads = given && headsOf(given, flags, context);
+  const store = cursor?.headStore(heads) ?? heads;
+  const headStore = store && { ...store, setAside: (head: unknown) => saveLostHead(head, context) };
+  return { ...open({ ...options, trust, headStore }), trust };
 }
 
 /**
@@ -220,7 +210,7 @@ export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessCo
   const given = givenTrust(flags);
   const needsSnapshot = hasHeadConditions(given, flags);
   if (!needsSnapshot && !given) return;
-  const { client, close } = await connect(flags, context);
+  const { client } = await connect(flags, context);
   try {
     if (flags.verify) await client.snapshot();
   } catch (error) {
@@ -228,8 +218,6 @@ export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessCo
     const vkey = given && formatVkey(given.log);
     if ((await client.info()).vkey !== vkey)
       throw new QedError('vkey-unknown', `the node is empty and does not report the key ${vkey}`);
-  } finally {
-    await close();
   }
 }
 

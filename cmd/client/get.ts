@@ -28,27 +28,22 @@ export const get: Command<typeof options> = {
   ],
   async run(flags, context) {
     const version = readVersion(flags.version, '--version');
-    const connection = await connect(flags, context);
-    const { client, close } = connection;
-    try {
-      const found = await client.snapshot(version);
-      const { verified, verdict } = found;
-      if (flags.json)
-        context.out(formatJson({ verified, verdict, signedSnapshot: formatSignedSnapshot(found) }));
-      else {
-        const { version: last } = found.snapshot;
-        printFields({ Version: last, ...digestFields(found.snapshot) }, context);
-        reportVerdict(
-          verdict,
-          `snapshot of the batch that contains version ${version ?? last}`,
-          flags,
-          context,
-        );
-      }
-      exitWith(verdict, flags, context);
-      if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
-    } finally {
-      await close();
+    const { client } = await connect(flags, context);
+    const found = await client.snapshot(version);
+    const { verified, verdict } = found;
+    if (flags.json)
+      context.out(formatJson({ verified, verdict, signedSnapshot: formatSignedSnapshot(found) }));
+    else {
+      const { version: last } = found.snapshot;
+      printFields({ Version: last, ...digestFields(found.snapshot) }, context);
+      reportVerdict(
+        verdict,
+        `snapshot of the batch that contains version ${version ?? last}`,
+        flags,
+        context,
+      );
     }
+    exitWith(verdict, flags, context);
+    if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
   },
 };

@@ -9,7 +9,7 @@ import {
   withMemoryServer,
   type MemoryServer,
 } from '../../testutils/fixtures/memory-server.ts';
-import { addRules } from '../rules/rules.ts';
+import { rulesCommand } from '../rules/rules.ts';
 import { exportedEntries } from '../../testutils/adversarial/exported.ts';
 import { fieldOf } from '../../src/base/json.ts';
 
@@ -87,7 +87,7 @@ it('keeps requests below the body limit when escaping doubles their size', () =>
 
 it('imports an export with its tenants and given labels', () =>
   withMemoryServer(async (source) => {
-    await runCommand(addRules, ['rules', 'set', 'n=/n', '--endpoint', source.url, '-k', API_KEY]);
+    await runCommand(rulesCommand, ['rules', 'set', 'n=/n', '--endpoint', source.url, '-k', API_KEY]);
     await client(source, 'add --event {"n":1} --label given');
     await client(source, 'add --event two\nlines --tenant acme --label own');
     await client(source, 'add --event digest --no-send-events');
@@ -130,7 +130,7 @@ it('imports an export with its tenants and given labels', () =>
 
 it('reports and imports an event whose label names were too long to list', () =>
   withMemoryServer(async (log) => {
-    await runCommand(addRules, ['rules', 'set', 'a=/n', 'b=/n', '--endpoint', log.url, '-k', API_KEY]);
+    await runCommand(rulesCommand, ['rules', 'set', 'a=/n', 'b=/n', '--endpoint', log.url, '-k', API_KEY]);
     await client(log, `add --label given --event {"n":"${'x'.repeat(150_000)}"}`);
     for (const query of [['label:given'], []]) {
       const { out, err } = await search(log, ...query, '--verbose');

@@ -26,26 +26,21 @@ export const incremental: Command<typeof options> = {
     const start = readVersion(flags.start, '--start') ?? 0;
     const end = readVersion(flags.end, '--end') ?? 0;
     if (start > end) throw usage(`--start ${start} is greater than --end ${end}`);
-    const connection = await connect(flags, context);
-    const { client, close } = connection;
-    try {
-      const found = await client.incremental(start, end);
-      if (flags.json) context.out(formatJson(incrementalJson(found)));
-      else {
-        printFields({ 'Start version': found.start, 'End version': found.end }, context);
-        reportVerdict(
-          found.verdict,
-          `consistency of the snapshots that cover versions ${start} and ${end}`,
-          flags,
-          context,
-        );
-      }
-      exitWith(found.verdict, flags, context);
-      if (flags.save !== undefined) {
-        saveProof(flags.save, await found.save(), context);
-      }
-    } finally {
-      await close();
+    const { client } = await connect(flags, context);
+    const found = await client.incremental(start, end);
+    if (flags.json) context.out(formatJson(incrementalJson(found)));
+    else {
+      printFields({ 'Start version': found.start, 'End version': found.end }, context);
+      reportVerdict(
+        found.verdict,
+        `consistency of the snapshots that cover versions ${start} and ${end}`,
+        flags,
+        context,
+      );
+    }
+    exitWith(found.verdict, flags, context);
+    if (flags.save !== undefined) {
+      saveProof(flags.save, await found.save(), context);
     }
   },
 };

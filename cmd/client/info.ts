@@ -14,18 +14,14 @@ export const info: Command<typeof options> = {
   async run(flags, context) {
     await checkGivenTrust(flags, context);
     // The response is unsigned, so the command works without a vkey.
-    const { client, close } = await connect(
+    const { client } = await connect(
       { ...flags, verify: false, trust: undefined, heads: undefined, 'max-age': undefined },
       context,
     );
-    try {
-      const { all } = await client.info();
-      if (flags.json) context.out(formatJson(all));
-      else for (const [name, value] of Object.entries(all)) context.out(` ${name}: ${printable(value)}`);
-      if (!flags.json) context.err(UNVERIFIED);
-    } finally {
-      await close();
-    }
+    const { all } = await client.info();
+    if (flags.json) context.out(formatJson(all));
+    else for (const [name, value] of Object.entries(all)) context.out(` ${name}: ${printable(value)}`);
+    if (!flags.json) context.err(UNVERIFIED);
   },
 };
 

@@ -10,7 +10,7 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { runClient, runCommand } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
-import { addClient } from './client.ts';
+import { clientCommand } from './client.ts';
 
 /** A default-tenant event that has the digest of the tenant's event. */
 const blindingInput = (event: string, { key }: TenantKey): Uint8Array =>
@@ -119,7 +119,7 @@ it('saves no proof that contradicts the receipt of the added event', () =>
     const { transport, vkey } = logTransport({}, new ForgedHyperTree(forgeries.ghost(0)));
     const file = join(directory, 'proof.json');
     const args = ['client', 'add', '--event', 'paid', '--save', file, '--vkey', vkey, '--no-discover'];
-    const { err } = await runCommand(addClient, args, {
+    const { err } = await runCommand(clientCommand, args, {
       network: { transport, now: () => 1_700_000_001_000 },
     });
     expect(err).toContain('contradicts its receipt');

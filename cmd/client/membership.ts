@@ -35,18 +35,13 @@ export const membership: Command<typeof options> = {
   async run(flags, context) {
     const eventDigest = await readEventDigest(flags, context);
     const version = readVersion(flags.version, '--version');
-    const connection = await connect(flags, context);
-    const { client, close } = connection;
-    try {
-      const orBlinded = flags['event-digest'] !== undefined;
-      const found = await client.membership({ eventDigest, orBlinded, version });
-      if (flags.json) context.out(formatJson(membershipJson(found)));
-      else printMembership(found, flags, context);
-      exitWith(found.verdict, flags, context);
-      await saveMembership(flags, found, context);
-    } finally {
-      await close();
-    }
+    const { client } = await connect(flags, context);
+    const orBlinded = flags['event-digest'] !== undefined;
+    const found = await client.membership({ eventDigest, orBlinded, version });
+    if (flags.json) context.out(formatJson(membershipJson(found)));
+    else printMembership(found, flags, context);
+    exitWith(found.verdict, flags, context);
+    await saveMembership(flags, found, context);
   },
 };
 

@@ -1,10 +1,10 @@
 // Runs an import: resumption, progress and the report.
-import { createReadStream } from 'node:fs';
+import { createReadStream, existsSync, rmSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { type InferredOptionTypes } from 'yargs';
 import { type InputFile } from './import/list-files.ts';
 import { type SkipReason } from './import/read-export.ts';
-import { appendLines, type BulkResult, type ProgressBar } from './bulk-append/append-lines.ts';
+import { appendLines, type BulkResult } from './bulk-append/append-lines.ts';
 import { tenantName } from '../../src/client/session.ts';
 import { BATCH_EVENTS_MAX } from '../../src/protocol/limits.ts';
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
@@ -19,14 +19,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { openEventReader, untilStopped, type InputEvent } from './bulk-append/stream-input.ts';
 import { digestFields, exitWith, printFields, reportVerdict, verboseOption, verdictJson } from './print.ts';
-import {
-  hasProgress,
-  newProgress,
-  readProgress,
-  removeProgress,
-  rewindProgress,
-  type Progress,
-} from './bulk-append/progress-file.ts';
+import { newProgress, readProgress, rewindProgress, type Progress } from './bulk-append/progress-file.ts';
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
@@ -70,9 +63,8 @@ export async function runBulk(
   const sendEvents = flags['send-events'];
   if (before && before.sendEvents !== sendEvents)
     throw usage(`the interrupted run used ${before.sendEvents ? '--send-events' : '--no-send-events'}`);
-  const { client, trust, close } = await connect(flags, context, { sendEvents });
-  const bar = await openProgressBar(source, context);
-  const reader = openEventReader(readInput(source, context, stopping.signal, bar.read));
+  const { client, trust } = await connect(flags, context, { sendEvents });
+  const reader = openEventReader(readInput(source, context, stopping.signal));
   // A file can be read again, but lines taken from a pipe exist only in this process.
   if (!source.files) for (const signal of STOP_SIGNALS) process.once(signal, stop);
   let logged = 0;
@@ -87,33 +79,24 @@ export async function runBulk(
     const done = await appendLines({ reader, progressPath: source.progressPath }, progress, {
       client,
       apiKey: flags['api-key'],
-      bar: {
-        ...bar,
-        advance(count) {
-          logged += count;
-          bar.advance(count);
-        },
-      },
+      onLogged: (count) => (logged += count),
       chunkEvents,
       now: context.now,
       resend: flags.resend,
     });
-    bar.stop();
     if (reader.wasInterrupted()) {
       context.err('qed: interrupted before the end of the input; all complete lines read so far were added');
       context.exit(EXIT_INCOMPLETE);
-    } else if (source.progressPath !== undefined) removeProgress(source.progressPath);
+    } else if (source.progressPath !== undefined) rmSync(source.progressPath, { force: true });
     reportSkipped(source, context);
     if (done.signedSnapshot) exitWith(done.verdict, flags, context);
     report(done, source, flags, context);
   } catch (error) {
-    bar.stop();
     throw withAdvice(error, source.progressPath, logged);
   } finally {
     for (const signal of STOP_SIGNALS) process.off(signal, stop);
     // A pending read would keep the process alive.
     if (!source.files && context.stdin instanceof Readable) context.stdin.destroy();
-    await close();
   }
 }
 
@@ -126,11 +109,12 @@ async function* readInput(
   { files, split }: BulkInput,
   context: ProcessContext,
   stop: AbortSignal,
-  onRead: (bytes: number) => void,
 ): AsyncGenerator<InputEvent, undefined> {
+  const total = (files ?? []).reduce((sum, file) => sum + file.bytes, 0);
+  let read = 0;
   async function* counted(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const part of parts) {
-      onRead(part.length);
+      context.progress((read += part.length), total, 'bytes');
       yield part;
     }
   }
@@ -149,7 +133,7 @@ function reportSkipped({ skipped }: BulkInput, context: ProcessContext): void {
 
 /** An interrupted run requires --resume, to prevent resuming or repeating it by accident. */
 function openProgress(path: string | undefined, isResumed: boolean): Progress | undefined {
-  const exists = path !== undefined && hasProgress(path);
+  const exists = path !== undefined && existsSync(path);
   if (isResumed && path === undefined)
     throw usage('--resume requires --progress-file when reading standard input');
   if (isResumed && exists) return readProgress(path);
@@ -211,29 +195,10 @@ function withAdvice(error: unknown, progressPath: string | undefined, logged: nu
   const advice =
     progressPath === undefined
       ? 'Without a progress file nothing can be resumed: see --progress-file.'
-      : hasProgress(progressPath) && 'Fix the cause, then continue with --resume.';
+      : existsSync(progressPath) && 'Fix the cause, then continue with --resume.';
   const done = logged > 0 && `The first ${logged} events of the input are logged.`;
   return new QedError(error.code, error.message, {
     cause: error,
     hint: [error.hint, done, advice].filter(Boolean).join(' ') || undefined,
   });
-}
-
-/** Shows a progress bar on a terminal if the number of bytes is known. */
-async function openProgressBar({ files }: BulkInput, context: ProcessContext): Promise<ProgressBar> {
-  if (!context.isTerminal || !files)
-    return { read: () => undefined, advance: () => undefined, stop: () => undefined };
-  const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
-  const { SingleBar } = await import('cli-progress');
-  const bar = new SingleBar({
-    format: '{bar} {percentage}% | {events} events | {eta_formatted} left',
-    hideCursor: true,
-  });
-  let events = 0;
-  bar.start(bytes, 0, { events });
-  return {
-    read: (count) => bar.increment(count),
-    advance: (count) => bar.update({ events: (events += count) }),
-    stop: () => bar.stop(),
-  };
 }

@@ -16,8 +16,8 @@ interface WithSalt {
 export async function readRuleHistory(flags: ConnectionFlags, context: ProcessContext) {
   // The client has no tenant, because the rules of the default tenant are needed too.
   const { secret, tenant } = readWholeCredential(flags['api-key'], readScope(flags).tenant);
-  const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
-  const { history, verdict } = await readSettingHistory(client, rulesEvent, tenant).finally(close);
+  const { client } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
+  const { history, verdict } = await readSettingHistory(client, rulesEvent, tenant);
   return { history, verdict };
 }
 

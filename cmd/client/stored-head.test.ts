@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { runClient, runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
-import { addClient } from './client.ts';
+import { clientCommand } from './client.ts';
 
 async function run({ url, vkey }: MemoryServer, ...args: string[]): Promise<string> {
   const ran = await (args[0] === 'search' ? runQed : runClient)([
@@ -36,7 +36,7 @@ function getFromOtherKey(configHome: string, ...flags: string[]) {
   const { log, transport, vkey } = logTransport({ seed: 2 });
   log('forged');
   const args = ['client', 'get', '--vkey', vkey, '--no-discover', ...flags];
-  return runCommand(addClient, args, { configHome, network: { transport } });
+  return runCommand(clientCommand, args, { configHome, network: { transport } });
 }
 
 it('rejects another key of an origin with a stored head, except on loopback or with --forget', () =>

@@ -7,7 +7,7 @@ import { continueTrust } from '../../src/verify/trust.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { addClient } from './client.ts';
+import { clientCommand } from './client.ts';
 import { treeOf } from '../../src/client/save.ts';
 
 function logOf(events: string, seed: number) {
@@ -35,7 +35,7 @@ const verify = (text: string, flags: readonly string[], isRevoked = true) =>
     writeFileSync(trust, continueTrust(old.vkey, current.trust.log, cut, isRevoked));
     const options = { configHome: directory, network: { transport: current.transport } };
     const { exitCode } = await runCommand(
-      addClient,
+      clientCommand,
       ['client', 'verify', file, '--trust', trust, ...flags],
       options,
     );

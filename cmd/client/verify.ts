@@ -1,6 +1,6 @@
 // qed verify: verifies a saved proof, an export or evidence against the caller's request.
 import { createReadStream, existsSync, statSync } from 'node:fs';
-import { type Argv, type InferredOptionTypes } from 'yargs';
+import { type InferredOptionTypes } from 'yargs';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { readCredential } from '../../src/client/tenants.ts';
@@ -14,7 +14,7 @@ import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
 import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
 import { declaredVkey } from '../../src/verify/saved/format.ts';
 import { formatJson, type Command } from '../cli/command.ts';
-import { usage } from '../cli/flags.ts';
+import { usage, listOption } from '../cli/flags.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import {
@@ -51,9 +51,7 @@ const options = {
     defaultDescription: 'as in the file',
   },
   label: {
-    type: 'string',
-    array: true,
-    nargs: 1,
+    ...listOption,
     describe: 'Label that the saved events must have; may be repeated',
     defaultDescription: 'as in the file',
   },
@@ -89,8 +87,6 @@ export const verify: Command<typeof options> = {
   command: 'verify <proof>',
   describe: 'Verify a saved proof, an export or evidence offline',
   options,
-  positional: (command: Argv) =>
-    command.positional('proof', { type: 'string', describe: options.proof.describe }),
   examples: [
     [
       '$0 verify report.qed.json --file report.pdf --trust "$VKEY"',
@@ -162,8 +158,8 @@ async function check(
 
 async function refresh(path: string, request: FileRequest, flags: ConnectionFlags, context: ProcessContext) {
   if (!statSync(path).isFile()) throw usage('--refresh rewrites the proof, so it must be a regular file');
-  const { client, close } = await connect(flags, context);
-  await writeOutputParts(path, '--refresh', client.refresh(readParts(path), request)).finally(close);
+  const { client } = await connect(flags, context);
+  await writeOutputParts(path, '--refresh', client.refresh(readParts(path), request));
   context.err(`Linked ${path} to the current log.`);
 }
 

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
-import { addCluster } from './cluster.ts';
+import { clusterCommand } from './cluster.ts';
 import { openCluster } from './local/layout.ts';
 import { stopAll } from './local/start-stop.ts';
 
@@ -21,7 +21,7 @@ export function useClusterDirectory() {
   });
 
   function cluster(...args: readonly string[]): Promise<RunResult> {
-    return runCommand(addCluster, ['cluster', ...args, '--dir', directory]);
+    return runCommand(clusterCommand, ['cluster', ...args, '--dir', directory]);
   }
 
   async function ok(...args: readonly string[]): Promise<unknown> {

@@ -41,24 +41,19 @@ export const failover: Command<typeof failoverOptions> = {
       );
     const selected = FAILURE_MODES.filter((mode) => flags[mode]);
     const modes: readonly FailureMode[] = selected.length > 0 ? selected : ['kill'];
-    const interrupted = interruption();
-    try {
-      const done = await withClusterLock(cluster, () =>
-        runFailover(cluster, {
-          modes,
-          rounds,
-          workers,
-          rate,
-          signal: interrupted.signal,
-          onStep: context.err,
-          onRound: (round, number) => (json ? context.err : context.out)(describeRound(round, number)),
-        }),
-      );
-      print(context, json, done, describeFailover(done, painter(process.stdout.isTTY)));
-      if (done.verdict.problems.length > 0) context.exit(EXIT_REJECTED);
-    } finally {
-      interrupted.end();
-    }
+    const done = await withClusterLock(cluster, () =>
+      runFailover(cluster, {
+        modes,
+        rounds,
+        workers,
+        rate,
+        signal: interruption(context),
+        onStep: context.err,
+        onRound: (round, number) => (json ? context.err : context.out)(describeRound(round, number)),
+      }),
+    );
+    print(context, json, done, describeFailover(done, painter(process.stdout.isTTY)));
+    if (done.verdict.problems.length > 0) context.exit(EXIT_REJECTED);
   },
 };
 
@@ -76,10 +71,6 @@ export const delay: Command<typeof delayOptions> = {
   command: 'delay <action> [time]',
   describe: 'Add or remove latency between nodes',
   options: delayOptions,
-  positional: (command) =>
-    command
-      .positional('action', { describe: delayOptions.action.describe })
-      .positional('time', { type: 'string', describe: delayOptions.time.describe }),
   examples: [
     ['$0 cluster delay add 50ms', 'simulate an intercontinental link: 100 ms round trip'],
     ['$0 cluster delay remove', 'restore normal latency'],

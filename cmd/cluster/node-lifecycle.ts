@@ -77,8 +77,6 @@ function nodeCommand({ name, describe, example, work }: NodeCommand): Command<ty
     command: `${name} <node>`,
     describe,
     options: nodeOptions,
-    positional: (command) =>
-      command.positional('node', { type: 'string', describe: nodeOptions.node.describe }),
     examples: [[`$0 cluster ${name} node2`, example]],
     async run({ dir, node: nodeId, json }, context) {
       const cluster = openCluster(dir);

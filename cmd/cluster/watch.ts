@@ -2,7 +2,6 @@
 // process, so it survives node crashes.
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { z } from 'zod';
 import { httpRequest } from '../../src/base/http-client.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { formatAddress, listen } from '../../src/http/listen.ts';
@@ -17,6 +16,11 @@ import { sharedOptions } from './flags.ts';
 import { type TraceSource } from './local/watch-server.ts';
 
 const options = {
+  files: {
+    type: 'string',
+    array: true,
+    describe: 'Files of qed start --trace; without any, the running cluster is shown',
+  },
   dir: sharedOptions.dir,
   'http-addr': { type: 'string', describe: 'Listen address', defaultDescription: '127.0.0.1:8890' },
 } as const;
@@ -25,18 +29,12 @@ export const watch: Command<typeof options> = {
   command: 'watch [files..]',
   describe: 'Visualise Raft messages in a browser, live or from trace files',
   options,
-  positional: (command) =>
-    command.positional('files', {
-      type: 'string',
-      array: true,
-      describe: 'Files of qed start --trace; without any, the running cluster is shown',
-    }),
   examples: [
     ['$0 cluster watch', 'open the address that it prints, and try qed cluster failover in another terminal'],
     ['$0 cluster watch cluster/logs/*.trace', 'merge and replay recorded traces'],
   ],
   async run(flags, context) {
-    const files = z.array(z.string()).parse(flags['files'] ?? []);
+    const { files = [] } = flags;
     const source = files.length > 0 ? fileTraceSource(files) : liveTraceSource(openCluster(flags.dir));
     const wanted = readListenAddress('--http-addr', flags['http-addr'], 8890, { allowPortFallback: true });
     const key = randomBytes(16).toString('hex');

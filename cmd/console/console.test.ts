@@ -1,10 +1,10 @@
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
-import { addConsole } from './console.ts';
+import { consoleCommand } from './console.ts';
 
 function run({ url, vkey }: MemoryServer, lines: readonly string[], ...flags: string[]): Promise<RunResult> {
   const args = ['console', '--endpoint', url, '--vkey', vkey, '-k', API_KEY, ...flags];
-  return runCommand(addConsole, args, { stdin: Buffer.from(lines.join('\n')) });
+  return runCommand(consoleCommand, args, { stdin: Buffer.from(lines.join('\n')) });
 }
 
 it('runs lines in order and reports failures in the exit code', () =>

@@ -8,7 +8,7 @@ import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { checkFromError, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { type Client } from '../../src/client/client.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { commandAdder, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, readEndpoints, sendOptions, tenantOptions } from '../client/connect.ts';
 import { counted, eventLine } from '../client/print-events.ts';
@@ -100,11 +100,11 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
 // The console has no JSON output.
 const { json: _json, ...options } = { ...sendOptions, ...tenantOptions, ...connectionOptions };
 
-const console: Command<typeof options> = {
+export const consoleCommand: Command<typeof options> = {
   command: 'console',
   describe: 'Add and query events interactively or from a pipe',
   options,
-  positional: (command) => command.epilogue(EPILOGUE),
+  epilogue: EPILOGUE,
   examples: [
     ['$0 console --endpoint http://localhost:8081', 'on any node; help lists the commands'],
     ["echo 'add_log super test' | $0 console", 'each line is a command'],
@@ -112,19 +112,15 @@ const console: Command<typeof options> = {
   async run(flags, outer) {
     const context = keepingFailure(outer);
     const local = flags['api-key'] === undefined ? localClusterFlags(flags.endpoint) : {};
-    const { client, close } = await connect({ ...flags, ...local, json: false }, context, {
+    const { client } = await connect({ ...flags, ...local, json: false }, context, {
       sendEvents: flags['send-events'],
     });
-    try {
-      const lines = context.isStdinTerminal
-        ? typedLines(context)
-        : createInterface({ input: Readable.from(context.stdin, { objectMode: false }) });
-      for await (const line of lines) {
-        if (context.isStdinTerminal && /^(?:exit|quit)$/.test(line)) break;
-        await execute(line.trim(), client, context);
-      }
-    } finally {
-      await close();
+    const lines = context.isStdinTerminal
+      ? typedLines(context)
+      : createInterface({ input: Readable.from(context.stdin, { objectMode: false }) });
+    for await (const line of lines) {
+      if (context.isStdinTerminal && /^(?:exit|quit)$/.test(line)) break;
+      await execute(line.trim(), client, context);
     }
   },
 };
@@ -222,5 +218,3 @@ function versionOf(name: string, [text = '', ...more]: readonly string[]): numbe
 function usageError(name: string): QedError {
   return new QedError('option-malformed', `usage: ${commands[name]!.use}`);
 }
-
-export const addConsole = commandAdder(console);

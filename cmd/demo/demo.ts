@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { commandAdder, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 
 const options = {
@@ -10,7 +10,7 @@ const options = {
   log: { ...logOption.log, default: 'warn' },
 } as const;
 
-const demo: Command<typeof options> = {
+export const demoCommand: Command<typeof options> = {
   command: 'demo',
   describe: 'Explore a temporary log with generated events',
   options,
@@ -29,5 +29,3 @@ const demo: Command<typeof options> = {
     await runDemo({ path, http, logger: createLogger(flags.log), print: context.out, signal: stop.signal });
   },
 };
-
-export const addDemo = commandAdder(demo);

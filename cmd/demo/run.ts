@@ -8,7 +8,6 @@ import { openAgent } from '../../agents/runtime/agent.ts';
 import { openAgentIdentity } from '../../agents/runtime/identity.ts';
 import { serveWitness } from '../../agents/witness/serve.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { fieldOf } from '../../src/base/json.ts';
 import { createClient } from '../../src/client/client.ts';
 import { fetchTransport } from '../../src/client/transport/transport.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
@@ -86,7 +85,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
         ...{ qedUrls: [url], apiKey: auditorKey, trust: parseTrust(vkey) },
       }),
     );
-    const { approve, observe, head, knownSize } = keep(
+    const role = keep(
       startAuditor(agent, {
         pubUrls: [],
         probeIntervalMs: 5_000,
@@ -94,19 +93,10 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
         wallClock: now,
       }),
     );
-    const witness = await serveWitness({
-      agent,
-      approve,
-      onSigned: observe,
-      replays: true,
-      head,
-      knownSize,
-      wanted: ANY_PORT,
-      now: Date.now,
-    });
+    const witness = await serveWitness({ agent, role, wanted: ANY_PORT });
     // Closed after the node, which keeps requesting cosignatures until then.
     opened.push(witness);
-    setWitnessUrl!(`http://${String(fieldOf(witness.status()['witness'], 'address'))}/add-checkpoint`);
+    setWitnessUrl!(`http://${witness.address}/add-checkpoint`);
     const apiKey = await appendHistory(node, clock, signal);
     signal.throwIfAborted();
     print(await formatBanner(url, vkey, apiKey, trustPath));

@@ -2,9 +2,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
-import { commandAdder, print, type Command } from '../cli/command.ts';
-import { apiOptions, parseResponse, withExitCodes } from '../cli/admin.ts';
-import { readSeconds, splitList, usage } from '../cli/flags.ts';
+import { print, type Command } from '../cli/command.ts';
+import { apiOptions, parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
+import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
@@ -26,12 +26,7 @@ import { counted } from '../client/print-events.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
 
 const options = {
-  version: {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    describe: 'Versions and ranges, repeated or comma-separated, such as 17,20-25',
-  },
+  version: { ...listOption, describe: 'Versions and ranges, repeated or comma-separated, such as 17,20-25' },
   query: {
     type: 'string',
     describe: 'Erase the matches of this search, by whole words, or with * a tenant; not logged',
@@ -65,11 +60,11 @@ const responseSchema = z.looseObject({
   ignored: z.array(z.int()),
 });
 
-const erase: Command<typeof options> = {
+export const eraseCommand: Command<typeof options> = {
   command: 'erase',
   describe: 'Erase stored payloads on all nodes; their digests and proofs remain',
   options,
-  positional: withExitCodes,
+  epilogue: EXIT_CODES_HELP,
   examples: [
     [
       '$0 erase --version 17 --reason "request 2026-31 of the data subject" -k "$KEY"',
@@ -79,7 +74,6 @@ const erase: Command<typeof options> = {
   ],
   async run(flags, context) {
     const { version, query } = flags;
-    context.hideArguments('qed erase');
     readSeconds(flags.wait, '--wait', 0, 600);
     if (query !== undefined && version === undefined) return eraseByQuery(flags, query, context);
     if (version === undefined || query !== undefined) throw usage('specify either --version or --query');
@@ -175,37 +169,33 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   const query = readSelection(text.trim(), tenant, flags.reason);
   if (!flags.verify) throw usage('--no-verify cannot be combined with --query');
   if (flags.save !== undefined) checkReplaceable(flags.save);
-  const { client, clientOptions, close } = await connect(
+  const { client, clientOptions } = await connect(
     { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined },
     context,
   );
-  try {
-    const selection = { client, tenant, query, now: context.now() };
-    const plan = await planErasure(selection);
-    if (flags['dry-run']) {
-      printPlan(plan, flags, context);
-      return;
-    }
-    context.err(describePlan(plan));
-    if (plan.erasable > 0 && !flags.yes) await confirm(plan, context);
-    const result = await erasePlanned(selection, plan, async (name, ranges, isLast) => {
-      const request = { ...flags, tenant: name, wait: isLast ? flags.wait : 0 };
-      return (await submitErasure(request, ranges, context, { client })).json;
-    });
-    const checks = [...result.verdict.checks];
-    if (flags.save !== undefined) {
-      const proof = erasureProof(openSession(clientOptions), tenant, flags.reason, result.erasures);
-      // The erasure is permanent, so its result is printed even if the proof cannot be saved.
-      await writeOutputParts(flags.save, '--save', proof).then(
-        () => context.err(`Saved the proof to ${flags.save}`),
-        (error: unknown) => checks.push(checkFromError('proof', error)),
-      );
-    }
-    const verdict = { ...result.verdict, ...decideVerdict(['search'], checks) };
-    printResult({ ...result, verdict }, flags, context);
-  } finally {
-    await close();
+  const selection = { client, tenant, query, now: context.now() };
+  const plan = await planErasure(selection);
+  if (flags['dry-run']) {
+    printPlan(plan, flags, context);
+    return;
   }
+  context.err(describePlan(plan));
+  if (plan.erasable > 0 && !flags.yes) await confirm(plan, context);
+  const result = await erasePlanned(selection, plan, async (name, ranges, isLast) => {
+    const request = { ...flags, tenant: name, wait: isLast ? flags.wait : 0 };
+    return (await submitErasure(request, ranges, context, { client })).json;
+  });
+  const checks = [...result.verdict.checks];
+  if (flags.save !== undefined) {
+    const proof = erasureProof(openSession(clientOptions), tenant, flags.reason, result.erasures);
+    // The erasure is permanent, so its result is printed even if the proof cannot be saved.
+    await writeOutputParts(flags.save, '--save', proof).then(
+      () => context.err(`Saved the proof to ${flags.save}`),
+      (error: unknown) => checks.push(checkFromError('proof', error)),
+    );
+  }
+  const verdict = { ...result.verdict, ...decideVerdict(['search'], checks) };
+  printResult({ ...result, verdict }, flags, context);
 }
 
 function printPlan(plan: Plan, flags: Flags, context: ProcessContext): void {
@@ -254,5 +244,3 @@ function readRanges(given: readonly string[]): Ranges {
   });
   return mergeRanges(ranges);
 }
-
-export const addErase = commandAdder(erase);

@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
-import { addGateway } from './gateway.ts';
+import { gatewayCommand } from './gateway.ts';
 
 const drainAt = (line: string) =>
-  runCommand(addGateway, `gateway drain --gateway-endpoint ${line}`.split(' '));
+  runCommand(gatewayCommand, `gateway drain --gateway-endpoint ${line}`.split(' '));
 
 const DRAINED = {
   range: 2,

@@ -1,6 +1,6 @@
 // qed gateway: runs or manages a sidecar that spools events and delivers each exactly once.
 import { z } from 'zod';
-import { type Argv, type InferredOptionTypes } from 'yargs';
+import { type InferredOptionTypes } from 'yargs';
 import { RANGE_MAX } from '../../src/protocol/writer-identity.ts';
 import { parseBoundCredential } from '../../src/client/bound-credential.ts';
 import { QedError } from '../../src/base/errors.ts';
@@ -8,14 +8,13 @@ import { fieldsOf } from '../../src/base/json.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { formatAddress, isLoopback, listen, parseAddress, type ListenConfig } from '../../src/http/listen.ts';
 import type { GatewayEvent } from '../../src/gateway/gateway.ts';
-import { addCommand, print, type Command } from '../cli/command.ts';
-import { createLogger, hardenProcess, logOption, waitForShutdown } from '../cli/daemon.ts';
+import { print, type Command, type CommandNode } from '../cli/command.ts';
+import { createLogger, restrictNewFiles, logOption, waitForShutdown } from '../cli/daemon.ts';
 import { EXIT_FAILED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
-import { readText, readUrls, usage } from '../cli/flags.ts';
-import { withSettings } from '../cli/settings.ts';
+import { readUrls, usage, listOption, readCa } from '../cli/flags.ts';
 import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { adminOptions, adminUrls, apiOptions, parseResponse, withExitCodes } from '../cli/admin.ts';
+import { adminOptions, adminUrls, apiOptions, parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { apiRequest, sendAdminRequest } from '../client/admin-request.ts';
 import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
@@ -27,9 +26,7 @@ const LISTEN = '127.0.0.1:9000';
 
 const options = {
   to: {
-    type: 'string',
-    array: true,
-    nargs: 1,
+    ...listOption,
     describe: 'Log nodes, repeated or comma-separated. Also read from NODE_URLS',
     defaultDescription: 'http://127.0.0.1:8800',
   },
@@ -77,7 +74,6 @@ function gatewayRequest(
   context: ProcessContext,
   request: ApiRequest,
 ): Promise<unknown> {
-  context.hideArguments(`qed gateway ${request.path.slice(1)}`);
   const endpoints = adminUrls(flags, 'gateway-endpoint');
   if (endpoints.length > 1) throw usage('--gateway-endpoint: specify one gateway');
   const hint =
@@ -110,7 +106,7 @@ const status: Command<typeof gatewayOptions> = {
   command: 'status',
   describe: 'Show delivery progress and log connectivity',
   options: gatewayOptions,
-  positional: withExitCodes,
+  epilogue: EXIT_CODES_HELP,
   examples: [['$0 gateway status --gateway-endpoint 127.0.0.1:9001', 'query a specific gateway']],
   async run(flags, context) {
     const json = await gatewayRequest(flags, context, get('/status'));
@@ -127,7 +123,7 @@ const drain: Command<typeof drainOptions> = {
   command: 'drain',
   describe: 'Stop accepting events, deliver the spool and exit',
   options: drainOptions,
-  positional: withExitCodes,
+  epilogue: EXIT_CODES_HELP,
   examples: [['$0 gateway drain', 'before decommissioning the host']],
   async run(flags, context) {
     let json: unknown;
@@ -157,10 +153,9 @@ const ranges: Command<typeof apiOptions> = {
   command: 'ranges',
   describe: 'List the gateways registered with a log',
   options: apiOptions,
-  positional: withExitCodes,
+  epilogue: EXIT_CODES_HELP,
   examples: [['$0 gateway ranges', 'show the owner and next offset of each range']],
   async run(flags, context) {
-    context.hideArguments('qed gateway ranges');
     const endpoint = adminUrls(flags, 'endpoint');
     const all: z.output<typeof rangesResponse>['gateways'] = [];
     for (let from = 0; ;) {
@@ -218,75 +213,69 @@ function megabytes(bytes: number): string {
   return `${(bytes / MEGABYTE).toFixed(1)} MB`;
 }
 
-export function addGateway(main: Argv, context: ProcessContext): Argv {
-  return main.command(
-    'gateway',
-    'Run a sidecar that spools events and delivers each exactly once',
-    (argv) => {
-      addCommand(argv, status, context);
-      addCommand(argv, drain, context);
-      addCommand(argv, ranges, context);
-      return argv.command('$0', 'Run a gateway', build, serve);
-    },
-  );
-}
-
-function build(command: Argv) {
-  return withSettings(command, options)
-    .example('$0 gateway --to http://10.0.0.1:8800 -k "$KEY"', 'applications send to http://127.0.0.1:9000')
-    .example(
+const serve: Command<typeof options> = {
+  command: '$0',
+  describe: 'Run a gateway',
+  options,
+  examples: [
+    ['$0 gateway --to http://10.0.0.1:8800 -k "$KEY"', 'applications send to http://127.0.0.1:9000'],
+    [
       'curl -d \'{"event":"hello"}\' -H "Content-Type: application/json" http://127.0.0.1:9000/events',
       'add an event and get a receipt',
+    ],
+  ],
+  hasVerdict: false,
+  async run(flags, context) {
+    restrictNewFiles();
+    const logger = createLogger(flags.log);
+    const key = flags['api-key'];
+    const wanted = readListen(flags.listen, key !== undefined);
+    const to = readUrls(
+      flags.to ?? process.env['NODE_URLS'] ?? 'http://127.0.0.1:8800',
+      flags.to ? '--to' : 'NODE_URLS',
     );
-}
-
-async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> {
-  hardenProcess('qed gateway');
-  const logger = createLogger(flags.log);
-  const key = flags['api-key'];
-  const wanted = readListen(flags.listen, key !== undefined);
-  const to = readUrls(
-    flags.to ?? process.env['NODE_URLS'] ?? 'http://127.0.0.1:8800',
-    flags.to ? '--to' : 'NODE_URLS',
-  );
-  if (to.length === 0) throw usage('NODE_URLS is empty');
-  const range = readRange(flags.range ?? process.env['KEY_RANGE'] ?? 'auto');
-  if (!(flags['spool-max'] > 0)) throw usage('--spool-max: not a number of megabytes');
-  const { trust } = flags;
-  const { createGateway } = await import('../../src/gateway/gateway.ts');
-  const { buildGatewayApi } = await import('../../src/gateway/api.ts');
-  let fail = (_error: QedError): void => undefined;
-  const failed = new Promise<QedError>((resolve) => (fail = resolve));
-  const gateway = await createGateway({
-    to,
-    spool: flags.spool ?? `./qed-gateway-${wanted.address.port}`,
-    range,
-    apiKey: key,
-    tenant: flags.tenant,
-    sendEvents: flags['send-events'],
-    abandonRange: flags['abandon-range'],
-    trust: trust === undefined ? undefined : () => readTrustText(trust),
-    ca: flags['tls-ca'] === undefined ? undefined : readText(flags['tls-ca'], '--tls-ca'),
-    bytesMax: flags['spool-max'] * MEGABYTE,
-    onEvent(event) {
-      const [level, text] = describeEvent(event);
-      logger[level](text);
-      if (event.kind === 'failed') fail(event.error);
-    },
-  });
-  // Applications may send a bound key with or without its tenant suffix.
-  const keys = key === undefined ? [] : [singleKey(key), singleKey(parseBoundCredential(key).secret)];
-  const app = await buildGatewayApi(gateway, { access: () => ({ keys }), logger });
-  try {
+    if (to.length === 0) throw usage('NODE_URLS is empty');
+    const range = readRange(flags.range ?? process.env['KEY_RANGE'] ?? 'auto');
+    if (!(flags['spool-max'] > 0)) throw usage('--spool-max: not a number of megabytes');
+    const { trust } = flags;
+    const { createGateway } = await import('../../src/gateway/gateway.ts');
+    const { buildGatewayApi } = await import('../../src/gateway/api.ts');
+    let fail = (_error: QedError): void => undefined;
+    const failed = new Promise<QedError>((resolve) => (fail = resolve));
+    const gateway = await createGateway({
+      to,
+      spool: flags.spool ?? `./qed-gateway-${wanted.address.port}`,
+      range,
+      apiKey: key,
+      tenant: flags.tenant,
+      sendEvents: flags['send-events'],
+      abandonRange: flags['abandon-range'],
+      trust: trust === undefined ? undefined : () => readTrustText(trust),
+      ca: readCa(flags['tls-ca']),
+      bytesMax: flags['spool-max'] * MEGABYTE,
+      onEvent(event) {
+        const [level, text] = describeEvent(event);
+        logger[level](text);
+        if (event.kind === 'failed') fail(event.error);
+      },
+    });
+    context.defer(gateway.close);
+    // Applications may send a bound key with or without its tenant suffix.
+    const keys = key === undefined ? [] : [singleKey(key), singleKey(parseBoundCredential(key).secret)];
+    const app = await buildGatewayApi(gateway, { access: () => ({ keys }), logger });
+    context.defer(() => app.close());
     const address = formatAddress(await listen(app, wanted));
     console.log(`${software} takes events for ${to.join(', ')} at http://${address}`);
     const failure = await Promise.race([waitForShutdown(), gateway.drained, failed]);
     if (failure) process.exitCode = EXIT_FAILED;
-  } finally {
-    await app.close();
-    await gateway.close();
-  }
-}
+  },
+};
+
+export const gatewayCommand: CommandNode = {
+  command: 'gateway',
+  describe: 'Run a sidecar that spools events and delivers each exactly once',
+  commands: [status, drain, ranges, serve],
+};
 
 /** A port alone means all interfaces only if there is a key. */
 function readListen(text: string, hasKey: boolean): ListenConfig {

@@ -1,14 +1,13 @@
 // qed generate: creates a log key or TLS certificates. Never overwrites a file.
 import { join } from 'node:path';
-import { type Argv, type InferredOptionTypes } from 'yargs';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { createKeyFiles, writeNewFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { defaultOrigin } from '../../src/node/startup/identity.ts';
 import { usage } from '../cli/flags.ts';
-import { withSettings } from '../cli/settings.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
+import { type Command, type CommandNode } from '../cli/command.ts';
 
 const keypairOptions = {
   out: { alias: 'o', type: 'string', default: './log_key.pem', describe: 'File for the private key' },
@@ -26,72 +25,77 @@ const certsOptions = {
   days: { type: 'number', default: 825, describe: 'Days that the certificates are valid' },
 } as const;
 
-function buildKeypair(command: Argv) {
-  return withSettings(command, keypairOptions)
-    .example(
+const keypair: Command<typeof keypairOptions> = {
+  command: 'keypair',
+  describe: 'Generate an Ed25519 log key',
+  options: keypairOptions,
+  examples: [
+    [
       '$0 generate keypair --origin example.org/audit -o audit.pem',
       'then: qed start -y audit.pem --origin example.org/audit',
-    )
-    .epilogue(
-      'Set QED_KEY_PASSPHRASE or QED_KEY_PASSPHRASE_FILE to encrypt the private key. qed start then needs the same passphrase.',
+    ],
+  ],
+  epilogue:
+    'Set QED_KEY_PASSPHRASE or QED_KEY_PASSPHRASE_FILE to encrypt the private key. qed start then needs the same passphrase.',
+  hasVerdict: false,
+  run({ out, origin }) {
+    const passphrase = readPassphrase();
+    const { vkey, vkeyPath } = createKeyFiles(out, {
+      name: origin ?? defaultOrigin,
+      type: LOG_KEY,
+      passphrase,
+    });
+    console.log(`private key  ${out}   (keep it secret; back it up: the log cannot sign without it)`);
+    console.log(`vkey         ${vkeyPath}   (distribute it to verifiers)`);
+    console.log(vkey);
+  },
+};
+
+const certs: Command<typeof certsOptions> = {
+  command: 'certs',
+  describe: 'Generate a CA and server and client certificates',
+  options: certsOptions,
+  examples: [
+    [
+      '$0 generate certs --host qed.example.org --host 192.0.2.7',
+      'then: qed start --tls-cert certs/server.pem --tls-key certs/server_key.pem',
+    ],
+  ],
+  hasVerdict: false,
+  async run({ out, host, days }) {
+    if (!Number.isInteger(days) || days < 1) throw usage('--days is not a number of days');
+    // Imported lazily: it is slow to load and only this command needs it.
+    const { makeCertificates } = await import('../../src/http/certificates.ts');
+    const { authority, server, client } = await makeCertificates({ hosts: host, days, now: Date.now() });
+    try {
+      makeDirectorySync(out);
+    } catch (cause) {
+      throw new QedError(
+        'key-file-failed',
+        `the certificates cannot be written to ${out}: ${reasonOf(cause)}`,
+        {
+          cause,
+        },
+      );
+    }
+    writeNewFiles(
+      Object.entries({ ca: authority, server, client }).flatMap(([name, { key, certificate }]) => [
+        { path: join(out, `${name}.pem`), content: `${certificate}\n`, mode: 0o644 },
+        { path: join(out, `${name}_key.pem`), content: `${key}\n`, mode: 0o600 },
+      ]),
     );
-}
-
-function buildCerts(command: Argv) {
-  return withSettings(command, certsOptions).example(
-    '$0 generate certs --host qed.example.org --host 192.0.2.7',
-    'then: qed start --tls-cert certs/server.pem --tls-key certs/server_key.pem',
-  );
-}
-
-export function addGenerate(main: Argv): Argv {
-  return main.command('generate', 'Generate keys and certificates', (command) =>
-    command
-      .command('keypair', 'Generate an Ed25519 log key', buildKeypair, generateKeypair)
-      .command('certs', 'Generate a CA and server and client certificates', buildCerts, generateCerts)
-      .demandCommand(1),
-  );
-}
-
-function generateKeypair({ out, origin }: InferredOptionTypes<typeof keypairOptions>): void {
-  const passphrase = readPassphrase();
-  const { vkey, vkeyPath } = createKeyFiles(out, {
-    name: origin ?? defaultOrigin,
-    type: LOG_KEY,
-    passphrase,
-  });
-  console.log(`private key  ${out}   (keep it secret; back it up: the log cannot sign without it)`);
-  console.log(`vkey         ${vkeyPath}   (distribute it to verifiers)`);
-  console.log(vkey);
-}
-
-async function generateCerts({ out, host, days }: InferredOptionTypes<typeof certsOptions>): Promise<void> {
-  if (!Number.isInteger(days) || days < 1) throw usage('--days is not a number of days');
-  // Imported lazily: it is slow to load and only this command needs it.
-  const { makeCertificates } = await import('../../src/http/certificates.ts');
-  const { authority, server, client } = await makeCertificates({ hosts: host, days, now: Date.now() });
-  try {
-    makeDirectorySync(out);
-  } catch (cause) {
-    throw new QedError(
-      'key-file-failed',
-      `the certificates cannot be written to ${out}: ${reasonOf(cause)}`,
-      {
-        cause,
-      },
+    console.log(
+      `${out}: ca.pem, server.pem, client.pem, each with its _key.pem; valid for ${days} days, for ${host.join(', ')}`,
     );
-  }
-  writeNewFiles(
-    Object.entries({ ca: authority, server, client }).flatMap(([name, { key, certificate }]) => [
-      { path: join(out, `${name}.pem`), content: `${certificate}\n`, mode: 0o644 },
-      { path: join(out, `${name}_key.pem`), content: `${key}\n`, mode: 0o600 },
-    ]),
-  );
-  console.log(
-    `${out}: ca.pem, server.pem, client.pem, each with its _key.pem; valid for ${days} days, for ${host.join(', ')}`,
-  );
-  console.log(
-    `server       qed start --tls-cert ${join(out, 'server.pem')} --tls-key ${join(out, 'server_key.pem')}`,
-  );
-  console.log(`clients      trust ${join(out, 'ca.pem')}, for example with curl --cacert`);
-}
+    console.log(
+      `server       qed start --tls-cert ${join(out, 'server.pem')} --tls-key ${join(out, 'server_key.pem')}`,
+    );
+    console.log(`clients      trust ${join(out, 'ca.pem')}, for example with curl --cacert`);
+  },
+};
+
+export const generateCommand: CommandNode = {
+  command: 'generate',
+  describe: 'Generate keys and certificates',
+  commands: [keypair, certs],
+};

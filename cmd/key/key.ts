@@ -1,5 +1,4 @@
 // qed key: manages logged API keys. The key of a tenant is derived here, from the proven secret.
-import { type Argv } from 'yargs';
 import { z } from 'zod';
 import { QedError } from '../../src/base/errors.ts';
 import { formatBoundCredential } from '../../src/client/bound-credential.ts';
@@ -11,8 +10,8 @@ import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import { credentialEvent, type CredentialChange } from '../../src/protocol/system-events/credential.ts';
 import { SCOPES } from '../../src/protocol/system-events/log-view.ts';
 import { isTenantName } from '../../src/protocol/tenant.ts';
-import { addCommand, print, type Command } from '../cli/command.ts';
-import { splitList, usage } from '../cli/flags.ts';
+import { print, type Command, type CommandNode } from '../cli/command.ts';
+import { splitList, usage, listOption } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
@@ -21,17 +20,10 @@ import { checkGivenTrust, connect, connectionOptions, type ConnectionFlags } fro
 import { parseResponse, printUnverified } from '../cli/admin.ts';
 
 const nameOption = { type: 'string', describe: 'Name of the key' } as const;
-const withName = (command: Argv) => command.positional('name', nameOption);
 
 const namedOptions = { name: { ...nameOption, demandOption: true }, ...connectionOptions } as const;
 const createOptions = {
-  scope: {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    demandOption: true,
-    describe: `Scopes, comma-separated: ${SCOPES.join(', ')}`,
-  },
+  scope: { ...listOption, demandOption: true, describe: `Scopes, comma-separated: ${SCOPES.join(', ')}` },
   tenant: { type: 'string', describe: 'Bind the key to this tenant', defaultDescription: 'all tenants' },
   ...namedOptions,
 } as const;
@@ -63,7 +55,6 @@ const create: Command<typeof createOptions> = {
   command: 'create <name>',
   describe: 'Create a key, and print it once',
   options: createOptions,
-  positional: withName,
   examples: [
     ['$0 key create backend --scope append', 'write for any tenant'],
     ['$0 key create acme-app --tenant acme --scope append,read', 'write and read for one tenant'],
@@ -91,7 +82,6 @@ const list: Command<typeof connectionOptions> = {
   options: connectionOptions,
   examples: [['$0 key list', 'names, scopes and tenants']],
   async run(flags, context) {
-    context.hideArguments('qed key');
     await checkGivenTrust(flags, context);
     const keys = await fetchKeys(flags, context);
     const rows = keys.map(({ name, scopes, tenant, status }) => [
@@ -113,7 +103,6 @@ const rotate: Command<typeof rotateOptions> = {
   command: 'rotate <name>',
   describe: 'Replace the secret of a key, and print it once',
   options: rotateOptions,
-  positional: withName,
   examples: [['$0 key rotate acme-app', 'the old secret and its tokens stop working']],
   async run(flags, context) {
     const found = await findCreation(flags, context);
@@ -132,7 +121,6 @@ const revoke: Command<typeof namedOptions> = {
   command: 'revoke <name>',
   describe: 'Revoke a key and its tokens',
   options: namedOptions,
-  positional: withName,
   examples: [['$0 key revoke acme-app', 'the name cannot be used again']],
   async run(flags, context) {
     await setStatus(flags, context, 'revoke', change(flags.name, 'revoke'), `Revoked ${flags.name}`);
@@ -143,7 +131,6 @@ const confirm: Command<typeof confirmOptions> = {
   command: 'confirm [name]',
   describe: 'Reactivate keys that a restore suspended',
   options: confirmOptions,
-  positional: withName,
   examples: [['$0 key confirm', 'all suspended keys; needs a local admin key']],
   async run(flags, context) {
     const { name } = flags;
@@ -164,16 +151,11 @@ async function findCreation(
   flags: ConnectionFlags & { readonly name: string },
   context: ProcessContext,
 ): Promise<CredentialChange> {
-  context.hideArguments('qed key');
   const { secret } = readCredential(flags['api-key'], undefined);
-  const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
-  try {
-    for await (const { event } of client.find('qed:credential')) {
-      const logged = event && credentialEvent.decode(event);
-      if (logged?.action === 'create' && logged.name === flags.name) return logged;
-    }
-  } finally {
-    await close();
+  const { client } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
+  for await (const { event } of client.find('qed:credential')) {
+    const logged = event && credentialEvent.decode(event);
+    if (logged?.action === 'create' && logged.name === flags.name) return logged;
   }
   throw new QedError('not-found', `there is no logged key ${flags.name}`);
 }
@@ -185,7 +167,6 @@ async function setStatus(
   request: ApiRequest,
   summary: string,
 ): Promise<void> {
-  context.hideArguments('qed key');
   const { json, text, exitCode } = await submitChange(flags, context, {
     type: credentialEvent,
     send: async (submit) => parseResponse(changed, await submit(request)),
@@ -202,7 +183,6 @@ async function issue(
   isRequested: (logged: CredentialChange) => boolean,
 ): Promise<void> {
   const { name, tenant } = flags;
-  context.hideArguments('qed key');
   const { json, text, exitCode } = await submitChange(flags, context, {
     type: credentialEvent,
     async send(submit, client) {
@@ -232,12 +212,8 @@ async function issue(
   context.exit(exitCode);
 }
 
-export function addKey(main: Argv, context: ProcessContext): Argv {
-  return main.command('key', 'Create, list, rotate or revoke API keys', (command) => {
-    addCommand(command, create, context);
-    addCommand(command, list, context);
-    addCommand(command, rotate, context);
-    addCommand(command, revoke, context);
-    return addCommand(command, confirm, context).demandCommand(1);
-  });
-}
+export const keyCommand: CommandNode = {
+  command: 'key',
+  describe: 'Create, list, rotate or revoke API keys',
+  commands: [create, list, rotate, revoke, confirm],
+};

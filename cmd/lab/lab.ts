@@ -1,6 +1,6 @@
 // qed lab: a cluster whose members run in the tabs of browsers, for learning.
 import { QedError } from '../../src/base/errors.ts';
-import { commandAdder, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { software } from '../version/version.ts';
 
@@ -9,7 +9,7 @@ const options = {
   ...logOption,
 } as const;
 
-const lab: Command<typeof options> = {
+export const labCommand: Command<typeof options> = {
   command: 'lab',
   describe: 'Run an interactive teaching cluster in browser tabs',
   options,
@@ -33,5 +33,3 @@ const lab: Command<typeof options> = {
     await app.close();
   },
 };
-
-export const addLab = commandAdder(lab);

@@ -10,7 +10,7 @@ import { runCommand, type RunResult } from '../../testutils/fixtures/run-client.
 import { keyOfSeed, witness } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { found } from '../../testutils/fixtures/wait-until.ts';
-import { addMember } from './member.ts';
+import { memberCommand } from './member.ts';
 import { serverOptions } from '../../testutils/fixtures/servers.ts';
 
 const log = createLogSigner('example.org/log', keyOfSeed(1));
@@ -60,7 +60,7 @@ beforeAll(async () => {
 afterAll(() => server.close());
 beforeEach(() => requested.splice(0));
 
-const run = (...args: string[]): Promise<RunResult> => runCommand(addMember, ['member', ...args]);
+const run = (...args: string[]): Promise<RunResult> => runCommand(memberCommand, ['member', ...args]);
 
 describe('the policy for a cluster', () => {
   const policyOf = async (...more: string[]) =>

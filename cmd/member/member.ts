@@ -1,11 +1,11 @@
 // qed member: reconfigures a running cluster. Any node forwards changes to the leader.
 import { z } from 'zod';
-import { type Argv, type InferredOptionTypes } from 'yargs';
+import { type InferredOptionTypes } from 'yargs';
 import { decodeHex } from '../../src/crypto/encoding.ts';
 import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { adminUrls, mgmtOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
-import { addCommand, print, type Command } from '../cli/command.ts';
+import { adminUrls, mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
+import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { MGMT_HINT, sendAdminRequest } from '../client/admin-request.ts';
@@ -18,7 +18,7 @@ const policyOptions = {
     defaultDescription: '1, or 0 for a single node',
   },
 } as const;
-const nodeOptions = { ...mgmtOptions, node: { type: 'string', describe: 'Node ID' } } as const;
+const nodeOptions = (describe: string) => ({ ...mgmtOptions, node: { type: 'string', describe } }) as const;
 
 const membersResponse = z.object({
   members: z.array(
@@ -38,10 +38,8 @@ const policy: Command<typeof policyOptions> = {
   command: 'policy',
   describe: "Print a policy that requires the members' cosignatures",
   options: policyOptions,
-  positional: (command) =>
-    withExitCodes(
-      command.epilogue('Pass the file to clients and agents as --trust, and to nodes as --witness-policy.'),
-    ),
+  epilogue:
+    'Pass the file to clients and agents as --trust, and to nodes as --witness-policy.\n' + EXIT_CODES_HELP,
   examples: [['$0 member policy -k "$KEY" > policy.txt', 'tolerate one malicious node']],
   async run(flags, context) {
     const response = parseResponse(membersResponse, await mgmtRequest(flags, context, get('/members')));
@@ -51,11 +49,11 @@ const policy: Command<typeof policyOptions> = {
   },
 };
 
-const remove: Command<typeof nodeOptions> = {
+const remove: Command<ReturnType<typeof nodeOptions>> = {
   command: 'remove [node]',
   describe: 'Remove a node from its cluster, transferring leadership first if needed',
-  options: nodeOptions,
-  positional: withNode('Node to remove; defaults to the node at --mgmt-endpoint'),
+  options: nodeOptions('Node to remove; defaults to the node at --mgmt-endpoint'),
+  epilogue: EXIT_CODES_HELP,
   examples: [
     ['$0 member remove -k "$KEY" --mgmt-endpoint 10.0.0.3:8700', 'remove the node at that address'],
     ['$0 member remove node2 -k "$KEY"', 'remove node2 even if it is down; requires a quorum'],
@@ -66,7 +64,7 @@ const remove: Command<typeof nodeOptions> = {
       throw usage('specify the node to remove: --mgmt-endpoint has several addresses');
     const { left } = parseResponse(
       leaveResponse,
-      await mgmtRequest(flags, context, postJson('/leave', nodeBody(flags.node))),
+      await mgmtRequest(flags, context, postJson('/leave', { nodeId: flags.node })),
     );
     printUnverified(
       context,
@@ -77,51 +75,39 @@ const remove: Command<typeof nodeOptions> = {
   },
 };
 
-const transfer: Command<typeof nodeOptions> = {
+const transfer: Command<ReturnType<typeof nodeOptions>> = {
   command: 'transfer-leadership [node]',
   describe: 'Transfer leadership to another node',
-  options: nodeOptions,
-  positional: withNode('New leader; defaults to the most up-to-date node'),
+  options: nodeOptions('New leader; defaults to the most up-to-date node'),
+  epilogue: EXIT_CODES_HELP,
   examples: [['$0 member transfer-leadership node1 -k "$KEY"', 'before upgrading the leader']],
   async run(flags, context) {
     const response = parseResponse(
       leaderResponse,
-      await mgmtRequest(flags, context, postJson('/transfer-leadership', nodeBody(flags.node))),
+      await mgmtRequest(flags, context, postJson('/transfer-leadership', { nodeId: flags.node })),
     );
     printUnverified(context, flags.json, response, `${response.leaderId ?? 'another node'} leads.`);
   },
 };
 
-export function addMember(main: Argv, context: ProcessContext): Argv {
-  return main.command('member', 'Remove a member, transfer leadership, or print a policy', (member) => {
-    addCommand(member, policy, context);
-    addCommand(member, remove, context);
-    return addCommand(member, transfer, context)
-      .demandCommand(1)
-      .epilogue('To list the members, run qed status.');
-  });
-}
+export const memberCommand: CommandNode = {
+  command: 'member',
+  describe: 'Remove a member, transfer leadership, or print a policy',
+  commands: [policy, remove, transfer],
+  epilogue: 'To list the members, run qed status.',
+};
 
 async function mgmtRequest(
   flags: InferredOptionTypes<typeof mgmtOptions>,
   context: ProcessContext,
   request: ApiRequest,
 ): Promise<unknown> {
-  context.hideArguments('qed member');
   return await sendAdminRequest(
     { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint: MGMT_HINT },
     flags,
     context,
     request,
   );
-}
-
-function withNode(describe: string) {
-  return (command: Argv): Argv => withExitCodes(command.positional('node', { type: 'string', describe }));
-}
-
-function nodeBody(node: string | undefined): unknown {
-  return node === undefined ? {} : { nodeId: node };
 }
 
 /** Excludes learners. */

@@ -1,8 +1,7 @@
 // qed notifierstore: the demo store for snapshots and alerts, in memory.
-import { type Argv } from 'yargs';
-import { withSettings } from '../cli/settings.ts';
 import { runStore, serveOptions } from '../store/store.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
+import { type Command } from '../cli/command.ts';
 
 /** Beyond these, the oldest are evicted. */
 const SNAPSHOTS_MAX = 100_000;
@@ -13,25 +12,20 @@ const options = {
   trust: { ...trustOption, defaultDescription: 'accept any snapshot' },
 } as const;
 
-function build(command: Argv) {
-  return withSettings(command, options)
-    .example('$0 notifierstore', 'for demos; data is lost on exit')
-    .epilogue('For production use qed store, which is persistent and always verifies signatures.');
-}
-
-export function addNotifierstore(main: Argv): Argv {
-  return main.command(
-    'notifierstore',
-    'Run a demo store for snapshots and alerts, in memory',
-    build,
-    async (flags) => {
-      const { openMemoryStore } = await import('../../src/storage/memory.ts');
-      await runStore(flags, 'memory', {
-        store: openMemoryStore(),
-        trust: flags.trust === undefined ? undefined : { log: readTrust(flags.trust).log },
-        snapshotsMax: SNAPSHOTS_MAX,
-        alertsMax: ALERTS_MAX,
-      });
-    },
-  );
-}
+export const notifierstoreCommand: Command<typeof options> = {
+  command: 'notifierstore',
+  describe: 'Run a demo store for snapshots and alerts, in memory',
+  options,
+  examples: [['$0 notifierstore', 'for demos; data is lost on exit']],
+  epilogue: 'For production use qed store, which is persistent and always verifies signatures.',
+  hasVerdict: false,
+  async run(flags) {
+    const { openMemoryStore } = await import('../../src/storage/memory.ts');
+    await runStore(flags, 'memory', {
+      store: openMemoryStore(),
+      trust: flags.trust === undefined ? undefined : { log: readTrust(flags.trust).log },
+      snapshotsMax: SNAPSHOTS_MAX,
+      alertsMax: ALERTS_MAX,
+    });
+  },
+};

@@ -4,15 +4,15 @@ import { takeRebuildRequest } from '../../src/node/startup/rebuild.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { joining, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { addRebuild } from './rebuild.ts';
+import { rebuildCommand } from './rebuild.ts';
 
 it('applies to one start, and only to a data directory', () =>
   withTestCluster(async (cluster) => {
     await cluster.start('a');
     const path = join(cluster.path, 'a');
-    expect((await runCommand(addRebuild, ['rebuild', '-p', cluster.path])).exitCode).toBe(64);
+    expect((await runCommand(rebuildCommand, ['rebuild', '-p', cluster.path])).exitCode).toBe(64);
     expect(await takeRebuildRequest(path, true)).toBe(false);
-    expect((await runCommand(addRebuild, ['rebuild', '-p', path])).exitCode).toBe(0);
+    expect((await runCommand(rebuildCommand, ['rebuild', '-p', path])).exitCode).toBe(0);
     // A start without --join-addr does not count.
     expect(await takeRebuildRequest(path, false)).toBe(true);
     expect([await takeRebuildRequest(path, true), await takeRebuildRequest(path, true)]).toEqual([

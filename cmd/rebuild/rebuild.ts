@@ -1,18 +1,18 @@
 // qed rebuild: asks the next start of a node to replace its data. The work is left to that start,
 // so that it has the user, flags and secrets that the supervisor provides.
 import { requestRebuild } from '../../src/node/startup/rebuild.ts';
-import { commandAdder } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { startOptions } from '../start/flags.ts';
 
-export const addRebuild = commandAdder({
+const options = { path: startOptions.path };
+
+export const rebuildCommand: Command<typeof options> = {
   command: 'rebuild',
   describe: 'Make a node fetch its data from the cluster at its next start',
-  options: { path: startOptions.path },
-  positional: (command) =>
-    command.epilogue(
-      'Use this for a node that is corrupt, diverged, rolled back or removed, and after qed recover on another node. ' +
-        'The node keeps its ID and key, and moves its data aside only if its peers can replace it.',
-    ),
+  options,
+  epilogue:
+    'Use this for a node that is corrupt, diverged, rolled back or removed, and after qed recover on another node. ' +
+    'The node keeps its ID and key, and moves its data aside only if its peers can replace it.',
   examples: [['$0 rebuild -p /var/lib/qed', 'then restart the node']],
   async run({ path }, context) {
     await requestRebuild(path);
@@ -21,4 +21,4 @@ export const addRebuild = commandAdder({
         'It deletes its old data once it has caught up. To keep evidence, copy the data before the start.',
     );
   },
-});
+};

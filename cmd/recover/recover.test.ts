@@ -1,7 +1,7 @@
 import { newKey } from '../../testutils/fixtures/recovery.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { add, withTestCluster } from '../../testutils/fixtures/servers.ts';
-import { addRecover } from './recover.ts';
+import { recoverCommand } from './recover.ts';
 
 // The command changes both.
 const { title } = process;
@@ -29,7 +29,7 @@ it('prints only the trust file on stdout, and the remaining steps on stderr', ()
       ],
     ] as const) {
       const line = `recover -p ${cluster.path}/a --trust ${cluster.path}/log_key.pem.pub ${flags}`;
-      const { out, err, exitCode } = await runCommand(addRecover, line.split(' '));
+      const { out, err, exitCode } = await runCommand(recoverCommand, line.split(' '));
       expect(err).toMatch(stderr);
       expect(out).toMatch(stdout);
       expect(exitCode).toBe(code);

@@ -2,10 +2,9 @@
 import { join } from 'node:path';
 import type { RecoveryReport } from '../../src/recovery/recover.ts';
 import { openFiles } from '../archive/locations.ts';
-import { commandAdder, type Command } from '../cli/command.ts';
-import { hardenProcess } from '../cli/daemon.ts';
+import { type Command } from '../cli/command.ts';
+import { restrictNewFiles } from '../cli/daemon.ts';
 import { readText, usage } from '../cli/flags.ts';
-import { openProgressBar } from '../cli/progress-bar.ts';
 import { readTrust, readTrustText, trustOption } from '../cli/trust-flag.ts';
 import { startOptions, readNodeOptions } from '../start/flags.ts';
 
@@ -32,16 +31,14 @@ const options = {
   'dry-run': { type: 'boolean', default: false, describe: 'Report what would be kept, and change nothing' },
 } as const;
 
-const recoverCommand: Command<typeof options> = {
+export const recoverCommand: Command<typeof options> = {
   command: 'recover',
   describe: 'Continue the log under a new key and origin',
   options,
-  positional: (command) =>
-    command.epilogue(
-      'Use it to change the key or engine, or after losing quorum, etcd or all disks. Stop all nodes, and run it on one. ' +
-        'It prints the new trust file; repeat it if it is interrupted. It accepts all flags of qed start, and compares ' +
-        'the data with --etcd-endpoints, --archive and --mirror-url. The new key takes over --archive. See docs/guides/recovery.md.',
-    ),
+  epilogue:
+    'Use it to change the key or engine, or after losing quorum, etcd or all disks. Stop all nodes, and run it on one. ' +
+    'It prints the new trust file; repeat it if it is interrupted. It accepts all flags of qed start, and compares ' +
+    'the data with --etcd-endpoints, --archive and --mirror-url. The new key takes over --archive. See docs/guides/recovery.md.',
   examples: [
     ['$0 recover --trust key-1.pem.pub -y key-2.pem > trust.txt', 'change the key of a single node'],
     [
@@ -50,7 +47,7 @@ const recoverCommand: Command<typeof options> = {
     ],
   ],
   async run(flags, context) {
-    hardenProcess('qed recover');
+    restrictNewFiles();
     const keyPath = flags['private-key'];
     if (keyPath === undefined)
       throw usage('--private-key is required', { hint: 'Create a new key with qed generate keypair.' });
@@ -60,9 +57,7 @@ const recoverCommand: Command<typeof options> = {
     const signer = readLogKey(keyPath, node, readTrust(flags.trust).next);
     const head =
       flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
-    const from =
-      flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context.network);
-    const bar = await openProgressBar(context, 'events');
+    const from = flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context);
     const report = await recover({
       ...node,
       archive: node.archive?.store,
@@ -74,11 +69,8 @@ const recoverCommand: Command<typeof options> = {
       acceptsDataLoss: flags['accept-data-loss'],
       isDryRun: flags['dry-run'],
       now: context.now,
-      onProgress: ({ events, of }) => bar.update(events, of),
-    }).finally(async () => {
-      bar.stop();
-      await Promise.all([from?.close(), node.archive?.store.close()]);
-    });
+      onProgress: ({ events, of }) => context.progress(events, of),
+    }).finally(() => node.archive?.store.close());
     context.err(formatFindings(report));
     if (flags['dry-run']) {
       const consent = report.warnings.length > 0 ? ' A recovery requires --accept-data-loss.' : '';
@@ -112,5 +104,3 @@ function remainingSteps({ acceptsDataLoss, isRevoked }: RecoveryReport, path: st
     'Delete the old key. Delete old etcd records and any archive that is no longer used: later erasures do not reach them.',
   ].filter((step) => step !== false);
 }
-
-export const addRecover = commandAdder(recoverCommand);

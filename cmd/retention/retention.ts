@@ -1,19 +1,17 @@
 // qed retention: manages the lifetime, minimum age and legal hold of payloads.
-import { type Argv } from 'yargs';
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES, type Verdict } from '../../src/base/verdict.ts';
 import { postJson } from '../../src/client/session.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
 import { retentionEvent } from '../../src/protocol/system-events/retention.ts';
 import { readPolicies } from './retention-policies.ts';
-import { addCommand, print, type Command } from '../cli/command.ts';
+import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { parseDuration, UNIT_MS } from '../../src/base/duration.ts';
 import { usage } from '../cli/flags.ts';
-import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { connect, connectionOptions } from '../client/connect.ts';
-import { adminUrls, apiOptions, parseResponse, printUnverified, withExitCodes } from '../cli/admin.ts';
+import { adminUrls, apiOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { apiRequest } from '../client/admin-request.ts';
 
 const DAY_MS = 86_400_000;
@@ -48,7 +46,7 @@ const set: Command<typeof setOptions> = {
   command: 'set',
   describe: 'Log a retention policy; omitted settings keep their values',
   options: setOptions,
-  positional: withExitCodes,
+  epilogue: EXIT_CODES_HELP,
   examples: [
     ['$0 retention set --lifetime 365d --minimum-age 90d -k "$KEY"', 'store new payloads for a year'],
     ['$0 retention set --hold -k "$KEY"', 'place a legal hold on all tenants'],
@@ -61,7 +59,6 @@ const set: Command<typeof setOptions> = {
     };
     if (Object.values(change).every((value) => value === undefined))
       throw usage('specify --lifetime, --minimum-age, --hold or --no-hold');
-    context.hideArguments('qed retention');
     const connection = connectionFlagsOf(flags);
     const { response, json, text, exitCode } = await submitChange(connection, context, {
       type: retentionEvent,
@@ -103,14 +100,13 @@ const show: Command<typeof showOptions> = {
   command: 'show',
   describe: 'Show and verify the retention policy and its history',
   options: showOptions,
-  positional: withExitCodes,
+  epilogue: EXIT_CODES_HELP,
   examples: [['$0 retention show --trust log_key.pem.pub -k "$KEY"', 'needs the scope read']],
   async run(flags, context) {
-    context.hideArguments('qed retention show');
     // The client has no tenant, because the policies of the default tenant are needed too.
     const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
-    const { client, close } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
-    const result = await readPolicies(client, tenant, context.now()).finally(close);
+    const { client } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
+    const result = await readPolicies(client, tenant, context.now());
     const { policy, heldBy, minimumAgeInForceMs, history, logWideHolds, verdict } = result;
     const changes = [...history, ...logWideHolds].sort((a, b) => a.version - b.version);
     const rows = changes.map((one) => [
@@ -154,7 +150,7 @@ const confirmClock: Command<typeof confirmOptions> = {
   command: 'confirm-clock',
   describe: 'Resume expiry after a clock jump, a long stop or a recovery',
   options: confirmOptions,
-  positional: withExitCodes,
+  epilogue: EXIT_CODES_HELP,
   examples: [
     [
       '$0 retention confirm-clock --date 2027-01-31 -k "$KEY"',
@@ -162,7 +158,6 @@ const confirmClock: Command<typeof confirmOptions> = {
     ],
   ],
   async run(flags, context) {
-    context.hideArguments('qed retention confirm-clock');
     checkDate(flags.date, context.now());
     const request = postJson('/retention/confirm-clock', { time: context.now() });
     const target = { ...flags, endpoint: adminUrls(flags, 'endpoint') };
@@ -197,10 +192,8 @@ function formatPolicy({ lifetimeMs, minimumAgeMs, hold }: z.output<typeof policy
   return `lifetime ${formatDuration(lifetimeMs, 'forever')}, minimum age ${formatDuration(minimumAgeMs, '0')}, ${hold ? 'on hold' : 'no hold'}`;
 }
 
-export function addRetention(main: Argv, context: ProcessContext): Argv {
-  return main.command('retention', 'Set or show how long payloads are stored', (command) => {
-    addCommand(command, set, context);
-    addCommand(command, show, context);
-    return addCommand(command, confirmClock, context).demandCommand(1);
-  });
-}
+export const retentionCommand: CommandNode = {
+  command: 'retention',
+  describe: 'Set or show how long payloads are stored',
+  commands: [set, show, confirmClock],
+};

@@ -2,10 +2,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
-import { addRules } from './rules.ts';
+import { rulesCommand } from './rules.ts';
 
 const RECORD = '{"user":{"username":"alice"},"verb":"get","at":"2026-03-01T23:30:00-01:00"}';
-const rules = (line: string) => runCommand(addRules, ['rules', ...line.split(' ')]);
+const rules = (line: string) => runCommand(rulesCommand, ['rules', ...line.split(' ')]);
 
 it('logs, applies and verifies rules, with inheritance', () =>
   withMemoryServer(async ({ url, vkey }) => {

@@ -1,6 +1,6 @@
 // qed rules set, show and test: manage the rules that derive labels from payloads.
 import { isDeepStrictEqual } from 'node:util';
-import { type Argv, type InferredOptionTypes } from 'yargs';
+import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { postJson } from '../../src/client/session.ts';
@@ -10,29 +10,18 @@ import { isPointer, isRuleName, RULES_MAX, type LabelRule } from '../../src/prot
 import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
 import { readRecords } from '../client/import/read-records.ts';
 import { readRuleHistory } from '../client/setting-history.ts';
-import { addCommand, print, type Command } from '../cli/command.ts';
-import { usage } from '../cli/flags.ts';
+import { print, type Command, type CommandNode } from '../cli/command.ts';
+import { usage, listOption } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
-import { parseResponse, withExitCodes } from '../cli/admin.ts';
+import { parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { showOptions, verdictLines } from '../retention/retention.ts';
 
 const ruleOptions = {
   rule: { type: 'string', array: true, describe: 'NAME=POINTER: label each value at a JSON Pointer' },
-  date: {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    describe: 'NAME=POINTER: label the UTC month and day of an RFC 3339 field',
-  },
-  preset: {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    choices: PRESET_NAMES,
-    describe: 'Include the rules for a log format',
-  },
+  date: { ...listOption, describe: 'NAME=POINTER: label the UTC month and day of an RFC 3339 field' },
+  preset: { ...listOption, choices: PRESET_NAMES, describe: 'Include the rules for a log format' },
 } as const;
 const setOptions = {
   ...ruleOptions,
@@ -51,7 +40,7 @@ const set: Command<typeof setOptions> = {
   command: 'set [rule..]',
   describe: 'Replace the label rules for later events',
   options: setOptions,
-  positional: withExitCodes,
+  epilogue: EXIT_CODES_HELP,
   examples: [
     ['$0 rules set actor=/user/name --date date=/time', 'yields actor:alice and date:2026-03-01'],
     ['$0 rules set --preset cloudtrail --tenant acme', 'for one tenant'],
@@ -60,7 +49,6 @@ const set: Command<typeof setOptions> = {
     const rules = readRules(flags);
     if (flags.none !== (rules.length === 0))
       throw usage('specify either rules (NAME=POINTER, --date, --preset) or --none');
-    context.hideArguments('qed rules');
     const body = { rules, tenant: flags.tenant };
     const { response, json, text, exitCode } = await submitChange(flags, context, {
       type: rulesEvent,
@@ -87,7 +75,7 @@ const show: Command<typeof showOptions> = {
   command: 'show',
   describe: 'Show and verify the label rules and their history',
   options: showOptions,
-  positional: withExitCodes,
+  epilogue: EXIT_CODES_HELP,
   examples: [['$0 rules show --trust log_key.pem.pub -k "$KEY"', 'needs the scope read']],
   async run(flags, context) {
     const result = await fetchRules(flags, context);
@@ -130,7 +118,6 @@ const test: Command<typeof testOptions> = {
 
 /** Also sets the exit code. */
 async function fetchRules(flags: InferredOptionTypes<typeof showOptions>, context: ProcessContext) {
-  context.hideArguments('qed rules');
   const { history, verdict } = await readRuleHistory(flags, context);
   if (flags.verify) context.exit(VERDICT_EXIT_CODES[verdict.status]);
   return { verified: verdict.status === 'verified', rules: history.at(-1)?.rules ?? [], history, verdict };
@@ -170,8 +157,8 @@ function escapeControls(text: string): string {
   return text.replaceAll(/\p{C}/gu, (char) => `\\u{${char.codePointAt(0)!.toString(16)}}`);
 }
 
-export function addRules(main: Argv, context: ProcessContext): Argv {
-  return main.command('rules', 'Set, show or test the rules that derive labels', (command) =>
-    addCommand(addCommand(addCommand(command, set, context), show, context), test, context).demandCommand(1),
-  );
-}
+export const rulesCommand: CommandNode = {
+  command: 'rules',
+  describe: 'Set, show or test the rules that derive labels',
+  commands: [set, show, test],
+};

@@ -13,6 +13,13 @@ const OUTPUT = 'Output:';
 const FEED = 'Feed:';
 
 export const options = {
+  query: {
+    type: 'string',
+    array: true,
+    default: [] as string[],
+    describe: 'Words, "phrases", field:value, field:*part*, field:>=400, label:name, NOT, OR, ( )',
+    defaultDescription: 'all events',
+  },
   from: {
     group: SCOPE,
     type: 'string',
@@ -79,7 +86,7 @@ export const options = {
   ...connectionOptions,
 } as const;
 
-export type Flags = InferredOptionTypes<typeof options> & { readonly query?: readonly string[] };
+export type Flags = InferredOptionTypes<typeof options>;
 type Name = keyof typeof options;
 
 const FEED_FLAGS = ['follow', 'cursor', 'post'] as const;
@@ -119,7 +126,7 @@ export function readRequest(flags: Flags, now: number): SearchRequest {
   )
     throw usage('--since is after --until');
   return {
-    query: readQuery((flags.query ?? []).map((word) => word.trim()).join(' ')),
+    query: readQuery(flags.query.map((word) => word.trim()).join(' ')),
     scope: {
       from: first.version,
       to: last.version,

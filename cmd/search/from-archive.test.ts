@@ -11,9 +11,10 @@ import { isReady, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures
 import { parseManifest } from '../../src/archive/manifest.ts';
 import { testDisks } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { withArchiveServer } from '../archive/archive-server.ts';
+import { startArchiveServer } from '../archive/archive-server.ts';
 import { openFiles } from '../archive/locations.ts';
 import { createProcessContext } from '../cli/process-context.ts';
+import { Cleanup } from '../../src/base/cleanup.ts';
 
 /** Several segments and a state snapshot, followed by an erasure. */
 function withArchive(work: (archive: string, trust: string) => Promise<void>) {
@@ -64,19 +65,18 @@ const statusOf = async (url: string) => (await fetch(url)).status;
 it('serves events only with a key, and leaves no copy', () =>
   withArchive(async (archive, trust) => {
     async function serve(keys: readonly string[], work: (url: string) => Promise<void>) {
+      const { defer, close } = new Cleanup();
+      const context = { ...createProcessContext(), defer, progress: () => undefined };
       const options = {
-        files: await openFiles(archive, '', {}),
+        files: await openFiles(archive, '', {}, context),
         trust: parseTrust(trust),
         eventKeys: keys.map(singleKey),
         listener: { address: { host: '127.0.0.1', port: 0 }, flag: '', allowPortFallback: false },
         logger: pino({ level: 'silent' }),
       };
-      let directory = archive;
-      await withArchiveServer(options, createProcessContext(), ({ url, scratch }) => {
-        directory = scratch;
-        return work(url);
-      });
-      expect(existsSync(directory)).toBe(false);
+      const { url, scratch } = await startArchiveServer(options, context);
+      await work(url).finally(close);
+      expect(existsSync(scratch)).toBe(false);
     }
     const count = (url: string, apiKey?: string) =>
       createClient({ endpoints: [url], trust, apiKey })

@@ -6,7 +6,7 @@ import { classifyResponse } from '../../src/client/transport/classify-response.t
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { singleKey } from '../../src/http/auth.ts';
-import { withArchiveServer } from '../archive/archive-server.ts';
+import { startArchiveServer } from '../archive/archive-server.ts';
 import { isUrl, openFiles } from '../archive/locations.ts';
 import { createLogger } from '../cli/daemon.ts';
 import { usage } from '../cli/flags.ts';
@@ -30,19 +30,19 @@ export async function searchArchive(
   const key = randomUUID();
   const options = {
     trust: readTrust(flags.trust),
-    files: await openFiles(from, '--from', {}),
+    files: await openFiles(from, '--from', {}, context),
     eventKeys: [singleKey(key)],
     listener: { address: { host: '127.0.0.1', port: 0 }, flag: '--from', allowPortFallback: false },
     logger: createLogger('silent'),
   };
-  await withArchiveServer(options, context, async ({ url, extent, scratch }) => {
-    if (!flags.json) context.err(extent!);
-    // An archive may lag behind the head that a node has shown, which is not a rollback.
-    const heads = join(scratch, 'heads.json');
-    const { transport, close } = nodeTransport({});
-    const local = { ...context, network: { transport: failOnDamage(transport) } };
-    await search({ ...flags, endpoint: [url], 'api-key': key, discover: false, heads }, local).finally(close);
-  });
+  const { url, extent, scratch } = await startArchiveServer(options, context);
+  if (!flags.json) context.err(extent!);
+  // An archive may lag behind the head that a node has shown, which is not a rollback.
+  const heads = join(scratch, 'heads.json');
+  const { transport, close } = nodeTransport({});
+  context.defer(close);
+  const local = { ...context, network: { transport: failOnDamage(transport) } };
+  await search({ ...flags, endpoint: [url], 'api-key': key, discover: false, heads }, local);
 }
 
 /** Unlike a node, an archive does not repair itself, so a retry is pointless. */

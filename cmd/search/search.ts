@@ -1,11 +1,10 @@
 // qed search: lists, counts, saves or follows the events that match a query.
 import { type Client } from '../../src/client/client.ts';
 import { type Search, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
-import { commandAdder, formatJson } from '../cli/command.ts';
+import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { openProgressBar } from '../cli/progress-bar.ts';
 import { connect } from '../client/connect.ts';
 import { exitWith, verdictJson } from '../client/print.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
@@ -18,16 +17,10 @@ import { countLines, matchHeader, matchLine, printer, printStatus } from './outp
 /** One JSON document is built in memory. The other formats stream. */
 const JSON_BYTES_MAX = 64 * 2 ** 20;
 
-export const addSearch = commandAdder({
+export const searchCommand: Command<typeof options> = {
   command: 'search [query..]',
   describe: 'Search, count, export or follow events, with proofs',
   options,
-  positional: (command) =>
-    command.positional('query', {
-      type: 'string',
-      describe: 'Words, "phrases", field:value, field:*part*, field:>=400, label:name, NOT, OR, ( )',
-      defaultDescription: 'all events',
-    }),
   examples: [
     [`$0 search '"failed password" -root' --since 1h`, 'a phrase without a word, in the last hour'],
     [`$0 search 'errorCode:*' --count-by eventName`, 'the most frequent values of a field'],
@@ -37,25 +30,20 @@ export const addSearch = commandAdder({
     ['$0 search -f --cursor siem.cursor --post URL', 'deliver every event to a SIEM'],
   ],
   async run(flags, context) {
-    context.hideArguments('qed search');
     const request = readRequest(flags, context.now());
     if (flags.save !== undefined) checkReplaceable(flags.save);
     if (flags.from === undefined) return searchEndpoint(request, flags, context);
     const { searchArchive } = await import('./from-archive.ts');
     return searchArchive(flags.from, flags, context, (...local) => searchEndpoint(request, ...local));
   },
-});
+};
 
 async function searchEndpoint(request: SearchRequest, flags: Flags, context: ProcessContext): Promise<void> {
   const cursor = flags.cursor === undefined ? undefined : openCursor(flags.cursor);
   // A feed stops at an event that it cannot verify, because it would never return to it.
   const connection = await connect(flags, context, { allowIncomplete: !isFeed(flags) }, cursor);
-  try {
-    if (isFeed(flags)) await runFeed({ ...connection, ...request, cursor }, flags, context);
-    else await searchOnce(connection.client, request, flags, context);
-  } finally {
-    await connection.close();
-  }
+  if (isFeed(flags)) await runFeed({ ...connection, ...request, cursor }, flags, context);
+  else await searchOnce(connection.client, request, flags, context);
 }
 
 async function searchOnce(
@@ -65,18 +53,13 @@ async function searchOnce(
   context: ProcessContext,
 ): Promise<void> {
   await checkVersions(client, scope);
-  const bar = await openProgressBar(context, 'events');
-  const print = printer(context);
-  const output = new Batches((lines) => {
-    bar.stop();
-    return print(lines);
-  });
+  const output = new Batches(printer(context));
   let isLong = false;
   function onProgress({ notice, read, total }: SearchStatus): void {
     output.flush();
     if (notice !== undefined && !isLong && !flags.json) context.err(notice);
     isLong ||= notice !== undefined;
-    if (isLong) bar.update(read, total);
+    if (isLong) context.progress(read, total);
   }
   const limit = flags['count-by'] === undefined ? flags.limit : undefined;
   const { order = flags.save === undefined ? 'desc' : 'asc' } = flags;
@@ -87,7 +70,6 @@ async function searchOnce(
     else if (flags.save === undefined)
       for await (const line of resultLines(search, flags, context)) await output.add(line);
   } finally {
-    bar.stop();
     await output.drain();
   }
   exitWith(search.status.verdict, flags, context);

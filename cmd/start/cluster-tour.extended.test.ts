@@ -8,9 +8,9 @@ import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { withProcesses, type Processes, type RunningProcess } from '../../testutils/e2e/harness/processes.ts';
 import { runClient, runCommand, type RunResult } from '../../testutils/fixtures/run-client.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
-import { addRebuild } from '../rebuild/rebuild.ts';
-import { addStatus } from '../status/status.ts';
-import { addMember } from '../member/member.ts';
+import { rebuildCommand } from '../rebuild/rebuild.ts';
+import { statusCommand } from '../status/status.ts';
+import { memberCommand } from '../member/member.ts';
 
 interface TourNode {
   readonly path: string;
@@ -85,7 +85,7 @@ function client(command: string, { http }: TourNode): Promise<RunResult> {
 }
 
 function manage(command: string, { management }: TourNode): Promise<RunResult> {
-  return runCommand(addMember, [
+  return runCommand(memberCommand, [
     'member',
     ...command.split(' '),
     '--mgmt-endpoint',
@@ -133,7 +133,7 @@ it('starts in any order, survives leader failure and readmits returning nodes', 
     await expectVerified('two', nodes);
 
     expect(await manage('remove node0', next)).toMatchObject({ exitCode: 0 });
-    const { out } = await runCommand(addStatus, [
+    const { out } = await runCommand(statusCommand, [
       'status',
       '--json',
       '--mgmt-endpoint',
@@ -145,7 +145,7 @@ it('starts in any order, survives leader failure and readmits returning nodes', 
     await until('the node detects the change', async () => !(await isReady(leader)));
     await leader.process.kill('SIGTERM');
     expect(leader.process.exitCode()).toBe(0);
-    expect((await runCommand(addRebuild, ['rebuild', '-p', leader.path])).exitCode).toBe(0);
+    expect((await runCommand(rebuildCommand, ['rebuild', '-p', leader.path])).exitCode).toBe(0);
     leader.process = processes.start(
       `start ${leader.flags} --join-addr :${others[0]!.management},:${others[1]!.management}`,
     );

@@ -33,25 +33,10 @@ import {
   splitList,
   usage,
   readMemory,
+  inGroup,
 } from '../cli/flags.ts';
 
 export const startOptions = {
-  'api-key': {
-    alias: 'k',
-    type: 'string',
-    describe: 'API key with all scopes; prefer QED_API_KEY',
-  },
-  'api-keys-file': { type: 'string', describe: 'API key file, one per line: name scopes sha256' },
-  'denied-keys-file': { type: 'string', describe: 'Logged keys to reject on this node, one name per line' },
-  'public-proofs': {
-    type: 'boolean',
-    describe: 'Serve tiles and membership proofs without an API key, even with logged keys or tenants',
-  },
-  'public-payloads': {
-    type: 'boolean',
-    describe: 'Serve payloads, headers and label queries without an API key, unless the log has tenants',
-  },
-  'allow-unauthenticated': { type: 'boolean', describe: 'Allow non-loopback addresses without an API key' },
   path: { alias: 'p', type: 'string', default: './qed-data', describe: 'Data directory' },
   ...memoryOption,
   raftpath: {
@@ -74,138 +59,169 @@ export const startOptions = {
     describe: 'Name of the node, fixed at the first start',
     defaultDescription: 'node-<key>',
   },
-  'http-addr': { type: 'string', describe: 'HTTP API listen address', defaultDescription: '127.0.0.1:8800' },
-  'mgmt-addr': {
-    type: 'string',
-    describe: 'Management listen address',
-    defaultDescription: '127.0.0.1:8700',
-  },
-  'metrics-addr': {
-    type: 'string',
-    describe: 'Metrics listen address',
-    defaultDescription: '127.0.0.1:8600, or a free port',
-  },
-  'raft-addr': {
-    type: 'string',
-    describe: 'Listen address for peer traffic',
-    defaultDescription: '127.0.0.1:8500, or a free port',
-  },
-  engine: {
-    choices: ['embedded', 'etcd'] as const,
-    default: 'embedded' as const,
-    describe: 'Replication engine: embedded Raft or an etcd cluster',
-  },
-  'etcd-endpoints': {
-    ...listOption,
-    describe: 'URLs of etcd members, comma-separated, such as https://10.0.0.1:2379',
-  },
-  'etcd-allow-http': { type: 'boolean', describe: 'Allow remote etcd endpoints without TLS' },
-  'etcd-prefix': { type: 'string', default: 'qed', describe: 'Key prefix in etcd' },
-  'etcd-user': { type: 'string', describe: 'etcd user name' },
-  'etcd-password': { type: 'string', describe: 'etcd password; prefer QED_ETCD_PASSWORD' },
-  'etcd-ca': { type: 'string', describe: 'CA certificates for etcd, PEM' },
-  'etcd-cert': { type: 'string', describe: 'Client certificate for etcd, PEM' },
-  'etcd-key': { type: 'string', describe: 'Client key for etcd, PEM' },
-  'advertise-host': {
-    type: 'string',
-    describe: 'Host to advertise when listening on all interfaces',
-    defaultDescription: 'the first address of this machine',
-  },
-  'gossip-addr': {
-    type: 'string',
-    describe: 'Gossip, which carries signed snapshots to agents; "off" for none',
-    defaultDescription: '127.0.0.1:8400, or a free port',
-  },
-  'join-addr': {
-    ...listOption,
-    describe: 'Management addresses of the cluster to join, comma-separated; first start only',
-  },
-  'bootstrap-node': {
-    type: 'string',
-    describe:
-      'ID of the node that bootstraps the cluster if no --join-addr responds; for the first start of identically configured nodes only',
-  },
-  'tls-ca': { type: 'string', describe: 'CA certificates for --join-addr, PEM' },
-  'gossip-join-addr': {
-    ...listOption,
-    describe: 'Gossip members to join, comma-separated: host:port or multiaddr',
-  },
-  'tls-cert': { type: 'string', describe: 'Certificate, PEM; read again on SIGHUP' },
-  'tls-key': { type: 'string', describe: 'Key of the certificate, PEM' },
-  'cors-origin': {
-    ...listOption,
-    describe: 'Origins allowed read-only CORS access, comma-separated, or * for all',
-    defaultDescription: 'none',
-  },
-  'embed-origin': {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    describe: 'Origin whose pages may embed the console in an iframe; repeatable',
-    defaultDescription: 'none',
-  },
-  'allowed-host': {
-    ...listOption,
-    describe: 'Host headers accepted besides localhost when no API key is set, comma-separated, or * for all',
-    defaultDescription: 'that of --advertise-host',
-  },
-  'witness-policy': {
-    type: 'string',
-    describe:
-      'C2SP tlog-policy with the URLs of outside witnesses: snapshots are published when its quorum has cosigned',
-  },
-  'witness-fail-open': {
-    type: 'boolean',
-    describe: 'Publish without cosignatures while the witness quorum is unavailable',
-  },
   'mirror-url': {
     ...listOption,
     describe: 'Stores and mirrors, comma-separated; URL/checkpoint is checked before the log signs',
-  },
-  archive: {
-    type: 'string',
-    describe: 'Archive directory or s3://bucket/prefix, also checked before signing; none stops archiving',
-  },
-  'archive-every': {
-    type: 'number',
-    default: 5,
-    describe: 'Seconds between publications to the archive while events arrive',
-  },
-  'cache-size': {
-    type: 'string',
-    describe: 'Disk space for events, such as 100G; older events are then stored only in --archive',
-    defaultDescription: 'keep all events',
-  },
-  'bootstrap-from': {
-    type: 'string',
-    describe: 'Archive from which a new node copies the log instead of from its peers',
-    defaultDescription: '--archive',
   },
   'store-events': {
     type: 'boolean',
     describe: 'Store the payloads that this node receives; --no-store-events logs only their digests',
     defaultDescription: 'as at the last start or on the joined node, else true',
   },
-  console: {
-    type: 'boolean',
-    default: true,
-    describe: 'Serve the web console at / on the API address; disable with --no-console',
-  },
-  trace: {
-    type: 'string',
-    describe: 'Record Raft messages, without payloads, to this file and show them in the console',
-  },
-  'rate-limit': { type: 'number', describe: 'Maximum requests per second per client address' },
-  'tenant-rate-limit': { type: 'number', describe: 'Maximum events per second per tenant on this node' },
-  'log-access': {
-    type: 'boolean',
-    describe: 'Log reads, exports and denied requests per credential and minute',
-  },
-  drills: {
-    type: 'boolean',
-    describe: 'Enable latency injection through POST /drills/delay on the management port',
-  },
   ...logOption,
+  ...inGroup('Addresses:', {
+    'http-addr': {
+      type: 'string',
+      describe: 'HTTP API listen address',
+      defaultDescription: '127.0.0.1:8800',
+    },
+    'mgmt-addr': {
+      type: 'string',
+      describe: 'Management listen address',
+      defaultDescription: '127.0.0.1:8700',
+    },
+    'metrics-addr': {
+      type: 'string',
+      describe: 'Metrics listen address',
+      defaultDescription: '127.0.0.1:8600, or a free port',
+    },
+    'raft-addr': {
+      type: 'string',
+      describe: 'Listen address for peer traffic',
+      defaultDescription: '127.0.0.1:8500, or a free port',
+    },
+    'gossip-addr': {
+      type: 'string',
+      describe: 'Gossip, which carries signed snapshots to agents; "off" for none',
+      defaultDescription: '127.0.0.1:8400, or a free port',
+    },
+    'advertise-host': {
+      type: 'string',
+      describe: 'Host to advertise when listening on all interfaces',
+      defaultDescription: 'the first address of this machine',
+    },
+    console: {
+      type: 'boolean',
+      default: true,
+      describe: 'Serve the web console at / on the API address; disable with --no-console',
+    },
+  }),
+  ...inGroup('Access control:', {
+    'api-key': {
+      alias: 'k',
+      type: 'string',
+      describe: 'API key with all scopes; prefer QED_API_KEY',
+    },
+    'api-keys-file': { type: 'string', describe: 'API key file, one per line: name scopes sha256' },
+    'denied-keys-file': { type: 'string', describe: 'Logged keys to reject on this node, one name per line' },
+    'public-proofs': {
+      type: 'boolean',
+      describe: 'Serve tiles and membership proofs without an API key, even with logged keys or tenants',
+    },
+    'public-payloads': {
+      type: 'boolean',
+      describe: 'Serve payloads, headers and label queries without an API key, unless the log has tenants',
+    },
+    'allow-unauthenticated': { type: 'boolean', describe: 'Allow non-loopback addresses without an API key' },
+    'rate-limit': { type: 'number', describe: 'Maximum requests per second per client address' },
+    'tenant-rate-limit': { type: 'number', describe: 'Maximum events per second per tenant on this node' },
+    'log-access': {
+      type: 'boolean',
+      describe: 'Log reads, exports and denied requests per credential and minute',
+    },
+    'cors-origin': {
+      ...listOption,
+      describe: 'Origins allowed read-only CORS access, comma-separated, or * for all',
+      defaultDescription: 'none',
+    },
+    'embed-origin': {
+      ...listOption,
+      describe: 'Origin whose pages may embed the console in an iframe; repeatable',
+      defaultDescription: 'none',
+    },
+    'allowed-host': {
+      ...listOption,
+      describe:
+        'Host headers accepted besides localhost when no API key is set, comma-separated, or * for all',
+      defaultDescription: 'that of --advertise-host',
+    },
+  }),
+  ...inGroup('Engine:', {
+    engine: {
+      choices: ['embedded', 'etcd'] as const,
+      default: 'embedded' as const,
+      describe: 'Replication engine: embedded Raft or an etcd cluster',
+    },
+    'etcd-endpoints': {
+      ...listOption,
+      describe: 'URLs of etcd members, comma-separated, such as https://10.0.0.1:2379',
+    },
+    'etcd-allow-http': { type: 'boolean', describe: 'Allow remote etcd endpoints without TLS' },
+    'etcd-prefix': { type: 'string', default: 'qed', describe: 'Key prefix in etcd' },
+    'etcd-user': { type: 'string', describe: 'etcd user name' },
+    'etcd-password': { type: 'string', describe: 'etcd password; prefer QED_ETCD_PASSWORD' },
+    'etcd-ca': { type: 'string', describe: 'CA certificates for etcd, PEM' },
+    'etcd-cert': { type: 'string', describe: 'Client certificate for etcd, PEM' },
+    'etcd-key': { type: 'string', describe: 'Client key for etcd, PEM' },
+  }),
+  ...inGroup('TLS:', {
+    'tls-cert': { type: 'string', describe: 'Certificate, PEM; read again on SIGHUP' },
+    'tls-key': { type: 'string', describe: 'Key of the certificate, PEM' },
+    'tls-ca': { type: 'string', describe: 'CA certificates for --join-addr, PEM' },
+  }),
+  ...inGroup('Archive:', {
+    archive: {
+      type: 'string',
+      describe: 'Archive directory or s3://bucket/prefix, also checked before signing; none stops archiving',
+    },
+    'archive-every': {
+      type: 'number',
+      default: 5,
+      describe: 'Seconds between publications to the archive while events arrive',
+    },
+    'bootstrap-from': {
+      type: 'string',
+      describe: 'Archive from which a new node copies the log instead of from its peers',
+      defaultDescription: '--archive',
+    },
+    'cache-size': {
+      type: 'string',
+      describe: 'Disk space for events, such as 100G; older events are then stored only in --archive',
+      defaultDescription: 'keep all events',
+    },
+  }),
+  ...inGroup('Cluster, agents and witnesses:', {
+    'join-addr': {
+      ...listOption,
+      describe: 'Management addresses of the cluster to join, comma-separated; first start only',
+    },
+    'bootstrap-node': {
+      type: 'string',
+      describe:
+        'ID of the node that bootstraps the cluster if no --join-addr responds; for the first start of identically configured nodes only',
+    },
+    'gossip-join-addr': {
+      ...listOption,
+      describe: 'Gossip members to join, comma-separated: host:port or multiaddr',
+    },
+    'witness-policy': {
+      type: 'string',
+      describe:
+        'C2SP tlog-policy with the URLs of outside witnesses: snapshots are published when its quorum has cosigned',
+    },
+    'witness-fail-open': {
+      type: 'boolean',
+      describe: 'Publish without cosignatures while the witness quorum is unavailable',
+    },
+    drills: {
+      type: 'boolean',
+      describe: 'Enable latency injection through POST /drills/delay on the management port',
+    },
+    trace: {
+      type: 'string',
+      describe: 'Record Raft messages, without payloads, to this file and show them in the console',
+    },
+  }),
 } as const;
 
 /** Allows for peers that are still starting. */

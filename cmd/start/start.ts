@@ -1,9 +1,7 @@
 // qed start: runs a node until it is stopped.
 import { setFlagsFromString } from 'node:v8';
 import { type Logger } from 'pino';
-import { type Argv } from 'yargs';
-import { createLogger, hardenProcess, waitForShutdown } from '../cli/daemon.ts';
-import { withSettings } from '../cli/settings.ts';
+import { createLogger, restrictNewFiles, waitForShutdown } from '../cli/daemon.ts';
 import {
   readAccess,
   readAllowedHosts,
@@ -24,87 +22,36 @@ import {
 } from './flags.ts';
 import { formatBanner, logEvent, throttleEvents } from './log-messages.ts';
 import { software } from '../version/version.ts';
+import { type Command } from '../cli/command.ts';
 
-/** Groups options in the help. Ungrouped options are listed first. */
-function inGroups(command: Argv<StartFlags>): Argv<StartFlags> {
-  return command
-    .group(
-      ['http-addr', 'mgmt-addr', 'metrics-addr', 'raft-addr', 'gossip-addr', 'advertise-host', 'console'],
-      'Addresses:',
-    )
-    .group(
-      [
-        'api-key',
-        'api-keys-file',
-        'denied-keys-file',
-        'public-proofs',
-        'public-payloads',
-        'allow-unauthenticated',
-        'rate-limit',
-        'tenant-rate-limit',
-        'log-access',
-        'cors-origin',
-        'embed-origin',
-        'allowed-host',
-      ],
-      'Access control:',
-    )
-    .group(
-      [
-        'engine',
-        'etcd-endpoints',
-        'etcd-allow-http',
-        'etcd-prefix',
-        'etcd-user',
-        'etcd-password',
-        'etcd-ca',
-        'etcd-cert',
-        'etcd-key',
-      ],
-      'Engine:',
-    )
-    .group(['tls-cert', 'tls-key', 'tls-ca'], 'TLS:')
-    .group(['archive', 'archive-every', 'bootstrap-from'], 'Archive:')
-    .group(
-      [
-        'join-addr',
-        'bootstrap-node',
-        'gossip-join-addr',
-        'witness-policy',
-        'witness-fail-open',
-        'drills',
-        'trace',
-      ],
-      'Cluster, agents and witnesses:',
-    );
-}
-
-function build(command: Argv) {
-  return inGroups(withSettings(command, startOptions))
-    .example('$0 start', 'a log in ./qed-data, for this machine only')
-    .example('$0 start -k "$KEY" --http-addr :8800', 'accept remote clients; requires an API key')
-    .example(
+export const startCommand: Command<typeof startOptions> = {
+  command: 'start',
+  describe: 'Start a server',
+  options: startOptions,
+  examples: [
+    ['$0 start', 'a log in ./qed-data, for this machine only'],
+    ['$0 start -k "$KEY" --http-addr :8800', 'accept remote clients; requires an API key'],
+    [
       '$0 start -p /var/lib/qed -y ~/.ssh/qed_ed25519 --origin example.org/audit',
       'use a custom origin and key',
-    )
-    .example(
+    ],
+    [
       'QED_API_KEY=… QED_LOG=warn $0 start --config qed.json',
       'flags override variables, which override the file',
-    )
-    .example(
+    ],
+    [
       '$0 start -k "$KEY" -p data2 -y log_key.pem --http-addr :8802 --mgmt-addr :8702 --raft-addr :8502 --join-addr :8700',
       'join a second node; restarts do not need --join-addr',
-    )
-    .example(
+    ],
+    [
       '$0 start -k "$KEY" -y log_key.pem --engine etcd --etcd-endpoints https://10.0.0.1:2379,https://10.0.0.2:2379',
       'run on etcd; start the other nodes the same way',
-    )
-    .epilogue('Every flag is also read from the environment: --http-addr as QED_HTTP_ADDR.');
-}
-
-export function addStart(main: Argv): Argv {
-  return main.command('start', 'Start a server', build, runServer);
-}
+    ],
+  ],
+  epilogue: 'Every flag is also read from the environment: --http-addr as QED_HTTP_ADDR.',
+  hasVerdict: false,
+  run: runServer,
+};
 
 /**
  * Makes V8 compile each function on its first call. Otherwise warm-up takes minutes at a few
@@ -124,7 +71,7 @@ function reduceGcFrequency(): void {
 }
 
 async function runServer(flags: StartFlags): Promise<void> {
-  hardenProcess('qed start');
+  restrictNewFiles();
   const logger = createLogger(flags.log);
   let access = readAccess(flags, logger);
   const listeners = readListeners(flags, access);

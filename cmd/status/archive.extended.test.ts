@@ -8,17 +8,17 @@ import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { add, isReady, joining, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { addArchive } from '../archive/archive.ts';
-import { addErase } from '../erase/erase.ts';
+import { archiveCommand } from '../archive/archive.ts';
+import { eraseCommand } from '../erase/erase.ts';
 import { type Diagnosis } from './diagnose.ts';
-import { addStatus } from './status.ts';
+import { statusCommand } from './status.ts';
 
 const flagsOf = ({ addresses }: Server) => ['-k', OPERATOR_KEY, '--mgmt-endpoint', addresses.mgmtAddr!];
 const repair = (server: Server) =>
-  runCommand(addArchive, ['archive', 'repair', '--accept-data-loss', ...flagsOf(server)]);
+  runCommand(archiveCommand, ['archive', 'repair', '--accept-data-loss', ...flagsOf(server)]);
 
 async function problems(server: Server, code: string) {
-  const { out } = await runCommand(addStatus, ['status', '--json', ...flagsOf(server)]);
+  const { out } = await runCommand(statusCommand, ['status', '--json', ...flagsOf(server)]);
   return (JSON.parse(out) as Diagnosis).problems.filter((problem) => problem.code === code);
 }
 
@@ -26,7 +26,7 @@ async function erase(server: Server, versions: string) {
   await until('the node is ready', () => isReady(server));
   const { vkey } = server.node.identity.signer;
   const flags = ['-k', OPERATOR_KEY, '-e', `http://${server.addresses.httpAddr}`, '--trust', vkey];
-  return runCommand(addErase, ['erase', '--version', versions, '--reason', 'r', '--wait', '0', ...flags]);
+  return runCommand(eraseCommand, ['erase', '--version', versions, '--reason', 'r', '--wait', '0', ...flags]);
 }
 
 it('names a node without the archive, whose erasures are incomplete unless archiving was stopped', () =>

@@ -4,7 +4,7 @@ import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { diagnose, type Diagnosis, type Fault, type Report } from './diagnose.ts';
-import { addStatus, formatDiagnosis } from './status.ts';
+import { statusCommand, formatDiagnosis } from './status.ts';
 
 const member = (nodeId: string, isVoter = true) => ({
   nodeId,
@@ -92,7 +92,7 @@ it.each([
   withTestCluster(async (cluster) => {
     const { node, addresses } = await cluster.start('a');
     node.health.reportWriteFailure(new QedError('store-failed', 'I/O error'));
-    const { out } = await runCommand(addStatus, [
+    const { out } = await runCommand(statusCommand, [
       'status',
       '-k',
       OPERATOR_KEY,
@@ -127,7 +127,7 @@ it(
           '--mgmt-endpoint',
           `127.0.0.1:1,${b.addresses.mgmtAddr}`,
         ];
-        const { out, exitCode } = await runCommand(addStatus, ['status', ...flags]);
+        const { out, exitCode } = await runCommand(statusCommand, ['status', ...flags]);
         const { nodes, problems } = JSON.parse(out) as Diagnosis;
         return { exitCode, states: nodes.map(({ state }) => state), problems };
       }

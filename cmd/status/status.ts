@@ -3,7 +3,7 @@ import { type InferredOptionTypes } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
 import { get } from '../../src/client/session.ts';
 import { adminUrls, mgmtOptions, parseResponse } from '../cli/admin.ts';
-import { commandAdder, print } from '../cli/command.ts';
+import { print, type Command } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
@@ -33,25 +33,22 @@ const options = {
   },
 } as const;
 
-export const addStatus = commandAdder({
+export const statusCommand: Command<typeof options> = {
   command: 'status',
   describe: 'Show the state of each node, and the next step for each problem',
   options,
-  positional: (command) =>
-    command
-      .epilogue('Without a leader, use a local key.')
-      .epilogue('Exit codes: 0 healthy, 1 degraded, 2 unavailable or unknown, 64 usage error.'),
+  epilogue:
+    'Without a leader, use a local key.\nExit codes: 0 healthy, 1 degraded, 2 unavailable or unknown, 64 usage error.',
   examples: [
     ['$0 status -k "$KEY"', 'show the cluster of the node at 127.0.0.1:8700'],
     ['$0 status -k "$KEY" --mgmt-endpoint 10.0.0.1:8700,10.0.0.2:8700', 'use the first reachable node'],
   ],
   async run(flags, context) {
-    context.hideArguments('qed status');
     const diagnosis = diagnose(await collect(flags, context));
     print(context, flags.json, diagnosis, formatDiagnosis(diagnosis));
     context.exit(EXIT_CODES[diagnosis.health]);
   },
-});
+};
 
 async function collect(
   flags: InferredOptionTypes<typeof mgmtOptions>,

@@ -1,12 +1,18 @@
 // qed store: runs the persistent snapshot and alert store.
 import { resolve } from 'node:path';
-import { type Argv, type InferredOptionTypes } from 'yargs';
+import { type InferredOptionTypes } from 'yargs';
 import type { SnapshotDatabaseOptions } from '../../agents/store/database.ts';
 import { singleKey, type ApiKey } from '../../src/http/auth.ts';
-import { createLogger, hardenProcess, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
+import {
+  createLogger,
+  restrictNewFiles,
+  logOption,
+  readListenAddress,
+  waitForShutdown,
+} from '../cli/daemon.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
-import { withSettings } from '../cli/settings.ts';
 import { software } from '../version/version.ts';
+import { type Command } from '../cli/command.ts';
 
 export const serveOptions = {
   'http-addr': { type: 'string', describe: 'HTTP API listen address', defaultDescription: '127.0.0.1:8888' },
@@ -30,28 +36,26 @@ const options = {
   ...serveOptions,
 } as const;
 
-function build(command: Argv) {
-  return withSettings(command, options).example(
-    '$0 store -p /var/lib/qed-store --trust log_key.pem.pub',
-    'accept only snapshots signed by this log',
-  );
-}
-
-export function addStore(main: Argv): Argv {
-  return main.command('store', 'Run a store for snapshots and alerts, on disk', build, serve);
-}
-
-async function serve(flags: InferredOptionTypes<typeof options>): Promise<void> {
-  hardenProcess('qed store');
-  const { openLevelStore } = await import('../../src/storage/level.ts');
-  const key = flags['api-key'];
-  await runStore(flags, resolve(flags.path), {
-    store: await openLevelStore(flags.path),
-    trust: { log: readTrust(flags.trust).log },
-    keys: key === undefined ? [] : [singleKey(key)],
-    isGuarded: key !== undefined || flags['allow-unauthenticated'] === true,
-  });
-}
+export const storeCommand: Command<typeof options> = {
+  command: 'store',
+  describe: 'Run a store for snapshots and alerts, on disk',
+  options,
+  examples: [
+    ['$0 store -p /var/lib/qed-store --trust log_key.pem.pub', 'accept only snapshots signed by this log'],
+  ],
+  hasVerdict: false,
+  async run(flags) {
+    restrictNewFiles();
+    const { openLevelStore } = await import('../../src/storage/level.ts');
+    const key = flags['api-key'];
+    await runStore(flags, resolve(flags.path), {
+      store: await openLevelStore(flags.path),
+      trust: { log: readTrust(flags.trust).log },
+      keys: key === undefined ? [] : [singleKey(key)],
+      isGuarded: key !== undefined || flags['allow-unauthenticated'] === true,
+    });
+  },
+};
 
 /** Runs a store until shutdown. `where` is the data location shown in the banner. */
 export async function runStore(

@@ -1,10 +1,8 @@
 // qed token: creates viewer tokens and console links.
-import { type Argv } from 'yargs';
 import { TOKEN_SECONDS_MAX } from '../../src/protocol/limits.ts';
-import { addCommand, formatJson, type Command } from '../cli/command.ts';
+import { formatJson, type Command, type CommandNode } from '../cli/command.ts';
 import { parseDuration } from '../../src/base/duration.ts';
 import { readUrls, usage } from '../cli/flags.ts';
-import { type ProcessContext } from '../cli/process-context.ts';
 import { checkGivenTrust, connect, connectionOptions, tenantOptions } from '../client/connect.ts';
 
 const options = {
@@ -33,19 +31,14 @@ const create: Command<typeof options> = {
     if (ttlSeconds > TOKEN_SECONDS_MAX) throw usage('--ttl: expected a duration from 1s to 1h, such as 15m');
     const [consoleUrl] = readUrls(flags['console-url'], '--console-url');
     await checkGivenTrust(flags, context);
-    const { client, close } = await connect(flags, context);
-    try {
-      const created = await client.createViewerToken({ label: flags.label, ttlSeconds, consoleUrl });
-      context.out(flags.json ? formatJson(created) : created[flags.link ? 'link' : 'token']);
-    } finally {
-      await close();
-    }
+    const { client } = await connect(flags, context);
+    const created = await client.createViewerToken({ label: flags.label, ttlSeconds, consoleUrl });
+    context.out(flags.json ? formatJson(created) : created[flags.link ? 'link' : 'token']);
   },
 };
 
-export function addToken(main: Argv, context: ProcessContext): Argv {
-  return main.command('token', 'Create viewer tokens and console links', (command) => {
-    context.hideArguments('qed token');
-    return addCommand(command, create, context).demandCommand(1);
-  });
-}
+export const tokenCommand: CommandNode = {
+  command: 'token',
+  describe: 'Create viewer tokens and console links',
+  commands: [create],
+};

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type Argv } from 'yargs';
+import { type CommandNode } from '../cli/command.ts';
 
 export const software = `qed ${packageVersion(dirname(fileURLToPath(import.meta.url)))}`;
 
@@ -19,6 +19,8 @@ function packageVersion(directory: string): string {
   return parent === directory ? 'of an unknown version' : packageVersion(parent);
 }
 
-export function addVersion(main: Argv): Argv {
-  return main.command('version', 'Print the version', {}, () => console.log(software));
-}
+export const versionCommand: CommandNode = {
+  command: 'version',
+  describe: 'Print the version',
+  run: () => console.log(software),
+};

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { makeCertificates } from '../http/certificates.ts';
 import { type Server } from './server.ts';
-import { addStatus } from '../../cmd/status/status.ts';
+import { statusCommand } from '../../cmd/status/status.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
@@ -47,7 +47,7 @@ it('reports the lag of a stopped member on every node', () =>
     const events = Array.from({ length: 500 }, (_, at) => `event ${at}`);
     expect(await send(a.addresses.httpAddr, '/events/bulk', { events })).toMatchObject({ status: 201 });
     for (const { addresses } of [a, b]) {
-      const { out } = await runCommand(addStatus, [
+      const { out } = await runCommand(statusCommand, [
         'status',
         '-k',
         KEY,

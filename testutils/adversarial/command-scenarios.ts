@@ -2,11 +2,10 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { modules } from '../../cmd/main.ts';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { rangesOf } from '../../cmd/erase/ranges.ts';
-import { runCommand } from '../fixtures/run-client.ts';
+import { runQed } from '../fixtures/run-client.ts';
 import { eventJson, exportedEvents } from './exported.ts';
 import { LABEL, TENANTS_API_KEY } from './logs.ts';
 import {
@@ -26,10 +25,9 @@ import {
 /** Returns standard output. Throws a QedError unless the exit code is 0. */
 export async function qed(context: Context, args: readonly string[]): Promise<string> {
   const { network, directory, log, profile, trustPath, payloads, evidence } = context;
-  const add = await modules.find(({ names }) => names.includes(args[0]!))!.load();
   const trust = ['--trust', profile === 'fresh' ? trustPath : log.vkey];
   const json = args.includes('--format') ? [] : ['--json'];
-  const { out, err, exitCode } = await runCommand(add, [...args, ...trust, ...json], {
+  const { out, err, exitCode } = await runQed([...args, ...trust, ...json], {
     network,
     now: network.now,
     configHome: `${directory}.config`,

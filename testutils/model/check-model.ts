@@ -1,7 +1,7 @@
 // Runs shuffled rounds of operations, compares all queries with the model after each operation,
 // then audits the log.
 import assert from 'node:assert/strict';
-import { addAudit } from '../../cmd/audit/audit.ts';
+import { auditCommand } from '../../cmd/audit/audit.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { fieldOf } from '../../src/base/json.ts';
 import { openEtcd } from '../e2e/harness/etcd.ts';
@@ -123,7 +123,7 @@ async function audit({ model, deployment, trace }: Context, target: string): Pro
     '--evidence',
     deployment.path('evidence.json'),
   ];
-  const { exitCode, out, err } = await runCommand(addAudit, ['audit', target, '--json', ...flags]);
+  const { exitCode, out, err } = await runCommand(auditCommand, ['audit', target, '--json', ...flags]);
   assert.equal(exitCode, 0, out + err);
   const report: unknown = JSON.parse(out);
   const { events, erased } = countsOf(model);

@@ -1,7 +1,7 @@
 // Each operation changes the deployment and the model, and compares their results.
 import assert from 'node:assert/strict';
-import { addErase } from '../../cmd/erase/erase.ts';
-import { addRetention } from '../../cmd/retention/retention.ts';
+import { eraseCommand } from '../../cmd/erase/erase.ts';
+import { retentionCommand } from '../../cmd/retention/retention.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 import { digestOf } from '../../src/ingest/http/append-bodies.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
@@ -11,6 +11,7 @@ import { anyNode, LABELS, TENANTS, WRITER, type Context } from './context.ts';
 import { EVICTING, NODES, SEGMENT_LENGTH, TIMEOUT_MS } from './deployment.ts';
 import { changeKeys, checkKeys } from './key-operations.ts';
 import { type ClientEvent, type Policy, type Tenant } from './model.ts';
+import { type CommandNode } from '../../cmd/cli/command.ts';
 
 export interface Operation {
   readonly run: (context: Context) => Promise<void> | void;
@@ -32,10 +33,10 @@ export const OPERATIONS: readonly Operation[] = [
   { run: restore, count: 1 },
 ];
 
-function runAdmin(context: Context, add: typeof addErase, line: string, tenant: Tenant) {
+function runAdmin(context: Context, command: CommandNode, line: string, tenant: Tenant) {
   const args = [...line.split(' '), ...(tenant === undefined ? [] : ['--tenant', tenant])];
   context.trace(`  qed ${args.join(' ')}`);
-  return runCommand(add, [...args, '-k', OPERATOR_KEY, '-e', context.deployment.url(anyNode(context))]);
+  return runCommand(command, [...args, '-k', OPERATOR_KEY, '-e', context.deployment.url(anyNode(context))]);
 }
 
 /** Payloads repeat, within and across tenants. */
@@ -106,7 +107,7 @@ export async function erase(context: Context): Promise<void> {
     .map(({ version }) => version);
   const reason = `request-${model.events.length}`;
   const line = `erase --version ${first.version}-${versions.at(-1)} --reason ${reason}`;
-  const { exitCode, out, err } = await runAdmin(context, addErase, line, tenant);
+  const { exitCode, out, err } = await runAdmin(context, eraseCommand, line, tenant);
   const expected = model.erase(versions, reason, WRITER, tenant);
   if (expected === 'rejected') assert.match(err, /hold|minimum age/);
   else assert.match(out + err, /is in the archive/);
@@ -129,7 +130,7 @@ async function setRetention(context: Context): Promise<void> {
   ];
   const changes = settings.filter(() => random.chance(0.7));
   const results = await Promise.all(
-    changes.map(([, flags]) => runAdmin(context, addRetention, `retention set ${flags}`, tenant)),
+    changes.map(([, flags]) => runAdmin(context, retentionCommand, `retention set ${flags}`, tenant)),
   );
   for (const { exitCode, err } of results) assert.equal(exitCode, 0, err);
   for (const [change] of changes) model.setPolicy(change, WRITER, tenant);

@@ -30,14 +30,14 @@ const table = (rows: readonly string[]): string[] =>
 function rowOf(flag: FlagInfo, names = [flag.name, ...flag.aliases].map(dashed).join('`, `')): string {
   const value = names.startsWith('-') ? { boolean: '', number: ' N', string: ' VALUE' }[flag.type] : '';
   const choices = flag.choices.length > 0 ? ` (${flag.choices.join(', ')})` : '';
-  const fallback = flag.isRequired ? 'required' : flag.default === 'false' ? '' : (flag.default ?? '');
+  const fallback = flag.isRequired ? 'required' : flag.default === 'false' ? '' : flag.default;
   return `| \`${names}${value}\` | ${escape(flag.description)}${choices} | ${escape(fallback)} |`;
 }
 
 function formatPage(tree: readonly CommandInfo[]): string {
-  const groups = Object.entries(GROUPS).map(([title, names]) => ({
+  const groups = Object.entries(GROUPS).map(([title, group]) => ({
     title,
-    commands: flatten(names.map((name) => tree.find(({ path }) => path[0] === name)!)),
+    commands: flatten(Object.keys(group).map((name) => tree.find(({ path }) => path[0] === name)!)),
   }));
   const all = groups.flatMap(({ commands }) => commands);
   const rows = new Map(all.map((command) => [command, command.flags.map((flag) => rowOf(flag))]));

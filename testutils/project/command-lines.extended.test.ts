@@ -6,9 +6,10 @@ import { type Argv } from 'yargs';
 import { flatten } from '../../cmd/cli/command-tree.ts';
 import { createParser } from '../../cmd/cli/parser.ts';
 import { createProcessContext } from '../../cmd/cli/process-context.ts';
-import { describeCommands, modules } from '../../cmd/main.ts';
+import { describeCommands, loadCommands } from '../../cmd/main.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { ROOT } from './sources.ts';
+import { addCommand } from '../../cmd/cli/command.ts';
 
 /** `qed` where a shell expects a command, or after a wrapper such as `npx` or `kubectl exec`. */
 const INVOCATION =
@@ -50,10 +51,7 @@ async function problemWith(args: readonly string[], isMention = false): Promise<
     demandOption: same,
     ...(isPartial ? { demandCommand: same, nargs: same, requiresArg: same, implies: same } : {}),
   });
-  const context = { ...createProcessContext(), hideArguments: () => undefined };
-  for (const { names, load } of modules) if (names.includes(args[0]!)) (await load())(parser, context);
-  // Strict mode rejects unknown commands only if some command is defined.
-  parser.command('other', '', {});
+  for (const one of await loadCommands(args[0])) addCommand(parser, one, createProcessContext());
   try {
     await parser.parseAsync();
     return [];

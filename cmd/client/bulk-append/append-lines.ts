@@ -35,16 +35,10 @@ export interface BulkResult {
   readonly verdict: ClientVerdict;
 }
 
-export interface ProgressBar {
-  readonly read: (bytes: number) => void;
-  readonly advance: (events: number) => void;
-  readonly stop: () => void;
-}
-
 interface AppendOptions {
   readonly client: Client;
   readonly apiKey: string | undefined;
-  readonly bar: ProgressBar;
+  readonly onLogged: (events: number) => void;
   readonly chunkEvents: number;
   readonly now: () => number;
   /** Sends an unacknowledged chunk again even if its idempotency key may have expired. */
@@ -54,10 +48,11 @@ interface AppendOptions {
 export async function appendLines(
   { reader, progressPath }: Source,
   before: Progress,
-  { client, apiKey, bar, chunkEvents, now, resend }: AppendOptions,
+  { client, apiKey, onLogged, chunkEvents, now, resend }: AppendOptions,
 ): Promise<BulkResult> {
   const runningHash = createHash('sha256');
-  await skipDone(reader, before, runningHash, bar);
+  await skipDone(reader, before, runningHash);
+  onLogged(before.events);
   let done = await earlierResult(client, before);
   const sender = progressPath === undefined ? '' : keyFingerprint(before.run, apiKey);
   let progress = before;
@@ -134,7 +129,7 @@ export async function appendLines(
       signedSnapshot,
       verdict: wasIncomplete ? done.verdict : verdictOfRun(verdict, resumedAt, progress.events),
     };
-    bar.advance(chunk.events.length);
+    onLogged(chunk.events.length);
   }
 }
 
@@ -157,17 +152,11 @@ async function earlierResult(client: Client, progress: Progress): Promise<BulkRe
 }
 
 /** Skips events that were already added, verifying that they are unchanged. */
-async function skipDone(
-  reader: EventReader,
-  { events, digest }: Progress,
-  runningHash: Hash,
-  bar: ProgressBar,
-): Promise<void> {
+async function skipDone(reader: EventReader, { events, digest }: Progress, runningHash: Hash): Promise<void> {
   for (let count = 0; count < events; count++) {
     const value = await reader.next();
     if (value === undefined) throw changed();
     runningHash.update(digestOf(value));
-    bar.advance(1);
   }
   if (digestSoFar(runningHash) !== digest) throw changed();
 }

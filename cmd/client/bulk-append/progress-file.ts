@@ -7,7 +7,7 @@
 // if the file of events has changed or grown meanwhile.
 import { hash, scryptSync } from 'node:crypto';
 import { z } from 'zod';
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
 import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { QedError, reasonOf, usage } from '../../../src/base/errors.ts';
@@ -101,10 +101,6 @@ export function keyFingerprint(run: string, apiKey = ''): string {
   return scryptSync(apiKey, run, 8).toString('hex');
 }
 
-export function hasProgress(path: string): boolean {
-  return existsSync(path);
-}
-
 export function readProgress(path: string): Progress {
   try {
     return schema.parse(JSON.parse(readFileSync(path, 'utf8')));
@@ -124,8 +120,4 @@ export function writeProgress(path: string, progress: Progress): void {
       cause,
     });
   }
-}
-
-export function removeProgress(path: string): void {
-  rmSync(path, { force: true });
 }

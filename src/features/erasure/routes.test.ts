@@ -1,4 +1,4 @@
-import { addErase } from '../../../cmd/erase/erase.ts';
+import { eraseCommand } from '../../../cmd/erase/erase.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
@@ -46,7 +46,7 @@ it('exits with 0 only if every named version is erased', () =>
     const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
     async function run(flags: string) {
       const { exitCode, out } = await runCommand(
-        addErase,
+        eraseCommand,
         `erase -e ${url} -k wendy --reason r ${flags}`.split(' '),
       );
       return [exitCode, /versions (\S+) were not erased/.exec(out)?.[1]];
@@ -84,7 +84,8 @@ it('erases at once, then waits for the archive or reports incomplete', async () 
     const { reader } = api.node;
     await clientOf(api).addBulk(['a', 'b', 'c', 'd']);
     const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
-    const run = (...flags: string[]) => runCommand(addErase, ['erase', '-e', url, '--reason', 'r', ...flags]);
+    const run = (...flags: string[]) =>
+      runCommand(eraseCommand, ['erase', '-e', url, '--reason', 'r', ...flags]);
     expect(await run('--version', '3-1')).toMatchObject({ exitCode: 64 });
     expect(await run('--version', '3,0-1,1', '--wait', '0.1')).toMatchObject({ exitCode: 2 });
     expect([0, 1, 2, 3].map(reader.erasedBy)).toEqual([4, 4, undefined, 4]);

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { addRetention } from '../../../cmd/retention/retention.ts';
+import { retentionCommand } from '../../../cmd/retention/retention.ts';
 import { memoryObjectStore, type MemoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
 import { storeContains } from '../../../testutils/fixtures/store-contents.ts';
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
@@ -58,7 +58,7 @@ it('dates events correctly during a jump, and confirms only a clock that the cal
     let server = await start('a', options);
     const confirm = async () =>
       (
-        await runCommand(addRetention, [
+        await runCommand(retentionCommand, [
           'retention',
           'confirm-clock',
           '--date',
@@ -114,7 +114,7 @@ it('confirms no shared clock unless the administrator states its date', () =>
     const { addresses } = await start('a');
     const words = ['retention', 'confirm-clock', '-e', addresses.httpAddr!, '-k', OPERATOR_KEY];
     for (const date of [[], ['--date', '2025-01-01'], ['--date', 'today']]) {
-      const { exitCode, err } = await runCommand(addRetention, [...words, ...date]);
+      const { exitCode, err } = await runCommand(retentionCommand, [...words, ...date]);
       expect(exitCode).not.toBe(0);
       expect(err).toMatch(/clock shows \d{4}-.*permanently deletes/s);
     }

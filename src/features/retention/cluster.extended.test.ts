@@ -6,7 +6,7 @@ import { SKEW_MS } from '../../protocol/limits.ts';
 import { setRetention } from './service.ts';
 import { itUnless } from '../../../testutils/fixtures/prerequisites.ts';
 import { addRandom, expireAndJoin, nodesWith } from './cluster.suite.ts';
-import { addErase } from '../../../cmd/erase/erase.ts';
+import { eraseCommand } from '../../../cmd/erase/erase.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 
 itUnless(etcdMissing)('expires payloads but no erasures, so that new nodes can join', () =>
@@ -73,7 +73,7 @@ it('erases a payload from all files on all nodes, including one that was down', 
       await until(`it is in ${folder}`, () => nodesWith(cluster, secret, folder) === 'abc');
     await cluster.stop(c);
     const words = ['erase', '--version', '0', '--reason', 'on request', '-k', 'key-of-the-operator', '-e'];
-    expect((await runCommand(addErase, [...words, b.addresses.httpAddr!])).out).toContain(
+    expect((await runCommand(eraseCommand, [...words, b.addresses.httpAddr!])).out).toContain(
       'as recorded in event 2',
     );
     await until('running nodes remove the payload', () => nodesWith(cluster, secret) === 'c');

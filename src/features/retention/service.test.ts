@@ -1,4 +1,4 @@
-import { addRetention } from '../../../cmd/retention/retention.ts';
+import { retentionCommand } from '../../../cmd/retention/retention.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
@@ -112,7 +112,7 @@ it('sets policies from the command line, and shows them verified', () =>
   withApi({ api: { access: administrators('ada') } }, async ({ app, node }) => {
     const url = await app.listen({ host: '127.0.0.1', port: 0 });
     const run = (line: string) =>
-      runCommand(addRetention, ['retention', ...line.split(' '), '-e', url, '-k', 'ada']);
+      runCommand(retentionCommand, ['retention', ...line.split(' '), '-e', url, '-k', 'ada']);
     const show = async (flags = ''): Promise<unknown> =>
       JSON.parse((await run(`show --json --vkey ${node.identity.signer.vkey}${flags}`)).out);
     for (const line of ['set', 'set --lifetime 1', 'set --lifetime 0d'])

@@ -1,5 +1,5 @@
 import { decodeJwt, SignJWT } from 'jose';
-import { addToken } from '../../../cmd/token/token.ts';
+import { tokenCommand } from '../../../cmd/token/token.ts';
 import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
 import { API_KEY, withTestServer } from '../../../testutils/fixtures/test-server.ts';
@@ -175,7 +175,7 @@ it('qed token create prints a token or a link', () =>
     async ({ url, vkey }) => {
       await createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY }).add('a', { tenant: 'acme' });
       const run = (...flags: string[]) =>
-        runCommand(addToken, ['token', 'create', '-e', url, '-k', API_KEY, '--tenant', 'acme', ...flags]);
+        runCommand(tokenCommand, ['token', 'create', '-e', url, '-k', API_KEY, '--tenant', 'acme', ...flags]);
       for (const ttl of ['61m', '0s', '15']) expect(await run('--ttl', ttl)).toMatchObject({ exitCode: 64 });
       expect((await run()).out).toMatch(/^eyJ[\w.-]+~YWNtZQ~[0-9a-f]{32}\n$/);
       const label = 'a+b &c=#é';

@@ -1,0 +1,13 @@
+// Releases resources in reverse order, like AsyncDisposableStack, which Node 20 lacks.
+
+export class Cleanup {
+  readonly #steps: (() => unknown)[] = [];
+
+  readonly defer = (step: () => unknown): void => void this.#steps.push(step);
+
+  /** Runs each step once, even if an earlier one throws. */
+  readonly close = async (): Promise<void> => {
+    const step = this.#steps.pop();
+    if (step) await Promise.resolve().then(step).finally(this.close);
+  };
+}
