@@ -23,6 +23,7 @@ const THREADS = [
   'src/ingest/http/parsing-thread.ts',
   'src/storage/segments/compressing-thread.ts',
   'src/storage/segments/hashing-thread.ts',
+  'src/storage/segments/payload-thread.ts',
 ];
 /** CommonJS dependencies need `require`. */
 const REQUIRE =

@@ -9,13 +9,15 @@ import { DamageError } from '../sealed/damage.ts';
 import { type Block } from '../sealed/object.ts';
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { groupBy } from '../segments/layout.ts';
-import { sizeOf, type PayloadBlock } from '../segments/payload-block.ts';
+import { decodePayloads, sizeOf, type PayloadBlock } from '../segments/payload-block.ts';
 import { type EntrySegments, type StoredPayload } from '../segments/types.ts';
 import { type LoaderParts } from './entry-loader.ts';
 import { BlockFetch, localReader, readBlockSync, relocating, type NamedObject } from './fetch-blocks.ts';
 
 /** One takes up to about 80 KiB. */
 const CACHED_FOOTERS = 256;
+/** Fewer blocks cost less than a round trip to a thread. */
+const THREAD_BLOCKS_MIN = 8;
 
 interface PayloadLoaderParts extends LoaderParts {
   readonly entries: EntrySegments;
@@ -65,7 +67,10 @@ export class PayloadLoader {
       const locations = prefixOf(await this.#locateAll(versions, locate, fetches), bytesMax);
       const rows = locations.map((found) => (isBlock(found) ? undefined : found));
       const toVerify: (readonly [StoredPayload, PayloadBlock])[] = [];
-      for (const { block, slots } of groupByBlock(locations)) {
+      const groups = groupByBlock(locations);
+      const rowOf = isEvicted.includes(true) ? undefined : await this.#readInThread(groups, versions);
+      if (rowOf) return locations.map((found, i) => (isBlock(found) ? rowOf(versions[i]!) : found));
+      for (const { block, slots } of groups) {
         fetches[isEvicted[slots[0]!] ? 1 : 0].add(block, (rowOf) => {
           for (const i of slots) {
             const row = rowOf(versions[i]!);
@@ -83,6 +88,17 @@ export class PayloadLoader {
       );
       return rows;
     });
+  }
+
+  /** Undefined if this thread must read the blocks, which also reports any damage. */
+  async #readInThread(groups: ReturnType<typeof groupByBlock>, requested: readonly number[]) {
+    if (groups.length < THREAD_BLOCKS_MIN) return undefined;
+    const reads = groups.map(({ block: { name, offset, length, plainBytes, versions }, slots }) => {
+      return { name, offset, length, plainBytes, versions, wanted: slots.map((i) => requested[i]!) };
+    });
+    const bytes = reads.reduce((sum, { plainBytes }) => sum + plainBytes, 0);
+    const block = await this.#parts.files.pools?.read(reads, bytes);
+    return block && decodePayloads(block, reads.flatMap(({ wanted }) => wanted));
   }
 
   /** Looks at local state in one tick, so that a payload cannot move between two lookups. */
@@ -166,5 +182,5 @@ function groupByBlock(locations: readonly Location[]) {
     }
     group.slots.push(i);
   }
-  return groups.values();
+  return [...groups.values()];
 }

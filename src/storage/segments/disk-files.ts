@@ -10,10 +10,12 @@ import { type SegmentFiles } from './types.ts';
 export const OPEN_FILES_MAX = 64;
 
 /** Separate, so that a flush never waits for a seal. Each thread outpaces the appends of a node. */
-const pools: NonNullable<SegmentFiles['pools']> = {
+const pools: Omit<NonNullable<SegmentFiles['pools']>, 'read'> = {
   compress: createPool(poolSize(1), () => startWorker('compressing-thread', import.meta.url)),
   hash: createPool(poolSize(1), () => startWorker('hashing-thread', import.meta.url)),
 };
+
+const readPayloads = createPool<object, Uint8Array>(poolSize(2), () => startWorker('payload-thread', import.meta.url));
 
 /** Lets tests with real processes seal small logs. */
 function segmentLengthForTests(): number | undefined {
@@ -82,7 +84,7 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
 
   return {
     ...nodeCodec,
-    pools,
+    pools: { ...pools, read: (reads, bytes) => readPayloads({ directory, reads }, bytes) },
     segmentLength: segmentLengthForTests(),
     list: () =>
       attempt('list', '', async () => {

@@ -120,6 +120,16 @@ export interface EntrySegments {
   isEvicted(version: number): boolean;
 }
 
+/** A stored block, and the versions to take from it. */
+export interface PayloadRead {
+  readonly name: string;
+  readonly offset: number;
+  readonly length: number;
+  readonly plainBytes: number;
+  readonly versions: readonly number[];
+  readonly wanted: readonly number[];
+}
+
 export interface StoredPayload {
   readonly version: number;
   readonly payload: Uint8Array;
@@ -190,6 +200,8 @@ export interface PayloadSegments {
 export interface SegmentFiles extends BlockCodec {
   /** Threads for `storedBlock` and `hashBundle`. */
   readonly pools?: {
+    /** Returns the wanted rows as one uncompressed block. */
+    readonly read: Pool<readonly PayloadRead[], Uint8Array>;
     readonly compress: Pool<readonly PlainBlock[], Uint8Array[]>;
     readonly hash: Pool<PackedBundle, BundleHashes>;
   };
