@@ -7,6 +7,8 @@ import { type SegmentFiles } from '../segments/types.ts';
 export interface RangeReader {
   /** The reads that one request may have in flight. */
   readonly concurrency: number;
+  /** Adjacent blocks are merged up to this size. */
+  readonly spanBytes?: number;
   /** Undefined if the object is missing. `isScan` predicts reads of the surrounding bytes. */
   readonly read: (
     name: string,
@@ -40,9 +42,16 @@ export const NO_REMOTE: RemoteSegments = {
   invalidate: () => undefined,
 };
 
-/** Few reads at a time, because the WAL's fsync waits in the same thread pool. */
+/**
+ * Few reads at a time, because the WAL's fsync waits in the same thread pool. They are short,
+ * because they tend to complete, and be decoded, in one turn of the event loop.
+ */
 export function localReader(files: SegmentFiles): RangeReader {
-  return { concurrency: 8, read: (name, offset, length) => files.readShared(name, offset, length) };
+  return {
+    concurrency: 8,
+    spanBytes: 32 * 1024,
+    read: (name, offset, length) => files.readShared(name, offset, length),
+  };
 }
 
 /** Call in the same tick as locating the block: a rewrite may delete its file afterwards. */
@@ -80,7 +89,9 @@ export class BlockFetch {
 
   /** Reads the blocks that were added since the last call. */
   async run(): Promise<void> {
-    const spans = [...this.#byName.values()].flatMap((byOffset) => spansOf([...byOffset.values()]));
+    const spans = [...this.#byName.values()].flatMap((byOffset) =>
+      spansOf([...byOffset.values()], this.#reader.spanBytes),
+    );
     this.#byName.clear();
     if (spans.length === 0) return;
     if (spans.length === 1) return this.#read(spans[0]!);
@@ -112,12 +123,12 @@ export class BlockFetch {
 
 const endOf = ({ offset, length }: Block<unknown>): number => offset + length;
 
-function spansOf(wanted: Wanted[]): Wanted[][] {
+function spansOf(wanted: Wanted[], bytesMax = SPAN_BYTES_MAX): Wanted[][] {
   const spans: Wanted[][] = [];
   for (const next of wanted.sort((a, b) => a.block.offset - b.block.offset)) {
     const span = spans.at(-1);
     const isNear = span && next.block.offset - endOf(span.at(-1)!.block) <= GAP_BYTES_MAX;
-    if (isNear && endOf(next.block) - span[0]!.block.offset <= SPAN_BYTES_MAX) span.push(next);
+    if (isNear && endOf(next.block) - span[0]!.block.offset <= bytesMax) span.push(next);
     else spans.push([next]);
   }
   return spans;

@@ -98,7 +98,13 @@ export class PayloadLoader {
     });
     const bytes = reads.reduce((sum, { plainBytes }) => sum + plainBytes, 0);
     const block = await this.#parts.files.pools?.read(reads, bytes);
-    return block && decodePayloads(block, reads.flatMap(({ wanted }) => wanted));
+    return (
+      block &&
+      decodePayloads(
+        block,
+        reads.flatMap(({ wanted }) => wanted),
+      )
+    );
   }
 
   /** Looks at local state in one tick, so that a payload cannot move between two lookups. */

@@ -15,7 +15,9 @@ const pools: Omit<NonNullable<SegmentFiles['pools']>, 'read'> = {
   hash: createPool(poolSize(1), () => startWorker('hashing-thread', import.meta.url)),
 };
 
-const readPayloads = createPool<object, Uint8Array>(poolSize(2), () => startWorker('payload-thread', import.meta.url));
+const readPayloads = createPool<object, Uint8Array>(poolSize(2), () =>
+  startWorker('payload-thread', import.meta.url),
+);
 
 /** Lets tests with real processes seal small logs. */
 function segmentLengthForTests(): number | undefined {

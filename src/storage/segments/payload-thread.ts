@@ -20,8 +20,8 @@ serve(({ directory, reads }: { directory: string; reads: readonly PayloadRead[] 
       const buffer = Buffer.allocUnsafe(length);
       const start = performance.now();
       const count = readSync(descriptors.get(name)!, buffer, 0, length, offset);
-      if (performance.now() - start > SLOW_READ_MS && ++slowReads > SLOW_READS_MAX)
-        throw new Error('the disk is slow');
+      slowReads = performance.now() - start > SLOW_READ_MS ? slowReads + 1 : Math.max(0, slowReads - 1);
+      if (slowReads > SLOW_READS_MAX) throw new Error('the disk is slow');
       return wanted.map(decodeBlock(payloadBlock(nodeCodec, name, read), buffer.subarray(0, count)));
     });
     return encodePayloads(rows);

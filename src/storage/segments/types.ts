@@ -198,7 +198,7 @@ export interface PayloadSegments {
 
 /** The platform below segments: disk-files.ts on a node, store-files.ts in memory and browsers. */
 export interface SegmentFiles extends BlockCodec {
-  /** Threads for `storedBlock` and `hashBundle`. */
+  /** Threads for reads, `storedBlock` and `hashBundle`. */
   readonly pools?: {
     /** Returns the wanted rows as one uncompressed block. */
     readonly read: Pool<readonly PayloadRead[], Uint8Array>;

@@ -23,6 +23,7 @@ export const SLOW_DISK_ROWS = ['slow-disk', 'elections'] as const;
 const SEARCH_EVENTS = 1_000;
 /** The distance between the events of a search. */
 const STRIDE = 20;
+const WARM_UP_RUN = -1;
 /** Lets an election that a stall has caused reach the metrics. */
 const ELECTION_MS = 300;
 
@@ -40,6 +41,7 @@ export async function compareSlowDisks({ processes, directory, row }: Bench): Pr
       };
       const nodes = await startQedCluster(processes, join(directory, name), { ...options, env });
       await sendAll(await leaderOf(nodes), BULK_CONNECTIONS, fillRequests());
+      await warmUpReads(await leaderOf(nodes));
       writeFileSync(env.DELAYED_READS, '');
       return { nodes, delayedReads: () => statSync(env.DELAYED_READS).size };
     });
@@ -57,7 +59,7 @@ export async function compareSlowDisks({ processes, directory, row }: Bench): Pr
 
 /** Each run has its own part of the log, so that it finds no block that another has cached. */
 function* fillRequests(): Generator<Buffer> {
-  for (let run = 0; run < settings.runs; run++)
+  for (let run = WARM_UP_RUN; run < settings.runs; run++)
     for (let count = 0; count < SEARCH_EVENTS * STRIDE; count += BULK_EVENTS) {
       const events = nextEvents(BULK_EVENTS).map((event, at) => ({
         event: textOf(event),
@@ -65,6 +67,13 @@ function* fillRequests(): Generator<Buffer> {
       }));
       yield qedPost('/events/bulk', JSON.stringify({ events }));
     }
+}
+
+async function warmUpReads(node: Qed): Promise<void> {
+  const pages = Array.from({ length: STRIDE }, (_, at) =>
+    node.labelPage(`run-${WARM_UP_RUN}:${at}`, SEARCH_EVENTS),
+  );
+  await sendAll(node, 1, pages.values());
 }
 
 async function appendDuringSearch({ nodes, delayedReads }: Cluster, run: number) {
