@@ -18,7 +18,6 @@ export const NOT_BUNDLED = [
 /** Worker thread entry points, loaded from next to the bundle. */
 const THREADS = [
   'src/state/hyper-disk/leaf-thread.ts',
-  'src/state/hyper-disk/staging-thread.ts',
   'src/state/hyper-disk/reading-thread.ts',
   'src/ingest/http/parsing-thread.ts',
   'src/storage/segments/compressing-thread.ts',

@@ -21,8 +21,6 @@ const NAME = /^leaves-([0-9]{1,9})$/;
 export type FileCounts = readonly (readonly [file: number, leaves: number])[];
 
 export interface LeafStore extends LeafFiles {
-  /** The open files by number, for another thread that reads them. */
-  readonly fds: () => ReadonlyMap<number, number>;
   /** True if reads are slow enough to justify prefetching. */
   readonly isSlow: () => boolean;
   /** Starts prefetching leaves: see prefetch-plan.ts. */
@@ -130,7 +128,6 @@ export function openLeafStore(
   }
 
   return {
-    fds: () => new Map([...files].map(([number, { fd }]) => [number, fd])),
     read(number, first, count, to) {
       const { fd } = fileOf(number);
       if (!ahead.read(fd, first * stride, to.subarray(0, count * stride)))

@@ -9,7 +9,6 @@ import { COUNTED_WORDS, LEAF_WORDS } from '../../trees/hyper/leaf.ts';
 import { HyperTree } from '../../trees/hyper/tree.ts';
 import { readImage, writeImage } from './image.ts';
 import { type LeafStore, openLeafStore } from './leaf-files.ts';
-import { StagingWorker } from './parallel-staging.ts';
 import { TimeBudget } from './time-budget.ts';
 
 /** Write thresholds and intervals. Crash tests lower them. */
@@ -53,7 +52,6 @@ export class TreeStore {
   readonly path: string;
   readonly #options: TreeStoreOptions;
   readonly #files: LeafStore;
-  readonly #partner: StagingWorker;
   /** The next version and the number of keys of the image on disk. */
   #imaged: { readonly version: number; readonly size: number } = { version: 0, size: 0 };
   #imaging: Promise<void> | undefined;
@@ -81,8 +79,7 @@ export class TreeStore {
     this.path = path;
     this.#options = options;
     this.#files = openLeafStore(path, onCorruption, { diskMs: tuning.diskMs, stride });
-    this.#partner = new StagingWorker(this.#files.fds);
-    this.tree = new HyperTree(hash, { files: this.#files, partner: this.#partner, memory, latestWins });
+    this.tree = new HyperTree(hash, { files: this.#files, memory, latestWins });
   }
 
   /** Loads the last image, unless the log was rolled back to a smaller `size`. */
@@ -208,7 +205,6 @@ export class TreeStore {
   async stop(): Promise<void> {
     await this.#imaging;
     await this.#evicting;
-    this.#partner.close();
     await this.#files.close();
   }
 }

@@ -12,7 +12,7 @@
 import { BLOCK_BYTES, DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { DEPTH_MAX, LEAF_TAG } from './verify.ts';
 import { bitOf, copyLeaf, LEAF_WORDS } from './leaf.ts';
-import { copyHash, Int32List, grown, sharedWords } from './slab.ts';
+import { copyHash, Int32List, grown } from './slab.ts';
 import { BLOCK_WORDS, HASH_WORDS, NONE, type Trie } from './trie.ts';
 
 /**
@@ -51,9 +51,9 @@ const TAG_WORDS = new Int32Array(LEAF_TAG.slice().buffer);
 export class DirtyNodes {
   readonly #hasher: Hash;
   readonly #trie: Trie;
-  #items: Int32Array = sharedWords(1024 * CHANGE_WORDS);
+  #items: Int32Array = new Int32Array(1024 * CHANGE_WORDS);
   #count = 0;
-  #values: Int32Array = sharedWords(1024 * HASH_WORDS);
+  #values: Int32Array = new Int32Array(1024 * HASH_WORDS);
   #valueCount = 0;
   /** Pairs of root slot and hash index. */
   readonly #tops = new Int32List();
@@ -142,7 +142,7 @@ export class DirtyNodes {
     this.#hash();
     if (this.#tops.length === 0) return undefined;
     const at = this.#tops.items[1]! * DIGEST_BYTES;
-    return new Uint8Array(new Uint8Array(this.#values.buffer, at, DIGEST_BYTES));
+    return new Uint8Array(this.#values.buffer, at, DIGEST_BYTES).slice();
   }
 
   /** Hashes the buckets and passes their root hashes to `outside`. */

@@ -7,7 +7,6 @@
 import { assert } from '../../base/errors.ts';
 import { BUCKET_LEAVES } from './buckets.ts';
 import { leavesOf } from './leaf.ts';
-import { sharedWords } from './slab.ts';
 import { type Trie } from './trie.ts';
 import { coalesceBuckets } from './coalesce-buckets.ts';
 import { firstKey, visitBuckets } from './walk-buckets.ts';
@@ -77,7 +76,8 @@ export class Evictor {
     }
     const trie = this.#trie;
     const extents: Extent[] = [];
-    const leaves = this.#bufferPool.pop() ?? sharedWords(PART_BUCKETS * BUCKET_LEAVES * (trie.stride + 2));
+    const bytes = 4 * PART_BUCKETS * BUCKET_LEAVES * (trie.stride + 2);
+    const leaves = this.#bufferPool.pop() ?? new Int32Array(new SharedArrayBuffer(bytes));
     let [inMemory, count, buckets] = [0, 0, 0];
     let start: Int32Array | undefined;
     visitBuckets(trie, from, (bucket, top) => {

@@ -16,8 +16,6 @@ const CHUNK_MASK = CHUNK - 1;
  * trees.
  */
 const FIRST = 1 << 8;
-/** Allocations of at least this size are page-aligned. */
-const PAGED_BYTES = 1 << 20;
 /** Records in a piece. Copying one takes about a millisecond. */
 const PIECE = 1 << 13;
 
@@ -81,21 +79,11 @@ export class Slab {
     while (this.#capacity < count) {
       const [first] = this.#chunks;
       const isWhole = first?.length === CHUNK * this.words;
-      const chunk = sharedWords((first ? CHUNK : FIRST) * this.words);
+      const chunk = new Int32Array((first ? CHUNK : FIRST) * this.words);
       if (first && !isWhole) chunk.set(first);
       this.#chunks = isWhole ? [...this.#chunks, chunk] : [chunk];
       this.#capacity = first ? this.#chunks.length * CHUNK : FIRST;
     }
-  }
-
-  /** The backing memory, for sharing with a worker. The array is replaced whenever it grows. */
-  get chunks(): readonly Int32Array[] {
-    return this.#chunks;
-  }
-
-  /** Attaches to another thread's slab for reading. */
-  attach(chunks: readonly Int32Array[]): void {
-    this.#chunks = chunks;
   }
 
   /** The chunk that holds a record, which begins there at the word `at(record)`. */
@@ -190,18 +178,6 @@ class SavedRecords {
   }
 }
 
-/**
- * Allocates shared 32-bit words. Large buffers are growable because that makes them page-aligned.
- * Others are offset by 16 bytes, so a 64-byte record would span two cache lines and take twice as
- * long to read. Browsers fall back to unshared memory.
- */
-export function sharedWords(count: number): Int32Array {
-  if (typeof SharedArrayBuffer === 'undefined') return new Int32Array(count);
-  const bytes = 4 * count;
-  const options = bytes < PAGED_BYTES ? undefined : { maxByteLength: bytes };
-  return new Int32Array(new SharedArrayBuffer(bytes, options), 0, count);
-}
-
 export function bytesOf({ buffer, byteOffset, byteLength }: Int32Array): Uint8Array {
   return new Uint8Array(buffer, byteOffset, byteLength);
 }
@@ -221,7 +197,7 @@ export function copyHash(from: Int32Array, at: number, to: Int32Array, toAt: num
   to[toAt + 7] = from[at + 7]!;
 }
 
-const NO_WORDS = sharedWords(0);
+const NO_WORDS = new Int32Array(0);
 
 /** A growing list of 32-bit integers that keeps its memory when it is emptied. */
 export class Int32List {
@@ -235,7 +211,7 @@ export class Int32List {
 }
 
 export function grown(items: Int32Array, length: number): Int32Array {
-  const larger = sharedWords(length);
+  const larger = new Int32Array(length);
   larger.set(items);
   return larger;
 }

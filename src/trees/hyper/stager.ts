@@ -1,10 +1,10 @@
-// Stages the insertion of leaves into a subtree: routes them to buckets and collects the changes in
-// one traversal. The trie is only read, so threads can split a batch. `write` applies the result.
+// Stages the insertion of leaves into the trie: routes them to buckets and collects the changes in
+// one traversal. The trie is only read; batch-insert.ts applies the result.
 import { type Hash } from '../../crypto/hash.ts';
 import { PACKED_WORDS } from './buckets.ts';
 import { acrossBucket, type Changed, DirtyNodes, childSlot, ROOT_SLOT } from './dirty-nodes.ts';
 import { bitOf, firstDifferingBit } from './leaf.ts';
-import { Int32List, grown, sharedWords } from './slab.ts';
+import { Int32List, grown } from './slab.ts';
 import { SortedLeaves } from './sorted-leaves.ts';
 import { FRESH, NONE, type Trie } from './trie.ts';
 import { bucketsOf } from './walk-buckets.ts';
@@ -12,9 +12,8 @@ import { bucketsOf } from './walk-buckets.ts';
 /** A changed bucket: its number, and then its new words. */
 export const STAGED_WORDS = 1 + PACKED_WORDS;
 
-/** Staged changes. Contains only numbers and memory that threads can share. */
 export interface Staged {
-  /** The new top of the subtree. */
+  /** The new root. */
   readonly top: number;
   /** Its new value, or undefined if all leaves were there already. */
   readonly value: Uint8Array | undefined;
@@ -41,7 +40,7 @@ export class Stager {
   #differingBits: Int32Array = new Int32Array(0);
   readonly #sorted: SortedLeaves;
   readonly #nodes = new Int32List();
-  #buckets: Int32Array = sharedWords(64 * STAGED_WORDS);
+  #buckets: Int32Array = new Int32Array(64 * STAGED_WORDS);
   #bucketCount = 0;
   #newBuckets = 0;
   #added = 0;
@@ -53,11 +52,8 @@ export class Stager {
     this.#sorted = new SortedLeaves(trie);
   }
 
-  /**
-   * Merges sorted leaves into the subtree at `reference`, hashed up to depth `top`. The result is
-   * valid until the next call.
-   */
-  stage(leaves: Int32Array, reference: number, top: number): Staged {
+  /** Merges sorted leaves into the trie. The result is valid until the next call. */
+  stage(leaves: Int32Array): Staged {
     // Clear any state left by a failed call.
     this.#inside.clear();
     this.#changes.clear();
@@ -66,14 +62,12 @@ export class Stager {
     replaced.length = 0;
     this.#leaves = leaves;
     const count = leaves.length / this.#trie.stride;
-    if (reference !== NONE) this.#differingBits = this.#findDifferingBits(reference);
-    const newTop =
-      reference === NONE
-        ? this.#build(0, count, top, ROOT_SLOT)
-        : this.#merge(reference, 0, count, top, ROOT_SLOT);
+    const { root } = this.#trie;
+    if (root !== NONE) this.#differingBits = this.#findDifferingBits(root);
+    const top = root === NONE ? this.#build(0, count, 0, ROOT_SLOT) : this.#merge(root, 0, count, 0, ROOT_SLOT);
     this.#inside.hashBuckets(this.#changes);
     return {
-      top: newTop,
+      top,
       value: this.#changes.hashTop(),
       added: this.#added,
       replaced: replaced.items.subarray(0, replaced.length),
@@ -218,7 +212,7 @@ export class Stager {
 }
 
 /** The position of the first leaf from `from` up to `to` whose key has a 1 at `bit`. */
-export function firstWithBit(
+function firstWithBit(
   stride: number,
   leaves: Int32Array,
   from: number,

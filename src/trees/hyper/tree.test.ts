@@ -2,12 +2,8 @@ import { nativeHash } from '../../crypto/hash-node.ts';
 import { portableHash } from '../../crypto/hash.ts';
 import { ReferenceHyper } from '../../../testutils/reference/hyper.ts';
 import { seededRandom, type Random } from '../../../testutils/fixtures/random.ts';
-import { QedError } from '../../base/errors.ts';
 import { checkAbsent, checkMember, type HyperPath } from './verify.ts';
-import { type ParallelStager } from './batch-insert.ts';
-import { type Staged, Stager } from './stager.ts';
 import { HyperTree } from './tree.ts';
-import { Trie } from './trie.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const unhex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
@@ -101,25 +97,9 @@ describe('hyper tree', () => {
     expect(hex(pieces.root)).toBe(hex(whole.root));
   });
 
-  it('gives the same root whether parallel staging succeeds or fails', () => {
+  it('gives the same root for large batches with known keys and discards', () => {
     const random = seededRandom(98);
-    let shared = 0;
-    let staged: Staged | undefined;
-    // Like another thread, it knows only the memory of the trie.
-    const other = new Trie({ read: () => undefined, corrupt: () => new QedError('bug', '') });
-    const stager = new Stager(nativeHash, other);
-    const partner: ParallelStager = {
-      begin(trie, ...half) {
-        other.attach(trie.memory);
-        staged = random.chance(0.2) ? undefined : stager.stage(...half);
-        return random.chance(0.8);
-      },
-      end() {
-        if (staged) shared += 1;
-        return staged;
-      },
-    };
-    const [tree, alone] = [new HyperTree(nativeHash, { partner }), new HyperTree(nativeHash)];
+    const [tree, alone] = [new HyperTree(nativeHash), new HyperTree(nativeHash)];
     let [keys, version] = [random.bytes(32 * 1500), 0];
     for (let batch = 0; batch < 12; batch++) {
       if (random.chance(0.2)) {
@@ -142,7 +122,6 @@ describe('hyper tree', () => {
       for (let at = 0; at < Math.min(known.length, keys.length); at += 32)
         if ((known[at]! & 0x80) !== isNew) keys.set(known.subarray(at, at + 32), at);
     }
-    expect(shared).toBeGreaterThan(2);
   });
 
   it('keeps the first version, inside a batch and across batches', () => {

@@ -8,7 +8,7 @@
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { assert, QedError } from '../../base/errors.ts';
-import { Batch, type KeyValues, type ParallelStager } from './batch-insert.ts';
+import { Batch, type KeyValues } from './batch-insert.ts';
 import { BUCKET_LEAVES, type LeafFiles } from './buckets.ts';
 import { DEPTH_MAX, EMPTY_ROOT, type HyperLeaf, type HyperPath, keyBit } from './verify.ts';
 import { COUNTED_WORDS, LEAF_WORDS, leavesOf, setCount, setVersion } from './leaf.ts';
@@ -42,8 +42,6 @@ export interface HyperTreeOptions {
   readonly files?: LeafFiles;
   /** Memory limit in bytes. Eviction starts near the limit. */
   readonly memory?: number;
-  /** Another thread, for large batches. */
-  readonly partner?: ParallelStager;
 }
 
 /** Metadata of a copy of the tree. */
@@ -73,11 +71,11 @@ export class HyperTree {
 
   constructor(
     hash: Hash,
-    { files = noFiles, memory = Infinity, partner, latestWins }: HyperTreeOptions = {},
+    { files = noFiles, memory = Infinity, latestWins }: HyperTreeOptions = {},
   ) {
     this.#hash = hash;
     this.#trie = new Trie(files, latestWins ? COUNTED_WORDS : LEAF_WORDS);
-    this.#batch = new Batch(hash, this.#trie, partner);
+    this.#batch = new Batch(hash, this.#trie);
     this.#view = { hash, trie: this.#trie, leaves: new SortedLeaves(this.#trie) };
     this.#evictor = new Evictor(this.#trie);
     this.memory = memory;

@@ -12,7 +12,7 @@
 // its unchanged child is at hand, and that child need not be visited.
 //
 // Readers must not see a batch before it is committed. So its changes are kept apart until then
-// (stager.ts), and the trie is only read meanwhile, by another thread too.
+// (stager.ts), and the trie is only read meanwhile.
 import { assert } from '../../base/errors.ts';
 import { BUCKET_LEAVES, Buckets, type LeafFiles, recordWords } from './buckets.ts';
 import { bitOf, LEAF_WORDS } from './leaf.ts';
@@ -33,9 +33,6 @@ export interface TrieCounts {
   readonly nodes: SlabHeader;
   readonly cells: SlabHeader;
 }
-
-/** The trie's backing memory. Another thread may read it while there are no writes. */
-export type TrieMemory = readonly (readonly Int32Array[])[];
 
 export class Trie {
   root = NONE;
@@ -77,14 +74,6 @@ export class Trie {
   /** Bytes used by copy-on-write. */
   get copyOnWriteBytes(): number {
     return this.#records.reduce((sum, { copyOnWriteBytes }) => sum + copyOnWriteBytes, 0);
-  }
-
-  get memory(): TrieMemory {
-    return this.#records.map(({ chunks }) => chunks);
-  }
-
-  attach(memory: TrieMemory): void {
-    for (const [i, records] of this.#records.entries()) records.attach(memory[i]!);
   }
 
   /** An incremental point-in-time copy of all records. */
