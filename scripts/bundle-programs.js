@@ -1,7 +1,8 @@
 // Bundles programs with the packages that they use: a few large files load in less than half of the
 // time that a thousand small ones take.
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { build } from 'esbuild';
+import { build, transform } from 'esbuild';
 
 const ROOT = join(import.meta.dirname, '..');
 
@@ -48,9 +49,21 @@ const lazyTextLayout = {
   },
 };
 
+/**
+ * esbuild turns top-level `const` into `var`, which V8 must load and check at every use. A comment
+ * precedes each module, and in ours, an upper-case name is always a constant.
+ */
+function restoreConstants(code) {
+  return code
+    .split(/^(?=\/\/ \S+$)/m)
+    .map((part) => (part.startsWith('// src/') ? part.replace(/^var (?=\[?[A-Z][A-Z\d_]+\b.* = )/gm, 'const ') : part))
+    .join('');
+}
+
 /** Each bundle is named after its source and loads shared chunks from the same directory. */
-export function bundlePrograms(directory, sources) {
-  return build({
+export async function bundlePrograms(directory, sources) {
+  const result = await build({
+    write: false,
     metafile: true,
     absWorkingDir: ROOT,
     entryPoints: [...sources, ...THREADS],
@@ -61,12 +74,16 @@ export function bundlePrograms(directory, sources) {
     external: NOT_BUNDLED,
     banner: { js: REQUIRE },
     plugins: [lazyTextLayout],
-    // Less text to parse. Names stay, for stack traces.
-    minifyWhitespace: true,
-    lineLimit: 200,
     format: 'esm',
     platform: 'node',
     target: 'node20',
     logLevel: 'warning',
   });
+  mkdirSync(directory, { recursive: true });
+  for (const { path, text } of result.outputFiles) {
+    // Less text to parse. Names stay, for stack traces.
+    const { code } = await transform(restoreConstants(text), { minifyWhitespace: true, lineLimit: 200 });
+    writeFileSync(path, code, { mode: code.startsWith('#!') ? 0o755 : 0o644 });
+  }
+  return result;
 }
