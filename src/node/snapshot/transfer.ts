@@ -60,7 +60,7 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
     clearTimeout(transfer.timer);
     let bytes: Uint8Array | undefined;
     try {
-      bytes = (await transfer.parts.next()).value?.bytes;
+      bytes = (await transfer.parts.next()).value?.bytes.slice();
       return bytes ?? new Uint8Array(0);
     } finally {
       if (bytes && transfers.has(id)) transfer.timer = setTimeout(() => void end(id), IDLE_MS);

@@ -26,8 +26,10 @@ export interface SnapshotPart {
 const LOCAL_KEY = /^([FS]|b[filpq])/;
 const ERASED_KEY = `S${String.fromCharCode(ROW.erased)}`;
 const FRAME_SEGMENTS = 1_024;
+/** The type and two lengths. */
+const FRAME_HEADER_BYTES = 1 + 4 + 4;
 
-/** A part exceeds `partBytes` by at most one frame. */
+/** A part exceeds `partBytes` only if it is a single frame. It is valid until the next one. */
 export async function* exportSnapshot(
   state: StateMachine,
   partBytes: number,
@@ -44,15 +46,18 @@ export async function* exportSnapshot(
   }
 
   try {
-    let part = new ByteWriter().u8(STORAGE_VERSION);
+    // Otherwise several parts would await garbage collection, which takes hundreds of megabytes.
+    const buffer = new Uint8Array(partBytes);
+    let part = new ByteWriter(buffer).u8(STORAGE_VERSION);
+    const written = () => (part.offset > partBytes ? part.finish() : buffer.subarray(0, part.offset));
     for await (const [type, key, value] of frames()) {
-      if (part.offset >= partBytes) {
-        yield { bytes: part.finish() };
-        part = new ByteWriter().u8(STORAGE_VERSION);
+      if (part.offset > 1 && part.offset + FRAME_HEADER_BYTES + key.length + value.length > partBytes) {
+        yield { bytes: written() };
+        part = new ByteWriter(buffer).u8(STORAGE_VERSION);
       }
       part.u8(type).sized(key).sized(value);
     }
-    yield { bytes: part.finish(), size };
+    yield { bytes: written(), size };
   } finally {
     trees.close();
   }
