@@ -56,7 +56,9 @@ const lazyTextLayout = {
 function restoreConstants(code) {
   return code
     .split(/^(?=\/\/ \S+$)/m)
-    .map((part) => (part.startsWith('// src/') ? part.replace(/^var (?=\[?[A-Z][A-Z\d_]+\b.* = )/gm, 'const ') : part))
+    .map((part) =>
+      part.startsWith('// src/') ? part.replace(/^var (?=\[?[A-Z][A-Z\d_]+\b.* = )/gm, 'const ') : part,
+    )
     .join('');
 }
 

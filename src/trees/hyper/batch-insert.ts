@@ -59,10 +59,10 @@ export class Batch {
   previous(): KeyValues {
     const [versions, counts] = [new Float64Array(this.#order.length), new Float64Array(this.#order.length)];
     const replaced = this.#staged?.replaced ?? new Int32Array(0);
-      for (let at = 0; at < replaced.length; at += REPLACED_WORDS) {
-        const leaf = this.#order[replaced[at]!]!;
-        versions[leaf] = versionOf(replaced, at + 1);
-        counts[leaf] = countOf(replaced, at + 1);
+    for (let at = 0; at < replaced.length; at += REPLACED_WORDS) {
+      const leaf = this.#order[replaced[at]!]!;
+      versions[leaf] = versionOf(replaced, at + 1);
+      counts[leaf] = countOf(replaced, at + 1);
     }
     return { versions, counts };
   }

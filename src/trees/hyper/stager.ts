@@ -64,7 +64,8 @@ export class Stager {
     const count = leaves.length / this.#trie.stride;
     const { root } = this.#trie;
     if (root !== NONE) this.#differingBits = this.#findDifferingBits(root);
-    const top = root === NONE ? this.#build(0, count, 0, ROOT_SLOT) : this.#merge(root, 0, count, 0, ROOT_SLOT);
+    const top =
+      root === NONE ? this.#build(0, count, 0, ROOT_SLOT) : this.#merge(root, 0, count, 0, ROOT_SLOT);
     this.#inside.hashBuckets(this.#changes);
     return {
       top,
@@ -212,13 +213,7 @@ export class Stager {
 }
 
 /** The position of the first leaf from `from` up to `to` whose key has a 1 at `bit`. */
-function firstWithBit(
-  stride: number,
-  leaves: Int32Array,
-  from: number,
-  to: number,
-  bit: number,
-): number {
+function firstWithBit(stride: number, leaves: Int32Array, from: number, to: number, bit: number): number {
   while (from < to) {
     const middle = (from + to) >>> 1;
     if (bitOf(leaves, middle * stride, bit) === 0) from = middle + 1;

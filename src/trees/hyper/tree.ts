@@ -69,10 +69,7 @@ export class HyperTree {
   #version = 0;
   #staged: { readonly digest: Uint8Array; readonly version: number } | undefined;
 
-  constructor(
-    hash: Hash,
-    { files = noFiles, memory = Infinity, latestWins }: HyperTreeOptions = {},
-  ) {
+  constructor(hash: Hash, { files = noFiles, memory = Infinity, latestWins }: HyperTreeOptions = {}) {
     this.#hash = hash;
     this.#trie = new Trie(files, latestWins ? COUNTED_WORDS : LEAF_WORDS);
     this.#batch = new Batch(hash, this.#trie);
