@@ -71,8 +71,8 @@ interface State {
   readonly appliedIndex: number;
 }
 
-/** Size of the history tile cache used for proofs. Covers at least 240,000 entries. */
-const HISTORY_CACHE_BYTES = 64 * 1024 * 1024;
+/** Size of the history tile cache used for proofs. Covers at least 250,000 entries. */
+const HISTORY_CACHE_BYTES = 32 * 1024 * 1024;
 
 export class Balloon {
   readonly #hash: Hash;

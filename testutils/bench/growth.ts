@@ -1,6 +1,6 @@
-// `npm run bench growth -- [--to N] [--every N] [--memory SIZE]`: appends the audit workload to one
-// log, and prints a row after each interval. Ratios are to the first interval. Ends with the time
-// to restart after SIGKILL. Exits with 1 if a target is missed.
+// `npm run bench growth -- [--to N] [--every N] [--memory SIZE] [--archive]`: appends the audit
+// workload to one log, and prints a row after each interval. Ratios are to the first interval. Ends
+// with the time to restart after SIGKILL. Exits with 1 if a target is missed.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -27,6 +27,7 @@ const { values } = parseArgs({
     to: { type: 'string', default: '20000000' },
     every: { type: 'string', default: '1000000' },
     memory: { type: 'string', default: '1G' },
+    archive: { type: 'boolean' },
   },
 });
 const count = z.coerce.number().int().min(1_000);
@@ -43,7 +44,8 @@ function pageLatency(qed: Qed, size: number): Promise<number> {
 }
 
 await withProcesses(async (processes, directory) => {
-  const qed = await startQed(processes, join(directory, 'log'), ['--memory', memory]);
+  const archive = values.archive ? ['--archive', join(directory, 'archive')] : [];
+  const qed = await startQed(processes, join(directory, 'log'), ['--memory', memory, ...archive]);
   console.log(`${describeMachine()}, --memory ${memory}\n`);
   console.log('| events | bulk appends | page of 50 | resident memory | anonymous | peak | disk |');
   console.log(`|${' --- |'.repeat(7)}`);

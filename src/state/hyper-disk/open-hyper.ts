@@ -76,8 +76,8 @@ function memoryByDefault(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Infinity) / 4;
 }
 
-/** The rest of the budget is for copy-on-write during images, and for eviction buffers. */
-const TREES_SHARE = 2 / 3;
+/** The rest of the budget is for copy-on-write during images, eviction and state snapshots. */
+const TREES_SHARE = 1 / 2;
 
 /** Stores both trees under a directory. `memory` is their combined budget in bytes. */
 export function hyperOnDisk(path: string, memory = memoryByDefault(), tuning = TUNING): OpenHyper {
