@@ -38,7 +38,6 @@ const HANDSHAKE_MS = 3_000;
 /** Unauthenticated connections. More than one host can open within HANDSHAKE_MS. */
 const PENDING_CONNECTIONS_MAX = 1024;
 const DIAL_MS = 5_000;
-const HEARTBEAT_MS = 300;
 
 const results: Readonly<Record<Verdict, TopicValidatorResult>> = {
   accept: TopicValidatorResult.Accept,
@@ -83,10 +82,6 @@ export async function openLibp2pGossip(options: Libp2pOptions): Promise<Gossip> 
       pubsub: gossipsub({
         allowPublishToZeroTopicPeers: true,
         fallbackToFloodsub: false,
-        // A new member joins the mesh within 0.3 s. The message cache still covers the default 5 s.
-        heartbeatInterval: HEARTBEAT_MS,
-        mcacheLength: 16,
-        mcacheGossip: 10,
         // Limits a whole RPC frame. The inbox limits individual messages.
         maxInboundDataLength: 16 * MESSAGE_BYTES_MAX,
         // Many agents at one address are normal here, and not an attack.

@@ -56,6 +56,9 @@ async function formCluster(seed: number, onSend: (m: Message) => void = () => un
       },
       clock,
       random: randomBytes,
+      // The seeds are chosen for this timing.
+      tickMs: 100,
+      electionTicks: 7,
       onTick: () => undefined,
       onMembers: () => undefined,
       onRaftEvent: () => undefined,

@@ -74,12 +74,12 @@ export interface ReplicatedLog extends Omit<Engine, 'peers' | 'resign'> {
 }
 
 /** Also the heartbeat interval, which determines the CPU usage of an idle cluster. */
-export const TICK_MS = 100;
+export const TICK_MS = 150;
 /**
- * An election timeout of 0.7 to 1.3 s gives failover within 1.5 s while tolerating short leader
+ * An election timeout of 0.75 to 1.35 s gives failover within 1.5 s while tolerating short leader
  * pauses.
  */
-export const ELECTION_TICKS = 7;
+export const ELECTION_TICKS = 5;
 const DEFAULT_RETENTION: Retention = { records: 100_000, bytes: 64 * 1024 * 1024 };
 /** Number of election timeouts after which an unacknowledged Raft snapshot is resent. */
 const SNAPSHOT_TIMEOUT_ELECTIONS = 10;

@@ -110,7 +110,7 @@ const BUSY_CADENCE_MS = 1_000;
 const REPEAT_MS = 10_000;
 const RETRY_MS = 1_000;
 /** How often an up-to-date follower polls for new cosignatures. */
-const FOLLOWER_POLL_MS = 1_000;
+const FOLLOWER_POLL_MS = 2_000;
 /** Maximum publications per response. A follower that is further behind skips the older ones. */
 const RECENT_MAX = 256;
 /** About a day under sustained load. */

@@ -34,7 +34,7 @@ export interface RepairService extends Service {
   readonly poll: () => Promise<RepairJob | undefined>;
 }
 
-const STEP_MS = 250;
+const STEP_MS = 1_000;
 const POLL_MS = 1_000;
 /** A request to a hung archive ends only when the store is closed, after the node. */
 const CLOSE_MS = 2_000;

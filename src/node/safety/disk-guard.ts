@@ -14,10 +14,9 @@ export interface DiskGuard extends Service {
 }
 
 const DISK_PATH = 'disk-full';
-const TICK_MS = 250;
-const PEER_POLL_MS = 1_000;
+const TICK_MS = 1_000;
 /** An idle log uses no space, so peers that have some are polled less often. */
-const IDLE_POLL_MS = 5_000;
+const IDLE_POLL_MS = 10_000;
 const TIMEOUT_MS = 5_000;
 
 export function createDiskGuard(
@@ -75,7 +74,7 @@ export function createDiskGuard(
     handle: (path) => (path === DISK_PATH ? Uint8Array.of(isFull ? 1 : 0) : undefined),
     start() {
       // If the disk cannot be measured, the next append reports why.
-      const loops = [repeat(TICK_MS, () => tick().catch(() => undefined)), repeat(PEER_POLL_MS, pollPeers)];
+      const loops = [repeat(TICK_MS, () => tick().catch(() => undefined)), repeat(TICK_MS, pollPeers)];
       return { close: () => Promise.all(loops.map((stop) => stop())).then(() => undefined) };
     },
   };
