@@ -35,11 +35,7 @@ export async function sendAdminRequest(
   const timeoutMs = readSeconds(flags.timeout, '--timeout');
   // A deadline that has passed allows no retry, and leaves the attempt only `waitMs`.
   const [retryMs, waitMs] = once ? [0, timeoutMs] : [timeoutMs, request.waitMs ?? 0];
-  const { transport, close } = nodeTransport({
-    ca: readCa(flags['tls-ca']),
-    insecure: flags.insecure,
-    headersTimeout: 0,
-  });
+  const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });
   // A request that waits is slow by design. Scripts that use --json may treat stderr as a failure.
   const isQuiet = waitMs > 0 || (flags.json && !context.isTerminal);
   try {

@@ -9,7 +9,7 @@ import {
   type Client,
   type ClientOptions,
 } from './client.ts';
-import { httpTransport } from './transport/http-transport-node.ts';
+import { httpTransport } from './transport/transport-node.ts';
 
 export * from './index.ts';
 

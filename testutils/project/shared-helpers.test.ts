@@ -24,7 +24,7 @@ const RULES = [
     // Browser code and specialised transports.
     exceptions: [
       'src/web/',
-      'src/client/transport/http-transport-node.ts',
+      'src/client/transport/transport-node.ts',
       'src/client/transport/transport-node.ts',
       'src/archive/store/s3-client.ts',
       'src/consensus/etcd/client.ts',

@@ -6,8 +6,7 @@ import { createServer as createTlsServer } from 'node:tls';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { classifyFailure } from './classify-response.ts';
 import { createClient } from '../client.ts';
-import { httpTransport } from './http-transport-node.ts';
-import { nodeTransport } from './transport-node.ts';
+import { httpTransport, nodeTransport } from './transport-node.ts';
 import { RESPONSE_BYTES_MAX, fetchTransport, responseBytesMax, type Transport } from './transport.ts';
 import { CHUNK_BYTES, chunkPath, encodeChunk, PAYLOADS } from '../../archive/chunks.ts';
 import { createCertificate } from '../../consensus/peers/certificate.ts';
@@ -47,7 +46,7 @@ afterAll(() => node.close());
 describe.each<[string, Transport]>([
   ['fetch', fetchTransport()],
   ['node:http', httpTransport],
-  ['undici', node.transport],
+  ['node:http with a pool', node.transport],
 ])('%s', (_name, transport) => {
   const send = (url: string, body?: Uint8Array, signal = new AbortController().signal) =>
     transport(

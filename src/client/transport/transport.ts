@@ -1,5 +1,5 @@
 // A transport sends one HTTP request and returns the response as bytes. The layers above it are
-// platform-independent. The *-node.ts files have faster implementations for Node.js.
+// platform-independent. transport-node.ts has faster implementations for Node.js.
 import { concatAll } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 
