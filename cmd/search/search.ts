@@ -9,7 +9,6 @@ import { connect } from '../client/connect.ts';
 import { exitWith, verdictJson } from '../client/print.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
 import { Batches } from './batches.ts';
-import { openCursor } from './cursor.ts';
 import { runFeed } from './feed.ts';
 import { checkVersions, isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
 import { countLines, matchHeader, matchLine, printer, printStatus } from './output.ts';
@@ -39,7 +38,9 @@ export const searchCommand: Command<typeof options> = {
 };
 
 async function searchEndpoint(request: SearchRequest, flags: Flags, context: ProcessContext): Promise<void> {
-  const cursor = flags.cursor === undefined ? undefined : openCursor(flags.cursor);
+  // Its schema library takes as long to load as a short search.
+  const cursor =
+    flags.cursor === undefined ? undefined : (await import('./cursor.ts')).openCursor(flags.cursor);
   // A feed stops at an event that it cannot verify, because it would never return to it.
   const connection = await connect(flags, context, { allowIncomplete: !isFeed(flags) }, cursor);
   if (isFeed(flags)) await runFeed({ ...connection, ...request, cursor }, flags, context);

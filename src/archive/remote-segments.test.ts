@@ -2,11 +2,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
-import { NATIVE, signedLog } from '../../testutils/fixtures/signed-log.ts';
+import { signedLog } from '../../testutils/fixtures/signed-log.ts';
 import { append, erasureRequest, START } from '../../testutils/fixtures/test-state.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
-import { formatChain } from '../protocol/proofs/chain-proof.ts';
-import { chainRequest, verifyChain, type ChainQuery } from '../protocol/proofs/chain-verify.ts';
+import { chainRequest, type ChainQuery } from '../protocol/proofs/chain-verify.ts';
 import { signSnapshot } from '../protocol/proofs/sign-snapshot.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { versionsFrom } from '../state/payloads.ts';
@@ -21,6 +20,8 @@ import { type SegmentFiles, type StoredPayload } from '../storage/segments/types
 import { encodeCatalogPage, encodeManifest, refOf } from './manifest.ts';
 import { MANIFEST, objectName } from './object-names.ts';
 import { GETS_MAX, remoteSegments } from './remote-segments.ts';
+import { formatChain } from '../../testutils/fixtures/responses.ts';
+import { verifyChain } from '../../testutils/fixtures/run-query.ts';
 
 const { signer, trust } = signedLog([]);
 
@@ -115,9 +116,7 @@ async function openLog(bundles: number, segmentLength: number) {
   async function page(query: ChainQuery) {
     const { proof, snapshot } = await prover.chain(chainRequest(query));
     const json = formatChain({ proof, signedSnapshot: sign(snapshot.version) });
-    return verifyChain(json, { ...query, now: START + 1000 }, trust, NATIVE).events.map(
-      ({ status }) => status,
-    );
+    return verifyChain(json, { ...query, now: START + 1000 }, trust).events.map(({ status }) => status);
   }
 
   const costOf = (query: ChainQuery, length: number) =>

@@ -81,6 +81,8 @@ export function decodeHex(text: string, length = text.length / 2): Uint8Array | 
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #malformed: (reason: string) => Error;
+  #buffer: ArrayBufferLike | undefined;
+  #start = 0;
   #offset = 0;
 
   /** `malformed` creates the error that is thrown for invalid input. */
@@ -136,7 +138,12 @@ export class ByteReader {
   }
 
   bytes(length: number): Uint8Array {
-    return this.#bytes.subarray(this.#advance(length), this.#offset);
+    // Twice as fast as `subarray`.
+    if (!this.#buffer) {
+      this.#buffer = this.#bytes.buffer;
+      this.#start = this.#bytes.byteOffset;
+    }
+    return new Uint8Array(this.#buffer, this.#start + this.#advance(length), length);
   }
 
   sized(): Uint8Array {

@@ -53,7 +53,9 @@ export function createJsonReader(malformed: (what: string, reason: string) => Er
     const { length } = list;
     if (list !== json || length > lengthMax)
       throw malformed(what, `is not a list of at most ${lengthMax} items`);
-    return Array.from({ length }, (_, at) => list[at]);
+    const items: unknown[] = [];
+    for (let at = 0; at < length; at++) items.push(list[at]);
+    return items;
   }
 
   function readDigest(json: unknown, what: string): Uint8Array {

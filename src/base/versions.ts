@@ -1,10 +1,8 @@
-// The versions of what verifiers check, what nodes store and what they exchange. Each changes
-// independently of the others and of the release number.
+// The versions of what nodes store and what they exchange. Each changes independently of the other,
+// of the proof format and of the release number.
 import { fieldOf } from './json.ts';
 import { QedError } from './errors.ts';
 
-/** Entries, proofs and the archive, as defined in docs/reference/spec.md. */
-export const PROOF_VERSION = 2;
 /** The layout of a data directory, and of the keys in etcd. */
 export const STORAGE_VERSION = 2;
 /**

@@ -14,7 +14,7 @@ import {
   type SignedSnapshotJson,
   type Snapshot,
 } from '../protocol/proofs/proof.ts';
-import { incrementalHashes, notExtended, type Primitives } from '../protocol/proofs/verify.ts';
+import { checkSnapshot, incrementalHashes, notExtended, type Primitives } from '../protocol/proofs/verify.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { type Verifier } from '../crypto/vkey.ts';
@@ -115,6 +115,8 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
   /** Whether the log is proven to extend the newest `past` root. */
   let hasPastRoot = trust.past.length === 0;
   let opened: Promise<void> | undefined;
+  /** Responses repeat a checkpoint until the next append. */
+  let lastLive: OpenedSnapshot | undefined;
   /** Serialises the actions, because each must see the head left by the previous one. */
   const mutex = new Mutex();
 
@@ -137,7 +139,10 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
   }
 
   function openLive(signed: SignedSnapshot): OpenedSnapshot {
-    return openSnapshot(trust, signed, 'live', primitives);
+    if (lastLive?.note !== signed.checkpoint)
+      return (lastLive = openSnapshot(trust, signed, 'live', primitives));
+    checkSnapshot(signed, lastLive, primitives.hash);
+    return { ...lastLive, signed };
   }
 
   /** Saves a head. Returns it, or a consistent later one that another client has saved. */

@@ -11,13 +11,14 @@ import { portableHash as hash } from '../crypto/hash.ts';
 import { decodeHeader, encodeHeader } from './header.ts';
 import { indexKey } from './labels.ts';
 import { chainIdOf } from './proofs/chain-query.ts';
-import { verifyChain, type ChainQuery } from './proofs/chain-verify.ts';
+import { type ChainQuery } from './proofs/chain-verify.ts';
 import { verifyList } from './proofs/list-proof.ts';
 import { checkMemberships, parseMemberships } from './proofs/multiproof.ts';
 import { payloadsCheck, type PayloadCounts } from './proofs/payloads.ts';
 import { verifyReceipt } from '../../testutils/fixtures/verify-receipt.ts';
 import { encodeReceiptHeaders } from './proofs/receipt.ts';
 import { eventDigestOf, tenantFromSecret } from './tenant.ts';
+import { verifyChain } from '../../testutils/fixtures/run-query.ts';
 
 function requirePayloads(counts: PayloadCounts): void {
   const { code, message } = payloadsCheck(counts);
@@ -72,7 +73,7 @@ it.each(readVectorFile('chains').chains)('chain: $why', ({ query, responses, cod
   function verify(): void {
     let next: ChainQuery | undefined = { ...query, tenant: tenantOf(query.tenant) };
     const pages = responses.map((response) => {
-      const page = verifyChain(response, next!, TRUST, NATIVE);
+      const page = verifyChain(response, next!, TRUST);
       requirePayloads(page.counts);
       next = page.next;
       return page;

@@ -15,10 +15,9 @@ import { encodeU64 } from '../crypto/encoding.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { indexKey } from '../protocol/labels.ts';
-import { formatChain } from '../protocol/proofs/chain-proof.ts';
 import { chainIdOf } from '../protocol/proofs/chain-query.ts';
-import { chainRequest, verifyChain, type ChainQuery } from '../protocol/proofs/chain-verify.ts';
-import { formatList, verifyList } from '../protocol/proofs/list-proof.ts';
+import { chainRequest, type ChainQuery } from '../protocol/proofs/chain-verify.ts';
+import { verifyList } from '../protocol/proofs/list-proof.ts';
 import { formatSignedSnapshot } from '../protocol/proofs/proof.ts';
 import { verifyReceipt } from '../../testutils/fixtures/verify-receipt.ts';
 import { formatReceipt } from '../protocol/proofs/receipt.ts';
@@ -26,6 +25,8 @@ import { signSnapshot } from '../protocol/proofs/sign-snapshot.ts';
 import { seekKey } from './balloon-rows.ts';
 import { draftChain } from './chains/chain-prover.ts';
 import { createProver } from './prover.ts';
+import { formatChain, formatList } from '../../testutils/fixtures/responses.ts';
+import { verifyChain } from '../../testutils/fixtures/run-query.ts';
 
 const { signer, trust } = signedLog([]);
 const now = START + 1000;
@@ -43,7 +44,6 @@ async function openLog() {
       formatChain({ proof, signedSnapshot: sign(snapshot.version) }),
       { ...query, now },
       trust,
-      NATIVE,
     );
   }
   async function list(from: number, at?: number) {

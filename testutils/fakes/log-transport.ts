@@ -1,6 +1,6 @@
 // An in-memory Transport backed by a real balloon and key. It behaves like an honest node; tests
 // wrap it to forge, drop or delay responses.
-import { formatList, LIST_DETAILS } from '../../src/protocol/proofs/list-proof.ts';
+import { LIST_DETAILS } from '../../src/protocol/proofs/list-proof.ts';
 import {
   formatIncremental,
   formatMembership,
@@ -22,6 +22,7 @@ import { idempotencyKeyFromText } from '../../src/protocol/salt.ts';
 import { readBulk } from '../../src/ingest/http/append-bodies.ts';
 import { draftList, proveReceipt, type AppendedRange } from '../../src/state/prover.ts';
 import { payloadRequest, requestOf, type TestRequest } from '../fixtures/records.ts';
+import { formatList } from '../fixtures/responses.ts';
 
 export interface LogTransport {
   readonly transport: Transport;

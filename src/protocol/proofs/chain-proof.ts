@@ -1,18 +1,11 @@
 // The response to a chain query, and its JSON form.
-import { encodeHex } from '../../crypto/encoding.ts';
 import { type PrunedTree } from '../../trees/hyper/multiproof.ts';
 import { CHAINS_MAX, PAGE_EVENTS_MAX } from './chain-query.ts';
-import {
-  formatListedEntry,
-  readListedEntry,
-  type ListedEntry,
-  type ListedEntryJson,
-} from './listed-entry.ts';
-import { formatTree, parseTree } from './multiproof.ts';
+import { readListedEntry, type ListedEntry, type ListedEntryJson } from './listed-entry.ts';
+import { parseTree } from './multiproof.ts';
 import { readPageEvents } from './page-events.ts';
-import { formatErasures, readErasures, type ErasuresJson, type ErasuresProof } from './payloads.ts';
+import { readErasures, type ErasuresJson, type ErasuresProof } from './payloads.ts';
 import {
-  formatSignedSnapshot,
   guarded,
   HISTORY_PROOF_MAX,
   malformed,
@@ -82,19 +75,6 @@ export function mapBounds<From, To>(bounds: ChainBounds<From>, map: (event: From
     first: one(bounds.first),
     last: one(bounds.last),
     after: one(bounds.after),
-  };
-}
-
-export function formatChain({ proof, signedSnapshot }: SignedChain): ChainJson {
-  return {
-    events: proof.events.map(formatListedEntry),
-    index: proof.index && formatTree(proof.index),
-    heads: proof.heads.map((head) => head && formatListedEntry(head)),
-    read: proof.read,
-    bounds: proof.bounds && mapBounds(proof.bounds, formatListedEntry),
-    erasures: formatErasures(proof.erasures),
-    history: proof.history.map(encodeHex),
-    signedSnapshot: formatSignedSnapshot(signedSnapshot),
   };
 }
 

@@ -2,7 +2,7 @@
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
-import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import {
   IDEMPOTENCY_KEY,
   ReferenceLog,
@@ -13,10 +13,11 @@ import {
 } from '../../../testutils/reference/log.ts';
 import { sampleLog, tenantJson } from '../../../testutils/vectors/cases.ts';
 import { tenantOf, TRUST } from '../../../testutils/vectors/queries.ts';
-import { chainRequest, pinnedQuery, verifyChain, type ChainQuery } from './chain-verify.ts';
+import { chainRequest, pinnedQuery, type ChainQuery } from './chain-verify.ts';
+import { verifyChain } from '../../../testutils/fixtures/run-query.ts';
 
 const seed = testSeed();
-const verify = (json: unknown, query: ChainQuery) => verifyChain(json, query, TRUST, NATIVE);
+const verify = (json: unknown, query: ChainQuery) => verifyChain(json, query, TRUST);
 
 it(`the prover matches the reference, and its pages list exactly the interval, seed ${seed}`, () => {
   const random = seededRandom(seed);

@@ -1,7 +1,7 @@
 // Verifies chain queries page by page:
 //
 //   for (let query = first; query; query = page.next)
-//     page = verifyChain(await post(chainRequest(query)), query, trust)
+//     page = accountChain(parseChain(await post(chainRequest(query))), query, hash)
 //
 // The first page pins the snapshot and the head. Only `next` ends a query, never a short page.
 import { QedError } from '../../base/errors.ts';
@@ -11,14 +11,7 @@ import { checkPruned, keysQuery, leavesOf } from '../../trees/hyper/multiproof.t
 import { linkIn, type Link } from '../header.ts';
 import { indexKey, type ChainId } from '../labels.ts';
 import { type Tenant } from '../tenant.ts';
-import {
-  entriesOf,
-  mapBounds,
-  parseChain,
-  type ChainBounds,
-  type ChainProof,
-  type SignedChain,
-} from './chain-proof.ts';
+import { entriesOf, mapBounds, type ChainBounds, type ChainProof, type SignedChain } from './chain-proof.ts';
 import {
   chainIdOf,
   createMatcher,
@@ -31,11 +24,11 @@ import {
   type ChainRequest,
   type ChainSelector,
   type Interval,
+  type ResolvedChainRequest,
 } from './chain-query.ts';
 import { checkListedEntries, headerOf, type ListedEntry, type OpenedEvent } from './listed-entry.ts';
 import { accountPayloads, type Accounting, type PayloadClock, type VerifiedEvent } from './payloads.ts';
 import { type Snapshot } from './proof.ts';
-import { checkSignedSnapshot, PORTABLE, type Trust, type VerifiedSnapshot } from './verify.ts';
 
 /** A proven event of a chain. */
 export interface ChainPoint extends Link {
@@ -45,7 +38,7 @@ export interface ChainPoint extends Link {
 
 /** What earlier pages have proven. Never build it from a response or a file. */
 export interface ChainPin {
-  readonly verified: VerifiedSnapshot;
+  readonly snapshot: Snapshot;
   readonly head: ChainPoint;
   /** Set for further pages. `reached` is the last event of the previous page. */
   readonly cursor?: { readonly bounds: ChainBounds<ChainPoint>; readonly reached: ChainPoint };
@@ -57,6 +50,7 @@ export interface ChainQuery extends ChainOptions, Partial<PayloadClock> {
 }
 
 export interface CheckedChain {
+  readonly snapshot: Snapshot;
   /** One per chain, null if it is empty. A chain has `position + 1` events. */
   readonly heads: readonly (ChainPoint | null)[];
   readonly read: number;
@@ -70,7 +64,7 @@ export interface CheckedChain {
   readonly points: readonly ChainPoint[];
 }
 
-export interface VerifiedChain extends CheckedChain, Accounting, VerifiedSnapshot {
+export interface VerifiedChain extends CheckedChain, Accounting {
   /** The whole page, regardless of `match`. */
   readonly events: readonly VerifiedEvent[];
   /** The events of the page that satisfy `match`. */
@@ -99,7 +93,7 @@ export function chainRequest(query: ChainQuery): ChainRequest {
     match,
   };
   if (!pin) return request;
-  const pinned = { ...request, at: pin.verified.snapshot.version, head: pin.head.version };
+  const pinned = { ...request, at: pin.snapshot.version, head: pin.head.version };
   if (!pin.cursor) return pinned;
   const { start, available } = pageSpan(query, pin.cursor.bounds);
   return { ...pinned, position: start, limit: Math.min(limit ?? PAGE_EVENTS_DEFAULT, available) };
@@ -111,64 +105,58 @@ export function chainRequest(query: ChainQuery): ChainRequest {
  */
 export function pinnedQuery(
   query: ChainQuery,
-  { heads, snapshot, cosignatures, quorumTime }: VerifiedSnapshot & Pick<CheckedChain, 'heads'>,
+  { heads, snapshot }: CheckedChain,
   index: number,
 ): (ChainQuery & { readonly pin: ChainPin }) | undefined {
   const head = heads[index];
   if (!head) return undefined;
   const { label, kind, inherited }: ChainSelector = query.chains?.[index] ?? query;
   const tenant = inherited === true ? undefined : query.tenant;
-  const pin = { verified: { snapshot, cosignatures, quorumTime }, head };
+  const pin = { snapshot, head };
   return { ...query, tenant, label, kind, chains: undefined, read: undefined, among: undefined, pin };
 }
 
-export function verifyChain(
-  json: unknown,
-  query: ChainQuery,
-  trust: Trust,
-  primitives = PORTABLE,
-): VerifiedChain {
-  resolveChainRequest(chainRequest(query));
-  const { proof, signedSnapshot } = parseChain(json);
-  const verified = query.pin?.verified ?? checkSignedSnapshot(signedSnapshot, trust, primitives);
-  if (proof.erasures) checkSignedSnapshot(proof.erasures.signedSnapshot, trust, primitives);
-  return accountChain({ proof, signedSnapshot }, query, verified, primitives.hash);
-}
-
-/**
- * Like `verifyChain`, for a caller that has verified the snapshots of the page and its erasures.
- */
+/** The caller must have verified the signed snapshots of the page and its erasures. */
 export function accountChain(
   { proof, signedSnapshot }: SignedChain,
   query: ChainQuery,
-  verified: VerifiedSnapshot,
   hash: Hash,
 ): VerifiedChain {
-  const { payloads, match } = resolveChainRequest(chainRequest(query));
-  const { snapshot } = verified;
+  const request = resolveChainRequest(chainRequest(query));
+  const { payloads, match } = request;
+  const { snapshot } = query.pin ?? signedSnapshot;
   const { version, historyDigest } = signedSnapshot.snapshot;
   if (version !== snapshot.version || !equalBytes(historyDigest, snapshot.historyDigest))
     throw new QedError(
       'query-mismatch',
       `the page is not from the pinned snapshot of version ${snapshot.version}`,
     );
-  const page = { ...verified, ...checkChain(proof, query, snapshot, hash) };
+  const page = checkChain(proof, query, request, snapshot, hash);
   const matcher = createMatcher(hash, match, query.tenant);
   const isMatch = (event: OpenedEvent) => matcher(headerOf(event));
   const isRequested = (event: OpenedEvent) => payloads && isMatch(event);
-  const accounted = accountPayloads({ ...page, erasures: proof.erasures, isRequested }, query, hash);
-  return { ...page, ...accounted, matches: accounted.events.filter(isMatch), next: nextQuery(query, page) };
+  const accounted = accountPayloads(
+    { events: page.events, snapshot, erasures: proof.erasures, isRequested },
+    query,
+    hash,
+  );
+  return { matches: accounted.events.filter(isMatch), next: nextQuery(query, page), ...page, ...accounted };
 }
 
-function nextQuery(query: ChainQuery, page: CheckedChain & VerifiedSnapshot): ChainQuery | undefined {
+function nextQuery(query: ChainQuery, page: CheckedChain): ChainQuery | undefined {
   const [pinned, reached] = [pinnedQuery(query, page, page.read), page.points.at(-1)];
   if (!pinned || !reached || page.remaining === 0) return undefined;
   return { ...pinned, pin: { ...pinned.pin, cursor: { bounds: page.bounds, reached } } };
 }
 
 /** Verifies a page against a verified snapshot, without accounting for missing payloads. */
-function checkChain(proof: ChainProof, query: ChainQuery, snapshot: Snapshot, hash: Hash): CheckedChain {
-  const { chains: selectors, limit } = resolveChainRequest(chainRequest(query));
+function checkChain(
+  proof: ChainProof,
+  query: ChainQuery,
+  { chains: selectors, limit }: ResolvedChainRequest,
+  snapshot: Snapshot,
+  hash: Hash,
+): CheckedChain {
   const chains = selectors.map((selector) => chainIdOf(hash, selector, query.tenant));
   const { pin } = query;
   if (!pin) checkIndex(hash, proof, chains, snapshot);
@@ -197,15 +185,7 @@ function checkChain(proof: ChainProof, query: ChainQuery, snapshot: Snapshot, ha
     throw broken(`the page has ${points.length} events, but ${due} are due`);
   const gap = points.findIndex(({ position }, i) => position !== start + i * step);
   if (gap >= 0) throw broken(`the event at position ${start + gap * step} is missing`);
-  return {
-    heads,
-    read,
-    bounds,
-    count,
-    remaining: available - points.length,
-    events,
-    points,
-  };
+  return { snapshot, heads, read, bounds, count, remaining: available - points.length, events, points };
 }
 
 function checkIndex(

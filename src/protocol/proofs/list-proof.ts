@@ -1,11 +1,10 @@
-// Formats, parses and verifies proofs for a contiguous range of entries. Browser-safe.
-import { encodeHex, isSize } from '../../crypto/encoding.ts';
+// Parses and verifies proofs for a contiguous range of entries. Browser-safe.
+import { isSize } from '../../crypto/encoding.ts';
 import { portableHash, type Hash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { KIND } from '../entry-kinds.ts';
 import {
   checkListedEntries,
-  formatListedEntry,
   headerOf,
   type ListedEntry,
   type ListedEntryJson,
@@ -14,7 +13,6 @@ import {
 import { readPageEvents, type PageEncoding } from './page-events.ts';
 import {
   accountPayloads,
-  formatErasures,
   readErasures,
   type Accounting,
   type ErasuresJson,
@@ -23,7 +21,6 @@ import {
   type VerifiedEvent,
 } from './payloads.ts';
 import {
-  formatSignedSnapshot,
   guarded,
   HISTORY_PROOF_MAX,
   readDigests,
@@ -108,15 +105,6 @@ export function resolveListQuery({ from, limit = LIST_ENTRIES_DEFAULT, detail = 
     throw new QedError('bad-request', `the limit ${limit} is not an integer from 1 to ${LIST_ENTRIES_MAX}`);
   }
   return { from, limit, detail };
-}
-
-export function formatList({ proof, signedSnapshot }: SignedList): ListJson {
-  return {
-    entries: proof.entries.map(formatListedEntry),
-    erasures: formatErasures(proof.erasures),
-    history: proof.history.map(encodeHex),
-    signedSnapshot: formatSignedSnapshot(signedSnapshot),
-  };
 }
 
 export function parseList(json: unknown): SignedList {

@@ -14,13 +14,11 @@ import {
 } from '../../trees/hyper/multiproof.ts';
 import {
   checkListedEntries,
-  formatListedEntry,
   readListedEntry,
   type ListedEntry,
   type ListedEntryJson,
 } from './listed-entry.ts';
 import {
-  formatSignedSnapshot,
   type Fields,
   guarded,
   HISTORY_PROOF_MAX,
@@ -78,15 +76,6 @@ export interface MembershipsJson {
   events: ListedEntryJson[];
   history: string[];
   signedSnapshot: SignedSnapshotJson;
-}
-
-export function formatMemberships({ proof, signedSnapshot }: SignedMemberships): MembershipsJson {
-  return {
-    tree: formatTree(proof.tree),
-    events: proof.events.map(formatListedEntry),
-    history: proof.history.map(encodeHex),
-    signedSnapshot: formatSignedSnapshot(signedSnapshot),
-  };
 }
 
 export function formatTree(tree: PrunedTree): string[] {

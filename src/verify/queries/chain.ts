@@ -1,6 +1,10 @@
 // One page of a chain.
 import { parseChain } from '../../protocol/proofs/chain-proof.ts';
-import { PAGE_EVENTS_MAX, type ChainRequest } from '../../protocol/proofs/chain-query.ts';
+import {
+  PAGE_EVENTS_MAX,
+  resolveChainRequest,
+  type ChainRequest,
+} from '../../protocol/proofs/chain-query.ts';
 import {
   accountChain,
   chainRequest,
@@ -12,6 +16,7 @@ import { pagesAhead, type Query, type QueryContext, type QueryRequest } from './
 
 export function* chainPage(query: ChainQuery, { hash, clock }: QueryContext): Query<VerifiedChain> {
   const request = chainRequest(query);
+  resolveChainRequest(request);
   const signed = parseChain(yield { request: post(request) });
   const cursor = query.pin?.cursor;
   // A reader that continues with the largest pages is scanning.
@@ -23,8 +28,7 @@ export function* chainPage(query: ChainQuery, { hash, clock }: QueryContext): Qu
     };
   }
   if (signed.proof.erasures) yield { further: signed.proof.erasures.signedSnapshot };
-  const head = { snapshot: signed.signedSnapshot.snapshot, cosignatures: [], quorumTime: null };
-  return accountChain(signed, { ...query, ...clock() }, head, hash);
+  return accountChain(signed, { ...query, ...clock() }, hash);
 }
 
 function post(request: ChainRequest): QueryRequest {

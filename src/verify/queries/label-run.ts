@@ -127,12 +127,12 @@ export class QueryRun {
     this.#to = interval.to ?? Infinity;
     const match = clauses.length > 1 ? clauses : undefined;
     const next = {
-      ...(this.#isSingle ? chains[0] : { chains }),
-      ...interval,
       tenant,
       order,
       match,
       payloads: payloads && limit > 0,
+      ...interval,
+      ...(this.#isSingle ? chains[0] : { chains }),
     };
     resolveChainRequest(chainRequest(next));
     this.#readers = [{ buffered: [], next }];
@@ -195,11 +195,12 @@ export class QueryRun {
 
   #merge(): readonly VerifiedEvent[] {
     const sign = this.#query.order === 'asc' ? 1 : -1;
+    const rank = ({ buffered }: ChainReader) =>
+      buffered.length > 0 ? sign * buffered.at(-1)!.version : Infinity;
     const events: VerifiedEvent[] = [];
     while (this.#matches < this.#matchesMax && !this.#readers.some(needsPage) && !this.#isExhausted) {
-      const event = this.#readers
-        .flatMap(({ buffered }) => buffered.at(-1) ?? [])
-        .reduce((a, b) => (sign * b.version < sign * a.version ? b : a));
+      const first = this.#readers.reduce((a, b) => (rank(b) < rank(a) ? b : a));
+      const event = first.buffered.at(-1)!;
       for (const { buffered } of this.#readers)
         if (buffered.at(-1)?.version === event.version) buffered.pop();
       events.push(event);

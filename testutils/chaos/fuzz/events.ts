@@ -1,6 +1,5 @@
 // Fuzz targets for responses with headers. An accepted mutation must prove the same as the
 // original, except that payloads may be reported as withheld and label names may be absent.
-import { verifyChain } from '../../../src/protocol/proofs/chain-verify.ts';
 import { verifyList } from '../../../src/protocol/proofs/list-proof.ts';
 import { formatListedEntry } from '../../../src/protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../../src/protocol/proofs/payloads.ts';
@@ -13,6 +12,7 @@ import { readVectorFile } from '../../vectors/files.ts';
 import { receiptQuery, tenantOf, TRUST } from '../../vectors/queries.ts';
 import { assertSound, input, type Target } from './target.ts';
 import { joinLines, parseLines, savedText, verifySaved } from '../../fixtures/saved-proof.ts';
+import { verifyChain } from '../../fixtures/run-query.ts';
 
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
@@ -76,7 +76,7 @@ export function eventTargets(): Target[] {
       const { query } = random.pick(chains);
       const response = log.chain({ ...query, tenant: query.tenant?.name });
       const verify = (json: unknown) =>
-        verifyChain(json, { ...query, tenant: tenantOf(query.tenant) }, TRUST, NATIVE);
+        verifyChain(json, { ...query, tenant: tenantOf(query.tenant) }, TRUST);
       const [page, honest] = [verify(pageInput(random, response, pages)), verify(response)];
       assertSound(
         isSame([page.heads, page.bounds, page.count], [honest.heads, honest.bounds, honest.count]),
