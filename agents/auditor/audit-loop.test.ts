@@ -577,14 +577,14 @@ describe('a hyper tree that does not match the entries (threat 6)', () => {
       expect(audit.size).toBe(FROM);
     }));
 
-  it('yields compact evidence when there is no state directory', async () => {
+  it('yields conclusive evidence when there is no state directory', async () => {
     const lying = signedLog(batches(COUNTS, { shared: 99 }), {
       tree: new ForgedHyperTree(forgeries.omission(FROM)),
     });
     const at = world({ log: lying });
     await start(at);
     const alert = await raised(at, 'tampering');
-    expect(verdict(alert)).toMatchObject({ kind: 'hyper-mismatch', conclusive: false });
+    expect(verdict(alert)).toMatchObject({ kind: 'false-batch', conclusive: true });
   });
 
   const THEN = ends[7]!;

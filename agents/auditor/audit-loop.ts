@@ -21,7 +21,7 @@ import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
 import { type Checks } from './checks.ts';
 import { isAccessDenied, READ_KEY_HINT, type Pass, type Replayer } from './pass.ts';
 
-export interface AuditOptions extends WatchContext, Pick<Pass, 'evidenceEventsMax' | 'signal'> {
+export interface AuditOptions extends WatchContext, Pick<Pass, 'signal'> {
   readonly tracker: Pick<HeadTracker, 'head' | 'offer' | 'pending' | 'knownSize'>;
   readonly replayer: Replayer;
   readonly files: Files;

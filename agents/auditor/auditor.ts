@@ -66,8 +66,6 @@ const POLL_MS = 2_000;
 const TIMESTAMP_POLLS = 5;
 /** Time since the last heartbeat after which the log is considered stalled. */
 const STALE_MS = 60_000;
-/** Without a state directory, evidence must be small enough to be sent with its alert. */
-const SENT_EVENTS_MAX = 32;
 /** Approval timeout, and the intervals for polling the replica and the log meanwhile. */
 const APPROVAL_TIMEOUT_MS = 3_000;
 const APPROVAL_POLL_MS = 25;
@@ -211,7 +209,6 @@ async function start(
     signal,
     files,
     readers: openPrivateReaders(files),
-    evidenceEventsMax: options.statePath === undefined ? SENT_EVENTS_MAX : undefined,
   });
   onVerified = () => audit.wake();
   audit.start(checks, readiness, pollMs);

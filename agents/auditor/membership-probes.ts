@@ -15,7 +15,7 @@ export type ProbeOutcome = 'verified' | 'refused';
 export interface ProbeOptions extends Pick<WatchContext, 'log' | 'primitives' | 'raise'> {
   readonly client: Pick<LogClient, 'membership'>;
   readonly replica: Pick<AuditReplica, 'distinct' | 'eventNear'>;
-  /** Evidence against an invalid batch leaves the replica's hyper tree unusable. */
+  /** After an invalid batch, probes would only repeat its alert. */
   readonly isStopped: () => boolean;
   readonly offer: (signed: SignedSnapshot) => void;
   readonly random: (length: number) => Uint8Array;

@@ -51,8 +51,6 @@ export interface Pass extends Pick<
   readonly newestTree: (version: number) => Promise<Tree>;
   /** Also checks the files of the replayed entries from this version on. */
   readonly recheckFrom?: number;
-  /** Larger batches get a compact form of evidence. */
-  readonly evidenceEventsMax?: number | undefined;
   readonly onProgress?: (progress: Progress) => void;
 }
 
@@ -93,7 +91,7 @@ export async function openReplayer(options: ReplayerOptions): Promise<Replayer> 
       ...pass,
       now,
       segmentEntries: AUDIT_ENTRIES,
-      evidence: { log: head.key, eventsMax: pass.evidenceEventsMax },
+      evidence: { log: head.key },
       isHeld: (header) => expired.isHeld(header, { ...readers, hash, tree }, signal),
       beforeApply: expired.save,
     };

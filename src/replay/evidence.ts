@@ -9,11 +9,11 @@ import {
   type RawEvent,
   falseBatch,
   falseTime,
-  hyperMismatch,
   type Evidence,
+  PRUNED_ITEMS_MAX,
 } from '../verify/evidence/evidence.ts';
 import { type Appended } from '../trees/history/append.ts';
-import { decodeEntry, encodeEntry, ENTRY_BYTES } from '../trees/history/entry.ts';
+import { encodeEntry, ENTRY_BYTES } from '../trees/history/entry.ts';
 import { consistencyProof, inclusionProof, type HistoryView } from '../trees/history/reader.ts';
 import {
   earlierEntry,
@@ -30,17 +30,12 @@ import { type Violation } from './public-rules.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { indexUpdates } from '../verify/evidence/index-update.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
-import { TREE_ITEMS_MAX } from '../protocol/proofs/multiproof.ts';
 import { keysQuery } from '../trees/hyper/multiproof.ts';
 import { type LinkMismatch } from '../state/chains/label-index.ts';
+import { DIGEST_BYTES } from '../crypto/hash.ts';
 
-export interface EvidenceOptions {
+export interface EvidenceContext {
   readonly log: Verifier;
-  /** Larger batches get no `false-batch` evidence, which can take megabytes. */
-  readonly eventsMax?: number | undefined;
-}
-
-export interface EvidenceContext extends EvidenceOptions {
   /** Must end where the invalid batch starts. */
   readonly replica: Replica;
   readonly source: LogSource;
@@ -70,12 +65,7 @@ export async function buildEvidence(
 ): Promise<Evidence | undefined> {
   try {
     if (mismatch?.rule === 'link') return await linkEvidence(context, mismatch);
-    if (mismatch)
-      return await (rule === 'hyper-digest' ? hyperEvidence : indexEvidence)(
-        context,
-        mismatch.batch,
-        mismatch,
-      );
+    if (mismatch) return await rootEvidence(context, mismatch.batch, mismatch);
     if (rule === 'time') return await timeEvidence(context);
     const batch = context.segment.batches.find(({ versionFirst }) => versionFirst === version);
     return rule === 'batch-shape' && batch ? await batchEvidence(context, batch, {}) : undefined;
@@ -121,57 +111,42 @@ async function proveEvent(
   return { version, entry, header: event.headerBytes, history: await proofs.inclusion(version) };
 }
 
-async function hyperEvidence(
+async function rootEvidence(
   context: EvidenceContext,
   batch: VerifiedBatch,
-  { recomputed, tree }: RootMismatch,
-): Promise<Evidence | undefined> {
-  const { signed } = context.segment.head;
-  const evidence = await batchEvidence(context, batch, { tree });
-  if (evidence || !signed) return evidence;
-  const entry = { version: endOf(batch) - 1, ...decodeEntry(batch.entries.subarray(-ENTRY_BYTES))! };
-  const history = await context.proofs.inclusion(entry.version);
-  return hyperMismatch(context.log, { signedSnapshot: signed, entry, history }, recomputed);
-}
-
-async function indexEvidence(
-  context: EvidenceContext,
-  batch: VerifiedBatch,
-  { tree }: RootMismatch,
+  { rule, tree: before }: RootMismatch,
 ): Promise<Evidence | undefined> {
   const { from } = context.segment;
-  const events = context.events.slice(batch.versionFirst - from, endOf(batch) - from);
-  const keys = indexUpdates(context.replica.view.hash, events).map(({ key }) => key);
-  if (keys.length > TREE_ITEMS_MAX) return undefined;
-  const index = { headers: batch.headers, tree: tree.prune(keysQuery(keys)) };
-  return index.tree.length > TREE_ITEMS_MAX ? undefined : batchEvidence(context, batch, { index });
+  const { versionFirst, entries, headers } = batch;
+  const isIndex = rule === 'index-digest';
+  const events = context.events.slice(versionFirst - from, endOf(batch) - from);
+  const digestAt = (at: number) => entries.subarray(at * ENTRY_BYTES, at * ENTRY_BYTES + DIGEST_BYTES);
+  const keys = isIndex
+    ? indexUpdates(context.replica.view.hash, events).map(({ key }) => key)
+    : Array.from({ length: endOf(batch) - versionFirst }, (_, at) => digestAt(at));
+  // Pruning to so many keys would take much memory, and exceed the size limit.
+  if (keys.length > PRUNED_ITEMS_MAX / 4) return undefined;
+  const tree = before.prune(keysQuery(keys));
+  if (tree.length > PRUNED_ITEMS_MAX) return undefined;
+  return batchEvidence(context, batch, isIndex ? { tree, headers } : { tree });
 }
 
 async function batchEvidence(
-  { log, eventsMax = Infinity, replica: { view, last }, segment, proofs }: EvidenceContext,
+  { log, replica: { view, last }, segment, proofs }: EvidenceContext,
   batch: ReplayBatch,
-  trees: Pick<FalseBatchInput, 'tree' | 'index'>,
+  trees: Pick<FalseBatchInput, 'tree' | 'headers'>,
 ): Promise<Evidence | undefined> {
   const { history } = view;
   const { head } = segment;
   const count = batch.entries.length / ENTRY_BYTES;
-  if (count > eventsMax) return undefined;
   // The entry after a batch proves where the batch ended.
   const entries = entriesOf(segment, history.size, Math.min(count, BATCH_EVENTS_MAX) + 1);
   const size = history.size + entries.length / ENTRY_BYTES;
-  const later = size < head.size ? { size, hashes: await proofs.consistency(size) } : undefined;
+  const later = size < head.size ? { size, hashes: await proofs.consistency(size) } : null;
   const version = history.size - 1;
-  const before = last && {
-    snapshot: { ...last, version, historyDigest: history.root },
-    audit: inclusionProof(view, version, history.size),
-  };
-  const evidence = falseBatch(log, {
-    ...trees,
-    history,
-    before: before ?? null,
-    entries,
-    note: head.note,
-    later,
-  });
+  const before = last
+    ? { version, entry: encodeEntry(last), history: inclusionProof(view, version, history.size) }
+    : null;
+  const evidence = falseBatch(log, { ...trees, history, before, entries, note: head.note, later });
   return JSON.stringify(evidence, undefined, 2).length < EVIDENCE_BYTES_MAX ? evidence : undefined;
 }

@@ -9,12 +9,11 @@ export interface SignedHead {
   readonly size: number;
   readonly root: Uint8Array;
   readonly note: string;
-  readonly signed?: SignedSnapshot;
 }
 
 export function headOf(signed: SignedSnapshot): SignedHead {
   const { version, historyDigest: root } = signed.snapshot;
-  return { size: version + 1, root, note: signed.checkpoint, signed };
+  return { size: version + 1, root, note: signed.checkpoint };
 }
 
 export interface HeaderItem {

@@ -10,7 +10,7 @@ import { encodeHex } from '../crypto/encoding.ts';
 import { appendEntries, type Appended } from '../trees/history/append.ts';
 import { type ValidSystemEvent } from '../state/system-rows.ts';
 import { checkConsistency } from '../trees/history/verify.ts';
-import { buildEvidence, proofsAfter, type EvidenceOptions } from './evidence.ts';
+import { buildEvidence, proofsAfter, type EvidenceContext } from './evidence.ts';
 import { type HeaderItem, type PayloadItem, type LogSource, type SignedHead } from './log-source.ts';
 import {
   createPayloadCheck,
@@ -33,7 +33,7 @@ export interface ReplayOptions extends AccountingOptions {
   /** Must exceed BATCH_EVENTS_MAX + 1. */
   readonly segmentEntries: number;
   /** Requests evidence. The source needs a `tree`. */
-  readonly evidence?: EvidenceOptions;
+  readonly evidence?: Pick<EvidenceContext, 'log'>;
   /** Called after a segment's payloads are checked, before the replica grows. */
   readonly beforeApply?: (() => Promise<void>) | undefined;
   readonly signal?: AbortSignal;

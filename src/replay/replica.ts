@@ -49,7 +49,7 @@ export type Mismatch = { readonly batch: VerifiedBatch } & (
 export interface RootMismatch {
   readonly rule: 'hyper-digest' | 'index-digest';
   readonly recomputed: Uint8Array;
-  /** The tree before the batch. Building evidence mutates it, so nothing more can be applied. */
+  /** The tree before the batch. */
   readonly tree: HyperTree;
 }
 

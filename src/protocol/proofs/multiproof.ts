@@ -38,7 +38,7 @@ import { checkDigest } from '../arguments.ts';
 export const MEMBERSHIPS_MAX = 1_000;
 
 /** The path to each key has at most 256 levels, with one node and one sibling at each. */
-export const TREE_ITEMS_MAX = MEMBERSHIPS_MAX * 2 * DEPTH_MAX + 1;
+const TREE_ITEMS_MAX = MEMBERSHIPS_MAX * 2 * DEPTH_MAX + 1;
 const HISTORY_HASHES_MAX = MEMBERSHIPS_MAX * HISTORY_PROOF_MAX;
 
 export interface MembershipsProof {
@@ -103,12 +103,12 @@ function readMemberships(fields: Fields): SignedMemberships {
   return { proof, signedSnapshot: readSignedSnapshot(fields['signedSnapshot'], 'signedSnapshot') };
 }
 
-export function parseTree(json: unknown): PrunedTree {
-  return guarded(() => readTree(json));
+export function parseTree(json: unknown, itemsMax?: number): PrunedTree {
+  return guarded(() => readTree(json, itemsMax));
 }
 
-function readTree(json: unknown): PrunedTree {
-  return readList(json, 'tree', TREE_ITEMS_MAX).map((item): PrunedItem => {
+function readTree(json: unknown, itemsMax = TREE_ITEMS_MAX): PrunedTree {
+  return readList(json, 'tree', itemsMax).map((item): PrunedItem => {
     if (item === 'node' || item === 'empty') return item;
     if (typeof item !== 'string' || item.length <= 2 * DIGEST_BYTES) return readDigest(item, 'tree');
     const key = decodeHex(item.slice(0, 2 * DIGEST_BYTES), DIGEST_BYTES);

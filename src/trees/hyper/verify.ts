@@ -92,25 +92,6 @@ export function checkAbsent(
   return leadsTo(hash, key, hashLeaf(hash, other), path, root);
 }
 
-/**
- * The root after `key` is added at `version` to a map that does not hold it. The path is the one
- * with which `checkAbsent` has shown that. If another leaf is in the position of the key, it moves
- * down to the first bit in which the two keys differ.
- */
-export function insertedRoot(
-  hash: Hash,
-  { key, version }: HyperLeaf,
-  other: HyperLeaf | null,
-  path: HyperPath,
-): Uint8Array {
-  const below: (Uint8Array | null)[] = [];
-  if (other !== null) {
-    below.push(hashLeaf(hash, other));
-    for (let i = path.length; keyBit(key, i) === keyBit(other.key, i); i++) below.push(null);
-  }
-  return climb(hash, key, hashLeaf(hash, { key, version }), [...below, ...path]);
-}
-
 function leadsTo(hash: Hash, key: Uint8Array, start: Uint8Array, path: HyperPath, root: Uint8Array): boolean {
   if (path.length > DEPTH_MAX || path.some((sibling) => sibling !== null && isTagged(sibling))) return false;
   return equalBytes(climb(hash, key, start, path), root);

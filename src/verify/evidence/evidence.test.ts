@@ -25,20 +25,17 @@ import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../trees/h
 import {
   contradiction,
   falseTime,
-  hyperMismatch,
   inconsistent,
   refusedProof,
   splitView,
   type Evidence,
 } from './evidence.ts';
 import { verifyEvidence, type CheckedEvidence } from './verify.ts';
-import {
-  formatHyper,
-  parseMembership,
-  parseSignedSnapshot,
-  type SignedSnapshot,
-} from '../../protocol/proofs/proof.ts';
+import { parseMembership, parseSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
+import { formatTree } from '../../protocol/proofs/multiproof.ts';
+import { keyBit } from '../../trees/hyper/verify.ts';
+import { type PrunedTree } from '../../trees/hyper/multiproof.ts';
 
 const names = (text: string): Uint8Array[] => text.split(' ').map(digestOf);
 const honest = signedLog([names('a b'), names('c'), names('d a e'), names('f')]);
@@ -212,6 +209,12 @@ describe('a hyper tree that is not derived from the log', () => {
     }
   });
 
+  it('yields no evidence for events that repeat within a batch or an earlier one', () => {
+    const of = signedLog([names('a b a'), names('c b d c'), names('a')]);
+    for (const at of [0, 1, 2])
+      expect(() => check(batchAgainst(of, at))).toThrow('reproduce the hyper digest');
+  });
+
   it('cannot be claimed by choosing false batch boundaries', () => {
     const random = seededRandom(9);
     let tried = 0;
@@ -247,26 +250,14 @@ describe('a hyper tree that is not derived from the log', () => {
   });
 
   it('cannot be claimed against an honest log from a partial batch', () => {
-    const evidence = json(batchAgainst(signedLog(batches), 2)) as { entries: string; steps: unknown[] };
+    const evidence = json(batchAgainst(signedLog(batches), 2)) as { entries: string };
     const bytes = Buffer.from(evidence.entries, 'base64');
     const first = {
       entries: bytes.subarray(0, 2 * ENTRY_BYTES).toString('base64'),
-      steps: evidence.steps.slice(0, 2),
     };
-    const rest = { entries: bytes.subarray(ENTRY_BYTES).toString('base64'), steps: evidence.steps.slice(1) };
+    const rest = { entries: bytes.subarray(ENTRY_BYTES).toString('base64') };
     expect(verdict({ ...evidence, ...first })).toBe('history-mismatch');
     expect(verdict({ ...evidence, ...rest })).toBe('history-mismatch');
-  });
-
-  it('is inconclusive with only a replayed digest', () => {
-    const of = dishonest('extra', 2);
-    const { version } = of.snapshots[1]!;
-    const entry = { version, ...of.balloon.entry(version) };
-    const under = { signedSnapshot: signed(of, version), entry, history: signed(of, version).audit };
-    const evidence = hyperMismatch(log, under, digestOf('replayed'));
-    expect(check(evidence)).toMatchObject({ kind: 'hyper-mismatch', conclusive: false });
-    expect(verdict(hyperMismatch(log, under, entry.hyperDigest))).toBe('evidence-void');
-    expect(verdict(hyperMismatch(log, { ...under, history: [] }, digestOf('x')))).toBe('history-mismatch');
   });
 });
 
@@ -335,8 +326,13 @@ describe('an event that encodes a hyper tree node', () => {
       denied += 1;
       // If the event counted as absent, logging it again would have to change the hyper digest.
       const claim = claimFalseBatch(signedLog([...batches, [digest]]), size, size + 1, size);
-      const steps = [{ version: null, hyper: formatHyper(proof.hyper) }];
-      expect(verdict({ ...claim, steps })).toBe('hyper-mismatch');
+      const { path, leaf } = proof.hyper;
+      let tree: PrunedTree = [leaf ? { key: leaf.eventDigest, version: leaf.version } : 'empty'];
+      for (const [at, hash] of path.entries()) {
+        const sibling = hash ?? 'empty';
+        tree = keyBit(digest, path.length - 1 - at) ? ['node', sibling, ...tree] : ['node', ...tree, sibling];
+      }
+      expect(verdict({ ...claim, tree: formatTree(tree) })).toBe('hyper-mismatch');
     }
     expect(denied).toBeGreaterThan(1);
   });

@@ -1,4 +1,4 @@
-// Recomputes the root of the label index after a batch, from a proof of the index before it.
+// Recomputes the root of the label index or the hyper tree after a batch, from a proof before it.
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { type PrunedTree } from '../../trees/hyper/multiproof.ts';
@@ -33,7 +33,7 @@ export function indexUpdates(hash: Hash, events: readonly IndexedEvent[]): Hyper
   return [...latest.values()];
 }
 
-/** `tree` must have passed `checkPruned` for the keys of `updates`, which must be distinct. */
+/** `tree` must have passed `checkPruned` for all keys of `updates`, which must be distinct. */
 export function updatedRoot(hash: Hash, tree: PrunedTree, updates: readonly HyperLeaf[]): Uint8Array {
   type Visit = (leaves: readonly HyperLeaf[], depth: number) => Uint8Array;
   let next = 0;

@@ -1,232 +1,104 @@
 // Parses evidence documents (evidence.ts). verify.ts verifies them. Browser-safe.
 import { decodeBase64 } from '../../crypto/encoding.ts';
 import { NOTE_BYTES_MAX } from '../../crypto/note.ts';
-import { ENTRY_BYTES, type Entry } from '../../trees/history/entry.ts';
+import { ENTRY_BYTES } from '../../trees/history/entry.ts';
+import { EVIDENCE_FORMAT, type EvidenceKind, PRUNED_ITEMS_MAX } from './evidence.ts';
 import {
-  type FalseLink,
-  type IndexBefore,
-  type RawEvent,
-  EVIDENCE_FORMAT,
-  type ProvenEntry,
-  type SignedEntry,
-  type EvidenceKind,
-  type PrefixProof,
-  type HyperStep,
-  type ExtensionProof,
-  type RawEntry,
-} from './evidence.ts';
-import {
-  ENTRY_REST_FIELDS,
   readBase64,
-  readEntryRest,
   guarded,
   malformed,
   readDigest,
   readDigests,
-  readHyper,
   readList,
   readNumber,
   readObject,
-  readSignedSnapshot,
-  type Fields,
 } from '../../protocol/proofs/proof.ts';
 import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
 import { parseTree } from '../../protocol/proofs/multiproof.ts';
+import { fieldsOf } from '../../base/json.ts';
 
-export type Notes = readonly [string, string];
+type Reader<Value> = (json: unknown, what: string) => Value;
+type Shape = Readonly<Record<string, Reader<unknown>>>;
+type Parsed<Of extends Shape> = { readonly [Name in keyof Of]: ReturnType<Of[Name]> };
 
+const TEXT_MAX = 1_024;
+const note = text(NOTE_BYTES_MAX);
+const RAW_ENTRY = {
+  version: readNumber,
+  entry: (json: unknown) => readEntries(json, 1),
+  history: readDigests,
+};
+const rawEvent = object({ ...RAW_ENTRY, header: readBase64 });
+
+const FIELDS = {
+  'split-view': { notes: readNotes },
+  inconsistent: { notes: readNotes, startRoot: nullable(readDigest), hashes: readDigests },
+  'false-batch': {
+    note,
+    later: nullable(object({ size: readNumber, hashes: readDigests })),
+    peaks: readDigests,
+    before: nullable(object(RAW_ENTRY)),
+    // A batch, and possibly the next entry.
+    entries: (json) => readEntries(json, BATCH_EVENTS_MAX + 1),
+    tree: (json) => parseTree(json, PRUNED_ITEMS_MAX),
+    headers: nullable(list(readBase64, BATCH_EVENTS_MAX)),
+  },
+  'false-link': { note, key: readDigest, event: rawEvent, other: nullable(rawEvent) },
+  'false-time': { note, entries: list(object(RAW_ENTRY), 2) },
+  'refused-proof': { eventDigest: readDigest, response: (json) => json, code: text(TEXT_MAX) },
+} satisfies Record<EvidenceKind, Shape>;
+
+export type EvidenceOf<Kind extends EvidenceKind> = Parsed<(typeof FIELDS)[Kind]> & { readonly kind: Kind };
 /** An evidence document, parsed but not verified. */
-export type ParsedEvidence =
-  | { readonly kind: 'split-view'; readonly notes: Notes }
-  | ({ readonly kind: 'inconsistent'; readonly notes: Notes } & PrefixProof)
-  | {
-      readonly kind: 'false-batch';
-      readonly note: string;
-      readonly later: ExtensionProof | undefined;
-      readonly peaks: readonly Uint8Array[];
-      readonly before: ProvenEntry | null;
-      readonly entries: Uint8Array;
-      readonly steps: readonly HyperStep[];
-      readonly index: IndexBefore | undefined;
-    }
-  | ({ readonly kind: 'false-link' } & FalseLink)
-  | { readonly kind: 'false-time'; readonly note: string; readonly entries: readonly RawEntry[] }
-  | ({ readonly kind: 'hyper-mismatch'; readonly replayed: Uint8Array } & SignedEntry)
-  | {
-      readonly kind: 'refused-proof';
-      readonly eventDigest: Uint8Array;
-      readonly response: unknown;
-      readonly code: string;
-    };
+export type ParsedEvidence = { [Kind in EvidenceKind]: EvidenceOf<Kind> }[EvidenceKind];
 
-export type EvidenceOf<Kind extends EvidenceKind> = Extract<ParsedEvidence, { readonly kind: Kind }>;
-
-/**
- * Accepts any result of JSON.parse. Throws `proof-malformed` if it does not have the documented
- * form.
- */
+/** Accepts any result of JSON.parse. Throws `proof-malformed` unless it has the documented form. */
 export function parseEvidence(json: unknown): ParsedEvidence {
   return guarded(() => {
-    const isObject = typeof json === 'object' && json !== null;
-    const kind = isObject && 'kind' in json ? json.kind : undefined;
-    if (!isKind(kind)) throw malformed('kind', `is none of ${Object.keys(readers).join(', ')}`);
-    const { names, optional = [], read } = readers[kind];
-    const present = optional.filter((name) => isObject && name in json);
-    const fields = readObject(json, 'the evidence', ['format', 'kind', 'vkey', ...names, ...present]);
-    if (fields['format'] !== EVIDENCE_FORMAT) throw malformed('format', `is not ${EVIDENCE_FORMAT}`);
-    readText(fields['vkey'], 'vkey', TEXT_MAX);
-    return read(fields);
+    const { kind, format } = fieldsOf(json);
+    if (!isKind(kind)) throw malformed('kind', `is none of ${Object.keys(FIELDS).join(', ')}`);
+    if (format !== EVIDENCE_FORMAT) throw malformed('format', `is not ${EVIDENCE_FORMAT}`);
+    const shape: Shape = { format: () => format, kind: () => kind, vkey: text(TEXT_MAX), ...FIELDS[kind] };
+    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- has the fields of its kind
+    return object(shape)(json, 'the evidence') as ParsedEvidence;
   });
 }
 
 function isKind(json: unknown): json is EvidenceKind {
-  return typeof json === 'string' && Object.hasOwn(readers, json);
+  return typeof json === 'string' && Object.hasOwn(FIELDS, json);
 }
 
-interface Reader {
-  readonly names: readonly string[];
-  /** Fields that may be missing. */
-  readonly optional?: readonly string[];
-  readonly read: (fields: Fields) => ParsedEvidence;
-}
-
-const TEXT_MAX = 1_024;
-const ENTRY = ['eventDigest', ...ENTRY_REST_FIELDS];
-const RAW_ENTRY = ['version', 'entry', 'history'];
-
-const readers: Readonly<Record<EvidenceKind, Reader>> = {
-  'split-view': {
-    names: ['notes'],
-    read: ({ notes }) => ({ kind: 'split-view', notes: readNotes(notes) }),
-  },
-  inconsistent: {
-    names: ['notes', 'startRoot', 'hashes'],
-    read: ({ notes, startRoot, hashes }) => ({
-      kind: 'inconsistent',
-      notes: readNotes(notes),
-      startRoot: startRoot === null ? null : readDigest(startRoot, 'startRoot'),
-      hashes: readDigests(hashes, 'hashes'),
-    }),
-  },
-  'false-batch': {
-    names: ['note', 'peaks', 'before', 'entries', 'steps'],
-    optional: ['later', 'index'],
-    read: ({ note, later, peaks, before, entries, steps, index }) => ({
-      kind: 'false-batch',
-      note: readNote(note),
-      later: later === undefined ? undefined : readLater(later),
-      peaks: readDigests(peaks, 'peaks'),
-      before: before === null ? null : readProvenEntry(before),
-      entries: readEntries(entries),
-      index: index === undefined ? undefined : readIndexBefore(index),
-      steps: readList(steps, 'steps', BATCH_EVENTS_MAX).map(readStep),
-    }),
-  },
-  'false-link': {
-    names: ['note', 'key', 'event', 'other'],
-    read: ({ note, key, event, other }) => ({
-      kind: 'false-link',
-      note: readNote(note),
-      key: readDigest(key, 'key'),
-      event: readRawEvent(event),
-      other: other === null ? null : readRawEvent(other),
-    }),
-  },
-  'false-time': {
-    names: ['note', 'entries'],
-    read: ({ note, entries }) => ({
-      kind: 'false-time',
-      note: readNote(note),
-      entries: readList(entries, 'entries', 2).map(readRawEntry),
-    }),
-  },
-  'hyper-mismatch': {
-    names: ['signedSnapshot', 'entry', 'history', 'replayed'],
-    read: (fields) => ({
-      kind: 'hyper-mismatch',
-      ...readSignedEntry(fields),
-      replayed: readDigest(fields['replayed'], 'replayed'),
-    }),
-  },
-  'refused-proof': {
-    names: ['eventDigest', 'response', 'code'],
-    read: ({ eventDigest, response, code }) => ({
-      kind: 'refused-proof',
-      eventDigest: readDigest(eventDigest, 'eventDigest'),
-      response,
-      code: readText(code, 'code', TEXT_MAX),
-    }),
-  },
-};
-
-function readNotes(json: unknown): Notes {
-  const list = readList(json, 'notes', 2);
-  if (list.length < 2) throw malformed('notes', 'must have two items');
-  return [readNote(list[0]), readNote(list[1])];
-}
-
-function readNote(json: unknown): string {
-  return readText(json, 'a note', NOTE_BYTES_MAX);
-}
-
-function readText(json: unknown, what: string, lengthMax: number): string {
-  if (typeof json === 'string' && json.length <= lengthMax) return json;
-  throw malformed(what, `is not a string of at most ${lengthMax} characters`);
-}
-
-function readSignedEntry(fields: Fields): SignedEntry {
-  const entry = readObject(fields['entry'], 'entry', ['version', ...ENTRY]);
-  return {
-    signedSnapshot: readSignedSnapshot(fields['signedSnapshot'], 'signedSnapshot'),
-    entry: { version: readNumber(entry['version'], 'entry.version'), ...readEntry(entry, 'entry') },
-    history: readDigests(fields['history'], 'history'),
+/** Requires exactly these fields. */
+function object<Of extends Shape>(shape: Of): Reader<Parsed<Of>> {
+  return (json, what) => {
+    const fields = readObject(json, what, Object.keys(shape));
+    const parsed = Object.entries(shape).map(([name, read]) => [name, read(fields[name], name)]);
+    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- has the keys of `shape`
+    return Object.fromEntries(parsed) as Parsed<Of>;
   };
 }
 
-function readProvenEntry(json: unknown): ProvenEntry {
-  const fields = readObject(json, 'before', [...ENTRY, 'history']);
-  return { ...readEntry(fields, 'before'), history: readDigests(fields['history'], 'before.history') };
+function list<Item>(read: Reader<Item>, lengthMax: number): Reader<readonly Item[]> {
+  return (json, what) => readList(json, what, lengthMax).map((item) => read(item, what));
 }
 
-function readEntry(fields: Fields, what: string): Entry {
-  return {
-    eventDigest: readDigest(fields['eventDigest'], `${what}.eventDigest`),
-    ...readEntryRest(fields, what),
+function nullable<Value>(read: Reader<Value>): Reader<Value | null> {
+  return (json, what) => (json === null ? null : read(json, what));
+}
+
+function text(lengthMax: number): Reader<string> {
+  return (json, what) => {
+    if (typeof json === 'string' && json.length <= lengthMax) return json;
+    throw malformed(what, `is not a string of at most ${lengthMax} characters`);
   };
 }
 
-function readStep(json: unknown): HyperStep {
-  const { version, hyper } = readObject(json, 'a step', ['version', 'hyper']);
-  return { version: version === null ? null : readNumber(version, 'version'), hyper: readHyper(hyper) };
+function readNotes(json: unknown): readonly [string, string] {
+  const [one, other] = readList(json, 'notes', 2);
+  return [note(one, 'a note'), note(other, 'a note')];
 }
 
-function readLater(json: unknown): ExtensionProof {
-  const { size, hashes } = readObject(json, 'later', ['size', 'hashes']);
-  return { size: readNumber(size, 'later.size'), hashes: readDigests(hashes, 'later.hashes') };
-}
-
-function readRawEntry(json: unknown): RawEntry {
-  const { version, entry, history } = readObject(json, 'an entry', RAW_ENTRY);
-  return {
-    version: readNumber(version, 'version'),
-    entry: readEntries(entry, 1),
-    history: readDigests(history, 'history'),
-  };
-}
-
-function readRawEvent(json: unknown): RawEvent {
-  const { header, ...entry } = readObject(json, 'an event', [...RAW_ENTRY, 'header']);
-  return { ...readRawEntry(entry), header: readBase64(header, 'header') };
-}
-
-function readIndexBefore(json: unknown): IndexBefore {
-  const { headers, tree } = readObject(json, 'index', ['headers', 'tree']);
-  const list = readList(headers, 'index.headers', BATCH_EVENTS_MAX);
-  return { headers: list.map((header) => readBase64(header, 'a header')), tree: parseTree(tree) };
-}
-
-/** Reads the entries of a batch and possibly the next one. */
-function readEntries(json: unknown, countMax = BATCH_EVENTS_MAX + 1): Uint8Array {
+function readEntries(json: unknown, countMax: number): Uint8Array {
   const isShort = typeof json === 'string' && json.length <= 2 * countMax * ENTRY_BYTES;
   const entries = isShort ? decodeBase64(json) : undefined;
   const count = (entries?.length ?? 0) / ENTRY_BYTES;

@@ -66,7 +66,7 @@ it('proves a false index digest, but only from the index before the batch', () =
   expect(check(claim)).toMatchObject({ kind: 'false-batch', conclusive: true });
   expect(check(claim).statement).toContain('index digest');
   const index = { headers: [encodeBase64(forged.state.entries.header(5))], tree: formatTree(['empty']) };
-  expect(verdict({ ...claim, index })).toBe('index-mismatch');
+  expect(verdict({ ...claim, ...index })).toBe('index-mismatch');
 });
 
 describe('an honest log', () => {

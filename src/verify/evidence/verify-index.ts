@@ -1,17 +1,23 @@
-// Verifies evidence about links and the label index. Browser-safe.
+// Verifies evidence about links, the label index and the hyper tree. Browser-safe.
 import { QedError } from '../../base/errors.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
-import { decodeEntry, type Entry } from '../../trees/history/entry.ts';
-import { leafHash } from '../../trees/history/merkle.ts';
-import { checkInclusion } from '../../trees/history/verify.ts';
+import { type Entry } from '../../trees/history/entry.ts';
 import { checkPruned, keysQuery } from '../../trees/hyper/multiproof.ts';
 import { decodeHeader, type Link } from '../../protocol/header.ts';
 import { malformed } from '../../protocol/proofs/proof.ts';
-import { type IndexBefore, type RawEvent } from './evidence.ts';
-import { conclusive, voidEvidence, type Finding, type VerifyContext } from './finding.ts';
+import { type RawEvent } from './evidence.ts';
+import {
+  conclusive,
+  voidEvidence,
+  type Finding,
+  type VerifyContext,
+  checkEntry,
+  readEntry,
+} from './finding.ts';
 import { indexUpdates, keyedLinks, updatedRoot, type IndexedEvent } from './index-update.ts';
 import { type EvidenceOf } from './parse.ts';
+import { type Checkpoint } from '../../crypto/checkpoint.ts';
 
 /** A proven event with its link in one chain, if it is a member. */
 interface Member {
@@ -47,35 +53,35 @@ function linkProblem(
   return `has position ${position}, but its predecessor has position ${other.link.position}`;
 }
 
-/** The root of the index after a batch, given its proven entries and the root before it. */
-export function replayIndex(
+/** The root of the index or the hyper tree after a batch, given its proven entries. */
+export function replayBatch(
   hash: Hash,
   entries: readonly Entry[],
   versionFirst: number,
-  { headers, tree }: IndexBefore,
-  root: Uint8Array,
+  { headers, tree }: EvidenceOf<'false-batch'>,
+  rootBefore: Uint8Array,
 ): Uint8Array {
-  if (headers.length !== entries.length)
-    throw malformed('index.headers', 'must have one item for each entry');
-  const events = entries.map((entry, at) => openHeader(hash, versionFirst + at, entry, headers[at]!));
-  const updates = indexUpdates(hash, events);
-  const keys = updates.map(({ key }) => key);
-  if (!checkPruned(hash, keysQuery(keys), tree, root))
-    throw new QedError('index-mismatch', 'the index proof does not match the signed index digest');
-  return updatedRoot(hash, tree, updates);
+  if (headers && headers.length !== entries.length)
+    throw malformed('headers', 'must have one item for each entry');
+  const events = headers?.map((header, at) => openHeader(hash, versionFirst + at, entries[at]!, header));
+  const leaves = events
+    ? indexUpdates(hash, events)
+    : entries.map(({ eventDigest: key }, at) => ({ key, version: versionFirst + at }));
+  const name = events ? 'index' : 'hyper';
+  const found = checkPruned(hash, keysQuery(leaves.map(({ key }) => key)), tree, rootBefore);
+  if (!found) throw new QedError(`${name}-mismatch`, `the proof does not match the signed ${name} digest`);
+  if (events) return updatedRoot(hash, tree, leaves);
+  // The hyper tree keeps the first version of each key.
+  const added = new Map(leaves.toReversed().map((leaf) => [encodeHex(leaf.key), leaf]));
+  for (const { key, version } of found) if (version !== null) added.delete(encodeHex(key));
+  return updatedRoot(hash, tree, [...added.values()]);
 }
 
-function openMember(
-  hash: Hash,
-  { version, entry, header, history }: RawEvent,
-  key: Uint8Array,
-  { size, root }: { readonly size: number; readonly root: Uint8Array },
-): Member {
-  if (!checkInclusion(hash, leafHash(hash, entry), version, size, history, root))
-    throw new QedError('history-mismatch', `the entry of version ${version} is not under the signed root`);
-  const decoded = decodeEntry(entry);
-  if (!decoded) throw malformed('an entry', 'has a time of 2^53 or more');
-  return { version, link: keyedLinks(hash, openHeader(hash, version, decoded, header)).get(encodeHex(key)) };
+function openMember(hash: Hash, event: RawEvent, key: Uint8Array, head: Checkpoint): Member {
+  const { version, entry, header } = event;
+  checkEntry(hash, event, head);
+  const links = keyedLinks(hash, openHeader(hash, version, readEntry(entry), header));
+  return { version, link: links.get(encodeHex(key)) };
 }
 
 function openHeader(

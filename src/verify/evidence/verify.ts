@@ -9,28 +9,20 @@
 import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { verificationError, QedError } from '../../base/errors.ts';
-import { checkConsistency, checkInclusion, grownRoots } from '../../trees/history/verify.ts';
+import { checkConsistency, grownRoots } from '../../trees/history/verify.ts';
 import {
   ENTRY_HEADER_AT,
   ENTRY_INDEX_AT,
   decodeEntry,
-  encodeEntry,
   ENTRY_BYTES,
   sharedEntries,
   type Entry,
 } from '../../trees/history/entry.ts';
 import { leafHash } from '../../trees/history/merkle.ts';
+import { EMPTY_ROOT } from '../../trees/hyper/verify.ts';
+import { parseEvidence, type ParsedEvidence, type EvidenceOf } from './parse.ts';
+import { type EvidenceKind } from './evidence.ts';
 import {
-  checkAbsent,
-  checkMember,
-  EMPTY_ROOT,
-  insertedRoot,
-  type HyperLeaf,
-} from '../../trees/hyper/verify.ts';
-import { parseEvidence, type ParsedEvidence, type Notes, type EvidenceOf } from './parse.ts';
-import { type SignedEntry, type EvidenceKind, type HyperStep } from './evidence.ts';
-import {
-  checkSignedSnapshot,
   checkTrust,
   PORTABLE,
   verifyMembership,
@@ -38,8 +30,16 @@ import {
   type Trust,
 } from '../../protocol/proofs/verify.ts';
 import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
-import { conclusive, inconclusive, voidEvidence, type Finding, type VerifyContext } from './finding.ts';
-import { replayIndex, verifyFalseLink } from './verify-index.ts';
+import {
+  conclusive,
+  inconclusive,
+  voidEvidence,
+  type Finding,
+  type VerifyContext,
+  checkEntry,
+  readEntry,
+} from './finding.ts';
+import { replayBatch, verifyFalseLink } from './verify-index.ts';
 import { shapeViolation } from '../../protocol/batch-rules.ts';
 
 export interface CheckedEvidence extends Finding {
@@ -66,7 +66,7 @@ export function verifyEvidence(
 function verifyByKind(evidence: ParsedEvidence, context: VerifyContext): Finding {
   switch (evidence.kind) {
     case 'split-view':
-      return verifySplitView(evidence.notes, context);
+      return verifySplitView(evidence, context);
     case 'inconsistent':
       return verifyInconsistent(evidence, context);
     case 'false-batch':
@@ -75,14 +75,12 @@ function verifyByKind(evidence: ParsedEvidence, context: VerifyContext): Finding
       return verifyFalseLink(evidence, context);
     case 'false-time':
       return verifyFalseTime(evidence, context);
-    case 'hyper-mismatch':
-      return verifyHyperMismatch(evidence, context);
     case 'refused-proof':
       return verifyRejectedProof(evidence, context);
   }
 }
 
-function verifySplitView(notes: Notes, { open }: VerifyContext): Finding {
+function verifySplitView({ notes }: EvidenceOf<'split-view'>, { open }: VerifyContext): Finding {
   const [one, other] = [open(notes[0]), open(notes[1])];
   if (one.size !== other.size) throw voidEvidence('the two checkpoints are of different sizes');
   if (equalBytes(one.root, other.root)) throw voidEvidence('the two checkpoints have the same root');
@@ -115,7 +113,8 @@ function verifyInconsistent(
 }
 
 function verifyFalseBatch(evidence: EvidenceOf<'false-batch'>, context: VerifyContext): Finding {
-  const { note, later, before, index, entries: encoded } = evidence;
+  const { note, later, headers, entries: encoded } = evidence;
+  const before = evidence.before && readEntry(evidence.before.entry);
   const { origin, size, root } = context.open(note);
   const versionFirst = (later?.size ?? size) - encoded.length / ENTRY_BYTES;
   checkBatchPosition(evidence, versionFirst, { size, root }, context);
@@ -125,13 +124,11 @@ function verifyFalseBatch(evidence: EvidenceOf<'false-batch'>, context: VerifyCo
   const shape = shapeViolation(run);
   if (shape !== undefined)
     return conclusive(`${origin} has signed a batch from version ${versionFirst} that ${shape}`);
-  const entries = batchOf(encoded, later === undefined);
-  const name = index ? 'index' : 'hyper';
+  const entries = batchOf(encoded, later === null);
+  const name = headers ? 'index' : 'hyper';
   const signed = entries[0]![`${name}Digest`];
   const start = before?.[`${name}Digest`] ?? EMPTY_ROOT;
-  const replayed = index
-    ? replayIndex(context.hash, entries, versionFirst, index, start)
-    : replay(entries, versionFirst, evidence.steps, start, context);
+  const replayed = replayBatch(context.hash, entries, versionFirst, evidence, start);
   if (equalBytes(replayed, signed))
     throw voidEvidence(`the entries reproduce the ${name} digest of their batch`);
   return conclusive(
@@ -149,12 +146,9 @@ function batchOf(encoded: Uint8Array, isSigned: boolean): readonly Entry[] {
   if (trailing > 1) throw voidEvidence('more than one entry follows the batch');
   if (trailing === 0 && !isSigned && count < BATCH_EVENTS_MAX)
     throw voidEvidence('the entries do not prove the batch boundary');
-  return Array.from({ length: count }, (_, at) => {
-    const entry = decodeEntry(encoded.subarray(at * ENTRY_BYTES, (at + 1) * ENTRY_BYTES));
-    if (entry === undefined)
-      throw verificationError('proof-malformed', `entry ${at} of the batch has a time of 2^53 or more`);
-    return entry;
-  });
+  return Array.from({ length: count }, (_, at) =>
+    readEntry(encoded.subarray(at * ENTRY_BYTES, (at + 1) * ENTRY_BYTES)),
+  );
 }
 
 /** Verifies that the entries start at this version in the signed tree, directly after `before`. */
@@ -170,71 +164,15 @@ function checkBatchPosition(
   const { start, end } = grownRoots(hash, versionFirst, peaks, leaves) ?? {};
   const isUnder =
     end !== undefined &&
-    (later === undefined
+    (later === null
       ? equalBytes(end, root)
       : later.size < size && checkConsistency(hash, later.size, end, size, root, later.hashes));
   if (!isUnder)
     throw verificationError('history-mismatch', 'the entries do not match the signed history digest');
   if (before === null && start === undefined) return;
-  const leaf = before && leafHash(hash, encodeEntry(before));
-  if (leaf && start && checkInclusion(hash, leaf, versionFirst - 1, versionFirst, before.history, start))
-    return;
-  throw verificationError('history-mismatch', 'invalid inclusion proof for the entry before the batch');
-}
-
-/**
- * Inserts the batch's events one by one, verifying each path against the previous root. Returns the
- * final root.
- */
-function replay(
-  entries: readonly Entry[],
-  versionFirst: number,
-  steps: readonly HyperStep[],
-  hyperBefore: Uint8Array,
-  context: VerifyContext,
-): Uint8Array {
-  if (steps.length !== entries.length)
-    throw verificationError('proof-malformed', `${steps.length} steps for ${entries.length} entries`);
-  let root = hyperBefore;
-  for (const [at, { eventDigest }] of entries.entries()) {
-    const step = steps[at]!;
-    checkStep(eventDigest, step, root, context);
-    if (step.version !== null) continue;
-    const added = { key: eventDigest, version: versionFirst + at };
-    root = insertedRoot(context.hash, added, otherLeaf(step), step.hyper.path);
-  }
-  return root;
-}
-
-/** Verifies the step's membership or absence proof against this hyper tree root. */
-function checkStep(
-  eventDigest: Uint8Array,
-  step: HyperStep,
-  root: Uint8Array,
-  { hash }: VerifyContext,
-): void {
-  const { version, hyper } = step;
-  const result =
-    version === null
-      ? checkAbsent(hash, eventDigest, otherLeaf(step), hyper.path, root)
-      : hyper.leaf === null && checkMember(hash, eventDigest, version, hyper.path, root);
-  if (!result)
-    throw verificationError('hyper-mismatch', `invalid hyper tree proof for event ${encodeHex(eventDigest)}`);
-}
-
-function otherLeaf({ hyper: { leaf } }: HyperStep): HyperLeaf | null {
-  return leaf && { key: leaf.eventDigest, version: leaf.version };
-}
-
-function checkEntry({ signedSnapshot, entry, history }: SignedEntry, context: VerifyContext): void {
-  const { snapshot } = checkSignedSnapshot(signedSnapshot, context.trust, context);
-  const leaf = leafHash(context.hash, encodeEntry(entry));
-  const size = snapshot.version + 1;
-  if (checkInclusion(context.hash, leaf, entry.version, size, history, snapshot.historyDigest)) return;
-  throw verificationError(
-    'history-mismatch',
-    `the entry of version ${entry.version} is not under the signed root`,
-  );
+  if (!start || before?.version !== versionFirst - 1)
+    throw verificationError('history-mismatch', 'the entry before the batch is not proven');
+  checkEntry(hash, before, { size: versionFirst, root: start });
 }
 
 /**
@@ -247,13 +185,7 @@ function verifyFalseTime(
 ): Finding {
   const { origin, size, root } = open(note);
   let before: { readonly version: number; readonly time: number } | undefined;
-  for (const { version, entry, history } of entries) {
-    if (!checkInclusion(hash, leafHash(hash, entry), version, size, history, root))
-      throw verificationError(
-        'history-mismatch',
-        `the entry of version ${version} is not under the signed root`,
-      );
-  }
+  for (const entry of entries) checkEntry(hash, entry, { size, root });
   for (const { version, entry } of entries) {
     const time = decodeEntry(entry)?.time;
     if (time === undefined)
@@ -266,17 +198,6 @@ function verifyFalseTime(
     before = { version, time };
   }
   throw voidEvidence('the times are valid');
-}
-
-function verifyHyperMismatch(evidence: EvidenceOf<'hyper-mismatch'>, context: VerifyContext): Finding {
-  const { entry, replayed } = evidence;
-  checkEntry(evidence, context);
-  if (equalBytes(entry.hyperDigest, replayed))
-    throw voidEvidence('the replayed digest matches the signed one');
-  return inconclusive(
-    `${context.trust.log.name} has signed the hyper digest ${encodeHex(entry.hyperDigest)} for the batch of version ${entry.version}; ` +
-      `the reporter claims that replaying its entries gives ${encodeHex(replayed)}. Replay the log up to that version to confirm`,
-  );
 }
 
 function verifyRejectedProof(

@@ -1,10 +1,10 @@
 // Builds `false-batch` evidence from authentic entries, as any reader of the log could. It must be
 // conclusive only if the named tree is incorrect for those entries.
-import { type IndexBefore, falseBatch, type Evidence } from '../../../src/verify/evidence/evidence.ts';
-import { concat } from '../../../src/crypto/encoding.ts';
+import { falseBatch, type Evidence } from '../../../src/verify/evidence/evidence.ts';
+import { concat, equalBytes } from '../../../src/crypto/encoding.ts';
 import { nativeHash } from '../../../src/crypto/hash-node.ts';
 import { appendEntries, emptyHistory } from '../../../src/trees/history/append.ts';
-import { consistencyProof, entryAt, inclusionProof, rootAt } from '../../../src/trees/history/reader.ts';
+import { consistencyProof, entryAt, inclusionProof } from '../../../src/trees/history/reader.ts';
 import { HyperTree } from '../../../src/trees/hyper/tree.ts';
 import { type SignedLog } from '../../fixtures/signed-log.ts';
 import { indexUpdates } from '../../../src/verify/evidence/index-update.ts';
@@ -24,27 +24,19 @@ export function claimFalseBatch(
   const { view } = of.balloon;
   const entriesTo = (first: number, last: number): Uint8Array =>
     concat(...Array.from({ length: last - first }, (_, at) => entryAt(view, first + at)));
-  const tree = new HyperTree(nativeHash);
   const empty = emptyHistory(nativeHash);
-  const trees = about === 'hyper' ? { tree } : { index: indexBefore(of, from, end) };
+  const trees = about === 'hyper' ? hyperBefore(of, from, end) : indexBefore(of, from, end);
   const shown = { ...trees, entries: entriesTo(from, end), note: of.signedSnapshot(signedAt).checkpoint };
   const size = signedAt + 1;
-  const later = end < size ? { size: end, hashes: consistencyProof(view, end, size) } : undefined;
+  const later = end < size ? { size: end, hashes: consistencyProof(view, end, size) } : null;
   if (from === 0) return falseBatch(of.trust.log, { ...shown, history: empty, before: null, later });
-  // The entry before these carries the hyper digest of its whole batch.
-  const covered = of.snapshots.find(({ version }) => version >= from - 1)?.version ?? from - 1;
-  for (let version = 0; version <= covered; version++) {
-    tree.stage(of.balloon.entry(version).eventDigest, version);
-    tree.commit();
-  }
   const version = from - 1;
-  const snapshot = { version, historyDigest: rootAt(view, from), ...of.balloon.entry(version) };
-  const before = { snapshot, audit: inclusionProof(view, version, from) };
+  const before = { version, entry: entryAt(view, version), history: inclusionProof(view, version, from) };
   const { history } = appendEntries(nativeHash, empty, entriesTo(0, from));
   return falseBatch(of.trust.log, { ...shown, history, before, later });
 }
 
-function indexBefore({ balloon, state, snapshots }: SignedLog, from: number, end: number): IndexBefore {
+function indexBefore({ balloon, state, snapshots }: SignedLog, from: number, end: number) {
   const index = new LabelIndex(nativeHash);
   for (const version of versionsFrom(0, from)) {
     index.assign(headerRunOf([state.entries.header(version)], entryAt(balloon.view, version)), version);
@@ -61,4 +53,17 @@ function indexBefore({ balloon, state, snapshots }: SignedLog, from: number, end
     headers,
     tree: index.tree.prune(keysQuery(indexUpdates(nativeHash, events).map(({ key }) => key))),
   };
+}
+
+function hyperBefore({ balloon, snapshots }: SignedLog, from: number, end: number) {
+  const tree = new HyperTree(nativeHash);
+  // The entry before these carries the hyper digest of its whole batch.
+  const covered = from === 0 ? -1 : snapshots.find(({ version }) => version >= from - 1)!.version;
+  for (let version = 0; version <= covered; version++) {
+    tree.stage(balloon.entry(version).eventDigest, version);
+    tree.commit();
+  }
+  const entries = versionsFrom(from, end - from).map((version) => balloon.entry(version));
+  const batch = entries.filter(({ indexDigest }) => equalBytes(indexDigest, entries[0]!.indexDigest));
+  return { tree: tree.prune(keysQuery(batch.map(({ eventDigest }) => eventDigest))) };
 }

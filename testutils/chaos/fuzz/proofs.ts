@@ -1,13 +1,7 @@
 // Fuzz targets for single proofs, saved proofs and evidence.
 import { isDeepStrictEqual } from 'node:util';
 import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
-import {
-  falseTime,
-  hyperMismatch,
-  inconsistent,
-  splitView,
-  type Evidence,
-} from '../../../src/verify/evidence/evidence.ts';
+import { falseTime, inconsistent, splitView, type Evidence } from '../../../src/verify/evidence/evidence.ts';
 import {
   formatIncremental,
   formatMembership,
@@ -115,7 +109,7 @@ export function verifierTargets(fixture: Fixture, others: readonly unknown[]): T
 }
 
 /** Forged evidence built from an honest log's signatures. No mutation may be conclusive. */
-export function evidenceTarget({ log, trust, denials }: Fixture, others: readonly unknown[]): Target {
+export function evidenceTarget({ log, trust }: Fixture, others: readonly unknown[]): Target {
   const vkey = trust.log;
   const { view } = log.balloon;
   const [first, , , middle, , , last] = log.snapshots.map(({ version }) => version) as [number, ...number[]];
@@ -125,14 +119,6 @@ export function evidenceTarget({ log, trust, denials }: Fixture, others: readonl
     entry: entryAt(view, version),
     history: inclusionProof(view, version, last! + 1),
   });
-  const denied = parseMembership(denials[0]!.json);
-  const there = parseMembership(log.membership(denied.proof.eventDigest));
-  const { version, eventDigest, entry, history } = there.proof;
-  const under = {
-    signedSnapshot: there.signedSnapshot,
-    entry: { version: version!, eventDigest, ...entry! },
-    history: history!,
-  };
   const documents: readonly Evidence[] = [
     splitView(vkey, newer!, newer!),
     inconsistent(vkey, older!, newer!, {
@@ -145,7 +131,6 @@ export function evidenceTarget({ log, trust, denials }: Fixture, others: readonl
       claimFalseBatch(log, from, last! + 1, last!),
     ]),
     falseTime(vkey, newer!, [entryOf(first), entryOf(middle!)]),
-    hyperMismatch(vkey, under, eventDigest),
   ];
   return {
     name: 'verifyEvidence',
