@@ -14,16 +14,15 @@ import { followLog } from '../runtime/log/follower.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
-import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
-import { watchStore, type StoreWatch } from '../store/cross-check.ts';
-import { type Approve, type SignedCheckpoint } from '../witness/witness.ts';
+import { watchStore } from '../store/cross-check.ts';
+import { type SignedCheckpoint } from '../witness/witness.ts';
 import { Audit } from './audit-loop.ts';
 import { createBackdatingCheck } from './backdating.ts';
 import { createChecks } from './checks.ts';
 import { createProbe } from './membership-probes.ts';
-import { openReplayer, PRIVATE_CHECKS, type AuditScope, type Replayer } from './pass.ts';
+import { openReplayer, PRIVATE_CHECKS, type AuditScope } from './pass.ts';
 import { createListCheck } from './published-list.ts';
-import { createRateLimiter, type RateLimiter } from './rate-limiter.ts';
+import { createRateLimiter } from './rate-limiter.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
 
 export interface AuditorOptions extends AuditScope {
@@ -43,22 +42,6 @@ export interface AuditorOptions extends AuditScope {
   readonly pollMs?: number;
 }
 
-export interface Auditor {
-  /** The newest snapshot, once everything up to it is replayed. */
-  readonly head: () => SignedSnapshot | undefined;
-  /** The largest signed size, even if it is not replayed yet. */
-  readonly knownSize: () => number;
-  /**
-   * Approves a checkpoint for cosigning once it is replayed. Waits briefly, because the request
-   * usually arrives before the replay has caught up.
-   */
-  readonly approve: Approve;
-  /** Submits a checkpoint that the log has signed. */
-  readonly observe: (checkpoint: SignedCheckpoint) => void;
-  readonly status: () => Readonly<Record<string, unknown>>;
-  readonly close: () => Promise<void>;
-}
-
 /** Maximum concurrent requests, and the latency above which a response is slow. */
 const CONCURRENCY_MAX = 8;
 const SLOW_MS = 500;
@@ -72,16 +55,9 @@ const APPROVAL_POLL_MS = 25;
 const APPROVAL_RECHECK_MS = 500;
 
 /** The parts that run once the log is known. */
-interface Running {
-  readonly audit: Audit;
-  readonly replica: Replayer['replica'];
-  readonly tracker: HeadTracker;
-  readonly recheck: () => void;
-  readonly stores: readonly StoreWatch[];
-  readonly limiter: RateLimiter;
-}
+type Running = Awaited<ReturnType<typeof start>>;
 
-export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
+export function startAuditor(agent: Agent, options: AuditorOptions) {
   const { logger, trustResolver, conditions } = agent;
   const stop = new AbortController();
   const { defer, close } = new Cleanup();
@@ -117,12 +93,19 @@ export function startAuditor(agent: Agent, options: AuditorOptions): Auditor {
     })
     .catch(onFatal);
   return {
+    /** The newest snapshot, once everything up to it is replayed. */
     head: () => running?.audit.head,
+    /** The largest signed size, even if it is not replayed yet. */
     knownSize: () => (running ? Math.max(running.audit.size, running.tracker.knownSize()) : 0),
-    approve: (checkpoint) => approveCheckpoint(checkpoint, running, stop.signal),
-    observe: (checkpoint) => running?.audit.observe(checkpoint),
+    /**
+     * Approves a checkpoint for cosigning once it is replayed. Waits briefly, because the request
+     * usually arrives before the replay has caught up.
+     */
+    approve: (checkpoint: SignedCheckpoint) => approveCheckpoint(checkpoint, running, stop.signal),
+    /** Submits a checkpoint that the log has signed. */
+    observe: (checkpoint: SignedCheckpoint) => running?.audit.observe(checkpoint),
     status,
-    async close() {
+    close: async () => {
       stop.abort();
       // Nothing is running while the log is not known.
       if (trustResolver.log !== undefined) await begun;
@@ -157,12 +140,7 @@ interface AuditorContext {
   readonly onFatal: (error: unknown) => void;
 }
 
-async function start(
-  agent: Agent,
-  options: AuditorOptions,
-  known: TrustedLog,
-  context: AuditorContext,
-): Promise<Running> {
+async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, context: AuditorContext) {
   const { verifier: log, trust } = known;
   const { primitives, conditions, readiness, transport, logger } = agent;
   const { now = () => performance.now(), wallClock = Date.now, pollMs = POLL_MS } = options;

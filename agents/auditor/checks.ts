@@ -2,7 +2,7 @@
 // that the success of one cannot hide the failure of another.
 import { QedError } from '../../src/base/errors.ts';
 import { sleep } from '../../src/base/sleep.ts';
-import { classifyFailure, type LogClient } from '../runtime/log/log-client.ts';
+import { remoteError, type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { POLL_OVERDUE_MS, type Readiness } from '../runtime/readiness.ts';
 import { isAccessDenied } from './pass.ts';
@@ -51,7 +51,7 @@ export function createChecks({ log, client, conditions, readiness, onFatal }: Ch
         code: error.code,
         message: `cannot verify the ${what} of ${log.name}: ${error.message}`,
       };
-      const isSilent = classifyFailure(error) === 'silent';
+      const isSilent = remoteError(error).kind !== 'verification';
       // Waiting does not fix a missing key.
       conditions.set(
         'outage',

@@ -21,16 +21,9 @@ export interface HeartbeatOptions extends Omit<WatchContext, 'raise'> {
   readonly maxLagMs: number;
 }
 
-export interface Heartbeat {
-  /** Submits a snapshot from gossip. */
-  readonly onGossip: (received: Received) => void;
-  /** `gossips` is true if any node advertises gossip. */
-  readonly watch: (poll: Poll, gossips: boolean) => void;
-  /** Time since the last heartbeat, or undefined before the first one. */
-  readonly heardMs: () => number | undefined;
-}
+export type Heartbeat = ReturnType<typeof trackHeartbeat>;
 
-export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
+export function trackHeartbeat(options: HeartbeatOptions) {
   const { log, conditions, maxAgeMs, maxLagMs, now } = options;
   // A policy without a quorum provides no timestamp.
   const policy = options.policy?.quorum.kind === 'none' ? undefined : options.policy;
@@ -55,7 +48,8 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
   }
 
   return {
-    onGossip({ kind, signedSnapshot }) {
+    /** Submits a snapshot from gossip. */
+    onGossip: ({ kind, signedSnapshot }: Received) => {
       const reported = signedSnapshot.snapshot.version + 1;
       if (kind === 'conflict') return;
       // A peer may have relayed newer heads before they were cosigned.
@@ -64,7 +58,8 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
       size = reported;
       if (policy === undefined) beat(now());
     },
-    watch(poll, gossips) {
+    /** `gossips` is true if any node advertises gossip. */
+    watch: (poll: Poll, gossips: boolean) => {
       ({ expected } = poll);
       for (const { head } of poll.nodes) if (head) onPolled(head.signed);
       // An empty log has no head. That it is empty is an unsigned claim, which a policy rejects.
@@ -80,6 +75,7 @@ export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
       // After startup, the first head may take a full heartbeat interval.
       conditions.set('lag', 'gossip', isLate ? { message: late } : undefined, maxLagMs);
     },
+    /** Time since the last heartbeat, or undefined before the first one. */
     heardMs: () => (heartbeatAt === undefined ? undefined : now() - heartbeatAt),
   };
 }

@@ -3,7 +3,6 @@
 // gossip.
 //
 // Tampering alerts carry evidence that is verifiable with the vkey alone.
-import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { followTiming, type FollowTiming } from '../runtime/log/follower.ts';
 import { startRole } from '../runtime/role.ts';
@@ -36,18 +35,10 @@ export interface MonitorTiming extends FollowTiming {
 
 const monitorTiming: MonitorTiming = { ...followTiming, maxAgeMs: 60_000 };
 
-export interface Monitor {
-  readonly head: () => SignedSnapshot | undefined;
-  /** The largest signed size, even if it is not proven yet. */
-  readonly knownSize: () => number;
-  /** Submits a checkpoint that the log has signed. */
-  readonly observe: (checkpoint: SignedCheckpoint) => void;
-  readonly status: () => Readonly<Record<string, unknown>>;
-  readonly close: () => Promise<void>;
-}
+export type Monitor = Awaited<ReturnType<typeof startMonitor>>;
 
 /** Resolves when the journal is open. Watching starts when the log is known. */
-export async function startMonitor(agent: Agent, options: MonitorOptions): Promise<Monitor> {
+export async function startMonitor(agent: Agent, options: MonitorOptions) {
   const { logger, registry, conditions } = agent;
   const { now, jitter } = options;
   const journal = await openJournal(agent.state, options.keep);
@@ -96,8 +87,10 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
 
   return {
     head: () => parts?.tracker.head,
+    /** The largest signed size, even if it is not proven yet. */
     knownSize: () => parts?.tracker.knownSize() ?? 0,
-    observe: (checkpoint) => parts?.observe(checkpoint),
+    /** Submits a checkpoint that the log has signed. */
+    observe: (checkpoint: SignedCheckpoint) => parts?.observe(checkpoint),
     status,
     close,
   };

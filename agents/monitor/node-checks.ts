@@ -27,6 +27,7 @@ export interface NodesOptions extends Omit<WatchContext, 'raise'>, FollowTiming 
 }
 
 export interface WatchedNode extends LogNode {
+  readonly source: SnapshotSource;
   /** The current log size, or undefined while the node is unreachable. */
   size: number | undefined;
   /** The largest size reported, or undefined before the first response. */
@@ -35,20 +36,11 @@ export interface WatchedNode extends LogNode {
   gossips: boolean;
 }
 
-export interface Nodes {
-  /** Reachable nodes come first. */
-  readonly list: () => readonly WatchedNode[];
-  readonly discover: () => Promise<readonly LogNode[]>;
-  readonly watch: (poll: Poll) => void;
-}
+export type Nodes = ReturnType<typeof watchNodes>;
 
-interface Watched extends WatchedNode {
-  readonly source: SnapshotSource;
-}
-
-export function watchNodes(options: NodesOptions): Nodes {
+export function watchNodes(options: NodesOptions) {
   const { log, source, conditions, maxLagMs, maxOutageMs } = options;
-  const nodes = new Map<string, Watched>();
+  const nodes = new Map<string, WatchedNode>();
   const checks = new Map(
     [...new Set(options.named)].map((url) => [
       url,
@@ -73,7 +65,7 @@ export function watchNodes(options: NodesOptions): Nodes {
   }
 
   /** Fetches the node's key and peers. Either may be unavailable. */
-  async function learnFrom(node: Watched): Promise<void> {
+  async function learnFrom(node: WatchedNode): Promise<void> {
     const [info] = await node.source.infos();
     if (info === undefined) return;
     node.gossips = info.gossipAddr !== undefined;
@@ -112,8 +104,9 @@ export function watchNodes(options: NodesOptions): Nodes {
   }
 
   return {
+    /** Reachable nodes come first. */
     list: () => [...nodes.values()].sort((a, b) => (b.size ?? -1) - (a.size ?? -1)),
-    async discover() {
+    discover: async () => {
       addNewNodes();
       await Promise.all([...nodes.values()].map(learnFrom));
       return [...nodes.values()];
@@ -125,7 +118,7 @@ export function watchNodes(options: NodesOptions): Nodes {
 const SHARDS_MS = 3_000;
 
 /** The cluster URLs that a node advertises. A port-only address uses that node's host. */
-async function shardsOf({ url, source }: Watched, now: () => number): Promise<readonly string[]> {
+async function shardsOf({ url, source }: WatchedNode, now: () => number): Promise<readonly string[]> {
   try {
     const request = { method: 'GET', path: '/info/shards' } as const;
     const json = await source.caller()?.callJson(request, now() + SHARDS_MS);

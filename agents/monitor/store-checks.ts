@@ -9,10 +9,11 @@ import { createSnapshotSource } from '../runtime/log/snapshot-source.ts';
 import { type Readiness } from '../runtime/readiness.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { conflictsOf } from '../store/conflicts.ts';
-import { watchStore, type StoreWatch } from '../store/cross-check.ts';
+import { watchStore } from '../store/cross-check.ts';
 import { type HeadTracker } from '../runtime/snapshots/head-tracker.ts';
+import { type FollowTiming } from '../runtime/log/follower.ts';
 
-export interface StoresOptions extends WatchContext {
+export interface StoresOptions extends WatchContext, FollowTiming {
   readonly urls: readonly string[];
   readonly apiKey: string | undefined;
   readonly transport: Transport;
@@ -21,18 +22,10 @@ export interface StoresOptions extends WatchContext {
   readonly tracker: HeadTracker;
   /** Called on a local disk failure. */
   readonly onFailure: (error: unknown) => void;
-  readonly everyMs: number;
-  readonly maxLagMs: number;
-  readonly maxOutageMs: number;
   readonly jitter: () => number;
 }
 
-export interface Stores {
-  /** Records a published snapshot that every store should receive. */
-  readonly expect: (signed: SignedSnapshot) => void;
-  readonly stats: () => readonly ReturnType<StoreWatch['stats']>[];
-  readonly close: () => Promise<void>;
-}
+export type Stores = ReturnType<typeof watchStores>;
 
 /**
  * Lag allowance of stores relative to nodes. A publisher backfills missed snapshots only every ten
@@ -40,9 +33,8 @@ export interface Stores {
  */
 const STORE_LAG_FACTOR = 3;
 
-export function watchStores(options: StoresOptions): Stores {
+export function watchStores(options: StoresOptions) {
   const { log, journal, tracker, raise, primitives, now } = options;
-  const sources = options.urls.map((url) => createSnapshotSource({ ...options, urls: [url] }));
 
   async function take(signed: SignedSnapshot): Promise<void> {
     const { added, contradictions } = await journal.add([signed]);
@@ -52,12 +44,13 @@ export function watchStores(options: StoresOptions): Stores {
     if (journal.line(signed.snapshot.version) === undefined) tracker.offer(signed);
   }
 
-  const watches = options.urls.map((url, at) => {
+  const watches = options.urls.map((url) => {
+    const store = createSnapshotSource({ ...options, urls: [url] });
     let last: number | undefined;
     return watchStore({
       ...options,
       url,
-      store: sources[at]!,
+      store,
       onSigned(signed) {
         const { version } = signed.snapshot;
         if (version === last) {
@@ -69,8 +62,7 @@ export function watchStores(options: StoresOptions): Stores {
         take(signed).catch(options.onFailure);
       },
       async afterPoll() {
-        for (const one of await conflictsOf(sources[at]!, log, primitives, now))
-          raise(conflictAlert(log, one));
+        for (const one of await conflictsOf(store, log, primitives, now)) raise(conflictAlert(log, one));
       },
       hasRoom: () => tracker.hasRoom(),
       timing: {
@@ -81,6 +73,7 @@ export function watchStores(options: StoresOptions): Stores {
     });
   });
 
+  /** Records a published snapshot that every store should receive. */
   function expect(signed: SignedSnapshot): void {
     for (const one of watches) one.expect(signed);
   }
@@ -88,8 +81,6 @@ export function watchStores(options: StoresOptions): Stores {
   return {
     expect,
     stats: () => watches.map((one) => one.stats()),
-    async close() {
-      await Promise.all(watches.map((one) => one.close()));
-    },
+    close: () => Promise.all(watches.map((one) => one.close())),
   };
 }

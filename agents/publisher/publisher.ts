@@ -31,9 +31,7 @@ export interface PublisherOptions {
   readonly everyMs?: number;
 }
 
-export interface Publisher {
-  readonly close: () => Promise<void>;
-}
+export type Publisher = Awaited<ReturnType<typeof startPublisher>>;
 
 const BATCH = 256;
 const EVERY_MS = 2_000;
@@ -45,7 +43,7 @@ const UNLISTED_MS = 120_000;
  * Resolves when the journal and the WebSocket sinks are open. Delivery starts when the log is
  * known.
  */
-export async function startPublisher(agent: Agent, options: PublisherOptions): Promise<Publisher> {
+export async function startPublisher(agent: Agent, options: PublisherOptions) {
   const { everyMs = EVERY_MS } = options;
   const journal = await openJournal(agent.state, options.keep);
   const servers: WsServer[] = [];
@@ -91,9 +89,19 @@ export async function startPublisher(agent: Agent, options: PublisherOptions): P
     };
   });
 
-  agent.addStatus(() => statusOf(journal, workers, servers, ingester));
+  agent.addStatus(() => ({
+    verified: {
+      version: journal.versionLast < 0 ? null : journal.versionLast,
+      complete: journal.complete < 0 ? null : journal.complete,
+    },
+    intake: ingester?.stats() ?? null,
+    sinks: [
+      ...workers.map((one) => ({ name: sinkOf(one), ...one.stats() })),
+      ...servers.map((one) => ({ name: one.name, ...one.stats() })),
+    ],
+  }));
   return {
-    async close() {
+    close: async () => {
       await stop();
       await Promise.all(servers.map((one) => one.close()));
     },
@@ -216,23 +224,4 @@ function deliver(agent: Agent, journal: Journal, sink: Sink, metrics: Metrics): 
 
 function sinkOf({ name }: DeliveryWorker): string {
   return name.replace(/^sink /, '');
-}
-
-function statusOf(
-  journal: Journal,
-  workers: readonly DeliveryWorker[],
-  servers: readonly WsServer[],
-  ingester: Ingester | undefined,
-): Readonly<Record<string, unknown>> {
-  return {
-    verified: {
-      version: journal.versionLast < 0 ? null : journal.versionLast,
-      complete: journal.complete < 0 ? null : journal.complete,
-    },
-    intake: ingester?.stats() ?? null,
-    sinks: [
-      ...workers.map((one) => ({ name: sinkOf(one), ...one.stats() })),
-      ...servers.map((one) => ({ name: one.name, ...one.stats() })),
-    ],
-  };
 }

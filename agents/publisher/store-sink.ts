@@ -6,7 +6,7 @@ import { httpRequest, requireSuccess, type HttpTransport } from '../../src/base/
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';
-import { decodeUtf8, encodeUtf8 } from '../../src/crypto/encoding.ts';
+import { decodeUtf8, encodeUtf8, decodeJson } from '../../src/crypto/encoding.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { type Sink } from './sink.ts';
@@ -67,10 +67,6 @@ export function openStoreSink(options: StoreSinkOptions): Sink {
 
 /** A proxy's login page or another service can also return 200. */
 function isAcknowledgement(body: Uint8Array): boolean {
-  try {
-    const { stored, known } = fieldsOf(JSON.parse(decodeUtf8(body) ?? ''));
-    return Number.isInteger(stored) && Number.isInteger(known);
-  } catch {
-    return false;
-  }
+  const { stored, known } = fieldsOf(decodeJson(body));
+  return Number.isInteger(stored) && Number.isInteger(known);
 }

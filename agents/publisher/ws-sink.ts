@@ -5,10 +5,10 @@
 // Each send waits for the previous one, so slow readers see no gaps. A reader that falls behind the
 // journal's retention is disconnected with a reason and may reconnect.
 import { once } from 'node:events';
-import { createServer, type Server } from 'node:http';
+import { createServer } from 'node:http';
 import { type WebSocket } from 'ws';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { boundPort } from '../../src/base/address.ts';
 import { formatAddress } from '../../src/http/listen.ts';
@@ -42,7 +42,6 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
   const http = createServer((_request, response) => response.writeHead(426).end('this is a WebSocket\n'));
   const server = new WebSocketServer({ server: http, maxPayload: 1_024, perMessageDeflate: false });
   const readers = new Set<WebSocket>();
-  const stop = new AbortController();
   let sent = 0;
 
   async function serve(socket: WebSocket, query: URLSearchParams, signal: AbortSignal): Promise<void> {
@@ -104,12 +103,9 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
     readers.add(socket);
     request.socket.setKeepAlive(true, 30_000);
     const gone = new AbortController();
-    const end = (): void => gone.abort();
-    stop.signal.addEventListener('abort', end);
     socket.on('error', () => undefined);
     socket.on('close', () => {
       readers.delete(socket);
-      stop.signal.removeEventListener('abort', end);
       gone.abort();
     });
     // The request path may not parse as a URL.
@@ -118,7 +114,9 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
   });
   // It repeats the errors of the HTTP server, which would otherwise be thrown.
   server.on('error', () => undefined);
-  await listenHttp(http, host, port);
+  await once(http.listen({ host, port }), 'listening').catch((cause: unknown) => {
+    throw new QedError('address-taken', `--sink ${name}: cannot listen there: ${reasonOf(cause)}`, { cause });
+  });
 
   return {
     name,
@@ -133,7 +131,6 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
       if (code !== NORMAL) throw new QedError('server-failed', `it rejects readers: ${String(reason)}`);
     },
     async close() {
-      stop.abort();
       for (const socket of readers) {
         socket.close(GOING_AWAY, 'the publisher is shutting down');
         socket.terminate();
@@ -142,19 +139,4 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
       await new Promise<void>((resolve) => http.close(() => resolve()));
     },
   };
-}
-
-function listenHttp(http: Server, host: string | undefined, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    http.once('error', (cause) => {
-      reject(
-        new QedError(
-          'address-taken',
-          `--sink ws:${host ?? ''}:${port}: cannot listen there: ${cause.message}`,
-          { cause },
-        ),
-      );
-    });
-    http.listen({ host, port }, resolve);
-  });
 }

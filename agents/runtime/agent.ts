@@ -13,24 +13,17 @@ import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../src/gossip/metrics.ts';
 import { type Gossip } from '../../src/gossip/gossip.ts';
-import { startMembership, type Member, type Members } from '../../src/gossip/members.ts';
+import { startMembership, type Member } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
-import {
-  joinSnapshots,
-  subscribeHeads,
-  type Heads,
-  type Received,
-  type Snapshots,
-} from '../../src/gossip/snapshots.ts';
+import { joinSnapshots, subscribeHeads, type Heads, type Received } from '../../src/gossip/snapshots.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
-import { type Transport } from '../../src/client/transport/transport.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { requestSeconds, registerProcessMetrics } from '../../src/http/metrics.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { reportUnmet, trackReadiness, type Readiness } from './readiness.ts';
+import { reportUnmet, trackReadiness } from './readiness.ts';
 import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
 import { watchConditions, type Conditions } from './alerts/conditions.ts';
@@ -38,7 +31,7 @@ import { repeat } from '../../src/base/sleep.ts';
 import { openEvidence, type EvidenceFiles } from './alerts/evidence-files.ts';
 import { buildMetricsServer, type Health } from './metrics-server.ts';
 import { gauge, gauges, counters } from '../../src/base/metrics.ts';
-import { openAgentIdentity, type AgentIdentity } from './identity.ts';
+import { openAgentIdentity } from './identity.ts';
 import { openTrustResolver, watchVkey, type TrustedLog, type TrustResolver } from './log/resolve-trust.ts';
 import { createSnapshotSource, gossipAddressOf, type SnapshotSource } from './log/snapshot-source.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
@@ -67,42 +60,7 @@ export interface AgentOptions {
   readonly software: string;
 }
 
-export interface Agent {
-  readonly name: string;
-  readonly identity: AgentIdentity;
-  readonly trustResolver: TrustResolver;
-  readonly source: SnapshotSource;
-  readonly transport: Transport;
-  /**
-   * The agent's private store. Key prefixes: a, c, j, k, p, u and v for the runtime, x for the
-   * role, w for the witness.
-   */
-  readonly state: Store;
-  readonly registry: Registry;
-  readonly logger: FastifyBaseLogger;
-  readonly primitives: Primitives;
-  readonly metricsAddr: string;
-  readonly gossipAddr: string;
-  readonly alert: (input: AlertInput) => void;
-  readonly conditions: Conditions;
-  readonly readiness: Readiness;
-  /**
-   * Subscribes to the log's snapshots on gossip and relays them. Peers receive `heads`, and theirs
-   * go to `receiveHead`. A peer's head is signed, but the log may not have published it.
-   */
-  readonly listen: (
-    log: TrustedLog,
-    receive: (received: Received) => void,
-    receiveHead: (head: SignedSnapshot) => void,
-    heads: Heads,
-  ) => Snapshots;
-  /** Calls back when more URLs of the log have become known. */
-  readonly onUrls: (listener: () => void) => void;
-  readonly health: () => Health;
-  /** Adds the role's own fields to GET /status. */
-  readonly addStatus: (getStatus: () => Readonly<Record<string, unknown>>) => void;
-  readonly close: () => Promise<void>;
-}
+export type Agent = Awaited<ReturnType<typeof openAgent>>;
 
 const WATCH_MS = 1_000;
 /** Agents often start before the log. */
@@ -112,7 +70,7 @@ const primitives: Primitives = { hash: nativeHash, verify: nativeVerify };
 const DEGRADED_KINDS: readonly AlertKind[] = ['inconsistent', 'stale', 'outage'];
 
 /** Opens an agent. If one part cannot be opened, those opened before it are closed again. */
-export async function openAgent(options: AgentOptions): Promise<Agent> {
+export async function openAgent(options: AgentOptions) {
   const { defer, close } = new Cleanup();
   try {
     return { ...(await composeAgent(options, defer)), close };
@@ -122,7 +80,7 @@ export async function openAgent(options: AgentOptions): Promise<Agent> {
   }
 }
 
-async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Promise<Omit<Agent, 'close'>> {
+async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
   const { name, role, logger } = options;
   let onWriteFailed: ((error: unknown) => void) | undefined;
   const state = watchWrites(await openState(options), (error) => onWriteFailed?.(error));
@@ -185,8 +143,9 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Pro
   defer(gossip.close);
   registerGossipMetrics(registry, gossip);
   registerAgentMetrics(registry, alerts, evidence);
-  const urlListeners: (() => void)[] = [];
-  const members = joinMembers({ options, gossip, source, trustResolver, conditions, urlListeners });
+  let urlListener: (() => void) | undefined;
+  const onUrls = (): void => urlListener?.();
+  const members = joinMembers({ options, gossip, source, trustResolver, conditions, onUrls });
   defer(members.close);
   const statusParts: (() => object)[] = [];
   const readiness = trackReadiness(() => performance.now());
@@ -209,7 +168,22 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Pro
     return isChecking ? 'ready' : 'degraded';
   }
   const status = (): unknown => ({
-    ...statusOf({ options, identity, trustResolver, gossip, members, alerts, source }),
+    role,
+    name,
+    software: options.software,
+    vkey: identity.vkey,
+    log: trustResolver.log ? describeLog(trustResolver.log) : null,
+    qedUrls: source.urls,
+    gossip: {
+      id: gossip.id,
+      addresses: gossip.addresses(),
+      peers: gossip.peers().map(({ id, address }) => {
+        return { id, address, name: members.members().find((one) => one.id === id)?.name ?? null };
+      }),
+      messages: gossip.stats(),
+    },
+    alerts: alerts.stats(),
+
     health: health(),
     unmet: readiness.unmet(),
     tampering: evidence.tampering(),
@@ -236,20 +210,33 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Pro
     trustResolver,
     source,
     transport,
+    /**
+     * The agent's private store. Key prefixes: a, c, j, k, p, u and v for the runtime, x for the
+     * role, w for the witness.
+     */
     state,
     registry,
     logger,
     primitives,
     metricsAddr,
     gossipAddr,
-    alert(alert) {
+    alert: (alert: AlertInput) => {
       // A new case must not be suppressed as a duplicate of an acknowledged one.
       if (evidence.opensCase(alert)) alerts.clear(alert.kind, alert.subject);
       alerts.raise(alert);
     },
     conditions,
     readiness,
-    listen(log, receive, receiveHead, heads) {
+    /**
+     * Subscribes to the log's snapshots on gossip and relays them. Peers receive `heads`, and theirs
+     * go to `receiveHead`. A peer's head is signed, but the log may not have published it.
+     */
+    listen: (
+      log: TrustedLog,
+      receive: (received: Received) => void,
+      receiveHead: (head: SignedSnapshot) => void,
+      heads: Heads,
+    ) => {
       const snapshots = joinSnapshots(gossip, {
         trust: { log: log.verifier },
         primitives,
@@ -264,11 +251,12 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Pro
       defer(subscribeHeads(gossip, { trust: { log: log.verifier }, primitives, receive: receiveHead }));
       members.announce();
       defer(snapshots.close);
-      return snapshots;
     },
-    onUrls: (listener) => void urlListeners.push(listener),
+    /** Sets the role's callback for when more URLs of the log have become known. */
+    onUrls: (listener: () => void) => void (urlListener = listener),
     health,
-    addStatus: (getStatus) => void statusParts.push(getStatus),
+    /** Adds the role's own fields to GET /status. */
+    addStatus: (getStatus: () => object) => void statusParts.push(getStatus),
   };
 }
 
@@ -296,21 +284,14 @@ interface MembershipContext {
   readonly source: SnapshotSource;
   readonly trustResolver: TrustResolver;
   readonly conditions: Conditions;
-  readonly urlListeners: readonly (() => void)[];
+  readonly onUrls: () => void;
 }
 
 /**
  * Joins gossip through configured and advertised addresses, and discovers the log's vkey and
  * endpoints.
  */
-function joinMembers({
-  options,
-  gossip,
-  source,
-  trustResolver,
-  conditions,
-  urlListeners,
-}: MembershipContext): Members {
+function joinMembers({ options, gossip, source, trustResolver, conditions, onUrls }: MembershipContext) {
   const { logger, role, name } = options;
 
   function observeVkey(
@@ -341,7 +322,7 @@ function joinMembers({
     if (log && member.vkeys.includes(log.vkey)) source.addGossipUrls(member.qedUrls);
     if (source.urls.length === before) return;
     logger.info(`gossip member ${member.name} advertised log endpoints: ${source.urls.join(', ')}`);
-    for (const listener of urlListeners) listener();
+    onUrls();
   }
 
   return startMembership({
@@ -400,29 +381,4 @@ function registerAgentMetrics(registry: Registry, alerts: Alerts, evidence: Evid
   );
 }
 
-interface StatusParts extends Omit<MembershipContext, 'urlListeners' | 'conditions'> {
-  readonly identity: AgentIdentity;
-  readonly members: Members;
-  readonly alerts: Alerts;
-}
-
-function statusOf({ options, identity, trustResolver, gossip, members, alerts, source }: StatusParts) {
-  const { log } = trustResolver;
-  return {
-    role: options.role,
-    name: options.name,
-    software: options.software,
-    vkey: identity.vkey,
-    log: log === undefined ? null : { origin: log.verifier.name, vkey: log.vkey, how: log.how },
-    qedUrls: source.urls,
-    gossip: {
-      id: gossip.id,
-      addresses: gossip.addresses(),
-      peers: gossip.peers().map(({ id, address }) => {
-        return { id, address, name: members.members().find((one) => one.id === id)?.name ?? null };
-      }),
-      messages: gossip.stats(),
-    },
-    alerts: alerts.stats(),
-  };
-}
+const describeLog = ({ verifier, vkey, how }: TrustedLog) => ({ origin: verifier.name, vkey, how });

@@ -160,7 +160,7 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
     }),
     async (request, reply) => {
       const version = numberOf(validate(byVersion, request.query).v, Number.MAX_SAFE_INTEGER);
-      const line = await database.covering(version);
+      const [line] = await database.list(version, 1);
       if (line === undefined)
         throw new QedError('version-unknown', `no stored snapshot covers version ${version} yet`);
       metrics.retrieved.inc();
@@ -177,7 +177,7 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
       },
     ),
     async (_request, reply) => {
-      const line = await database.covering(database.stats().versionLast ?? 0);
+      const [line] = await database.list(database.stats().versionLast ?? 0, 1);
       if (line === undefined) throw new QedError('not-found', 'there is no snapshot yet');
       const { checkpoint } = parseLine(line);
       return reply

@@ -1,6 +1,6 @@
 // Fetches the snapshots that a store rejected as conflicting. A pair signed by the log proves a
 // fork.
-import { fieldOf } from '../../src/base/json.ts';
+import { fieldOf, fieldsOf } from '../../src/base/json.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives } from '../../src/protocol/proofs/verify.ts';
@@ -27,9 +27,9 @@ export async function conflictsOf(
 }
 
 function readConflict(json: unknown, log: Verifier, primitives: Primitives): readonly Contradiction[] {
-  if (typeof json !== 'object' || json === null || !('stored' in json) || !('refused' in json)) return [];
+  const { stored, refused } = fieldsOf(json);
   try {
-    const [known, other] = [parseSignedSnapshot(json.stored), parseSignedSnapshot(json.refused)];
+    const [known, other] = [parseSignedSnapshot(stored), parseSignedSnapshot(refused)];
     for (const one of [known, other]) checkSignedSnapshot(one, { log }, primitives);
     return contradict(known, other) ? [{ known, other }] : [];
   } catch (error) {

@@ -41,17 +41,7 @@ export interface StoreWatchOptions extends WatchContext {
   readonly timing?: Partial<StoreTiming>;
 }
 
-export interface StoreWatch {
-  /** Records a snapshot received over gossip. */
-  readonly expect: (signed: SignedSnapshot) => void;
-  readonly stats: () => {
-    readonly url: string;
-    readonly read: number;
-    readonly versionLast: number;
-    readonly missing: number;
-  };
-  readonly close: () => Promise<void>;
-}
+export type StoreWatch = ReturnType<typeof watchStore>;
 
 const PAGE = 256;
 const PAGES_AT_ONCE = 8;
@@ -74,7 +64,7 @@ const rangeFrom = (from: number): Range => ({ from, count: 0, digest: new Uint8A
 
 type State = Pick<SignedSnapshot, 'snapshot'>;
 
-export function watchStore(options: StoreWatchOptions): StoreWatch {
+export function watchStore(options: StoreWatchOptions) {
   const { url, store, journal, log, primitives, conditions, now } = options;
   const timing = { ...storeTiming, ...options.timing };
   const subject = `store ${url}`;
@@ -131,6 +121,7 @@ export function watchStore(options: StoreWatchOptions): StoreWatch {
     if (verify(signed)) options.onSigned(signed);
   }
 
+  /** Records a snapshot received over gossip. */
   function expect({ snapshot }: State): void {
     const { version } = snapshot;
     if (gossiped.has(version) || skipped.has(version)) return;

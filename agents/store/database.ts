@@ -27,7 +27,7 @@ import { rowKey, rowsOf } from '../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../src/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
 import { provesTampering } from '../runtime/snapshots/fork-alert.ts';
-import { openSnapshotIndex, textOf, type SnapshotIndex } from '../runtime/snapshots/snapshot-index.ts';
+import { openSnapshotIndex, textOf } from '../runtime/snapshots/snapshot-index.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 
 export interface SnapshotDatabaseOptions {
@@ -48,44 +48,13 @@ export interface Added {
   readonly conflicts: readonly number[];
 }
 
-export interface Gap {
-  /** The version of the missing snapshot. */
-  readonly missing: number;
-  /** The version of the first snapshot after the gap. */
-  readonly before: number;
-}
-
 export interface Conflict {
   readonly version: number;
   readonly stored: string;
   readonly refused: string;
 }
 
-export interface DatabaseStats {
-  readonly snapshots: number;
-  readonly alerts: number;
-  readonly gaps: number;
-  readonly conflicts: number;
-  readonly versionLast: number | undefined;
-}
-
-export interface SnapshotDatabase extends Pick<SnapshotIndex, 'from'> {
-  /**
-   * Adds snapshots after checking all of them. `previous` is the version of the snapshot before the
-   * first of these, or null if there is none.
-   */
-  readonly add: (snapshots: readonly SignedSnapshot[], previous: number | null) => Promise<Added>;
-  /** The first stored snapshot that covers the version, as one line of JSON. */
-  readonly covering: (version: number) => Promise<string | undefined>;
-  readonly list: (from: number, limit: number) => Promise<readonly string[]>;
-  readonly gaps: () => readonly Gap[];
-  readonly conflicts: () => Promise<readonly Conflict[]>;
-  readonly addAlert: (json: string) => Promise<void>;
-  /** Newest last. */
-  readonly alerts: () => Promise<readonly string[]>;
-  readonly stats: () => DatabaseStats;
-  readonly close: () => Promise<void>;
-}
+export type SnapshotDatabase = Awaited<ReturnType<typeof openSnapshotDatabase>>;
 
 const SNAPSHOT = 0x73; // s
 const CONFLICT = 0x63; // c
@@ -103,7 +72,7 @@ const PROOFS_MAX = 32;
 const GAPS_MAX = 10_000;
 const primitives: Primitives = { hash: nativeHash, verify: nativeVerify };
 
-export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Promise<SnapshotDatabase> {
+export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
   const { store, trust, snapshotsMax = Infinity, alertsMax = 100_000 } = options;
   try {
     await claim(options);
@@ -179,7 +148,11 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
   }
 
   return {
-    async add(list, previous) {
+    /**
+     * Adds snapshots after checking all of them. `previous` is the version of the snapshot before the
+     * first of these, or null if there is none.
+     */
+    add: async (list: readonly SignedSnapshot[], previous: number | null) => {
       if (trust) {
         for (const one of list) {
           requireOrigin('the store', trust.log.name, originOf(one));
@@ -188,21 +161,18 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
       }
       return mutex.run(() => addAll(list, previous));
     },
-    from: index.from,
-    async covering(version) {
-      for await (const { line } of index.from(version, 1)) return line;
-      return undefined;
-    },
-    async list(from, limit) {
+    /** Lines of JSON, from the first snapshot that covers version `from`. */
+    list: async (from: number, limit: number) => {
       const lines: string[] = [];
       for await (const { line } of index.from(from, limit)) lines.push(line);
       return lines;
     },
+    /** The version of each missing snapshot, and of the first one after it. */
     gaps: () =>
       [...missing]
         .sort(([a], [b]) => a - b)
         .flatMap(([version, list]) => list.map((before) => ({ missing: version, before }))),
-    async conflicts() {
+    conflicts: async () => {
       const found: Conflict[] = [];
       for await (const [key, value] of store.range(CONFLICT_ROWS)) {
         const [stored = '', refused = ''] = textOf(value).split('\n');
@@ -210,7 +180,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
       }
       return found;
     },
-    addAlert: (json) =>
+    addAlert: (json: string) =>
       mutex.run(async () => {
         const value = encodeUtf8(json);
         const evidence = proofs.size < PROOFS_MAX ? evidenceOf(json, trust) : undefined;
@@ -218,7 +188,8 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions): Pr
         await alerts.append([value], isKept ? [{ type: 'put', key: rowKey(PROOF, alerts.next), value }] : []);
         if (isKept) proofs.add(evidence);
       }),
-    async alerts() {
+    /** Newest last. */
+    alerts: async () => {
       const found = new Map<number, string>();
       let chars = 0;
       for (const prefix of [PROOF, ALERT]) {

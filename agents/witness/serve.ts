@@ -2,11 +2,10 @@
 // key is needed, because only checkpoints signed by the log are accepted.
 //
 // The agent's key signs both cosignatures and alerts. Distinct prefixes provide domain separation.
-import { Registry } from 'prom-client';
+import { type Registry } from 'prom-client';
 import { createCosigner } from '../../src/crypto/signer.ts';
 import { createApp, type App } from '../../src/http/create-server.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
-import { requestSeconds } from '../../src/http/metrics.ts';
 import { repeat } from '../../src/base/sleep.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';
 import { createCosignedCheck } from './cosigned-check.ts';
@@ -82,8 +81,6 @@ export async function buildWitness(
 ): Promise<App> {
   const app = await createApp({
     access: () => ({ keys: [] }),
-    // Request metrics belong to the agent's listener. The witness only counts responses.
-    metrics: { requestSeconds: requestSeconds([new Registry()]) },
     logger: agent.logger,
     // The witness may be behind a proxy on this machine, so any host name is accepted. A web page
     // cannot abuse this, because only checkpoints that the log has signed are accepted.

@@ -66,15 +66,7 @@ export type WitnessResponse =
   | { readonly status: 409; readonly size: number }
   | { readonly status: 400 | 403 | 404 | 409 | 422 | 503; readonly why: string };
 
-export interface Witness {
-  readonly addCheckpoint: (body: Uint8Array) => Promise<WitnessResponse>;
-  /** The last cosigned size, persisted across restarts. 0 if there is none. */
-  readonly size: () => number;
-  /** The last cosigned checkpoint. */
-  readonly latest: () => SignedCheckpoint | undefined;
-  /** Must be called regularly: a checkpoint behind the head is dated by these calls. */
-  readonly recordHead: () => void;
-}
+export type Witness = ReturnType<typeof openWitness>;
 
 interface AddCheckpoint {
   readonly oldSize: number;
@@ -88,7 +80,7 @@ const HEADS_MAX = 4096;
 /** For a checkpoint behind all recorded heads. The protocol does not allow a time of 0. */
 const UNDATED_SECONDS = 1;
 
-export function openWitness(options: WitnessOptions): Witness {
+export function openWitness(options: WitnessOptions) {
   const { store, primitives, approve = () => Promise.resolve('yes' as const) } = options;
   /** Serialises requests so that each sees the previous write. */
   const mutex = new Mutex();
@@ -96,6 +88,7 @@ export function openWitness(options: WitnessOptions): Witness {
   /** The agent's recent heads, each with the last time in seconds at which it was current. */
   const heads: { readonly size: number; readonly time: number }[] = [];
 
+  /** Must be called regularly: a checkpoint behind the head is dated by these calls. */
   function recordHead(): void {
     const size = options.knownSize?.() ?? (options.head()?.snapshot.version ?? -1) + 1;
     if (size === 0) return;
@@ -143,7 +136,7 @@ export function openWitness(options: WitnessOptions): Witness {
   }
 
   return {
-    async addCheckpoint(body) {
+    addCheckpoint: async (body: Uint8Array) => {
       let request: AddCheckpoint;
       let signed: SignedCheckpoint;
       const log = options.log();
@@ -158,7 +151,9 @@ export function openWitness(options: WitnessOptions): Witness {
       options.onSigned?.(signed);
       return mutex.run(() => verifyAndCosign(log, request, signed));
     },
+    /** The last cosigned size, persisted across restarts. 0 if there is none. */
     size: () => lastCosigned()?.size ?? 0,
+    /** The last cosigned checkpoint. */
     latest: lastCosigned,
     recordHead,
   };

@@ -33,9 +33,7 @@ export const relayLimits: RelayLimits = {
   waitingBytes: 8 * 1024 * 1024,
 };
 
-export interface Relay {
-  readonly close: () => Promise<void>;
-}
+export type Relay = ReturnType<typeof openRelay>;
 
 const querySchema = z.strictObject({
   room: z.string().regex(/^[a-z0-9]{1,16}$/),
@@ -60,7 +58,7 @@ const NUMBERS = 256;
 /** A tab that disappears without closing its connection is noticed after twice this time. */
 const PING_MS = 5_000;
 
-export function openRelay(server: Server, limits = relayLimits, now = () => performance.now()): Relay {
+export function openRelay(server: Server, limits = relayLimits, now = () => performance.now()) {
   const rooms = new Map<string, Room>();
   const sockets = new WebSocketServer({
     noServer: true,
@@ -133,7 +131,7 @@ export function openRelay(server: Server, limits = relayLimits, now = () => perf
   }
 
   return {
-    async close() {
+    close: async () => {
       clearInterval(pinging);
       server.off('upgrade', upgrade);
       for (const socket of sockets.clients) socket.terminate();

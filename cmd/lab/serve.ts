@@ -1,8 +1,6 @@
 // The server of the lab: its pages, and the relay between them.
 import { type FastifyBaseLogger } from 'fastify';
-import { Registry } from 'prom-client';
 import { createApp, type App } from '../../src/http/create-server.ts';
-import { requestSeconds } from '../../src/http/metrics.ts';
 import {
   consoleRoutes,
   POLICY,
@@ -41,7 +39,6 @@ export function readLab(): ConsolePages | undefined {
 export async function buildLab({ pages, logger }: LabOptions): Promise<App> {
   const app = await createApp({
     access: () => ({ keys: [] }),
-    metrics: { requestSeconds: requestSeconds([new Registry()]) },
     logger,
   });
   consoleRoutes(app, pages, LAB_POLICY);

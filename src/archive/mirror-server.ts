@@ -1,10 +1,8 @@
 // Serves an archive over HTTP on the same paths as a node.
 import { type FastifyBaseLogger } from 'fastify';
-import { Registry } from 'prom-client';
 import { QedError } from '../base/errors.ts';
 import { type ApiKey, type Permission } from '../http/auth.ts';
 import { createApp, OCTETS, type App } from '../http/create-server.ts';
-import { requestSeconds } from '../http/metrics.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { PRIVATE } from './chunks.ts';
 import { CHECKPOINT } from './signed-notes.ts';
@@ -22,7 +20,6 @@ const CACHE_IMMUTABLE = 'public, max-age=31536000, immutable';
 export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptions): Promise<App> {
   const app = await createApp({
     access: () => ({ keys: eventKeys }),
-    metrics: { requestSeconds: requestSeconds([new Registry()]) },
     logger,
     allowedHosts: ['*'],
     corsOrigins: ['*'],

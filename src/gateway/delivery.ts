@@ -12,7 +12,7 @@ import { isRejection } from '../client/transport/classify-response.ts';
 import { decodeHex, encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { QedError } from '../base/errors.ts';
-import { hasCode, NOT_INCLUDED, type Inclusion, type LogReader, type RangePosition } from './log-reader.ts';
+import { hasCode, NOT_INCLUDED, type Inclusion, type RangePosition } from './log-reader.ts';
 import {
   endOfPrefix,
   leaveReasons,
@@ -21,11 +21,18 @@ import {
   type LeaveReason,
   type RangeStatus,
 } from './reconcile.ts';
-import { type AcceptedEvent, type Spool, type SpoolEvent, type SpoolState } from './spool.ts';
+import { type AcceptedEvent, type Spool, type SpoolEvent, type SpoolState, type Location } from './spool.ts';
 import { BATCH_EVENTS_MAX, REQUEST_LABELS_MAX } from '../protocol/limits.ts';
 
 /** The log operations that a gateway uses. */
-export interface LogClient extends LogReader {
+export interface LogClient {
+  /** Whether the log still has an event that was proven earlier. */
+  readonly has: (location: Location) => Promise<boolean>;
+  /**
+   * Proves a prefix of the events, which is empty if the log has no such offset. Throws
+   * `receipt-mismatch` if it has other events there.
+   */
+  readonly recover: (events: readonly AcceptedEvent[], at: RangePosition) => Promise<Inclusion>;
   readonly position: (range: number) => Promise<RangeStatus>;
   /** The range of this owner, or else an unclaimed one. */
   readonly rangeFor: (owner: Uint8Array) => Promise<number>;
@@ -62,10 +69,7 @@ export interface DeliveryOptions {
   readonly storeRejected: (event: SpoolEvent, offset: number, reason: string) => Promise<void>;
 }
 
-export interface Delivery {
-  /** Runs one step. Returns false if idle. After an error, retry with backoff. */
-  readonly step: () => Promise<boolean>;
-}
+export type Delivery = ReturnType<typeof createDelivery>;
 
 /** Alerts with the same code are all counted, but reported only this often. */
 const ALERT_MS = 60_000;
@@ -74,7 +78,7 @@ const BYTES_MAX = 3.9 * 1024 * 1024;
 /** How often the archived size is polled while there are events in the spool. */
 export const POLL_MS = 1_000;
 
-export function createDelivery(options: DeliveryOptions): Delivery {
+export function createDelivery(options: DeliveryOptions) {
   const { spool, log, hash, now, onEvent } = options;
   /** True while the log is expected to be at the first pending event. */
   let isLocated = false;
@@ -88,15 +92,15 @@ export function createDelivery(options: DeliveryOptions): Delivery {
 
   function positionIn(range: number): RangePosition {
     const { offset } = spool.proven;
-    const nonce = spool.state.starts?.findLast((start) => start.offset <= offset)?.nonce;
-    const saltSecret = nonce === undefined ? secret() : saltSecretOf(hash, secret(), nonce);
-    return { range, secret: secret(), saltSecret, offset };
+    const { nonce } = spool.state.starts.findLast((start) => start.offset <= offset)!;
+    return { range, secret: secret(), saltSecret: saltSecretOf(hash, secret(), nonce), offset };
   }
 
   function isDisputed(): boolean {
     return spool.proven.offset < (spool.state.disputedEnd ?? 0);
   }
 
+  /** Runs one step. Returns false if idle. After an error, retry with backoff. */
   async function step(): Promise<boolean> {
     const needsLocate = !isLocated || isPollDue();
     if (!needsLocate && spool.proven.offset === spool.next.offset) return false;
@@ -259,7 +263,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     const events: AcceptedEvent[] = [];
     let [labels, bytes] = [0, 0];
     const { offset } = spool.proven;
-    const end = spool.state.starts?.find((start) => start.offset > offset)?.offset ?? Infinity;
+    const end = spool.state.starts.find((start) => start.offset > offset)?.offset ?? Infinity;
     for await (const event of spool.read(offset, Math.min(limit, end - offset))) {
       labels += event.labels.length;
       bytes += bytesInJson(event);

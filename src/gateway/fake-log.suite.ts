@@ -5,7 +5,7 @@ import { encodeHex, encodeU64, equalBytes } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { QedError } from '../base/errors.ts';
 import { type LogClient } from './delivery.ts';
-import { NOT_INCLUDED, type Inclusion, type LogReader, type RangePosition } from './log-reader.ts';
+import { NOT_INCLUDED, type Inclusion, type RangePosition } from './log-reader.ts';
 
 interface Entry extends RangePosition {
   readonly batchId: Uint8Array;
@@ -83,7 +83,7 @@ export class FakeLog {
   port({ losesRequest, losesResponse }: Faults): LogClient {
     // Like a request, each call yields before it reaches the log.
     const reach = (): Promise<FakeLog> => Promise.resolve(this);
-    const reader: LogReader = {
+    const reader: Pick<LogClient, 'has' | 'recover'> = {
       async has({ version, batchId }) {
         const entry = (await reach()).entries[version];
         return entry !== undefined && equalBytes(entry.batchId, batchId);

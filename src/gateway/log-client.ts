@@ -13,7 +13,7 @@ import { decodeHex, decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding
 import { nativeHash } from '../crypto/hash-node.ts';
 import { QedError } from '../base/errors.ts';
 import { type LogClient } from './delivery.ts';
-import { acceptReceipt, hasCode, nodeReader } from './log-reader.ts';
+import { acceptReceipt, hasCode, hasEvent, recoverReceipt } from './log-reader.ts';
 import { type SpoolEvent } from './spool.ts';
 
 export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'discover' | 'attemptMs'> {
@@ -149,8 +149,8 @@ export function createLogClient(options: LogClientOptions): LogClient {
         acceptReceipt(session, parseAppendResponse(json), events, at, await session.head!.version()),
       );
     },
-    has: (location) => read((session) => nodeReader(session).has(location)),
-    recover: (...query) => read((session) => nodeReader(session).recover(...query)),
+    has: (location) => read((session) => hasEvent(session, location)),
+    recover: (...query) => read((session) => recoverReceipt(session, ...query)),
   };
 }
 

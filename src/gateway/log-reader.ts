@@ -28,16 +28,6 @@ export interface Inclusion {
   readonly alerts: readonly QedError[];
 }
 
-export interface LogReader {
-  /** Whether the log still has an event that was proven earlier. */
-  readonly has: (location: Location) => Promise<boolean>;
-  /**
-   * Proves a prefix of the events, which is empty if the log has no such offset. Throws
-   * `receipt-mismatch` if it has other events there.
-   */
-  readonly recover: (events: readonly AcceptedEvent[], at: RangePosition) => Promise<Inclusion>;
-}
-
 export const NOT_INCLUDED: Inclusion = { locations: [], alerts: [] };
 
 export function hasCode(error: unknown, ...codes: readonly QedError['code'][]): error is QedError {
@@ -97,30 +87,28 @@ async function resolveTenants(session: Session, events: readonly AcceptedEvent[]
 }
 
 /** Needs only the `append` scope. */
-export function nodeReader(session: Session): LogReader {
-  return {
-    async has({ version, batchId }) {
-      try {
-        if ((await latest(session)).signedSnapshot.snapshot.version < version) return false;
-      } catch (error) {
-        // An empty log has no proofs. Trusting this response never releases an event.
-        if (hasCode(error, 'log-empty')) return false;
-        throw error;
-      }
-      return equalBytes(batchIdOf((await snapshot(session, version)).snapshot), batchId);
-    },
-    recover: (events, at) =>
-      notRolledBack(session, async (attempt, since) => {
-        const body = { secret: encodeHex(at.secret), offset: at.offset, limit: events.length };
-        const json = await attempt.caller
-          .callJson(postJson(`/gateways/${at.range}/receipt`, body), deadline(session))
-          .catch((error: unknown) => {
-            if (!hasCode(error, 'offset-mismatch', 'range-taken')) throw error;
-          });
-        if (json === undefined) return NOT_INCLUDED;
-        const response = parseAppendResponse(json);
-        const count = Math.max(response.versions[1] - response.versions[0] + 1, 1);
-        return acceptReceipt(attempt, response, events.slice(0, count), at, since);
-      }),
-  };
+export async function hasEvent(session: Session, { version, batchId }: Location): Promise<boolean> {
+  try {
+    if ((await latest(session)).signedSnapshot.snapshot.version < version) return false;
+  } catch (error) {
+    // An empty log has no proofs. Trusting this response never releases an event.
+    if (hasCode(error, 'log-empty')) return false;
+    throw error;
+  }
+  return equalBytes(batchIdOf((await snapshot(session, version)).snapshot), batchId);
+}
+
+export function recoverReceipt(session: Session, events: readonly AcceptedEvent[], at: RangePosition) {
+  return notRolledBack(session, async (attempt, since) => {
+    const body = { secret: encodeHex(at.secret), offset: at.offset, limit: events.length };
+    const json = await attempt.caller
+      .callJson(postJson(`/gateways/${at.range}/receipt`, body), deadline(session))
+      .catch((error: unknown) => {
+        if (!hasCode(error, 'offset-mismatch', 'range-taken')) throw error;
+      });
+    if (json === undefined) return NOT_INCLUDED;
+    const response = parseAppendResponse(json);
+    const count = Math.max(response.versions[1] - response.versions[0] + 1, 1);
+    return acceptReceipt(attempt, response, events.slice(0, count), at, since);
+  });
 }

@@ -83,7 +83,7 @@ const stateSchema = z.strictObject({
    * The first offset of each start, and a random value for the salts of the events from there on.
    * A receipt thus cannot prove an identical event that a copy of the spool has accepted.
    */
-  starts: z.array(z.strictObject({ offset: z.int(), nonce: z.string() })).optional(),
+  starts: z.array(z.strictObject({ offset: z.int(), nonce: z.string() })),
   /** The configured range; undefined for automatic assignment. */
   wanted: z.int().optional(),
   /** Undefined until one is chosen. */
@@ -114,34 +114,7 @@ const stateSchema = z.strictObject({
 
 export type SpoolState = z.output<typeof stateSchema>;
 
-export interface Spool {
-  readonly state: SpoolState;
-  /** Durable when it resolves. */
-  readonly save: (changes: Partial<SpoolState>) => Promise<void>;
-  readonly append: (request: SpoolRequest) => Promise<Receipt>;
-  /** All events before this position are proven to be in the log. */
-  readonly proven: Cursor;
-  /** The position of the next event. */
-  readonly next: Cursor;
-  /** The size of all pending and retained events. */
-  readonly bytes: number;
-  readonly bytesMax: number;
-  /** Why events cannot be accepted now; undefined if they can. */
-  readonly readinessError: () => QedError | undefined;
-  /** For offsets from `released` to `next`. */
-  readonly cursorAt: (offset: number) => Cursor;
-  /** For retained events and the last released one. */
-  readonly locationOf: (offset: number) => Location;
-  /** Reads events in order, starting at offset `from`. */
-  readonly read: (from: number, limit: number) => AsyncIterable<AcceptedEvent>;
-  /** Marks the first pending events as proven, and atomically applies `changes`. */
-  readonly confirm: (locations: readonly Location[], changes: Partial<SpoolState>) => Promise<void>;
-  /** Removes released events from all files. Slow; other calls may run concurrently. */
-  readonly purge: () => Promise<void>;
-  /** Replaces an event that the log rejects. */
-  readonly replace: (offset: number, event: SpoolEvent) => Promise<void>;
-  readonly close: () => Promise<void>;
-}
+export type Spool = Awaited<ReturnType<typeof openSpool>>;
 
 export interface SpoolOptions {
   readonly store: Store;
@@ -173,7 +146,7 @@ const EVENT_HEAD_BYTES = 160;
 const HEADROOM_BYTES = 1024 * 1024;
 const WRITE_STALL_MS = 10_000;
 
-export async function openSpool(options: SpoolOptions): Promise<Spool> {
+export async function openSpool(options: SpoolOptions) {
   const { store, hash, now, bytesMax } = options;
   let state = readState(store) ?? newState(options.random(16));
   const requests = new IdempotencyTable(hash, store, options.random(8));
@@ -296,6 +269,7 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
     throw new QedError('store-corrupt', `cannot read the spool: the event at offset ${offset} is missing`);
   }
 
+  /** For offsets from `released` to `next`. */
   function cursorAt(offset: number): Cursor {
     if (offset === state.released.offset) return state.released;
     const row = rowAt(EVENT, offset - 1);
@@ -311,7 +285,7 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
     });
   }
 
-  const starts = (state.starts ?? []).filter(
+  const starts = state.starts.filter(
     ({ offset }, i, all) => Math.max(offset, state.released.offset) < (all[i + 1] ?? next).offset,
   );
   // The secret and the nonce must not change once they were used.
@@ -321,26 +295,32 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
     get state() {
       return state;
     },
-    save: (changes) => save(changes),
+    /** Durable when it resolves. */
+    save: (changes: Partial<SpoolState>) => save(changes),
     append,
+    /** All events before this position are proven to be in the log. */
     get proven() {
       return state.proven;
     },
+    /** The position of the next event. */
     get next() {
       return next;
     },
+    /** The size of all pending and retained events. */
     get bytes() {
       return next.bytes - state.released.bytes;
     },
     bytesMax,
-    readinessError() {
+    /** Why events cannot be accepted now; undefined if they can. */
+    readinessError: () => {
       const [oldest] = pendingWrites;
       if (oldest && now() - oldest.since > WRITE_STALL_MS)
         return new QedError('busy', 'cannot accept events: a write to the spool has stalled');
       return capacityError(Math.min(HEADROOM_BYTES, bytesMax / 4));
     },
     cursorAt,
-    locationOf(offset) {
+    /** For retained events and the last released one. */
+    locationOf: (offset: number) => {
       const row = rowAt(LOCATION, offset);
       return {
         version: readU64(row)!,
@@ -348,11 +328,13 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
         batchId: row.subarray(2 * U64_BYTES),
       };
     },
-    async *read(from, limit) {
+    /** Reads events in order, starting at offset `from`. */
+    async *read(from: number, limit: number) {
       for await (const { value } of rowsOf(store, EVENT, { from, to: next.offset, limit }))
         yield decodeRow(value);
     },
-    async confirm(locations, changes) {
+    /** Marks the first pending events as proven, and atomically applies `changes`. */
+    confirm: async (locations: readonly Location[], changes: Partial<SpoolState>) => {
       const { offset } = state.proven;
       const writes = locations.map(({ version, range, batchId }, i): Write => ({
         type: 'put',
@@ -361,7 +343,8 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
       }));
       await save({ ...changes, proven: cursorAt(offset + locations.length) }, writes);
     },
-    async purge() {
+    /** Removes released events from all files. Slow; other calls may run concurrently. */
+    purge: async () => {
       const { offset } = state.released;
       if (offset === 0) return;
       await store.erase([
@@ -369,7 +352,8 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
         [rowKey(LOCATION, 0), rowKey(LOCATION, offset - 1)],
       ]);
     },
-    async replace(offset, event) {
+    /** Replaces an event that the log rejects. */
+    replace: async (offset: number, event: SpoolEvent) => {
       const key = rowKey(EVENT, offset);
       const row = rowAt(EVENT, offset);
       const old = decodeRow(row);
@@ -385,6 +369,7 @@ function newState(secret: Uint8Array): SpoolState {
   return {
     format: 2,
     alerts: 0,
+    starts: [],
     secret: encodeHex(secret),
     proven: start,
     released: start,

@@ -76,7 +76,7 @@ export interface Tls {
 export interface AppOptions {
   /** Called for each request, so that keys can be reloaded at runtime. */
   readonly access: () => Access;
-  readonly metrics: Pick<Metrics, 'requestSeconds'>;
+  readonly metrics?: Pick<Metrics, 'requestSeconds'>;
   readonly logger: FastifyBaseLogger;
   readonly tls?: Tls | undefined;
   readonly limits?: Partial<HttpLimits>;
@@ -301,7 +301,7 @@ export async function createApp(options: AppOptions) {
   app.addHook('onResponse', (request, reply, done) => {
     const route = request.routeOptions.url ?? 'none';
     const seconds = reply.elapsedTime / 1000;
-    metrics.requestSeconds.observe({ route, method: request.method, status: reply.statusCode }, seconds);
+    metrics?.requestSeconds.observe({ route, method: request.method, status: reply.statusCode }, seconds);
     done();
   });
   if (limits.rateMax > 0) {

@@ -69,21 +69,7 @@ export interface AlertsOptions {
   readonly quietMs?: number;
 }
 
-export interface Alerts {
-  readonly raise: (input: AlertInput) => void;
-  /** Resolves an alert. A recurrence is sent as a new alert. */
-  readonly clear: (kind: AlertKind, subject: string) => void;
-  readonly stats: () => AlertStats;
-  readonly close: () => Promise<void>;
-}
-
-export interface AlertStats {
-  readonly raised: Readonly<Record<AlertKind, number>>;
-  /** Unresolved alerts. */
-  readonly open: Readonly<Record<AlertKind, number>>;
-  /** Alerts awaiting delivery to the slowest receiver. */
-  readonly waiting: number;
-}
+export type Alerts = Awaited<ReturnType<typeof openAlerts>>;
 
 const QUIET_MS = 10 * 60_000;
 const ALERTS_MAX = 10_000;
@@ -96,7 +82,7 @@ function zeroCounts(): Record<AlertKind, number> {
   return { tampering: 0, inconsistent: 0, stale: 0, outage: 0, lag: 0 };
 }
 
-export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
+export async function openAlerts(options: AlertsOptions) {
   const { store, identity, now, quietMs = QUIET_MS } = options;
   const queue = await openQueue({ store, prefix: PREFIX, itemsMax: options.alertsMax ?? ALERTS_MAX });
   const open = new Map<string, { readonly kind: AlertKind; readonly at: number; repeats: number }>();
@@ -184,13 +170,16 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
 
   return {
     raise,
-    clear: (kind, subject) => void open.delete(`${kind} ${subject}`),
+    /** Resolves an alert. A recurrence is sent as a new alert. */
+    clear: (kind: AlertKind, subject: string) => void open.delete(`${kind} ${subject}`),
     stats: () => ({
       raised: { ...raised },
+      /** Unresolved alerts. */
       open: countOpen(),
+      /** Alerts awaiting delivery to the slowest receiver. */
       waiting: Math.max(0, ...workers.map((one) => one.stats().waiting)),
     }),
-    async close() {
+    close: async () => {
       await mutex.idle();
       await Promise.all(workers.map((one) => one.close()));
     },

@@ -13,15 +13,7 @@ export interface ConditionsOptions {
 
 export type Failure = Omit<AlertInput, 'kind' | 'subject'>;
 
-export interface Conditions {
-  /**
-   * Sets a condition, or clears it if no failure is passed. It fires after `afterMs`, and the
-   * message includes its duration.
-   */
-  readonly set: (kind: AlertKind, subject: string, failure?: Failure, afterMs?: number) => void;
-  /** The messages of all firing conditions. */
-  readonly open: () => readonly string[];
-}
+export type Conditions = ReturnType<typeof watchConditions>;
 
 /** Anyone can flood gossip, so the alert for dropped snapshots ends by itself. */
 const DROPPED_MS = 60_000;
@@ -45,10 +37,14 @@ export function trackDrops(conditions: Pick<Conditions, 'set'>, now: () => numbe
   return { add, watch, total: () => total };
 }
 
-export function watchConditions({ raise, clear, now }: ConditionsOptions): Conditions {
+export function watchConditions({ raise, clear, now }: ConditionsOptions) {
   const active = new Map<string, { readonly since: number; lastMessage: string | undefined }>();
   return {
-    set(kind, subject, failure, afterMs = 0) {
+    /**
+     * Sets a condition, or clears it if no failure is passed. It fires after `afterMs`, and the
+     * message includes its duration.
+     */
+    set: (kind: AlertKind, subject: string, failure?: Failure, afterMs = 0) => {
       const key = `${kind} ${subject}`;
       const condition = active.get(key) ?? { since: now(), lastMessage: undefined };
       if (failure === undefined) {
@@ -64,6 +60,7 @@ export function watchConditions({ raise, clear, now }: ConditionsOptions): Condi
       condition.lastMessage = message;
       raise({ kind, subject, ...failure, message });
     },
+    /** The messages of all firing conditions. */
     open: () => [...active.values()].flatMap(({ lastMessage }) => lastMessage ?? []),
   };
 }

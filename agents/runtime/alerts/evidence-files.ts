@@ -10,32 +10,25 @@ import { encodeHex, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { nativeHash } from '../../../src/crypto/hash-node.ts';
 import { type AlertInput, type AlertKind } from './alerts.ts';
 
-export interface EvidenceFiles {
-  /**
-   * Returns the path of the file, or undefined if there is no directory. Throws if the disk fails.
-   */
-  readonly save: (alert: AlertInput) => string | undefined;
-  /** Retries the tampering cases that could not be written. Never throws. */
-  readonly flush: () => void;
-  /** True for unacknowledged evidence of tampering while no case is open. */
-  readonly opensCase: (alert: AlertInput) => boolean;
-  /** Names of the unacknowledged tampering cases. */
-  readonly tampering: () => readonly string[];
-}
+export type EvidenceFiles = ReturnType<typeof openEvidence>;
 
 const TAMPERING: AlertKind = 'tampering';
 
 /** Without a directory, a case is open as long as the agent runs. */
-export function openEvidence(statePath: string | undefined, writeFile = writeFileAtomicSync): EvidenceFiles {
+export function openEvidence(statePath: string | undefined, writeFile = writeFileAtomicSync) {
   const directory = statePath === undefined ? undefined : join(statePath, 'evidence');
   const unwritten = new Map<string, AlertInput>();
 
+  /** Names of the unacknowledged tampering cases. */
   function tampering(): readonly string[] {
     const written = directory !== undefined && existsSync(directory) ? readdirSync(directory) : [];
     const isOpen = (name: string): boolean => name.startsWith(`${TAMPERING}-`) && name.endsWith('.json');
     return [...new Set([...written.filter(isOpen), ...unwritten.keys()])];
   }
 
+  /**
+   * Returns the path of the file, or undefined if there is no directory. Throws if the disk fails.
+   */
   function save(alert: AlertInput): string | undefined {
     const { kind, evidence } = alert;
     if (kind !== TAMPERING && evidence === undefined) return undefined;
@@ -61,7 +54,8 @@ export function openEvidence(statePath: string | undefined, writeFile = writeFil
 
   return {
     save,
-    flush() {
+    /** Retries the tampering cases that could not be written. Never throws. */
+    flush: () => {
       if (directory === undefined) return;
       for (const alert of unwritten.values()) {
         try {
@@ -71,7 +65,8 @@ export function openEvidence(statePath: string | undefined, writeFile = writeFil
         }
       }
     },
-    opensCase(alert) {
+    /** True for unacknowledged evidence of tampering while no case is open. */
+    opensCase: (alert: AlertInput) => {
       if (alert.kind !== TAMPERING || tampering().length > 0) return false;
       return directory === undefined || !existsSync(join(directory, 'acknowledged', fileOf(alert).name));
     },

@@ -24,34 +24,20 @@ export interface DeliveryWorkerOptions {
   readonly jitter: () => number;
 }
 
-export interface DeliveryWorker {
-  readonly name: string;
-  readonly stats: () => DeliveryStats;
-  /** The numbers of the last delivered item and the last queued one. */
-  readonly position: () => readonly [done: number, total: number];
-  readonly close: () => Promise<void>;
-}
-
-export interface DeliveryStats {
-  readonly delivered: number;
-  readonly failures: number;
-  readonly waiting: number;
-  readonly lost: number;
-  /** The last error, or undefined while healthy. */
-  readonly failure: string | undefined;
-}
+export type DeliveryWorker = ReturnType<typeof startDeliveryWorker>;
 
 const BACKOFF = { initialMs: 100, maxMs: 30_000 };
 /** Key prefix of the cursors. */
 const CURSOR_PREFIX = 0x6b;
 
-export function startDeliveryWorker(options: DeliveryWorkerOptions): DeliveryWorker {
+export function startDeliveryWorker(options: DeliveryWorkerOptions) {
   const { name, queue, store, onRecovery = () => undefined, onGap = () => undefined } = options;
   const stop = new AbortController();
   const isStopped = (): boolean => stop.signal.aborted;
   const key = concat(Uint8Array.of(CURSOR_PREFIX), encodeUtf8(name));
   let cursor = readU64(store.get(key) ?? encodeU64(0)) ?? 0;
   let attempts = 0;
+  /** The last error, or undefined while healthy. */
   let failure: string | undefined;
   const counts = { delivered: 0, failures: 0, lost: 0 };
 
@@ -92,8 +78,9 @@ export function startDeliveryWorker(options: DeliveryWorkerOptions): DeliveryWor
   return {
     name,
     stats: () => ({ ...counts, waiting: queue.next - 1 - cursor, failure }),
-    position: () => [cursor, queue.next - 1],
-    async close() {
+    /** The numbers of the last delivered item and the last queued one. */
+    position: () => [cursor, queue.next - 1] as const,
+    close: async () => {
       stop.abort();
       await running;
     },

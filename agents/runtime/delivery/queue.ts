@@ -5,18 +5,7 @@ import { Mutex } from '../../../src/base/mutex.ts';
 import { edgeOf, rowKey, rowsOf, type Row } from '../../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../../src/storage/store.ts';
 
-export interface Queue {
-  /** The number of the next item. There are no gaps. */
-  readonly next: number;
-  /** The number of the oldest item that is still there. */
-  readonly first: number;
-  /** Appends items atomically with other writes. */
-  readonly append: (values: readonly Uint8Array[], also?: readonly Write[]) => Promise<void>;
-  /** The items after number `after`, oldest first, at most `limit`. */
-  readonly read: (after: number, limit: number) => Promise<readonly Row[]>;
-  /** Resolves when there is an item after number `after`, or the signal is aborted. */
-  readonly wait: (after: number, signal: AbortSignal) => Promise<void>;
-}
+export type Queue = Awaited<ReturnType<typeof openQueue>>;
 
 export interface QueueOptions {
   readonly store: Store;
@@ -32,7 +21,7 @@ export interface QueueOptions {
 /** Items are evicted in batches to amortise the cost. */
 const DROP_AT_ONCE = 256;
 
-export async function openQueue(options: QueueOptions): Promise<Queue> {
+export async function openQueue(options: QueueOptions) {
   const { store, prefix, itemsMax, isDurable = false, alsoDrop = () => [] } = options;
   const mutex = new Mutex();
   const appended = new EventEmitter().setMaxListeners(0);
@@ -51,6 +40,7 @@ export async function openQueue(options: QueueOptions): Promise<Queue> {
     first += items.length;
   }
 
+  /** The items after number `after`, oldest first, at most `limit`. */
   async function read(after: number, limit: number): Promise<readonly Row[]> {
     const items: Row[] = [];
     const range = { from: Math.max(after + 1, first), to: next, limit };
@@ -59,13 +49,16 @@ export async function openQueue(options: QueueOptions): Promise<Queue> {
   }
 
   return {
+    /** The number of the next item. There are no gaps. */
     get next() {
       return next;
     },
+    /** The number of the oldest item that is still there. */
     get first() {
       return first;
     },
-    append: (values, also = []) =>
+    /** Appends items atomically with other writes. */
+    append: (values: readonly Uint8Array[], also: readonly Write[] = []) =>
       mutex.run(async () => {
         const writes = values.map((value, at): Write => {
           return { type: 'put', key: rowKey(prefix, next + at), value };
@@ -76,7 +69,8 @@ export async function openQueue(options: QueueOptions): Promise<Queue> {
         appended.emit('items');
       }),
     read,
-    async wait(after, signal) {
+    /** Resolves when there is an item after number `after`, or the signal is aborted. */
+    wait: async (after: number, signal: AbortSignal) => {
       if (next - 1 > after || signal.aborted) return;
       await once(appended, 'items', { signal }).catch(() => undefined);
     },

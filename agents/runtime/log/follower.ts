@@ -55,12 +55,7 @@ export interface FollowOptions {
   readonly onPolled?: (poll: Poll, tracker: HeadTracker) => void;
 }
 
-export interface Follower {
-  readonly tracker: HeadTracker;
-  /** Polls immediately. */
-  readonly recheck: () => void;
-  readonly close: () => Promise<void>;
-}
+export type Follower = Awaited<ReturnType<typeof followLog>>;
 
 /** How long a successful poll counts. On a busy log, it confirms the size of the previous one. */
 export function pollMaxAgeMs({ everyMs, maxOutageMs }: FollowTiming): number {
@@ -71,7 +66,7 @@ export async function followLog(
   agent: Pick<Agent, 'state' | 'source' | 'primitives' | 'conditions' | 'readiness' | 'alert' | 'logger'>,
   { trust }: Pick<TrustedLog, 'trust'>,
   options: FollowOptions,
-): Promise<Follower> {
+) {
   const { primitives, conditions } = agent;
   const { now } = options;
   const { log } = trust;
@@ -166,8 +161,9 @@ export async function followLog(
   const stopRetries = repeat(timing.everyMs, () => tracker.retry().catch(onFailure));
   return {
     tracker,
+    /** Polls immediately. */
     recheck: () => wake.abort(),
-    async close() {
+    close: async () => {
       stop.abort();
       wake.abort();
       await Promise.all([running, stopRetries(), tracker.idle()]);

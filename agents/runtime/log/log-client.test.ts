@@ -3,7 +3,7 @@ import { QedError, type ErrorCode } from '../../../src/base/errors.ts';
 import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
 import { createSnapshotSource } from './snapshot-source.ts';
-import { createLogClient, classifyFailure, type LogClient } from './log-client.ts';
+import { createLogClient, remoteError, type LogClient } from './log-client.ts';
 
 function clientOf(
   response: (path: string) => readonly [status: number, body: string | Uint8Array],
@@ -26,7 +26,7 @@ const failureOf = async (client: LogClient): Promise<unknown> =>
     () => 'responded',
     (error: unknown) => {
       try {
-        return `${classifyFailure(error)} ${error instanceof QedError ? error.code : ''}`;
+        return `${remoteError(error).kind === 'verification' ? 'false' : 'silent'} ${error instanceof QedError ? error.code : ''}`;
       } catch {
         return 'ours';
       }
@@ -52,9 +52,9 @@ it.each<[ErrorCode, boolean]>([
   ['unreachable', false],
   ['hyper-mismatch', false],
 ])('%s is a local failure: %s', (code, isLocal) => {
-  const judge = () => classifyFailure(new QedError(code, 'x'));
+  const judge = () => remoteError(new QedError(code, 'x'));
   if (isLocal) expect(judge).toThrow('x');
-  else expect(judge()).toMatch(/silent|false/);
+  else expect(judge().code).toBe(code);
 });
 
 it('returns no latest snapshot for an empty log', async () => {

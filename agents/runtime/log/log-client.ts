@@ -1,7 +1,5 @@
 // The agents' HTTP client for the log, with failover between nodes. Responses are not verified
 // here.
-//
-// `classifyFailure` distinguishes a missing response from an invalid one.
 import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { encodeHex, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { QedError } from '../../../src/base/errors.ts';
@@ -104,16 +102,8 @@ function asRemoteError(error: unknown): unknown {
   return new QedError('server-failed', error.message, { cause: error });
 }
 
-/** `silent`: no usable response. `false`: the response failed verification. */
-export type FailureKind = 'silent' | 'false';
-
 /** Returns a remote error. Rethrows local ones: disk failures and bugs. */
 export function remoteError(error: unknown): QedError {
   if (!(error instanceof QedError) || error.kind === 'bug' || error.code.startsWith('store-')) throw error;
   return error;
-}
-
-/** Rethrows local errors. */
-export function classifyFailure(error: unknown): FailureKind {
-  return remoteError(error).kind === 'verification' ? 'false' : 'silent';
 }

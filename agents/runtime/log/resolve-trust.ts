@@ -19,13 +19,7 @@ export interface TrustedLog {
   readonly how: TrustSource;
 }
 
-export interface TrustResolver {
-  readonly log: TrustedLog | undefined;
-  /** Resolves when the log is known. */
-  readonly known: Promise<TrustedLog>;
-  /** Records an advertised vkey. Returns true if it is the key of the log. */
-  readonly observe: (vkey: string, how: TrustSource) => boolean;
-}
+export type TrustResolver = Awaited<ReturnType<typeof openTrustResolver>>;
 
 export interface TrustResolverOptions {
   readonly store: Store;
@@ -36,11 +30,7 @@ export interface TrustResolverOptions {
 
 const PINNED = Uint8Array.of(0x70); // p
 
-export async function openTrustResolver({
-  store,
-  given,
-  onLearned,
-}: TrustResolverOptions): Promise<TrustResolver> {
+export async function openTrustResolver({ store, given, onLearned }: TrustResolverOptions) {
   const pin = (vkey: string): Promise<void> =>
     store.write([{ type: 'put', key: PINNED, value: encodeUtf8(vkey) }]);
   const bytes = store.get(PINNED);
@@ -75,8 +65,10 @@ export async function openTrustResolver({
     get log() {
       return log;
     },
+    /** Resolves when the log is known. */
     known,
-    observe(vkey, how) {
+    /** Records an advertised vkey. Returns true if it is the key of the log. */
+    observe: (vkey: string, how: TrustSource) => {
       const verifier = readLogKey(vkey);
       if (log === undefined) {
         if (verifier === undefined) return false;

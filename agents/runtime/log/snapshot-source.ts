@@ -9,6 +9,7 @@ import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/
 import { QedError } from '../../../src/base/errors.ts';
 import { createCaller, type Caller } from '../../../src/client/transport/request-retry.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
+import { isBaseUrl } from '../../../src/client/client.ts';
 
 export interface SnapshotSourceOptions {
   readonly urls: readonly string[];
@@ -26,30 +27,14 @@ export interface NodeInfo {
   readonly url: string;
   readonly vkey: string | undefined;
   readonly gossipAddr: string | undefined;
-  /** The last version on that node, or undefined while the log is empty. */
-  readonly version: number | undefined;
 }
 
-export interface SnapshotSource {
-  readonly urls: readonly string[];
-  /** The API key that is sent to all of these URLs, or undefined if there is none. */
-  readonly apiKey: string | undefined;
-  /** Adds URLs of cluster members, up to a limit. */
-  readonly addClusterUrls: (urls: readonly string[]) => void;
-  /** Adds URLs advertised over gossip. Ignored if an API key is in use. */
-  readonly addGossipUrls: (urls: readonly string[]) => void;
-  /** Queries all URLs concurrently, omitting those that fail. */
-  readonly infos: () => Promise<readonly NodeInfo[]>;
-  /** Published snapshots from a version on, in order. They are not verified. */
-  readonly published: (from: number, limit: number, timeoutMs: number) => Promise<readonly SignedSnapshot[]>;
-  /** For role-specific requests. Undefined while no URL is known. */
-  readonly caller: () => Caller | undefined;
-}
+export type SnapshotSource = ReturnType<typeof createSnapshotSource>;
 
 const URLS_MAX = 16;
 const INFO_MS = 3_000;
 
-export function createSnapshotSource(options: SnapshotSourceOptions): SnapshotSource {
+export function createSnapshotSource(options: SnapshotSourceOptions) {
   const { transport, now, jitter } = options;
   const apiKey = options.urls.length > 0 ? options.apiKey : undefined;
   let urls: readonly string[] = [];
@@ -59,8 +44,11 @@ export function createSnapshotSource(options: SnapshotSourceOptions): SnapshotSo
     return createCaller({ endpoints, apiKey, transport, now, jitter, sleep, attemptMs: 2_000, discover });
   }
 
+  /** Adds URLs of cluster members, up to a limit. */
   function addClusterUrls(more: readonly string[]): void {
-    const fresh = more.filter((url) => !urls.includes(url) && isUrl(url)).slice(0, URLS_MAX - urls.length);
+    const fresh = more
+      .filter((url) => !urls.includes(url) && isBaseUrl(url) && URL.canParse(url))
+      .slice(0, URLS_MAX - urls.length);
     if (fresh.length === 0) return;
     urls = [...urls, ...fresh];
     caller = callerOf(urls, options.discover);
@@ -72,13 +60,11 @@ export function createSnapshotSource(options: SnapshotSourceOptions): SnapshotSo
         { method: 'GET', path: '/info', once: true },
         now() + INFO_MS,
       );
-      const fields = fieldsOf(json);
-      const [vkey, gossipAddr, version] = [fields['vkey'], fields['gossipAddr'], fields['version']];
+      const { vkey, gossipAddr } = fieldsOf(json);
       return {
         url,
         vkey: typeof vkey === 'string' && vkey.length < 512 ? vkey : undefined,
         gossipAddr: typeof gossipAddr === 'string' && gossipAddr.length < 512 ? gossipAddr : undefined,
-        version: typeof version === 'number' && Number.isSafeInteger(version) ? version : undefined,
       };
     } catch {
       return undefined;
@@ -91,20 +77,25 @@ export function createSnapshotSource(options: SnapshotSourceOptions): SnapshotSo
     get urls() {
       return urls;
     },
+    /** The API key that is sent to all of these URLs, or undefined if there is none. */
     apiKey,
     addClusterUrls,
-    addGossipUrls(more) {
+    /** Adds URLs advertised over gossip. Ignored if an API key is in use. */
+    addGossipUrls: (more: readonly string[]) => {
       if (apiKey === undefined) addClusterUrls(more);
     },
-    async infos() {
+    /** Queries all URLs concurrently, omitting those that fail. */
+    infos: async () => {
       const found = await Promise.all(urls.map(info));
       return found.flatMap((one) => (one === undefined ? [] : [one]));
     },
-    async published(from, limit, timeoutMs) {
+    /** Published snapshots from a version on, in order. They are not verified. */
+    published: async (from: number, limit: number, timeoutMs: number) => {
       if (caller === undefined) throw new QedError('unreachable', 'no URL of the log is known');
       const path = `/snapshots?from=${from}&limit=${limit}`;
       return readPublished(await caller.callJson({ method: 'GET', path }, now() + timeoutMs), from, limit);
     },
+    /** For role-specific requests. Undefined while no URL is known. */
     caller: () => caller,
   };
 }
@@ -130,8 +121,4 @@ function readPublished(json: unknown, from: number, limit: number): readonly Sig
     last = snapshot.version;
   }
   return snapshots;
-}
-
-function isUrl(text: string): boolean {
-  return /^https?:\/\/[^/\s?#@]+(?:\/[^\s?#]*)?$/.test(text) && URL.canParse(text);
 }

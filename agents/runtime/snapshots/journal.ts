@@ -6,32 +6,10 @@ import { assert } from '../../../src/base/errors.ts';
 import { parseLine } from '../../../src/gossip/snapshots.ts';
 import { type Row } from '../../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../../src/storage/store.ts';
-import { openQueue, type Queue } from '../delivery/queue.ts';
-import {
-  openSnapshotIndex,
-  type InsertResult,
-  type SnapshotIndex,
-  type SnapshotLine,
-} from './snapshot-index.ts';
+import { openQueue } from '../delivery/queue.ts';
+import { openSnapshotIndex } from './snapshot-index.ts';
 
-export interface Journal extends Pick<SnapshotIndex, 'from' | 'line' | 'versionBefore'> {
-  /** The items can be read with `lineOf`. */
-  readonly queue: Queue;
-  readonly lineOf: (item: Row) => SnapshotLine;
-  /** The highest version in the journal, or -1 if it is empty. */
-  readonly versionLast: number;
-  /** The snapshot of that version. */
-  readonly head: SignedSnapshot | undefined;
-  /**
-   * Everything that the log has published up to this version is in the journal. -1 if nothing is
-   * known.
-   */
-  readonly complete: number;
-  /** The highest version that was evicted, or -1. */
-  readonly evicted: number;
-  /** Adds verified snapshots in this order, and stores `complete` in the same write. */
-  readonly add: (list: readonly SignedSnapshot[], complete?: number) => Promise<InsertResult>;
-}
+export type Journal = Awaited<ReturnType<typeof openJournal>>;
 
 const ITEMS = 0x6a; // j
 const VERSIONS = 0x76; // v
@@ -49,7 +27,7 @@ export async function clearJournal(store: Store): Promise<void> {
   await store.write(writes);
 }
 
-export async function openJournal(store: Store, itemsMax: number): Promise<Journal> {
+export async function openJournal(store: Store, itemsMax: number) {
   const index = await openSnapshotIndex(store, VERSIONS);
   let complete = (readU64(store.get(COMPLETE) ?? encodeU64(0)) ?? 0) - 1;
   let evicted = (readU64(store.get(EVICTED) ?? encodeU64(0)) ?? 0) - 1;
@@ -77,27 +55,36 @@ export async function openJournal(store: Store, itemsMax: number): Promise<Journ
     line: index.line,
     from: index.from,
     versionBefore: index.versionBefore,
+    /** The items can be read with `lineOf`. */
     queue,
-    lineOf({ value }) {
+    lineOf: ({ value }: Row) => {
       const version = readU64(value);
       const line = version === undefined ? undefined : index.line(version);
       assert(version !== undefined && line !== undefined, 'journal item has no snapshot');
       return { version, line };
     },
+    /** The highest version in the journal, or -1 if it is empty. */
     get versionLast() {
       return index.versionLast ?? -1;
     },
+    /** The snapshot of that version. */
     get head() {
       const line = index.versionLast === undefined ? undefined : index.line(index.versionLast);
       return line === undefined ? undefined : parseLine(line);
     },
+    /**
+     * Everything that the log has published up to this version is in the journal. -1 if nothing is
+     * known.
+     */
     get complete() {
       return complete;
     },
+    /** The highest version that was evicted, or -1. */
     get evicted() {
       return evicted;
     },
-    add: (list, completeNow = -1) =>
+    /** Adds verified snapshots in this order, and stores `complete` in the same write. */
+    add: (list: readonly SignedSnapshot[], completeNow = -1) =>
       index.insert(list, async ({ added }, writes) => {
         const also: Write[] = [...writes];
         if (completeNow > complete)

@@ -34,14 +34,7 @@ export interface IngesterOptions {
   readonly recheckMs?: number;
 }
 
-export interface Ingester {
-  /** Submits a verified snapshot from gossip. */
-  readonly offer: (signedSnapshot: SignedSnapshot) => void;
-  /** Polls the log immediately, for example after discovering a node. */
-  readonly recheck: () => void;
-  readonly stats: () => { readonly dropped: number; readonly waiting: number };
-  readonly close: () => Promise<void>;
-}
+export type Ingester = ReturnType<typeof startIngester>;
 
 const PAGE = 256;
 const WAITING_MAX = 1_024;
@@ -52,7 +45,7 @@ const GATHER_MS = 250;
 const RECHECK_MS = 10_000;
 const WRITE_FAILURES = new Set(['store-full', 'store-failed', 'store-closed']);
 
-export function startIngester(options: IngesterOptions): Ingester {
+export function startIngester(options: IngesterOptions) {
   const { journal, source, trust, primitives, onAdded = () => undefined } = options;
   const { recheckMs = RECHECK_MS } = options;
   const stop = new AbortController();
@@ -150,7 +143,8 @@ export function startIngester(options: IngesterOptions): Ingester {
   const running = run();
 
   return {
-    offer(signedSnapshot) {
+    /** Submits a verified snapshot from gossip. */
+    offer: (signedSnapshot: SignedSnapshot) => {
       const { version } = signedSnapshot.snapshot;
       // Compared at once, because the log can prolong a backfill until the agent restarts.
       const line = journal.line(version);
@@ -168,12 +162,13 @@ export function startIngester(options: IngesterOptions): Ingester {
       } else waiting.set(version, signedSnapshot);
       wake.abort();
     },
-    recheck() {
+    /** Polls the log immediately, for example after discovering a node. */
+    recheck: () => {
       checkedAt = -Infinity;
       wake.abort();
     },
     stats: () => ({ dropped, waiting: waiting.size }),
-    async close() {
+    close: async () => {
       stop.abort();
       wake.abort();
       await running;

@@ -5,7 +5,7 @@ import { formatLine, SNAPSHOT_BYTES_MAX } from '../../../src/gossip/snapshots.ts
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives } from '../../../src/protocol/proofs/verify.ts';
 import { QedError } from '../../../src/base/errors.ts';
-import { classifyFailure } from '../log/log-client.ts';
+import { remoteError } from '../log/log-client.ts';
 
 /** The origin that a snapshot claims. */
 export function originOf({ checkpoint }: SignedSnapshot): string {
@@ -26,7 +26,7 @@ export function isSignedBy(signed: SignedSnapshot, log: Verifier, primitives: Pr
     checkSignedSnapshot(signed, { log }, primitives);
     return true;
   } catch (error) {
-    classifyFailure(error);
+    remoteError(error);
     return false;
   }
 }

@@ -30,29 +30,10 @@ export interface SnapshotLine {
   readonly line: string;
 }
 
-export interface SnapshotIndex {
-  readonly versionFirst: number | undefined;
-  readonly versionLast: number | undefined;
-  /**
-   * Adds new snapshots in order. `write` must commit the writes atomically with the caller's own.
-   */
-  readonly insert: (
-    list: readonly SignedSnapshot[],
-    write: (inserted: InsertResult, writes: readonly Write[]) => Promise<void>,
-  ) => Promise<InsertResult>;
-  readonly line: (version: number) => string | undefined;
-  /** Iterates in order from a version, over a consistent view of the store. */
-  readonly from: (version: number, limit?: number) => AsyncIterable<SnapshotLine>;
-  /** The next lower indexed version, or null if there is none. */
-  readonly versionBefore: (version: number) => Promise<number | null>;
-  /** Ignores lower versions from now on: they were evicted and cannot be compared. */
-  readonly ignoreBefore: (before: number) => void;
-  readonly evict: (version: number) => Write;
-  readonly evictOldest: (count: number) => Promise<void>;
-}
+export type SnapshotIndex = Awaited<ReturnType<typeof openSnapshotIndex>>;
 
 /** `kind` is the key prefix. */
-export async function openSnapshotIndex(store: Store, kind: number): Promise<SnapshotIndex> {
+export async function openSnapshotIndex(store: Store, kind: number) {
   const mutex = new Mutex();
   let versionFirst = await edgeOf(store, kind);
   let versionLast = await edgeOf(store, kind, true);
@@ -86,7 +67,13 @@ export async function openSnapshotIndex(store: Store, kind: number): Promise<Sna
     get versionLast() {
       return versionLast;
     },
-    insert: (list, write) =>
+    /**
+     * Adds new snapshots in order. `write` must commit the writes atomically with the caller's own.
+     */
+    insert: (
+      list: readonly SignedSnapshot[],
+      write: (inserted: InsertResult, writes: readonly Write[]) => Promise<void>,
+    ) =>
       mutex.run(async () => {
         const inserted = compare(list);
         const writes = inserted.added.map((one): Write => {
@@ -100,18 +87,21 @@ export async function openSnapshotIndex(store: Store, kind: number): Promise<Sna
         return inserted;
       }),
     line,
-    async *from(from, limit) {
+    /** Iterates in order from a version, over a consistent view of the store. */
+    async *from(this: void, from: number, limit?: number) {
       const range = limit === undefined ? { from } : { from, limit };
       for await (const { number, value } of rowsOf(store, kind, range))
         yield { version: number, line: textOf(value) };
     },
-    async versionBefore(to) {
+    /** The next lower indexed version, or null if there is none. */
+    versionBefore: async (to: number) => {
       for await (const { number } of rowsOf(store, kind, { to, reverse: true, limit: 1 })) return number;
       return null;
     },
-    ignoreBefore: (before) => void (floor = Math.max(floor, before)),
+    /** Ignores lower versions from now on: they were evicted and cannot be compared. */
+    ignoreBefore: (before: number) => void (floor = Math.max(floor, before)),
     evict,
-    async evictOldest(count) {
+    evictOldest: async (count: number) => {
       const writes: Write[] = [];
       for await (const { number } of rowsOf(store, kind, { limit: count })) writes.push(evict(number));
       await store.write(writes);

@@ -3,19 +3,19 @@
 import { Histogram, type Registry } from 'prom-client';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { equalBytes } from '../../../src/crypto/encoding.ts';
-import { type Head } from '../../../src/verify/head.ts';
 import { verifiedAt } from '../../../src/verify/tracker.ts';
 import { parseLine, type Received } from '../../../src/gossip/snapshots.ts';
 import { type Agent } from '../agent.ts';
 import { counter } from '../../../src/base/metrics.ts';
 import { conflictAlert, splitViewAlert } from './fork-alert.ts';
 import { type Contradiction } from './snapshot-index.ts';
-import { startIngester, type Ingester } from './ordered-ingest.ts';
+import { startIngester } from './ordered-ingest.ts';
 import { type Journal } from './journal.ts';
 import { type TrustedLog } from '../log/resolve-trust.ts';
-import { followLog, type Follower, type FollowOptions } from '../log/follower.ts';
+import { followLog, type FollowOptions } from '../log/follower.ts';
 import { BACKLOG_MS } from '../alerts/conditions.ts';
-import { startDeliveryWorker, type DeliveryWorker } from '../delivery/delivery-worker.ts';
+import { startDeliveryWorker } from '../delivery/delivery-worker.ts';
+import { headOf, type SignedHead } from '../../../src/replay/log-source.ts';
 
 export interface SubscriptionOptions extends FollowOptions {
   readonly agent: Agent;
@@ -28,13 +28,7 @@ export interface SubscriptionOptions extends FollowOptions {
   readonly onGossip?: (received: Received) => void;
 }
 
-export interface Subscription extends Pick<Follower, 'tracker' | 'close'> {
-  readonly intake: Ingester;
-  /** Passes the journal to the tracker. */
-  readonly worker: DeliveryWorker;
-  /** Compares a signed checkpoint with the known snapshot of its size, which needs no node. */
-  readonly observe: (checkpoint: Pick<Head, 'size' | 'root' | 'note'>) => void;
-}
+export type Subscription = Awaited<ReturnType<typeof subscribeToLog>>;
 
 const BATCH = 64;
 
@@ -57,13 +51,7 @@ export function registerSubscriptionMetrics(registry: Registry) {
   };
 }
 
-export async function subscribeToLog({
-  agent,
-  journal,
-  log,
-  metrics,
-  ...options
-}: SubscriptionOptions): Promise<Subscription> {
+export async function subscribeToLog({ agent, journal, log, metrics, ...options }: SubscriptionOptions) {
   const { source, primitives, logger } = agent;
   const { onAdded = () => undefined, onGossip = () => undefined } = options;
   const reportTampering = (found: Contradiction): void => agent.alert(conflictAlert(log.verifier, found));
@@ -127,7 +115,7 @@ export async function subscribeToLog({
     tracker.offer(signedSnapshot);
     ingester.offer(signedSnapshot);
   }
-  const observe: Subscription['observe'] = ({ size, root, note }) => {
+  const observe = ({ size, root, note }: SignedHead): void => {
     if (size === 0) return;
     const known = verifiedAt(tracker.saved, size)?.signed ?? journaled(size - 1);
     if (known && !equalBytes(known.snapshot.historyDigest, root))
@@ -135,20 +123,18 @@ export async function subscribeToLog({
   };
   /** Not added to the journal, which holds only published snapshots. */
   function receiveHead(signed: SignedSnapshot): void {
-    observe({
-      size: signed.snapshot.version + 1,
-      root: signed.snapshot.historyDigest,
-      note: signed.checkpoint,
-    });
+    observe(headOf(signed));
     tracker.offer(signed);
   }
   agent.listen(log, receive, receiveHead, () => [journal.head, tracker.head]);
   return {
     tracker,
     intake: ingester,
+    /** Passes the journal to the tracker. */
     worker,
+    /** Compares a signed checkpoint with the known snapshot of its size, which needs no node. */
     observe,
-    async close() {
+    close: async () => {
       await Promise.all([ingester.close(), worker.close(), follower.close()]);
     },
   };

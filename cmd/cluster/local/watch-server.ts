@@ -1,12 +1,10 @@
 // Serves the qed cluster watch page and its trace data.
 import type { Logger } from 'pino';
-import { Registry } from 'prom-client';
 import { z } from 'zod';
 import { QedError } from '../../../src/base/errors.ts';
 import { singleKey } from '../../../src/http/auth.ts';
 import { validate } from '../../../src/http/validation.ts';
 import { createApp, NDJSON, type App } from '../../../src/http/create-server.ts';
-import { requestSeconds } from '../../../src/http/metrics.ts';
 import { readWatchPage } from '../../../src/server/console-routes.ts';
 
 /** Returns a node's trace starting at `since`, or the node list if `node` is undefined. */
@@ -18,7 +16,6 @@ export async function buildWatch(key: string, source: TraceSource, logger: Logge
   if (!page) throw new QedError('not-found', 'the watch page is not built: run npm run build');
   const app = await createApp({
     access: () => ({ keys: [singleKey(key)], readsNeedKey: true }),
-    metrics: { requestSeconds: requestSeconds([new Registry()]) },
     logger,
   });
   app.get('/', { config: { scope: 'anyone' } }, (_request, reply) =>
