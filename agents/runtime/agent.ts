@@ -228,8 +228,8 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
     conditions,
     readiness,
     /**
-     * Subscribes to the log's snapshots on gossip and relays them. Peers receive `heads`, and theirs
-     * go to `receiveHead`. A peer's head is signed, but the log may not have published it.
+     * Subscribes to the log's snapshots on gossip and relays them. Peers receive `heads`, and
+     * theirs go to `receiveHead`. A peer's head is signed, but the log may not have published it.
      */
     listen: (
       log: TrustedLog,

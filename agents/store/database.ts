@@ -149,8 +149,8 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
 
   return {
     /**
-     * Adds snapshots after checking all of them. `previous` is the version of the snapshot before the
-     * first of these, or null if there is none.
+     * Adds snapshots after checking all of them. `previous` is the version of the snapshot before
+     * the first of these, or null if there is none.
      */
     add: async (list: readonly SignedSnapshot[], previous: number | null) => {
       if (trust) {

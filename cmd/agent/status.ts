@@ -1,6 +1,6 @@
 // qed agent status: shows what agents have verified, and how far behind they are. The exit code is
 // that of the worst agent.
-import { fieldOf, itemsOf } from '../../src/base/json.ts';
+import { fieldOf, itemsOf, fieldsOf } from '../../src/base/json.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
@@ -38,7 +38,7 @@ export const status: Command<typeof options> = {
         const response = await httpRequest(`${url}/status`, { timeoutMs: REQUEST_TIMEOUT_MS });
         const status: unknown = JSON.parse(decodeUtf8(response.bytes) ?? '');
         context.out(flags.json === true ? JSON.stringify(status, undefined, 2) : describe(url, status));
-        found.push(textOf(entriesOf(status).get('health')));
+        found.push(textOf(fieldsOf(status)['health']));
       } catch (error) {
         const cause = error instanceof QedError ? (error.cause ?? error) : error;
         // An agent that listens but does not respond may hold evidence.
@@ -63,21 +63,24 @@ function exitCodeOf(found: readonly string[]): number {
 
 /** Shows the most important fields. Not every agent has all of them. */
 function describe(url: string, status: unknown): string {
-  const fields = entriesOf(status);
-  const log = entriesOf(fields.get('log'));
-  const head = `${textOf(fields.get('role'))} ${textOf(fields.get('name'))} at ${url}`;
+  const fields = fieldsOf(status);
+  const log = fieldsOf(fields['log']);
+  const head = `${textOf(fields['role'])} ${textOf(fields['name'])} at ${url}`;
   const rows: [string, string][] = [
-    ['log', log.size === 0 ? 'not known yet' : `${textOf(log.get('origin'))}, ${textOf(log.get('how'))}`],
+    [
+      'log',
+      log['origin'] === undefined ? 'not known yet' : `${textOf(log['origin'])}, ${textOf(log['how'])}`,
+    ],
     ...['verified', 'behind', 'intake', 'witness'].flatMap((key): [string, string][] =>
-      (fields.get(key) ?? undefined) ? [[key, flat(fields.get(key))]] : [],
+      fields[key] ? [[key, flat(fields[key])]] : [],
     ),
-    ['peers', String(itemsOf(entriesOf(fields.get('gossip')).get('peers')).length)],
-    ['health', textOf(fields.get('health'))],
-    ...itemsOf(fields.get('unmet')).map(unmetRow),
-    ...itemsOf(fields.get('tampering')).map((file): [string, string] => ['evidence', textOf(file)]),
-    ['alerts', flat(entriesOf(fields.get('alerts')).get('raised'))],
-    ...itemsOf(fields.get('wrong')).map((what): [string, string] => ['wrong', textOf(what)]),
-    ...itemsOf(fields.get('sinks')).map((sink): [string, string] => ['sink', flat(sink)]),
+    ['peers', String(itemsOf(fieldsOf(fields['gossip'])['peers']).length)],
+    ['health', textOf(fields['health'])],
+    ...itemsOf(fields['unmet']).map(unmetRow),
+    ...itemsOf(fields['tampering']).map((file): [string, string] => ['evidence', textOf(file)]),
+    ['alerts', flat(fieldsOf(fields['alerts'])['raised'])],
+    ...itemsOf(fields['wrong']).map((what): [string, string] => ['wrong', textOf(what)]),
+    ...itemsOf(fields['sinks']).map((sink): [string, string] => ['sink', flat(sink)]),
   ];
   return [head, ...rows.map(([name, text]) => `  ${name.padEnd(10)}${text}`)].join('\n');
 }
@@ -90,14 +93,10 @@ function unmetRow(unmet: unknown): [string, string] {
 
 /** Formats `heardSecondsAgo: 6` as `heard seconds ago 6`, omitting null values. */
 function flat(value: unknown): string {
-  return [...entriesOf(value)]
+  return Object.entries(fieldsOf(value))
     .filter(([, one]) => one !== null)
     .map(([name, one]) => `${name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)} ${textOf(one)}`)
     .join(', ');
-}
-
-function entriesOf(value: unknown): ReadonlyMap<string, unknown> {
-  return new Map<string, unknown>(typeof value === 'object' && value !== null ? Object.entries(value) : []);
 }
 
 /** Strips control characters: the text is untrusted and is printed to a terminal. */

@@ -24,58 +24,25 @@ export async function writeOutputParts(
   flag: string,
   parts: AsyncIterable<string>,
 ): Promise<void> {
-  const output = openOutput(path, flag);
-  try {
-    for await (const text of parts) output.write(text);
-    await output.commit();
-  } finally {
-    output.close();
+  async function attempt<Result>(work: () => Result | Promise<Result>): Promise<Result> {
+    try {
+      return await work();
+    } catch (cause) {
+      throw usage(`${flag}: ${path} cannot be written: ${reasonOf(cause)}`, { cause });
+    }
   }
-}
-
-interface Output {
-  readonly write: (text: string) => void;
-  readonly commit: () => Promise<void>;
-  readonly close: () => void;
-}
-
-/** Replaces a regular file only on `commit`, so that a failed write keeps the earlier one. */
-function openOutput(path: string, flag: string): Output {
-  const failure = (cause: unknown) =>
-    usage(`${flag}: ${path} cannot be written: ${reasonOf(cause)}`, { cause });
+  const target = await attempt(() => replaceablePath(path));
+  const written = target === undefined ? path : temporaryPath(target);
   let file: number | undefined;
-  let pending: { readonly from: string; readonly to: string } | undefined;
-
-  function open(given: string): number {
-    const to = replaceablePath(given);
-    if (to === undefined) return openSync(given, 'w');
-    const from = temporaryPath(to);
-    const opened = openSync(from, 'wx', 0o600);
-    pending = { from, to };
-    return opened;
+  const opened = () => (file ??= openSync(written, target === undefined ? 'w' : 'wx', 0o600));
+  try {
+    // Unlike writeSync, this does not return after a partial write to a full disk.
+    for await (const text of parts) await attempt(() => writeFileSync(opened(), text));
+    if (file === undefined || target === undefined) return;
+    await attempt(() => fsyncSync(opened()));
+    await attempt(() => renameDurably(written, target));
+  } finally {
+    if (file !== undefined) closeSync(file);
+    if (file !== undefined && target !== undefined) rmSync(written, { force: true });
   }
-
-  return {
-    write(text) {
-      try {
-        // Unlike writeSync, this does not return after a partial write to a full disk.
-        writeFileSync((file ??= open(path)), text);
-      } catch (cause) {
-        throw failure(cause);
-      }
-    },
-    async commit() {
-      if (file === undefined || !pending) return;
-      try {
-        fsyncSync(file);
-        await renameDurably(pending.from, pending.to);
-      } catch (cause) {
-        throw failure(cause);
-      }
-    },
-    close() {
-      if (file !== undefined) closeSync(file);
-      if (pending) rmSync(pending.from, { force: true });
-    },
-  };
 }

@@ -2,9 +2,9 @@
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { QedError, usage } from '../../src/base/errors.ts';
-import { formatJson, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
-import { digestFields, exitWith, printFields, reportVerdict, verboseOption } from './print.ts';
+import { digestFields, verboseOption, printResult } from './print.ts';
 import { eventOptions, readEvent } from './event-flags.ts';
 import { saveMembership, saveOptions, wantsProof, saveProof } from './save-proof.ts';
 import { listOption } from '../cli/flags.ts';
@@ -54,26 +54,16 @@ export const add: Command<typeof options> = {
     });
     const { eventDigest, version, signedSnapshot, verified, verdict } = added;
     const { snapshot } = signedSnapshot;
-    if (flags.json) {
-      const signed = formatSignedSnapshot(signedSnapshot);
-      context.out(
-        formatJson({
-          eventDigest: encodeHex(eventDigest),
-          version,
-          writer: added.writer,
-          verified,
-          verdict,
-          signedSnapshot: signed,
-        }),
-      );
-    } else {
-      printFields(
-        { Version: version, ...(flags.verbose && digestFields({ ...snapshot, eventDigest })) },
-        context,
-      );
-      reportVerdict(verdict, 'receipt for 1 event', flags, context);
-    }
-    exitWith(verdict, flags, context);
+    const json = {
+      eventDigest: encodeHex(eventDigest),
+      version,
+      writer: added.writer,
+      verified,
+      verdict,
+      signedSnapshot: formatSignedSnapshot(signedSnapshot),
+    };
+    const fields = { Version: version, ...(flags.verbose && digestFields({ ...snapshot, eventDigest })) };
+    printResult(json, fields, 'receipt for 1 event', flags, context);
     if (flags['save-receipt'] !== undefined) saveProof(flags['save-receipt'], await added.save(), context);
     if (!wantsProof(flags)) return;
     const found = await client.membership({ event }).catch(explainMissingProof);

@@ -1,8 +1,8 @@
 // qed client get: shows the signed snapshot of a version, or the newest one.
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { formatJson, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
-import { digestFields, exitWith, printFields, reportVerdict, verboseOption } from './print.ts';
+import { digestFields, verboseOption, printResult } from './print.ts';
 import { readVersion } from './event-flags.ts';
 import { saveProof, saveOption } from './save-proof.ts';
 
@@ -30,20 +30,10 @@ export const get: Command<typeof options> = {
     const version = readVersion(flags.version, '--version');
     const { client } = await connect(flags, context);
     const found = await client.snapshot(version);
-    const { verified, verdict } = found;
-    if (flags.json)
-      context.out(formatJson({ verified, verdict, signedSnapshot: formatSignedSnapshot(found) }));
-    else {
-      const { version: last } = found.snapshot;
-      printFields({ Version: last, ...digestFields(found.snapshot) }, context);
-      reportVerdict(
-        verdict,
-        `snapshot of the batch that contains version ${version ?? last}`,
-        flags,
-        context,
-      );
-    }
-    exitWith(verdict, flags, context);
+    const { verified, verdict, snapshot } = found;
+    const json = { verified, verdict, signedSnapshot: formatSignedSnapshot(found) };
+    const summary = `snapshot of the batch that contains version ${version ?? snapshot.version}`;
+    printResult(json, { Version: snapshot.version, ...digestFields(snapshot) }, summary, flags, context);
     if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
   },
 };

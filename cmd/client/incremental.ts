@@ -1,10 +1,10 @@
 // qed client incremental: proves that the log only grew between two versions.
 import { formatIncremental, formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Incremental } from '../../src/client/proof-requests.ts';
-import { formatJson, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { connect, connectionOptions, readOptions } from './connect.ts';
-import { exitWith, printFields, reportVerdict, verboseOption } from './print.ts';
+import { verboseOption, printResult } from './print.ts';
 import { readVersion } from './event-flags.ts';
 import { saveProof, saveOption } from './save-proof.ts';
 
@@ -28,24 +28,14 @@ export const incremental: Command<typeof options> = {
     if (start > end) throw usage(`--start ${start} is greater than --end ${end}`);
     const { client } = await connect(flags, context);
     const found = await client.incremental(start, end);
-    if (flags.json) context.out(formatJson(incrementalJson(found)));
-    else {
-      printFields({ 'Start version': found.start, 'End version': found.end }, context);
-      reportVerdict(
-        found.verdict,
-        `consistency of the snapshots that cover versions ${start} and ${end}`,
-        flags,
-        context,
-      );
-    }
-    exitWith(found.verdict, flags, context);
-    if (flags.save !== undefined) {
-      saveProof(flags.save, await found.save(), context);
-    }
+    const fields = { 'Start version': found.start, 'End version': found.end };
+    const summary = `consistency of the snapshots that cover versions ${start} and ${end}`;
+    printResult(incrementalJson(found), fields, summary, flags, context);
+    if (flags.save !== undefined) saveProof(flags.save, await found.save(), context);
   },
 };
 
-function incrementalJson({ start, end, proof, signedSnapshots, verified, verdict }: Incremental): unknown {
+function incrementalJson({ start, end, proof, signedSnapshots, verified, verdict }: Incremental) {
   const snapshots = signedSnapshots && {
     start: formatSignedSnapshot(signedSnapshots.start),
     end: formatSignedSnapshot(signedSnapshots.end),

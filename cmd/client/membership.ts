@@ -2,10 +2,9 @@
 import { formatMembership } from '../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { type Membership } from '../../src/client/proof-requests.ts';
-import { formatJson, type Command } from '../cli/command.ts';
-import { type ProcessContext } from '../cli/process-context.ts';
+import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions, tenantOptions } from './connect.ts';
-import { exitWith, printFields, reportVerdict, verboseOption, type VerdictFlags } from './print.ts';
+import { verboseOption, printResult } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { saveMembership, saveOptions } from './save-proof.ts';
 
@@ -38,14 +37,13 @@ export const membership: Command<typeof options> = {
     const { client } = await connect(flags, context);
     const orBlinded = flags['event-digest'] !== undefined;
     const found = await client.membership({ eventDigest, orBlinded, version });
-    if (flags.json) context.out(formatJson(membershipJson(found)));
-    else printMembership(found, flags, context);
-    exitWith(found.verdict, flags, context);
+    const summary = `proof of ${found.exists ? 'membership' : 'absence'} as of version ${found.queryVersion}`;
+    printResult(membershipJson(found), membershipFields(found, flags.verbose), summary, flags, context);
     await saveMembership(flags, found, context);
   },
 };
 
-function membershipJson(found: Membership): unknown {
+function membershipJson(found: Membership) {
   const { exists, version, queryVersion, verified, verdict, eventDigest } = found;
   const membership = formatMembership(found);
   return {
@@ -59,21 +57,12 @@ function membershipJson(found: Membership): unknown {
   };
 }
 
-function printMembership(found: Membership, flags: VerdictFlags, context: ProcessContext): void {
-  const { exists, version, queryVersion, verdict } = found;
+function membershipFields(found: Membership, isVerbose: boolean): object {
+  const { exists, version, queryVersion } = found;
   const details = {
     CurrentVersion: found.signedSnapshot.snapshot.version,
     QueryVersion: queryVersion,
     KeyDigest: encodeHex(found.eventDigest),
   };
-  printFields(
-    { Exists: exists, ...(version !== null && { ActualVersion: version }), ...(flags.verbose && details) },
-    context,
-  );
-  reportVerdict(
-    verdict,
-    `proof of ${exists ? 'membership' : 'absence'} as of version ${queryVersion}`,
-    flags,
-    context,
-  );
+  return { Exists: exists, ...(version !== null && { ActualVersion: version }), ...(isVerbose && details) };
 }

@@ -3,6 +3,7 @@ import { formatSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.t
 import { describeVerdict, type Checked, type ClientVerdict } from '../../src/verify/checks.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type ScopedVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { formatJson } from '../cli/command.ts';
 
 export function printFields(fields: object, context: ProcessContext): void {
   for (const [name, value] of Object.entries(fields)) context.out(`${name}: ${String(value)}`);
@@ -58,4 +59,20 @@ export function exitWith(
   context: ProcessContext,
 ): void {
   if (flags.verify && verdict.status !== 'verified') context.exit(VERDICT_EXIT_CODES[verdict.status]);
+}
+
+/** Prints a result as JSON, or as fields and a verdict line, and sets the exit code. */
+export function printResult(
+  json: Checked,
+  fields: object,
+  summary: string,
+  flags: VerdictFlags & { readonly json: boolean; readonly verify: boolean },
+  context: ProcessContext,
+): void {
+  if (flags.json) context.out(formatJson(json));
+  else {
+    printFields(fields, context);
+    reportVerdict(json.verdict, summary, flags, context);
+  }
+  exitWith(json.verdict, flags, context);
 }

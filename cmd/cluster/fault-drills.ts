@@ -7,7 +7,7 @@ import { parseDelay, setDelay } from './local/delay.ts';
 import { runFailover, FAILURE_MODES, type FailureMode } from './local/failover.ts';
 import { openCluster } from './local/layout.ts';
 import { withClusterLock } from './local/pid-files.ts';
-import { describeFailover, describeRound, painter } from './print-status.ts';
+import { describeFailover, describeRound } from './print-status.ts';
 
 const failoverOptions = {
   ...sharedOptions,
@@ -52,7 +52,7 @@ export const failover: Command<typeof failoverOptions> = {
         onRound: (round, number) => (json ? context.err : context.out)(describeRound(round, number)),
       }),
     );
-    print(context, json, done, describeFailover(done, painter(process.stdout.isTTY)));
+    print(context, json, done, describeFailover(done));
     if (done.verdict.problems.length > 0) context.exit(EXIT_REJECTED);
   },
 };

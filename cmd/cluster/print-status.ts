@@ -1,19 +1,10 @@
-// Formats cluster status and drill results, with colour on a terminal.
-import { styleText } from 'node:util';
+// Formats cluster status and drill results.
 import { formatTable } from '../cli/table.ts';
 import { type EtcdView } from './local/etcd.ts';
 import { type Round, type Failover } from './local/failover.ts';
 import { type NodeStatus } from './local/node-status.ts';
 
-export type Colour = 'green' | 'yellow' | 'red' | 'bold';
-export type Paint = (colour: Colour, text: string) => string;
-
-export function painter(isTerminal: boolean): Paint {
-  const isWanted = isTerminal && (process.env['NO_COLOR'] ?? '') === '';
-  return isWanted ? (colour, text) => styleText(colour, text) : (_colour, text) => text;
-}
-
-export function describeStatus(views: readonly NodeStatus[], paint: Paint): string {
+export function describeStatus(views: readonly NodeStatus[]): string {
   const newest = Math.max(...views.map(({ version }) => version ?? -1));
   const rows = views.map((view) => [
     view.nodeId,
@@ -26,14 +17,14 @@ export function describeStatus(views: readonly NodeStatus[], paint: Paint): stri
     view.pid?.toString() ?? '-',
     view.isStale ? 'stale pid file' : (view.reason ?? ''),
   ]);
-  return stateTable(
-    [['node', 'state', 'role', 'term', 'version', 'lag', 'round trips', 'pid', ''], ...rows],
-    paint,
-  );
+  return formatTable([
+    ['node', 'state', 'role', 'term', 'version', 'lag', 'round trips', 'pid', ''],
+    ...rows,
+  ]);
 }
 
 /** Empty unless the cluster uses etcd. */
-export function describeEtcd(views: readonly EtcdView[], paint: Paint): string[] {
+export function describeEtcd(views: readonly EtcdView[]): string[] {
   if (views.length === 0) return [];
   const rows = views.map(({ nodeId, state, isHealthy, isLeader, pid }) => [
     nodeId,
@@ -41,21 +32,11 @@ export function describeEtcd(views: readonly EtcdView[], paint: Paint): string[]
     isLeader ? 'leader' : isHealthy ? 'follower' : '-',
     pid?.toString() ?? '-',
   ]);
-  return [stateTable([['etcd', 'state', 'role', 'pid'], ...rows], paint)];
-}
-
-function stateTable(rows: readonly string[][], paint: Paint): string {
-  return formatTable(rows, (row, column, text) =>
-    row === 0 ? paint('bold', text) : column === 1 ? paint(colourOf(text), text) : text,
-  );
+  return [formatTable([['etcd', 'state', 'role', 'pid'], ...rows])];
 }
 
 function stateOf({ process, isReady }: NodeStatus): string {
   return process !== 'running' || isReady ? process : 'not ready';
-}
-
-function colourOf(state: string): Colour {
-  return state === 'running' ? 'green' : state === 'stopped' ? 'red' : 'yellow';
 }
 
 function roundTripsOf({ roundTrips }: NodeStatus): string {
@@ -74,7 +55,7 @@ export function describeRound(
   );
 }
 
-export function describeFailover({ rounds, verdict, timedOut }: Failover, paint: Paint): string {
+export function describeFailover({ rounds, verdict, timedOut }: Failover): string {
   const { acknowledged, lost, doubled, checkpoints, problems } = verdict;
   const modes = [...new Set(rounds.map(({ way: mode }) => mode))].map((mode) => {
     const times = rounds.filter((round) => round.way === mode);
@@ -85,8 +66,8 @@ export function describeFailover({ rounds, verdict, timedOut }: Failover, paint:
     ...modes,
     `${acknowledged.toLocaleString('en')} events acknowledged, ${doubled} of them in the log twice; ${timedOut} timed out; ` +
       `${checkpoints.toLocaleString('en')} signed snapshots ${isHealthy ? 'agree with one log' : 'checked'}`,
-    ...problems.map((problem) => paint('red', `problem: ${problem}`)),
-    paint(isHealthy ? 'green' : 'red', `${lost} acknowledged events lost`),
+    ...problems.map((problem) => `problem: ${problem}`),
+    `${lost} acknowledged events lost`,
   ].join('\n');
 }
 

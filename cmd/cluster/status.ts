@@ -4,7 +4,7 @@ import { EXIT_REJECTED } from '../cli/exit-codes.ts';
 import { etcdViews } from './local/etcd.ts';
 import { sharedOptions } from './flags.ts';
 import { openCluster, type Cluster } from './local/layout.ts';
-import { describeEtcd, describeStatus, painter } from './print-status.ts';
+import { describeEtcd, describeStatus } from './print-status.ts';
 import { fetchStatuses, type NodeStatus } from './local/node-status.ts';
 
 export const status: Command<typeof sharedOptions> = {
@@ -15,9 +15,8 @@ export const status: Command<typeof sharedOptions> = {
   async run({ dir, json }, context) {
     const cluster = openCluster(dir);
     const [views, etcd] = await Promise.all([fetchStatuses(cluster), etcdViews(cluster)]);
-    const paint = painter(process.stdout.isTTY);
     const response = { ...jsonOf(cluster, views), ...(etcd.length > 0 ? { etcd } : {}) };
-    const tables = [describeStatus(views, paint), ...describeEtcd(etcd, paint)];
+    const tables = [describeStatus(views), ...describeEtcd(etcd)];
     print(context, json, response, tables.join('\n\n'));
     if (views.some(({ isReady }) => !isReady)) context.exit(EXIT_REJECTED);
   },

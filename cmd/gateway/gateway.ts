@@ -20,6 +20,7 @@ import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { software } from '../version/version.ts';
 import { readTrustText, trustOption } from '../cli/trust-flag.ts';
+import { sendOptions } from '../client/connect.ts';
 
 const MEGABYTE = 1024 * 1024;
 const LISTEN = '127.0.0.1:9000';
@@ -48,11 +49,7 @@ const options = {
     describe: 'API key of the log, also required from applications; prefer QED_API_KEY',
   },
   tenant: { type: 'string', describe: 'Tenant of events that name none; requires --api-key' },
-  'send-events': {
-    type: 'boolean',
-    default: true,
-    describe: 'Send payloads; --no-send-events sends only digests',
-  },
+  ...sendOptions,
   'abandon-range': {
     type: 'boolean',
     default: false,
@@ -158,25 +155,18 @@ const ranges: Command<typeof apiOptions> = {
   async run(flags, context) {
     const endpoint = adminUrls(flags, 'endpoint');
     const all: z.output<typeof rangesResponse>['gateways'] = [];
-    for (let from = 0; ;) {
+    let free: number | null = null;
+    for (let from = 0; from <= RANGE_MAX;) {
       const json = await apiRequest({ ...flags, endpoint }, context, get(`/gateways?from=${from}`));
-      const { gateways, free } = parseResponse(rangesResponse, json);
-      all.push(...gateways);
-      const last = gateways.at(-1)?.range ?? RANGE_MAX;
-      if (last < RANGE_MAX) {
-        from = last + 1;
-        continue;
-      }
-      const rows = all.map(({ range, owner, next }) => [`${range}`, owner, `${next}`]);
-      const table = formatTable([['RANGE', 'OWNER', 'NEXT OFFSET'], ...rows]);
-      print(
-        context,
-        flags.json,
-        { gateways: all, free },
-        `${table}\nThe first free range is ${free ?? 'none'}.`,
-      );
-      return;
+      const page = parseResponse(rangesResponse, json);
+      all.push(...page.gateways);
+      free = page.free;
+      from = (page.gateways.at(-1)?.range ?? RANGE_MAX) + 1;
     }
+    const rows = all.map(({ range, owner, next }) => [`${range}`, owner, `${next}`]);
+    const table = formatTable([['RANGE', 'OWNER', 'NEXT OFFSET'], ...rows]);
+    const text = `${table}\nThe first free range is ${free ?? 'none'}.`;
+    print(context, flags.json, { gateways: all, free }, text);
   },
 };
 

@@ -83,7 +83,7 @@ const list: Command<typeof connectionOptions> = {
   examples: [['$0 key list', 'names, scopes and tenants']],
   async run(flags, context) {
     await checkGivenTrust(flags, context);
-    const keys = await fetchKeys(flags, context);
+    const { keys } = parseResponse(listed, await apiRequest(flags, context, get('/keys')));
     const rows = keys.map(({ name, scopes, tenant, status }) => [
       name,
       scopes.join(','),
@@ -141,10 +141,6 @@ const confirm: Command<typeof confirmOptions> = {
 
 const change = (name: string, action: string): ApiRequest =>
   postJson(`/keys/${encodeURIComponent(name)}/${action}`, {});
-
-async function fetchKeys(flags: ConnectionFlags, context: ProcessContext) {
-  return parseResponse(listed, await apiRequest(flags, context, get('/keys'))).keys;
-}
 
 /** The list of keys is unsigned, and a false tenant in it would disclose that tenant's key. */
 async function findCreation(

@@ -97,17 +97,13 @@ export const memberCommand: CommandNode = {
   epilogue: 'To list the members, run qed status.',
 };
 
-async function mgmtRequest(
+function mgmtRequest(
   flags: InferredOptionTypes<typeof mgmtOptions>,
   context: ProcessContext,
   request: ApiRequest,
-): Promise<unknown> {
-  return await sendAdminRequest(
-    { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint: MGMT_HINT },
-    flags,
-    context,
-    request,
-  );
+) {
+  const target = { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint: MGMT_HINT };
+  return sendAdminRequest(target, flags, context, request);
 }
 
 /** Excludes learners. */

@@ -34,29 +34,17 @@ const schema = selectionSchema.extend({
 
 type Selection = z.infer<typeof selectionSchema>;
 
-interface Position {
-  /** Where delivery resumes. Undefined for a new cursor. */
-  readonly next: number | undefined;
-  /** The time bound of the first run. It still applies, because events can be backdated. */
-  readonly since: Date | undefined;
-  readonly save: (next: number) => Promise<void>;
-}
+export type Cursor = ReturnType<typeof openCursor>;
 
-export interface Cursor {
-  /** The client's store. A new cursor starts from the head that commands share. */
-  readonly headStore: (shared: HeadStore | undefined) => HeadStore;
-  /** Rejects a different log or selection. */
-  readonly bind: (trust: TrustRoot | undefined, selection: Selection, since: Date | undefined) => Position;
-}
-
-export function openCursor(path: string): Cursor {
+export function openCursor(path: string) {
   const saved = readCursor(path);
   let head = saved?.head;
   /** Writes the last saved position with the current head. */
   let write: (() => Promise<void>) | undefined;
   const mutex = new Mutex();
   return {
-    headStore: (shared) => ({
+    /** The client's store. A new cursor starts from the head that commands share. */
+    headStore: (shared: HeadStore | undefined): HeadStore => ({
       load: async () => (head ??= await shared?.load()),
       // Without matching events, no delivery would record the head.
       async save(latest) {
@@ -64,7 +52,8 @@ export function openCursor(path: string): Cursor {
         await write?.();
       },
     }),
-    bind(trust, selection, givenSince) {
+    /** Rejects a different log or selection. */
+    bind: (trust: TrustRoot | undefined, selection: Selection, givenSince: Date | undefined) => {
       if (!trust) throw usage('a cursor requires verification');
       const cut = saved && cutOf(trust, saved.vkey, `the cursor ${path}`);
       if (saved) checkSelection(path, saved, selection);
@@ -79,9 +68,11 @@ export function openCursor(path: string): Cursor {
         });
       };
       return {
+        /** The time bound of the first run. It still applies, because events can be backdated. */
         since,
+        /** Where delivery resumes. Undefined for a new cursor. */
         next: cut ? Math.min(saved.next, cut.size) : saved?.next,
-        save(next) {
+        save: (next: number) => {
           write = () => mutex.run(() => writeAt(next));
           return write();
         },

@@ -3,14 +3,10 @@ import { type InferredOptionTypes } from 'yargs';
 import { type Client } from '../../src/client/client.ts';
 import { type SearchOptions } from '../../src/client/search/api.ts';
 import { isSize } from '../../src/crypto/encoding.ts';
-import { listOption, usage } from '../cli/flags.ts';
+import { listOption, usage, inGroup } from '../cli/flags.ts';
 import { readQuery, readTime } from '../cli/query-flags.ts';
 import { connectionOptions, payloadOptions, readOptions, tenantOptions } from '../client/connect.ts';
 import { verboseOption } from '../client/print.ts';
-
-const SCOPE = 'Scope:';
-const OUTPUT = 'Output:';
-const FEED = 'Feed:';
 
 export const options = {
   query: {
@@ -20,66 +16,63 @@ export const options = {
     describe: 'Words, "phrases", field:value, field:*part*, field:>=400, label:name, NOT, OR, ( )',
     defaultDescription: 'all events',
   },
-  from: {
-    group: SCOPE,
-    type: 'string',
-    describe: 'Search this archive instead of a node: a directory, or s3://bucket/prefix',
-  },
-  since: {
-    group: SCOPE,
-    type: 'string',
-    describe: 'Start at a version, an age such as 1h, a UTC day or a timestamp',
-  },
-  until: { group: SCOPE, type: 'string', describe: 'Inclusive end, in the same forms as --since' },
-  time: {
-    group: SCOPE,
-    choices: ['event', 'log'] as const,
-    default: 'event' as const,
-    describe: 'Use the time that an event states (by the rule "date"), or when it was logged',
-  },
-  system: {
-    group: SCOPE,
-    type: 'boolean',
-    describe: 'Include system events',
-    defaultDescription: 'if the query has label:qed:<type>',
-  },
-  tenant: { ...tenantOptions.tenant, group: SCOPE, defaultDescription: 'all readable tenants' },
-  'tenant-key': { ...tenantOptions['tenant-key'], group: SCOPE },
-  'default-tenant': { group: SCOPE, type: 'boolean', describe: 'Search only the default tenant' },
-  order: {
-    group: OUTPUT,
-    choices: ['asc', 'desc'] as const,
-    describe: 'Oldest (asc) or newest (desc) first',
-    defaultDescription: 'desc; asc with --save',
-  },
-  limit: {
-    group: OUTPUT,
-    alias: 'n',
-    type: 'number',
-    describe: 'Stop after this many matches, or values of --count-by; a feed starts this many back',
-  },
-  format: {
-    group: OUTPUT,
-    choices: ['text', 'ndjson', 'csv'] as const,
-    describe: 'Format of the results',
-    defaultDescription: 'text',
-  },
-  count: { group: OUTPUT, type: 'boolean', describe: 'Print only the number of matches' },
-  'count-by': { group: OUTPUT, type: 'string', describe: 'Count the matches by the values of this field' },
-  save: { group: OUTPUT, type: 'string', describe: 'Write the matches with proofs, for qed verify' },
-  follow: { group: FEED, alias: 'f', type: 'boolean', describe: 'Wait for new matches' },
-  cursor: {
-    group: FEED,
-    type: 'string',
-    describe: 'File that records delivery; if it exists, resume from it',
-  },
-  post: { group: FEED, type: 'string', describe: 'Send the matches to this URL in NDJSON batches' },
-  header: {
-    group: FEED,
-    ...listOption,
-    implies: 'post',
-    describe: 'Header for --post: "Name: value", or @FILE with one per line',
-  },
+  ...inGroup('Scope:', {
+    from: {
+      type: 'string',
+      describe: 'Search this archive instead of a node: a directory, or s3://bucket/prefix',
+    },
+    since: {
+      type: 'string',
+      describe: 'Start at a version, an age such as 1h, a UTC day or a timestamp',
+    },
+    until: { type: 'string', describe: 'Inclusive end, in the same forms as --since' },
+    time: {
+      choices: ['event', 'log'] as const,
+      default: 'event' as const,
+      describe: 'Use the time that an event states (by the rule "date"), or when it was logged',
+    },
+    system: {
+      type: 'boolean',
+      describe: 'Include system events',
+      defaultDescription: 'if the query has label:qed:<type>',
+    },
+    tenant: { ...tenantOptions.tenant, defaultDescription: 'all readable tenants' },
+    'tenant-key': tenantOptions['tenant-key'],
+    'default-tenant': { type: 'boolean', describe: 'Search only the default tenant' },
+  }),
+  ...inGroup('Output:', {
+    order: {
+      choices: ['asc', 'desc'] as const,
+      describe: 'Oldest (asc) or newest (desc) first',
+      defaultDescription: 'desc; asc with --save',
+    },
+    limit: {
+      alias: 'n',
+      type: 'number',
+      describe: 'Stop after this many matches, or values of --count-by; a feed starts this many back',
+    },
+    format: {
+      choices: ['text', 'ndjson', 'csv'] as const,
+      describe: 'Format of the results',
+      defaultDescription: 'text',
+    },
+    count: { type: 'boolean', describe: 'Print only the number of matches' },
+    'count-by': { type: 'string', describe: 'Count the matches by the values of this field' },
+    save: { type: 'string', describe: 'Write the matches with proofs, for qed verify' },
+  }),
+  ...inGroup('Feed:', {
+    follow: { alias: 'f', type: 'boolean', describe: 'Wait for new matches' },
+    cursor: {
+      type: 'string',
+      describe: 'File that records delivery; if it exists, resume from it',
+    },
+    post: { type: 'string', describe: 'Send the matches to this URL in NDJSON batches' },
+    header: {
+      ...listOption,
+      implies: 'post',
+      describe: 'Header for --post: "Name: value", or @FILE with one per line',
+    },
+  }),
   ...verboseOption,
   ...readOptions,
   ...payloadOptions,

@@ -44,162 +44,146 @@ function throttleKey(event: NodeEvent): string | undefined {
   return undefined;
 }
 
+type Message = readonly [level: 'debug' | 'info' | 'warn' | 'error', text: string, fields?: object];
+
 export function logEvent(logger: Logger, event: NodeEvent): void {
+  const [level, text, fields = {}] = describeEvent(event) ?? [];
+  if (level) logger[level](fields, text);
+}
+
+function describeEvent(event: NodeEvent): Message | undefined {
   switch (event.kind) {
     case 'rebuilding':
-      if (event.of > 0) logger.info(`reading the log: ${event.versions} of ${event.of} events`);
-      return;
+      return event.of > 0 ? ['info', `reading the log: ${event.versions} of ${event.of} events`] : undefined;
     case 'image-corrupt':
-      logger.warn(
+      return [
+        'warn',
         `the hyper tree image is corrupt (${event.why}); moved it to ${event.aside} and rebuilding`,
-      );
-      return;
+      ];
     case 'image-failed':
-      logger.warn({ err: event.error }, 'cannot write the hyper tree image; the next start will be slower');
-      return;
-    case 'log-repaired':
-      logger.warn(`the replicated log was repaired: ${event.repair}`);
-      return;
-    case 'join-ignored':
-      logger.info('--join-addr is not needed: this node is a member of its cluster already');
-      return;
-    case 'old-data-deleted':
-      logger.info(`the rebuild is complete; deleted ${event.places.join(', ')}`);
-      return;
-    case 'old-data-kept':
-      logger.error(
+      return [
+        'warn',
+        'cannot write the hyper tree image; the next start will be slower',
         { err: event.error },
+      ];
+    case 'log-repaired':
+      return ['warn', `the replicated log was repaired: ${event.repair}`];
+    case 'join-ignored':
+      return ['info', '--join-addr is not needed: this node is a member of its cluster already'];
+    case 'old-data-deleted':
+      return ['info', `the rebuild is complete; deleted ${event.places.join(', ')}`];
+    case 'old-data-kept':
+      return [
+        'error',
         'cannot delete the set-aside directories; delete them, because erasures do not reach them',
-      );
-      return;
+        { err: event.error },
+      ];
     case 'data-moved-aside':
-      logger.warn(`the data of this node was set aside: ${event.places.join(', ') || 'there was none'}`);
-      return;
+      return ['warn', `the data of this node was set aside: ${event.places.join(', ') || 'there was none'}`];
     case 'join-retried':
-      logger.warn(`could not join (attempt ${event.tries}): ${event.why}; retrying`);
-      return;
+      return ['warn', `could not join (attempt ${event.tries}): ${event.why}; retrying`];
     case 'join-accepted':
-      logger.info(`joined the cluster of ${event.members.join(', ')}`);
-      return;
+      return ['info', `joined the cluster of ${event.members.join(', ')}`];
     case 'raft':
       // Important Raft transitions are logged through other events.
-      logger.debug({ raft: event.event }, `raft: ${event.event.type}`);
-      return;
+      return ['debug', `raft: ${event.event.type}`, { raft: event.event }];
     case 'stall':
-      if (event.error) logger.warn(`appends are stalled: ${event.error.message}. ${event.error.hint ?? ''}`);
-      else logger.info('the stall has cleared');
-      return;
+      if (event.error)
+        return ['warn', `appends are stalled: ${event.error.message}. ${event.error.hint ?? ''}`];
+      return ['info', 'the stall has cleared'];
     case 'etcd-error':
       // The hint is only useful if etcd itself returned the error.
-      logger.warn(
+      return [
+        'warn',
         event.error.code === 'unreachable'
           ? `${event.error.message}; retrying`
           : `${event.error.message}; retrying. ${event.error.hint ?? ''}`,
-      );
-      return;
+      ];
     case 'members':
-      if (event.members.length > 0) logger.info(`members: ${event.members.map(describeMember).join(', ')}`);
-      return;
+      return event.members.length > 0
+        ? ['info', `members: ${event.members.map(describeMember).join(', ')}`]
+        : undefined;
     case 'leader':
-      if (event.leaderId === undefined) logger.warn('no known leader');
-      else logger.info(`${event.leaderId} leads, in term ${event.term}`);
-      return;
+      if (event.leaderId === undefined) return ['warn', 'no known leader'];
+      return ['info', `${event.leaderId} leads, in term ${event.term}`];
     case 'peer-refused':
-      logger.warn(`a connection from ${event.remote} was rejected: ${event.why}`);
-      return;
+      return ['warn', `a connection from ${event.remote} was rejected: ${event.why}`];
     case 'catching-up':
-      logger.info('too far behind for WAL replication: fetching entries from peers');
-      return;
+      return ['info', 'too far behind for WAL replication: fetching entries from peers'];
     case 'catch-up-progress':
-      logger.debug(`fetched ${event.versions} of ${event.of} events`);
-      return;
+      return ['debug', `fetched ${event.versions} of ${event.of} events`];
     case 'snapshot-installing':
-      logger.info('installing a state snapshot; the node starts serving afterwards');
-      return;
+      return ['info', 'installing a state snapshot; the node starts serving afterwards'];
     case 'snapshot-installed':
-      logger.info(`installed a state snapshot of ${event.size} events`);
-      return;
+      return ['info', `installed a state snapshot of ${event.size} events`];
     case 'snapshot-failed':
-      logger.warn({ err: event.error }, `could not ${event.action} a state snapshot`);
-      return;
+      return ['warn', `could not ${event.action} a state snapshot`, { err: event.error }];
     case 'caught-up':
-      logger.info('caught up with the others');
-      return;
+      return ['info', 'caught up with the others'];
     case 'catch-up-failed':
-      logger.warn({ err: event.error }, 'could not catch up; retrying');
-      return;
+      return ['warn', 'could not catch up; retrying', { err: event.error }];
     case 'sources-unreachable':
-      logger.warn(
+      return [
+        'warn',
         `signing without the latest checkpoint from ${event.names.join(', ')} (${event.responded} other sources responded); retrying`,
-      );
-      return;
+      ];
     case 'conflicting-checkpoint':
-      logger.error(
-        { checkpoint: event.note },
+      return [
+        'error',
         `${event.from} has a checkpoint signed by the log key that is not in this node's history`,
-      );
-      return;
+        { checkpoint: event.note },
+      ];
     case 'peer-missing-entries':
-      logger.error(
+      return [
+        'error',
         `${event.nodeId} lacks signed events that this node has: its data was rolled back or is corrupt`,
-      );
-      return;
+      ];
     case 'root-mismatch':
-      logger.error(
+      return [
+        'error',
         `history digest mismatch at size ${event.size} between ${event.nodeId ?? 'this node'} and ${event.nodeId === undefined ? 'the leader' : 'this node'}: determining which has diverged`,
-      );
-      return;
+      ];
     case 'leader-task-failed':
-      logger.warn({ err: event.error }, 'periodic leader task failed; retrying');
-      return;
+      return ['warn', 'periodic leader task failed; retrying', { err: event.error }];
     case 'repaired':
-      logger.warn(`repaired the missing or corrupt ${event.name}`);
-      return;
+      return ['warn', `repaired the missing or corrupt ${event.name}`];
     case 'seal-failed':
-      logger.error({ err: event.error }, 'cannot seal a segment; retrying');
-      return;
+      return ['error', 'cannot seal a segment; retrying', { err: event.error }];
     case 'purge-failed':
-      logger.error({ err: event.error }, 'cannot purge erased or expired payloads from disk; retrying');
-      return;
+      return ['error', 'cannot purge erased or expired payloads from disk; retrying', { err: event.error }];
     case 'record-malformed':
-      logger.error(`${event.error.message}; all nodes ignore the record, but investigate its source`);
-      return;
+      return ['error', `${event.error.message}; all nodes ignore the record, but investigate its source`];
     case 'future-timestamp':
-      logger.warn(
+      return [
+        'warn',
         `the last entry is dated ${formatTime(event.time)}, in the future; timestamps are monotonic, so new entries will be too`,
-      );
-      return;
+      ];
     case 'clock-skew':
-      logger.error({ err: event.error }, 'rejected an event because of clock skew');
-      return;
+      return ['error', 'rejected an event because of clock skew', { err: event.error }];
     case 'clock-jump':
-      if (event.error) logger.error(`${event.error.message}. ${event.error.hint ?? ''}`);
-      else logger.info('the clock is trusted again; expiry resumes');
-      return;
+      if (event.error) return ['error', `${event.error.message}. ${event.error.hint ?? ''}`];
+      return ['info', 'the clock is trusted again; expiry resumes'];
     case 'reopen-due':
-      logger.warn('the disk has space again; reopening the data directory');
-      return;
+      return ['warn', 'the disk has space again; reopening the data directory'];
     case 'check-failed':
-      logger.warn(
-        { err: event.error },
+      return [
+        'warn',
         'cannot check database files for corruption; will retry at the next start',
-      );
-      return;
+        { err: event.error },
+      ];
     case 'trace-failed':
-      logger.warn({ err: event.error }, 'cannot write the --trace file; recording stopped');
-      return;
+      return ['warn', 'cannot write the --trace file; recording stopped', { err: event.error }];
     case 'failed':
       if (event.error.code === 'read-only') {
-        logger.warn(`${event.error.message}. ${event.error.hint ?? ''}`);
-        return;
+        return ['warn', `${event.error.message}. ${event.error.hint ?? ''}`];
       }
-      logger.error(
-        { err: event.error },
+      return [
+        'error',
         event.error.kind === 'verification'
           ? 'THIS NODE HAS STOPPED SERVING: its data cannot be trusted'
           : 'the node rejects appends',
-      );
-      return;
+        { err: event.error },
+      ];
   }
 }
 

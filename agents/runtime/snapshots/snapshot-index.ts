@@ -58,6 +58,13 @@ export async function openSnapshotIndex(store: Store, kind: number) {
     return { added: [...added.values()], contradictions };
   }
 
+  /** Iterates in order from a version, over a consistent view of the store. */
+  async function* linesFrom(from: number, limit?: number) {
+    const range = limit === undefined ? { from } : { from, limit };
+    for await (const { number, value } of rowsOf(store, kind, range))
+      yield { version: number, line: textOf(value) };
+  }
+
   const evict = (version: number): Write => ({ type: 'del', key: rowKey(kind, version) });
 
   return {
@@ -87,12 +94,7 @@ export async function openSnapshotIndex(store: Store, kind: number) {
         return inserted;
       }),
     line,
-    /** Iterates in order from a version, over a consistent view of the store. */
-    async *from(this: void, from: number, limit?: number) {
-      const range = limit === undefined ? { from } : { from, limit };
-      for await (const { number, value } of rowsOf(store, kind, range))
-        yield { version: number, line: textOf(value) };
-    },
+    from: linesFrom,
     /** The next lower indexed version, or null if there is none. */
     versionBefore: async (to: number) => {
       for await (const { number } of rowsOf(store, kind, { to, reverse: true, limit: 1 })) return number;

@@ -6,12 +6,7 @@ export interface InputEvent {
   readonly tenant?: string | undefined;
 }
 
-export interface EventReader {
-  /** Undefined at the end of the input, or if `timeout` resolves first. A timeout loses no line. */
-  readonly next: (timeout?: Promise<undefined>) => Promise<InputEvent | undefined>;
-  /** True if reading was stopped before the end of the input. */
-  readonly wasInterrupted: () => boolean;
-}
+export type EventReader = ReturnType<typeof openEventReader>;
 
 /** After a stop, input that is already buffered in the pipe is still read, within these limits. */
 const DRAIN_MS = 200;
@@ -57,11 +52,14 @@ export function untilStopped(input: AsyncIterable<Uint8Array>, stop: AbortSignal
   return chunks();
 }
 
-export function openEventReader(events: AsyncIterator<InputEvent, undefined>): EventReader {
+export function openEventReader(events: AsyncIterator<InputEvent, undefined>) {
   let pending: Promise<{ readonly value: InputEvent | undefined }> | undefined;
   let wasInterrupted = false;
   return {
-    async next(timeout) {
+    /**
+     * Undefined at the end of the input, or if `timeout` resolves first. A timeout loses no line.
+     */
+    next: async (timeout?: Promise<undefined>) => {
       pending ??= events.next();
       try {
         const result = await (timeout ? Promise.race([pending, timeout]) : pending);
@@ -73,6 +71,7 @@ export function openEventReader(events: AsyncIterator<InputEvent, undefined>): E
         return undefined;
       }
     },
+    /** True if reading was stopped before the end of the input. */
     wasInterrupted: () => wasInterrupted,
   };
 }

@@ -90,7 +90,7 @@ async function runRound(
   await waitForProgress(load, signal);
   load.takeGap();
   const begin = performance.now();
-  await injectFailure(cluster, leader, mode);
+  await (mode === 'pause' ? pauseNode : killNode)(cluster, leader);
   try {
     const others = cluster.nodes.filter((node) => node !== leader);
     const next = await until(
@@ -130,11 +130,6 @@ async function waitForProgress(load: Load, signal: AbortSignal | undefined): Pro
     Promise.resolve(load.acknowledged.size > size ? true : undefined),
   );
   await pause(STEADY_STATE_MS);
-}
-
-async function injectFailure(cluster: Cluster, node: ClusterNode, mode: FailureMode): Promise<void> {
-  if (mode === 'pause') await pauseNode(cluster, node);
-  else await killNode(cluster, node);
 }
 
 /** Brings the node back if it was killed or paused. */

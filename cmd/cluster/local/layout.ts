@@ -38,21 +38,16 @@ const OWNED = [...FOLDERS, 'lock'];
 const WELL_KNOWN_PORTS = { http: 8081, ws: 6001 };
 
 const port = z.number().int().min(1).max(65_535);
-const nodeSchema = z.strictObject({
+const processSchema = z.strictObject({
   nodeId: z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/),
   host: z.string().regex(/^[A-Za-z0-9.-]{1,253}$/),
-  ports: z.strictObject({ http: port, mgmt: port, metrics: port, raft: port, gossip: port }),
 });
-const etcdSchema = z.strictObject({
-  nodeId: nodeSchema.shape.nodeId,
-  host: nodeSchema.shape.host,
-  ports: z.strictObject({ client: port, peer: port }),
-});
-const publisherSchema = z.strictObject({
-  nodeId: nodeSchema.shape.nodeId,
-  host: nodeSchema.shape.host,
+const nodeSchema = processSchema.extend({ ports: z.record(z.enum(PARTS), port) });
+const etcdSchema = processSchema.extend({ ports: z.strictObject({ client: port, peer: port }) });
+const publisherSchema = processSchema.extend({
   ports: z.strictObject({ ws: port, gossip: port, metrics: port }),
 });
+
 const configSchema = z.strictObject({
   format: z.literal('qed cluster v1'),
   origin: z.string(),
@@ -201,13 +196,7 @@ async function findPorts(count: number, wanted: number | undefined): Promise<num
   const width = count * STRIDE;
   for (let tries = 0; tries < TRIES; tries++) {
     const first = wanted ?? FIRST_PORT + randomInt((END_PORT - FIRST_PORT - width) / STRIDE) * STRIDE;
-    const taken = await takenPort([
-      ...Array.from({ length: count }, (_, at) => [
-        nodeAt(at, first, HOST),
-        memberAt(at, first, HOST),
-      ]).flat(),
-      publisherAt(first),
-    ]);
+    const taken = await takenPort(first, first + width);
     if (taken === undefined) return first;
     if (wanted !== undefined)
       throw new QedError('address-taken', `--port: port ${taken} is taken by another process`, {
@@ -219,8 +208,8 @@ async function findPorts(count: number, wanted: number | undefined): Promise<num
   });
 }
 
-async function takenPort(nodes: readonly ManagedProcess[]): Promise<number | undefined> {
-  for (const { ports } of nodes) for (const one of Object.values(ports)) if (!(await isFree(one))) return one;
+async function takenPort(first: number, end: number): Promise<number | undefined> {
+  for (let one = first; one < end; one++) if (!(await isFree(one))) return one;
   return undefined;
 }
 

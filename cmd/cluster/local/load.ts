@@ -17,19 +17,7 @@ import { urlOf, type Cluster } from './layout.ts';
 const ATTEMPT_MS = 1_000;
 const DEADLINE_MS = 60_000;
 
-export interface Load {
-  /** Acknowledged versions, by hex event digest. */
-  readonly acknowledged: ReadonlyMap<string, number>;
-  /** The signed snapshots by version. */
-  readonly snapshots: ReadonlyMap<number, SignedSnapshot>;
-  /** Conflicting snapshots, and errors not attributable to a node failure. */
-  readonly problems: readonly string[];
-  /** Number of appends that timed out. Their outcome is unknown. */
-  readonly timedOut: number;
-  /** The longest time without an acknowledgment since the last call, in milliseconds. */
-  readonly takeGap: () => number;
-  readonly stop: () => Promise<void>;
-}
+export type Load = ReturnType<typeof startLoad>;
 
 export interface LoadOptions {
   readonly workers: number;
@@ -53,7 +41,7 @@ export function noteSnapshot(
   snapshots.set(version, signed);
 }
 
-export function startLoad(cluster: Cluster, { workers, rate }: LoadOptions): Load {
+export function startLoad(cluster: Cluster, { workers, rate }: LoadOptions) {
   const acknowledged = new Map<string, number>();
   const snapshots = new Map<number, SignedSnapshot>();
   const problems: string[] = [];
@@ -105,18 +93,23 @@ export function startLoad(cluster: Cluster, { workers, rate }: LoadOptions): Loa
   const all = Promise.all(Array.from({ length: workers }, (_, at) => work(at)));
   let ending: Promise<void> | undefined;
   return {
+    /** Acknowledged versions, by hex event digest. */
     acknowledged,
+    /** The signed snapshots by version. */
     snapshots,
+    /** Conflicting snapshots, and errors not attributable to a node failure. */
     problems,
+    /** Number of appends that timed out. Their outcome is unknown. */
     get timedOut() {
       return timedOut;
     },
-    takeGap() {
+    /** The longest time without an acknowledgment since the last call, in milliseconds. */
+    takeGap: () => {
       const taken = Math.max(gap, performance.now() - last);
       gap = 0;
       return taken;
     },
-    stop() {
+    stop: () => {
       isStopped = true;
       ending ??= all.then(() => http.close());
       return ending;

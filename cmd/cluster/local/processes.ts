@@ -1,10 +1,11 @@
 // Manages detached node processes. A process is signalled only after pid-files.ts has confirmed its
 // identity.
+import { once } from 'node:events';
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { httpRequest } from '../../../src/base/http-client.ts';
-import { QedError } from '../../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../../src/base/errors.ts';
 import {
   addressOf,
   dataPath,
@@ -67,22 +68,17 @@ export function findLocalNode(
   return { url: urlOf(node), apiKey: cluster.apiKey };
 }
 
-export interface StartOptions {
-  /** Called every few seconds while the node starts. */
-  readonly onWait?: (seconds: number) => void;
-}
-
 /** Resolves once the node responds. If it exits, the error includes the tail of its log. */
 export async function startNode(
   cluster: Cluster,
   node: ClusterNode,
-  { onWait = () => undefined }: StartOptions = {},
+  onWait?: (seconds: number) => void,
 ): Promise<void> {
   const program = [...cluster.launcher(node), 'start', ...nodeFlags(cluster, node)];
   await launch(cluster, node, program, () => isResponding(`${urlOf(node)}/info`), onWait);
 }
 
-/** Spawns a process and waits until it is ready. */
+/** Spawns a process and waits until it is ready, calling `onWait` every few seconds. */
 export async function launch(
   cluster: Cluster,
   node: ManagedProcess,
@@ -102,15 +98,12 @@ export async function launch(
     stdio: ['ignore', log, log],
   });
   closeSync(log);
-  const failed = new Promise<never>((_resolve, reject) => {
-    child.once('error', (cause) =>
-      reject(new QedError('unreachable', `${node.nodeId} cannot be started: ${cause.message}`, { cause })),
-    );
-  });
-  failed.catch(() => undefined);
   if (child.pid !== undefined) writePidFile(path, child.pid, 'w');
+  await once(child, 'spawn').catch((cause: unknown) => {
+    throw new QedError('unreachable', `${node.nodeId} cannot be started: ${reasonOf(cause)}`, { cause });
+  });
   child.unref();
-  await Promise.race([failed, waitUntilReady(cluster, node, isReady, onWait)]);
+  await waitUntilReady(cluster, node, isReady, onWait);
 }
 
 function nodeFlags(cluster: Cluster, node: ClusterNode): string[] {

@@ -47,6 +47,6 @@ async function start(cluster: Cluster, node: ClusterNode, report: (line: string)
   if (inspectProcess(cluster, node).isStale) report(`${node.nodeId}: replacing stale pid file`);
   const onWait = (seconds: number): void =>
     report(`${node.nodeId} is replaying its log: ${seconds} s so far`);
-  await startNode(cluster, node, { onWait });
+  await startNode(cluster, node, onWait);
   report(`${node.nodeId} runs at ${urlOf(node)}`);
 }

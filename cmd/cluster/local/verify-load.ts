@@ -1,25 +1,28 @@
-// Verifies the outcome of a load run. Reads the entries back, recomputes the RFC 9162 history tree,
+// Verifies the outcome of a load run. Reads the entries back, verifies their root,
 // and checks that:
 //
 // - Every acknowledged event is in the log exactly once, at the acknowledged version.
 // - Every signed snapshot has the root of the log at that size. So no two of them contradict each
 //   other.
-import { hash as nodeHash } from 'node:crypto';
 import { globalAgent } from 'node:http';
-import { directTransport, httpRequest } from '../../../src/base/http-client.ts';
+import { directTransport } from '../../../src/base/http-client.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
-import { encodeHex } from '../../../src/crypto/encoding.ts';
+import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
 import { nativeHash } from '../../../src/crypto/hash-node.ts';
-import { parseVkey, type Verifier } from '../../../src/crypto/vkey.ts';
+import { parseVkey } from '../../../src/crypto/vkey.ts';
 import { createClient } from '../../../src/client/client.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { ENTRY_BYTES } from '../../../src/trees/history/entry.ts';
-import { formatTilePath } from '../../../src/trees/history/tlog-tiles.ts';
 import { urlOf, type Cluster, type ClusterNode } from './layout.ts';
 import { type Load } from './load.ts';
 import { fetchSnapshot } from './node-status.ts';
+import { Lru, shared } from '../../../src/base/lru.ts';
+import { openHttpFiles } from '../../../src/archive/http-files.ts';
+import { openTree } from '../../../src/replay/tile-reader.ts';
+import { TILE_WIDTH } from '../../../src/trees/history/position.ts';
+import { DIGEST_BYTES } from '../../../src/crypto/hash.ts';
+import { isSignedBy } from '../../../agents/runtime/snapshots/signatures.ts';
 
 export interface Verdict {
   readonly acknowledged: number;
@@ -34,9 +37,7 @@ export interface Verdict {
   readonly problems: readonly string[];
 }
 
-const WIDTH = 256;
-const PREFIX = 2;
-const FETCH_MS = 30_000;
+const CACHED_TILES = 16;
 const PROBLEMS_MAX = 20;
 /** The number of acknowledged events that each node must prove. */
 const PROOFS = 50;
@@ -51,22 +52,19 @@ export async function verifyLoad(
 ): Promise<Verdict> {
   const problems = [...load.problems];
   const [first] = cluster.nodes;
-  const latest = await fetchSnapshot(cluster, first!, 'latest');
-  const size = latest.version + 1;
+  const { tree, versionsByDigest } = await readLog(
+    first!,
+    await fetchSnapshot(cluster, first!, 'latest'),
+    since,
+  );
+  const { size } = tree;
   const log = parseVkey(cluster.vkey);
-  const expected = new Map([[size, encodeHex(latest.historyDigest)]]);
   for (const [version, signed] of load.snapshots) {
-    if (checkSigned(log, signed, problems))
-      expected.set(version + 1, encodeHex(signed.snapshot.historyDigest));
+    if (!isSignedBy(signed, log, { hash: nativeHash, verify: nativeVerify }))
+      problems.push(`the snapshot of version ${version} does not verify`);
+    else if (version >= size || !equalBytes(await tree.rootAt(version + 1), signed.snapshot.historyDigest))
+      problems.push(`the snapshot signed at version ${version} does not match this log`);
   }
-  const versionsByDigest = await readLog(first!, Math.floor(since / WIDTH) * WIDTH, size, (at, root) => {
-    const expectedRoot = expected.get(at);
-    expected.delete(at);
-    if (expectedRoot !== undefined && expectedRoot !== root())
-      problems.push(`the snapshot signed at version ${at - 1} does not match this log`);
-  });
-  for (const at of expected.keys())
-    problems.push(`a snapshot was signed at version ${at - 1}, beyond the end of the log`);
   let [lost, doubled] = [0, 0];
   for (const [digest, version] of load.acknowledged) {
     const found = versionsByDigest.get(digest) ?? [];
@@ -92,26 +90,16 @@ export async function verifyLoad(
 export async function checkServed(cluster: Cluster, node: ClusterNode, other: ClusterNode): Promise<void> {
   const own = await fetchSnapshot(cluster, node, 'latest');
   const expected = await fetchSnapshot(cluster, other, own.version);
-  let served = '';
-  await readLog(node, 0, own.version + 1, (size, root) => {
-    if (size === own.version + 1) served = root();
-  });
-  const digests = [encodeHex(own.historyDigest), encodeHex(expected.historyDigest), served];
-  if (own.version === expected.version && new Set(digests).size === 1) return;
+  try {
+    await readLog(node, own, 0);
+    if (equalBytes(own.historyDigest, expected.historyDigest)) return;
+  } catch (error) {
+    if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
+  }
   throw new QedError(
     'diverged',
     `${node.nodeId} serves a different log from ${other.nodeId} up to version ${own.version}`,
   );
-}
-
-function checkSigned(log: Verifier, signed: SignedSnapshot, problems: string[]): boolean {
-  try {
-    checkSignedSnapshot(signed, { log }, { hash: nativeHash, verify: nativeVerify });
-    return true;
-  } catch (error) {
-    problems.push(`the snapshot of version ${signed.snapshot.version} does not verify: ${String(error)}`);
-    return false;
-  }
 }
 
 async function verifyProofs(
@@ -144,87 +132,20 @@ async function verifyProofs(
   }
 }
 
-/**
- * Finds the versions of each event digest in the log from version `from` on. Calls `onSize` for
- * each size of the tree on the way, with a function that computes the root.
- */
-async function readLog(
-  node: ClusterNode,
-  from: number,
-  size: number,
-  onSize: (size: number, root: () => string) => void,
-): Promise<Map<string, number[]>> {
+/** Finds the versions of each event digest, from the bundle of version `since` on. */
+async function readLog(node: ClusterNode, head: SignedSnapshot['snapshot'], since: number) {
+  const remote = openHttpFiles({ urls: [urlOf(node)], fetch: directTransport({ agent: globalAgent }) });
+  // Consecutive snapshots need the same tiles.
+  const cache = new Lru<string, ReturnType<typeof remote.get>>(CACHED_TILES);
+  const files = { ...remote, get: (path: string) => shared(cache, path, () => remote.get(path)) };
+  const checkpoint = { size: head.version + 1, root: head.historyDigest };
+  const tree = await openTree({ files, hash: nativeHash, checkpoint });
   const versionsByDigest = new Map<string, number[]>();
-  const peaks = await peaksBefore(node, from);
-  for (let first = from; first < size; first += WIDTH) {
-    const width = Math.min(WIDTH, size - first);
-    const bundle = await fetchTile(node, 'entries', first / WIDTH, width, PREFIX + ENTRY_BYTES);
-    for (let i = 0; i < width; i++) {
-      const entry = bundle.subarray(i * (PREFIX + ENTRY_BYTES) + PREFIX, (i + 1) * (PREFIX + ENTRY_BYTES));
-      const digest = entry.toString('hex', 0, 32);
-      versionsByDigest.set(digest, [...(versionsByDigest.get(digest) ?? []), first + i]);
-      addPeak(peaks, { hash: sha256(Buffer.of(0), entry), size: 1 });
-      onSize(first + i + 1, () => rootOf(peaks).toString('hex'));
+  for await (const { name, entries } of tree.bundles(Math.floor(since / TILE_WIDTH))) {
+    for (let i = 0; i < name.width; i++) {
+      const digest = encodeHex(entries.subarray(i * ENTRY_BYTES, i * ENTRY_BYTES + DIGEST_BYTES));
+      versionsByDigest.set(digest, [...(versionsByDigest.get(digest) ?? []), name.index * TILE_WIDTH + i]);
     }
   }
-  return versionsByDigest;
-}
-
-/** The root of a full subtree at the right edge of the tree. */
-interface Peak {
-  readonly hash: Buffer;
-  readonly size: number;
-}
-
-/** Merges adjacent subtrees of equal size, as in RFC 9162. */
-function addPeak(peaks: Peak[], peak: Peak): void {
-  let grown = peak;
-  while (peaks.at(-1)?.size === grown.size) {
-    const left = peaks.pop()!;
-    grown = { hash: sha256(Buffer.of(1), left.hash, grown.hash), size: 2 * grown.size };
-  }
-  peaks.push(grown);
-}
-
-function rootOf(peaks: readonly Peak[]): Buffer {
-  const [last, ...before] = peaks.map(({ hash }) => hash).reverse();
-  return before.reduce((right, left) => sha256(Buffer.of(1), left, right), last ?? sha256());
-}
-
-/**
- * `from` is a multiple of the tile width, so the level above has a whole hash for each tile before
- * it.
- */
-async function peaksBefore(node: ClusterNode, from: number): Promise<Peak[]> {
-  const peaks: Peak[] = [];
-  const count = from / WIDTH;
-  for (let first = 0; first < count; first += WIDTH) {
-    const width = Math.min(WIDTH, count - first);
-    const tile = await fetchTile(node, 1, first / WIDTH, width, 32);
-    for (let i = 0; i < width; i++)
-      addPeak(peaks, { hash: tile.subarray(i * 32, (i + 1) * 32), size: WIDTH });
-  }
-  return peaks;
-}
-
-async function fetchTile(
-  node: ClusterNode,
-  level: number | 'entries',
-  index: number,
-  width: number,
-  each: number,
-): Promise<Buffer> {
-  const path = formatTilePath({ level, index, width });
-  const transport = directTransport({ agent: globalAgent });
-  const response = await httpRequest(`${urlOf(node)}/${path}`, { transport, timeoutMs: FETCH_MS });
-  const bytes = Buffer.from(response.bytes);
-  if (response.status === 200 && bytes.length === width * each) return bytes;
-  throw new QedError(
-    'server-failed',
-    `${node.nodeId} returned ${response.status} with ${bytes.length} bytes for ${path}`,
-  );
-}
-
-function sha256(...parts: readonly Uint8Array[]): Buffer {
-  return nodeHash('sha256', Buffer.concat(parts), 'buffer');
+  return { tree, versionsByDigest };
 }
