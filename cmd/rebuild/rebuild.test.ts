@@ -5,6 +5,7 @@ import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { joining, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { rebuildCommand } from './rebuild.ts';
+import { loggerTo } from '../../testutils/fixtures/silent-logger.ts';
 
 it('applies to one start, and only to a data directory', () =>
   withTestCluster(async (cluster) => {
@@ -43,9 +44,9 @@ it(
       const events: string[] = [];
       await Promise.all([
         cluster.start('a'),
-        cluster.start('b', { onEvent: ({ kind }) => void events.push(kind) }),
+        cluster.start('b', { logger: loggerTo((line) => events.push(line)) }),
       ]);
-      await until('the old data is deleted', () => events.includes('old-data-deleted'));
+      await until('the old data is deleted', () => events.join().includes('the rebuild is complete'));
       expect(remaining()).toEqual([expect.stringMatching(/^other/)]);
     }),
   40_000,

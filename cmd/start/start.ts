@@ -20,7 +20,7 @@ import {
   type StartFlags,
   readNodeOptions,
 } from './flags.ts';
-import { formatBanner, logEvent, throttleEvents } from './log-messages.ts';
+import { formatBanner } from './banner.ts';
 import { software } from '../version/version.ts';
 import { type Command } from '../cli/command.ts';
 
@@ -95,7 +95,6 @@ async function runServer(flags: StartFlags): Promise<void> {
     ...(await readNodeOptions(flags)),
     storeEvents: flags['store-events'],
     now: Date.now,
-    onEvent: throttleEvents((event) => logEvent(logger, event)),
     ...listeners,
     advertisedHost: readHost(flags['advertise-host']),
     join: cluster,

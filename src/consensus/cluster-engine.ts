@@ -2,19 +2,10 @@
 // the embedded Raft engine and the etcd engine only through this interface.
 import { type Fault } from './peers/fault-injection.ts';
 import { type JoinResponse, type MemberRecord, type NodeRecord } from './peers/members.ts';
-import { type RaftEvent } from './raft/events.ts';
 import { type QedError } from '../base/errors.ts';
 import { type Recorder } from './trace/recorder.ts';
 import { type Engine, type EngineStatus } from './engine.ts';
-
-export type ClusterEvent =
-  | { readonly kind: 'raft'; readonly event: RaftEvent }
-  /** The WAL was repaired on open. */
-  | { readonly kind: 'log-repaired'; readonly repair: string }
-  /** An etcd request failed and will be retried. */
-  | { readonly kind: 'etcd-error'; readonly error: QedError }
-  | { readonly kind: 'members'; readonly members: readonly MemberStatus[] }
-  | { readonly kind: 'peer-refused'; readonly why: string; readonly remote: string };
+import { type Logger } from '../base/logger.ts';
 
 /** What an engine needs from the node that opens it. */
 export interface NodeHooks {
@@ -32,7 +23,7 @@ export interface NodeHooks {
   readonly accepts?: ((record: Uint8Array) => boolean) | undefined;
   /** False while this node must neither vote nor acknowledge records. */
   readonly canParticipate?: (() => boolean) | undefined;
-  readonly onEvent?: (event: ClusterEvent) => void;
+  readonly logger: Logger;
   /** Records the messages between nodes. The etcd engine has none. */
   readonly recorder?: Recorder | undefined;
 }
@@ -68,13 +59,6 @@ export interface MemberStatus extends MemberRecord {
   readonly matchIndex: number | undefined;
 }
 
-export interface JoinRequest extends NodeRecord {
-  /**
-   * True if the node has no WAL. A former member is re-added and its replication progress is reset.
-   */
-  readonly isFresh: boolean;
-}
-
 export interface ClusterEngine extends Engine {
   /**
    * This node's numeric id. A rejoined node gets a new id, and `members` lists the old one under
@@ -94,7 +78,8 @@ export interface ClusterEngine extends Engine {
   readonly quorumPeers: () => number;
   /** True if this is the only member, and no other can join without it. */
   readonly isStandalone: () => boolean;
-  readonly join: (request: JoinRequest, signal?: AbortSignal) => Promise<JoinResponse>;
+  /** Adds a node without a WAL. A former member gets a new id, which resets its progress. */
+  readonly join: (record: NodeRecord, signal?: AbortSignal) => Promise<JoinResponse>;
   /** Rejects if `remove` would be refused, as far as this node can tell. Changes nothing. */
   readonly checkRemoval: (nodeId: string) => Promise<void>;
   readonly remove: (nodeId: string, signal?: AbortSignal) => Promise<void>;
@@ -102,4 +87,11 @@ export interface ClusterEngine extends Engine {
   readonly transferLeadership: (nodeId?: string, signal?: AbortSignal) => Promise<void>;
   /** Injects a network fault for testing. */
   readonly setFault: (nodeId: string, fault: Fault) => void;
+}
+
+export function logMembers(logger: Logger, members: readonly MemberStatus[]): void {
+  const names = members.map(
+    (one) => `${one.nodeId} at ${one.raftAddr}${one.isVoter ? '' : ', not a voter yet'}`,
+  );
+  if (names.length > 0) logger.info(`members: ${names.join(', ')}`);
 }

@@ -5,6 +5,7 @@ import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { type ClusterEngine, type NodeHooks } from './cluster-engine.ts';
 import { type CommittedRecord } from './engine.ts';
+import { silent } from '../../testutils/fixtures/silent-logger.ts';
 
 export interface EngineBench {
   /** The first node bootstraps the log and later ones join. A closed node is restarted. */
@@ -43,6 +44,7 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       const known = new Set(records.map(({ payload }) => Buffer.from(payload).toString('hex')));
       let position = before?.position() ?? 0;
       const log = await bench.open(node, {
+        logger: silent,
         appliedIndex: position,
         serve: (path) => Promise.resolve(path === 'name' ? bytesOf(node) : undefined),
       });
@@ -235,7 +237,11 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
     });
 
     it('rejects pending and new calls after close', async () => {
-      const log = await bench.open('a', { appliedIndex: 0, serve: () => Promise.resolve(undefined) });
+      const log = await bench.open('a', {
+        logger: silent,
+        appliedIndex: 0,
+        serve: () => Promise.resolve(undefined),
+      });
       async function readForEver(): Promise<never> {
         for (let at = 0; ;) {
           const next = await log.committed(at);

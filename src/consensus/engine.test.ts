@@ -16,7 +16,7 @@ function embedded(): Promise<EngineBench> {
       places.set(nodeId, place);
       const { nodeKey: _, ...self } = recordOf({ nodeId, ...place });
       let start: EmbeddedEngineOptions['start'] = known ? 'resume' : 'found';
-      if (!known && logs[0]) start = await logs[0].join({ ...recordOf({ nodeId, ...place }), isFresh: true });
+      if (!known && logs[0]) start = await logs[0].join(recordOf({ nodeId, ...place }));
       const log = await openEmbeddedEngine({
         directory: '/raft',
         disk: place.disk,

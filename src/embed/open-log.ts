@@ -74,9 +74,6 @@ async function startLog({ path, origin, privateKey, passphrase, allowIncomplete 
     now: Date.now,
     logger,
     software: 'qed (embedded)',
-    onEvent(event) {
-      if ('error' in event && event.error !== undefined) logger.warn({ err: event.error }, event.kind);
-    },
   });
   try {
     await server.node.reader.linearize(AbortSignal.timeout(OPEN_TIMEOUT_MS));

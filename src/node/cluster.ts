@@ -34,7 +34,7 @@ export function createCluster(context: NodeContext, isReadOnly = false): Cluster
 }
 
 /** Reports leader changes and engine failures. */
-export function watchLeader({ log, health, onEvent }: NodeContext, onChange: () => void): BackgroundTask {
+export function watchLeader({ log, health, logger }: NodeContext, onChange: () => void): BackgroundTask {
   let reported: string | undefined;
   function check(): void {
     const { failure, term } = log.status();
@@ -42,7 +42,8 @@ export function watchLeader({ log, health, onEvent }: NodeContext, onChange: () 
     if (failure) health.reportWriteFailure(failure);
     if (failure || leaderId === reported) return;
     reported = leaderId;
-    onEvent({ kind: 'leader', leaderId, term });
+    if (leaderId === undefined) logger.warn('no known leader');
+    else logger.info(`${leaderId} leads, in term ${term}`);
     onChange();
   }
   check();

@@ -2,14 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { nodeClock } from '../base/clock.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
-import { type Hash } from '../crypto/hash.ts';
 import { QedError } from '../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { createArchiveFloor } from './archive/archive-floor.ts';
 import { createCatchUpServer } from './catch-up/catch-up-server.ts';
 import { catchUp } from './catch-up/catch-up.ts';
-import { AHEAD_MS_MAX, createClockSkewGuard, type ClockSkewGuard } from './safety/clock-skew.ts';
+import { AHEAD_MS_MAX, createClockSkewGuard, type ClockSkewGuard, formatTime } from './safety/clock-skew.ts';
 import { createDiskGuard, checkWritableAfter, type DiskGuard } from './safety/disk-guard.ts';
 import { createExpiryCutoff } from './safety/expiry-cutoff.ts';
 import { openGuardedClock } from './safety/guarded-clock.ts';
@@ -27,7 +26,7 @@ import {
   type RollbackDetectorOptions,
   type RollbackDetector,
 } from './safety/disk-rollback-detector.ts';
-import { startReadiness, type Readiness } from './readiness.ts';
+import { startReadiness, type Readiness, logStall } from './readiness.ts';
 import { openPipeline, type Pipeline } from './write/pipeline.ts';
 import { createSnapshotSigner } from './read/snapshot-signer.ts';
 import { snapshotService } from './snapshot/transfer.ts';
@@ -48,12 +47,13 @@ import { withheldPayloadService } from './read/withheld-payloads.ts';
 import { holdPurgeLease } from './catch-up/purge-lease.ts';
 import { sealingService } from './storage/sealing.ts';
 import { registerNodeMetrics, type StorageBytes } from './metrics.ts';
+import { logThrottled, withHint } from '../base/logger.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
 
 export interface NodeParts {
   readonly identity: Identity;
   readonly state: StateMachine;
   readonly openLog: (hooks: NodeHooks) => Promise<ClusterEngine>;
-  readonly hash: Hash;
   readonly storageBytes: StorageBytes;
   readonly handshakes?: Pick<RollbackDetectorOptions, 'book' | 'isNew' | 'everyMs' | 'timeoutMs'>;
   /** Rejects appends and new members (directory-state.ts). */
@@ -62,7 +62,6 @@ export interface NodeParts {
   /** The file in which the clock guard saves its state. */
   readonly clockPath?: string;
   readonly reserve?: DiskReserve | undefined;
-  readonly startCleanup?: (node: Node, context: NodeContext) => BackgroundTask;
 }
 
 /**
@@ -75,8 +74,7 @@ const CATCH_UP_WAIT_MS = 20_000;
 
 /** Builds a node and takes ownership of its parts. Resolves once the log is fully applied. */
 export async function composeNode(parts: NodeParts, options: NodeOptions): Promise<Node> {
-  const { identity, state, hash, tracing } = parts;
-  const { onEvent = () => undefined } = options;
+  const { identity, state, tracing } = parts;
   const runtime: Runtime = { services: [], tasks: [], leavesAt: Infinity };
   const { services } = runtime;
   const health = createHealth(parts, options, runtime);
@@ -95,7 +93,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     accepts: (record) => !!runtime.clocks && acceptsForwarded(runtime.clocks, record),
     canParticipate: () =>
       !!runtime.rollbackDetector?.mayParticipate() && performance.now() < runtime.leavesAt,
-    onEvent,
+    logger: options.logger,
     recorder: tracing?.recorder,
   });
   const signed = createSnapshotSigner(state.balloon, identity, health.checkSigning);
@@ -104,9 +102,8 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     ...options,
     identity,
     state,
-    hash,
+    hash: nativeHash,
     tracing,
-    onEvent,
     log,
     health,
     signed,
@@ -139,15 +136,15 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     health,
     close: () => closeNode(context, runtime),
   };
-  for (const { service } of options.features) if (service) services.push(service(node, context));
+  for (const feature of options.features) services.push(feature(node, context));
   const clocks = registerSkewGuard(context);
   runtime.clocks = clocks;
   services.push(
     withheldPayloadService(node, context),
     clusterVersionService(context),
     sealingService(context),
+    snapshotService(context),
   );
-  services.push(snapshotService(context));
   // Last, because it rejects any path while this node is catching up.
   services.push(catchUpService(context));
 
@@ -157,7 +154,6 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     options.onApplied?.();
   });
   startTasks(context, runtime, node);
-  if (parts.startCleanup) runtime.tasks.push(parts.startCleanup(node, context));
   registerNodeMetrics(context, parts.storageBytes);
   return node;
 }
@@ -176,10 +172,12 @@ interface Runtime {
   leaderTasks?: LeaderTasks;
 }
 
-function createHealth(parts: NodeParts, { metrics, onEvent }: NodeOptions, runtime: Runtime): HealthWatch {
+function createHealth(parts: NodeParts, { metrics, logger }: NodeOptions, runtime: Runtime): HealthWatch {
   const health = watchHealth(
     (error) => {
-      onEvent?.({ kind: 'failed', error });
+      if (error.code === 'read-only') logger.warn(withHint(error));
+      else if (error.kind !== 'verification') logger.error({ err: error }, 'the node rejects appends');
+      else logger.error({ err: error }, 'THIS NODE HAS STOPPED SERVING: its data cannot be trusted');
       if (error.code === 'head-rollback') runtime.leavesAt = performance.now() + LEAVE_MS;
     },
     () => runtime.pipeline?.applier.lagError(),
@@ -194,7 +192,7 @@ function createHealth(parts: NodeParts, { metrics, onEvent }: NodeOptions, runti
   parts.state.onMalformed((error) => {
     metrics.malformed.inc();
     health.warn(error.message);
-    onEvent?.({ kind: 'record-malformed', error });
+    logger.error(`${error.message}; all nodes ignore the record, but investigate its source`);
   });
   return health;
 }
@@ -214,7 +212,7 @@ function createCheckpoints(
   parts: NodeParts,
   runtime: Runtime,
 ): Checkpoints {
-  const { identity, state, log, health, metrics, onEvent } = context;
+  const { identity, state, log, health, metrics, logger } = context;
   const { balloon } = state;
   const rootAt = (size: number): Promise<Uint8Array> =>
     reader.load([size - 1], () => balloon.snapshotAt(size - 1).snapshot.historyDigest);
@@ -229,7 +227,7 @@ function createCheckpoints(
     peers: log.peers,
     members: log.members,
     onDisagreement(nodeId, size) {
-      onEvent({ kind: 'root-mismatch', nodeId, size });
+      logger.error(`history digest mismatch at size ${size} between this node and ${nodeId ?? 'the leader'}`);
       runtime.leaderTasks?.requestComparison();
     },
     onCollected({ cosignatures, seconds }) {
@@ -245,13 +243,14 @@ function createCheckpoints(
     held: () => ({ size: balloon.size, rootAt }),
     linearize: reader.linearize,
     watch: health,
-    onEvent,
+    logger,
   });
   const rollbackDetector = createRollbackDetector({
     ...parts.handshakes,
     log,
     onCheckpoint: forkGuard.checkCheckpoint,
-    onLacking: (nodeId) => onEvent({ kind: 'peer-missing-entries', nodeId }),
+    onLacking: (nodeId) =>
+      logThrottled(logger, 'error', `${nodeId} lacks signed events: its data was rolled back or is corrupt`),
     onRollback: health.reportCorruption,
   });
   runtime.forkGuard = forkGuard;
@@ -266,21 +265,21 @@ function createCheckpoints(
 }
 
 function registerSkewGuard(context: NodeContext): ClockSkewGuard {
-  const { state, log, now, onEvent } = context;
+  const { state, log, now, logger } = context;
   const lastTime = (): number | undefined => state.balloon.snapshot?.time;
-  const onWrong = (error: unknown): void => onEvent({ kind: 'clock-skew', error });
   const clocks = createClockSkewGuard({
     now,
     peers: log.peers,
     peersRequired: log.quorumPeers,
     lastTime,
-    onWrong,
+    onWrong: (error) => logThrottled(logger, 'error', 'rejected an event because of clock skew', error),
   });
   context.services.push({
     handle: clocks.handle,
     start() {
       const time = lastTime() ?? 0;
-      if (time > now() + AHEAD_MS_MAX) onEvent({ kind: 'future-timestamp', time });
+      if (time > now() + AHEAD_MS_MAX)
+        logger.warn(`the last entry is dated ${formatTime(time)}, in the future; new entries will be too`);
       return watchLeader(context, () => void clocks.sample());
     },
   });
@@ -302,10 +301,10 @@ function catchUpService({ state, signed, health, pipeline }: NodeContext): Servi
 }
 
 function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: () => void): Promise<Pipeline> {
-  const { identity, state, log, hash, health, signed, metrics, onEvent } = context;
+  const { identity, state, log, hash, health, signed, metrics, logger } = context;
 
   async function fetchUpTo(index: number, signal: AbortSignal): Promise<number> {
-    onEvent({ kind: 'catching-up' });
+    logThrottled(logger, 'info', 'too far behind for WAL replication: fetching entries from peers');
     const releaseLease = holdPurgeLease(log.peers());
     const reached = await catchUp({
       state,
@@ -315,9 +314,9 @@ function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: ()
       hash,
       verify: nativeVerify,
       signal,
-      onProgress: (progress) => onEvent({ kind: 'catch-up-progress', ...progress }),
+      onProgress: ({ versions, of }) => logger.debug(`fetched ${versions} of ${of} events`),
     }).finally(releaseLease);
-    onEvent({ kind: 'caught-up' });
+    logger.info('caught up with the others');
     return reached;
   }
 
@@ -346,21 +345,21 @@ function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: ()
     onApplied,
     onFailure: health.reportWriteFailure,
     onFetchFailed(error) {
-      onEvent({ kind: 'catch-up-failed', error });
+      logThrottled(logger, 'warn', 'could not catch up; retrying', error);
       void checkWritableAfter(error, context);
     },
   });
 }
 
 function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): void {
-  const { state, log, health, onEvent } = context;
+  const { state, log, health, logger } = context;
   const { applier } = context.pipeline();
   const readiness = startReadiness({
     status: log.status,
     linearize: reader.linearize,
     isCatchingUp: () => applier.lagError() !== undefined,
     clock: nodeClock,
-    onChange: (error) => onEvent({ kind: 'stall', error }),
+    onChange: (error) => logStall(logger, error),
   });
   runtime.readiness = readiness;
   runtime.leaderTasks = startLeaderTasks({
@@ -369,7 +368,7 @@ function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): v
     isStuck: () => readiness.isStalled() || applier.failure !== undefined || state.divergence !== undefined,
     compareMs: context.compareMs,
     onDivergence: health.reportWriteFailure,
-    onFailure: (error) => onEvent({ kind: 'leader-task-failed', error }),
+    onFailure: (error) => logThrottled(logger, 'warn', 'periodic leader task failed; retrying', error),
   });
   for (const { start } of context.services) if (start) runtime.tasks.push(start());
 }

@@ -58,10 +58,7 @@ export async function close(testMember: TestMember): Promise<void> {
 }
 
 export async function joinThrough(member: TestMember, testMember: TestMember): Promise<void> {
-  await open(
-    testMember,
-    await member.opened!.node.cluster.admin.join({ ...selfOf(testMember), isFresh: true }),
-  );
+  await open(testMember, await member.opened!.node.cluster.admin.join(selfOf(testMember)));
 }
 
 export async function startThree(): Promise<[TestMember, TestMember, TestMember]> {
@@ -105,4 +102,4 @@ export async function expectSame(all: readonly TestMember[]): Promise<void> {
 }
 
 export const isCaughtUp = ({ opened }: TestMember): boolean => opened!.node.health.status().isReady;
-export const kindsOf = ({ opened }: TestMember): string[] => opened!.events.map(({ kind }) => kind);
+export const loggedBy = ({ opened }: TestMember): string => opened!.logged.join('\n');

@@ -14,7 +14,7 @@ import {
   addMuch,
   expectSame,
   isCaughtUp,
-  kindsOf,
+  loggedBy,
 } from './node-cluster.suite.ts';
 
 afterEach(closeAll);
@@ -29,7 +29,7 @@ it('catches up, resumes replication, and restarts with the database ahead of the
   await open(c);
   expect(c.opened!.node.health.status().error?.code).toBe('busy');
   await until('c has caught up', () => isCaughtUp(c));
-  expect(kindsOf(c)).toEqual(expect.arrayContaining(['catching-up', 'catch-up-progress', 'caught-up']));
+  expect(loggedBy(c)).toMatch(/too far behind.*fetched \d+ of.*caught up/s);
   expect(await add(c)).toMatchObject({ versionFirst: 301 });
   await expectSame(all);
   await close(c);
@@ -48,7 +48,7 @@ it('stops serving when it finds corrupt data while a peer catches up', async () 
       },
     });
   await open(c);
-  await until('the catch-up has failed', () => kindsOf(c).includes('catch-up-failed'));
+  await until('the catch-up has failed', () => loggedBy(c).includes('could not catch up'));
   for (const { opened } of [a, b])
     expect(opened!.node.health.status()).toMatchObject({ isReady: false, error: { code: 'store-corrupt' } });
 });
@@ -93,7 +93,7 @@ it('skips malformed records on every node and raises a warning', async () => {
   expect(await add(leader)).toMatchObject({ versionFirst: 1 });
   await expectSame(all);
   for (const testMember of all) {
-    expect(kindsOf(testMember).filter((kind) => kind === 'record-malformed')).toHaveLength(unreadable.length);
+    expect(loggedBy(testMember).match(/all nodes ignore the record/g)).toHaveLength(unreadable.length);
     expect(testMember.opened!.node.health.status()).toMatchObject({ isReady: true });
     expect(testMember.opened!.node.health.status().warning).toContain('was skipped');
   }

@@ -24,8 +24,9 @@ import { reserve } from '../http/listen.ts';
 import { createMetrics } from '../http/metrics.ts';
 import { type Node } from './node.ts';
 import { openNode, type OpenNodeOptions } from './startup/open-node.ts';
-import { FEATURES } from '../features/index.ts';
 import { TABLES } from '../features/tables.ts';
+import { purgeService } from '../features/retention/purge.ts';
+import { silent } from '../../testutils/fixtures/silent-logger.ts';
 
 const trustIn = (node: Node) => ({ log: parseVkey(node.identity.signer.vkey) });
 
@@ -134,14 +135,14 @@ it('keeps timestamps monotonic when the clock is set back', async () => {
 it('rejects appends while its clock is decades off, then recovers', async () => {
   const disks = testDisks();
   let time = Date.now();
-  let { node, events } = await openTestNode({ disks, now: () => time });
+  let { node, logged } = await openTestNode({ disks, now: () => time });
   await add(node, 'before');
   for (const wrong of [0, Date.UTC(2095, 1)]) {
     time = wrong;
     expect(await codeOfPromise(add(node, 'wrong'))).toBe('clock-wrong');
     expect(node.health.status()).toMatchObject({ isReady: false, error: { code: 'clock-wrong' } });
   }
-  expect(events.map(({ kind }) => kind)).toContain('clock-skew');
+  expect(logged.join()).toContain('because of clock skew');
   // Without peers, a two-year gap is accepted.
   time = Date.now() + 2 * 366 * 864e5;
   await node.close();
@@ -150,15 +151,15 @@ it('rejects appends while its clock is decades off, then recovers', async () => 
   expect(node.reader.entry(versionFirst).time).toBe(time);
   // The clock was wrong after all. The log continues, and reports that its times are unreliable.
   await node.close();
-  ({ node, events } = await openTestNode({ disks }));
-  expect(events.map(({ kind }) => kind)).toContain('future-timestamp');
+  ({ node, logged } = await openTestNode({ disks }));
+  expect(logged.join()).toContain('in the future');
   expect(node.reader.entry((await add(node, 'now')).versionFirst).time).toBe(time);
   await node.close();
 });
 
 it('rejects appends but serves reads on a full disk, and recovers after a restart', async () => {
   const disks = testDisks();
-  const { node, events } = await openTestNode({ disks });
+  const { node, logged } = await openTestNode({ disks });
   const receipts = [await addWithReceipt(node, 'before')];
   disks.log.faults = { capacity: 2000 };
   let code: string = 'accepted';
@@ -174,7 +175,7 @@ it('rejects appends but serves reads on a full disk, and recovers after a restar
   expect(code).toBe('outcome-unknown');
   expect(node.health.status()).toMatchObject({ isReady: false, error: { code: 'store-full' } });
   expect(await codeOfPromise(add(node, 'more'))).toBe('store-full');
-  expect(events.filter(({ kind }) => kind === 'failed')).toHaveLength(1);
+  expect(logged.filter((line) => /rejects appends|STOPPED SERVING/.test(line))).toHaveLength(1);
   checkReceipts(node, receipts);
   await node.close();
   disks.log.faults = {};
@@ -275,7 +276,7 @@ it('stops serving when a payload read for the archive does not match its digest'
 
 it('stops serving permanently and reports divergence when a state comparison fails', async () => {
   const disks = testDisks();
-  const { node, log, state, events } = await openTestNode({ disks });
+  const { node, log, state, logged } = await openTestNode({ disks });
   const receipts = [await addWithReceipt(node, 'a')];
   log.submit(encodeComparison({ number: 1, stateDigest: state.stateDigest(1)! }));
   receipts.push(await addWithReceipt(node, 'b'));
@@ -285,7 +286,7 @@ it('stops serving permanently and reports divergence when a state comparison fai
   expect(node.health.status().error?.code).toBe('diverged');
   expect(codeOf(() => node.reader.latest())).toBe('diverged');
   expect(await codeOfPromise(add(node, 'c'))).toBe('diverged');
-  expect(events.filter(({ kind }) => kind === 'failed')).toHaveLength(1);
+  expect(logged.filter((line) => /rejects appends|STOPPED SERVING/.test(line))).toHaveLength(1);
   await node.close();
   // The node starts, to allow inspection, but still rejects requests.
   const { node: again } = await openTestNode({ disks });
@@ -318,7 +319,8 @@ describe('on a real directory', () => {
     try {
       return await openNode({
         tables: TABLES,
-        features: FEATURES,
+        logger: silent,
+        features: [purgeService],
         path,
         now: Date.now,
         metrics: createMetrics(),

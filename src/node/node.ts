@@ -13,11 +13,11 @@ import { type MembershipsProof } from '../protocol/proofs/multiproof.ts';
 import type { QedError } from '../base/errors.ts';
 import { type Entry } from '../trees/history/entry.ts';
 import { type TileName } from '../trees/history/tlog-tiles.ts';
-import { type ClusterEvent, type ClusterEngine, type MemberStatus } from '../consensus/cluster-engine.ts';
-import { type BalloonEvent, type StateMachine } from '../state/state-machine.ts';
+import { type ClusterEngine, type MemberStatus } from '../consensus/cluster-engine.ts';
+import { type StateMachine } from '../state/state-machine.ts';
 import { type Added, type AddRequest, type ProposerLimits } from './write/proposer.ts';
 import { type Cosigning } from './publish/cosigning.ts';
-import { type ForkGuard, type ForkGuardEvent } from './safety/fork-guard.ts';
+import { type ForkGuard } from './safety/fork-guard.ts';
 import { type AppendNotifier } from './read/append-notifier.ts';
 import { type HealthWatch } from './health.ts';
 import { type Identity } from './startup/identity.ts';
@@ -33,63 +33,11 @@ import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
 import { type ChainProof } from '../protocol/proofs/chain-proof.ts';
 import { type DiskSpace } from '../storage/disk-reserve.ts';
 import { type StoredPayload } from '../storage/segments/types.ts';
-
-/** Events that a node reports to its operator. */
-export type NodeEvent =
-  | BalloonEvent
-  | ClusterEvent
-  | ForkGuardEvent
-  | { readonly kind: 'leader'; readonly leaderId: string | undefined; readonly term: number }
-  /** The log contains a record that cannot be read. It changes nothing on any node. */
-  | { readonly kind: 'record-malformed'; readonly error: QedError }
-  /** The next records were compacted, so this node is fetching entries from peers. */
-  | { readonly kind: 'catching-up' }
-  /** Progress in fetching entries from a peer. */
-  | { readonly kind: 'catch-up-progress'; readonly versions: number; readonly of: number }
-  | { readonly kind: 'caught-up' }
-  | { readonly kind: 'snapshot-installing' }
-  | { readonly kind: 'snapshot-installed'; readonly size: number }
-  /** The node retries, uses another source or replays the log. */
-  | { readonly kind: 'snapshot-failed'; readonly action: 'install' | 'publish'; readonly error: unknown }
-  /** Catch-up is retried. */
-  | { readonly kind: 'catch-up-failed'; readonly error: unknown }
-  /** Appends have stalled for this reason. Undefined when the reason no longer applies. */
-  | { readonly kind: 'stall'; readonly error: QedError | undefined }
-  | { readonly kind: 'repaired'; readonly name: string }
-  | { readonly kind: 'join-ignored' }
-  | { readonly kind: 'old-data-kept'; readonly error: unknown }
-  | { readonly kind: 'old-data-deleted'; readonly places: readonly string[] }
-  | { readonly kind: 'data-moved-aside'; readonly places: readonly string[] }
-  | { readonly kind: 'join-retried'; readonly why: string; readonly tries: number }
-  | { readonly kind: 'join-accepted'; readonly members: readonly string[] }
-  /**
-   * History digest mismatch at `size`, on the given peer or, if `nodeId` is undefined, on this
-   * node.
-   */
-  | { readonly kind: 'root-mismatch'; readonly nodeId: string | undefined; readonly size: number }
-  /** The peer lacks published entries. */
-  | { readonly kind: 'peer-missing-entries'; readonly nodeId: string }
-  /** A state comparison or leadership transfer failed and will be retried. */
-  | { readonly kind: 'leader-task-failed'; readonly error: unknown }
-  /** Deleting erased or expired payloads failed and will be retried. */
-  | { readonly kind: 'purge-failed'; readonly error: unknown }
-  /** Sealing a segment failed and will be retried. */
-  | { readonly kind: 'seal-failed'; readonly error: unknown }
-  /** The background check of the database files could not finish. */
-  | { readonly kind: 'check-failed'; readonly error: unknown }
-  /** The last entry has a time in the future. New entries get the same time until then. */
-  | { readonly kind: 'future-timestamp'; readonly time: number }
-  | { readonly kind: 'clock-skew'; readonly error: unknown }
-  /** Expiry is paused for this reason. Undefined when it resumes. */
-  | { readonly kind: 'clock-jump'; readonly error: QedError | undefined }
-  /** A write failed on a full disk, which has space again. Repeated until the node is closed. */
-  | { readonly kind: 'reopen-due' }
-  /** The file of --trace can no longer be written. */
-  | { readonly kind: 'trace-failed'; readonly error: QedError }
-  | { readonly kind: 'failed'; readonly error: QedError };
+import { type Logger } from '../base/logger.ts';
 
 export interface NodeOptions {
-  readonly features: readonly NodeFeature[];
+  /** The parts of features that run inside the node. */
+  readonly features: readonly ((node: Node, context: NodeContext) => Service)[];
   readonly limits?: Partial<ProposerLimits>;
   /** Client events per second and tenant that this node accepts. Default: no limit. */
   readonly tenantRateMax?: number | undefined;
@@ -104,7 +52,9 @@ export interface NodeOptions {
   /** Default: `performance.now`. A simulated `now` belongs here too, or it appears to jump. */
   readonly monotonic?: (() => number) | undefined;
   readonly metrics: Metrics;
-  readonly onEvent?: (event: NodeEvent) => void;
+  readonly logger: Logger;
+  /** A write failed on a full disk, which has space again. Repeated until the node is closed. */
+  readonly onReopenDue?: () => void;
   /** Called when the log has grown. */
   readonly onApplied?: (() => void) | undefined;
   /** Recently published checkpoints from this version on, served to followers. */
@@ -129,6 +79,13 @@ export interface Node {
   readonly checkpoints: Checkpoints;
   readonly health: Pick<HealthWatch, 'status' | 'checkWritable' | 'reportCorruption' | 'reportWriteFailure'>;
   readonly close: () => Promise<void>;
+}
+
+export interface ArchiveProgress {
+  /** The number of entries known to be archived. Undefined without an archive. */
+  readonly archivedSize?: (() => number | undefined) | undefined;
+  /** The version below which all erasures are known to be applied to the archive. */
+  readonly archivePurged?: (() => number | undefined) | undefined;
 }
 
 /** The replicated sequence below which a manifest of the archive is a rollback. */
@@ -286,11 +243,6 @@ export interface BackgroundTask {
   readonly close: () => Promise<void> | void;
 }
 
-/** The part of a feature that runs inside the node. */
-export interface NodeFeature {
-  readonly service?: (node: Node, context: NodeContext) => Service;
-}
-
 /** The internals shared by the components and services of a node. */
 export interface NodeContext extends NodeOptions {
   readonly identity: Identity;
@@ -300,7 +252,6 @@ export interface NodeContext extends NodeOptions {
   readonly health: HealthWatch;
   readonly signed: SnapshotSigner;
   readonly tracing?: Tracing | undefined;
-  readonly onEvent: (event: NodeEvent) => void;
   readonly clock: NodeClock;
   /** Rejects if a reading of the local clock is implausible, or ahead of the cluster. */
   readonly checkClock: (time?: number) => Promise<void>;

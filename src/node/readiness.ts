@@ -7,6 +7,7 @@
 import { type Clock } from '../base/clock.ts';
 import { type ClusterStatus } from '../consensus/cluster-engine.ts';
 import { QedError } from '../base/errors.ts';
+import { type Logger, withHint } from '../base/logger.ts';
 
 export interface ReadinessOptions {
   readonly status: () => Pick<ClusterStatus, 'routeId' | 'alarm'>;
@@ -90,4 +91,9 @@ function noProgress(): QedError {
   return new QedError('busy', `linearizable read timed out after ${(TIMEOUT_TICKS * TICK_MS) / 1000} s`, {
     hint: 'Check the disk of this node and its connection to the leader or to etcd.',
   });
+}
+
+export function logStall(logger: Logger, error: QedError | undefined): void {
+  if (error) logger.warn(`appends are stalled: ${withHint(error)}`);
+  else logger.info('the stall has cleared');
 }

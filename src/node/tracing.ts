@@ -1,23 +1,20 @@
 // Records --trace events, in memory and in a file.
-import { type QedError } from '../base/errors.ts';
 import { Recorder } from '../consensus/trace/recorder.ts';
 import { openTraceFile } from '../consensus/trace/trace-file.ts';
-
-export interface TracingOptions {
-  readonly path: string;
-  readonly nodeId: string;
-  /** Milliseconds since 1970. */
-  readonly now: () => number;
-  /** Called once if writing the file fails. Live tracing continues. */
-  readonly onFailure: (error: QedError) => void;
-}
+import { type Logger } from '../base/logger.ts';
 
 export interface Tracing {
   readonly recorder: Recorder;
   readonly close: () => Promise<void>;
 }
 
-export async function openTracing({ path, nodeId: node, now, onFailure }: TracingOptions): Promise<Tracing> {
+export async function openTracing(
+  path: string,
+  node: string,
+  { now, logger }: { readonly now: () => number; readonly logger: Logger },
+): Promise<Tracing> {
+  const onFailure = (err: unknown) =>
+    logger.warn({ err }, 'cannot write the --trace file; recording stopped');
   const file = await openTraceFile({ path, node, now, onFailure });
   // Use the monotonic clock from here on, so that clock changes have no effect.
   const ahead = now() - file.start - performance.now();

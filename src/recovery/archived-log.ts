@@ -2,7 +2,6 @@
 // to a scratch directory, and every proof refers to the checkpoint that the log has signed.
 import { join } from 'node:path';
 import { isArchiveFiles } from '../archive/open-archive.ts';
-import { remoteSegments } from '../archive/remote-segments.ts';
 import { QedError } from '../base/errors.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { formatVkey } from '../crypto/vkey.ts';
@@ -20,12 +19,10 @@ import { labelRoutes } from '../server/label-routes.ts';
 import { listRoutes } from '../server/list-routes.ts';
 import { proofRoutes } from '../server/proof-routes.ts';
 import { scheduledReads } from '../server/scheduled-reads.ts';
-import { hyperOnDisk } from '../state/hyper-disk/open-hyper.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
-import { nodeDisk } from '../storage/disk.ts';
 import { openLevelStore } from '../storage/level.ts';
-import { diskFiles } from '../storage/segments/disk-files.ts';
 import { restore, type RestoreOptions } from './restore.ts';
+import { stateOnDisk } from '../node/startup/data-directory.ts';
 
 export interface ArchivedLog {
   readonly snapshot: Snapshot;
@@ -41,15 +38,13 @@ type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'onProgre
 export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
   const { files, log, path, software } = options;
   const { size, note } = await restore({ ...options, tables: TABLES, hash, leavesSegments: true });
-  const state = await openStateMachine({
-    tables: TABLES,
-    hash,
-    store: await openLevelStore(join(path, 'db')),
-    files: diskFiles(nodeDisk, join(path, 'segments')),
-    openHyper: hyperOnDisk(join(path, 'hyper')),
-    remote: isArchiveFiles(files) ? remoteSegments(files.store) : undefined,
-    durable: false,
-  });
+  const store = await openLevelStore(join(path, 'db'));
+  const target = stateOnDisk(
+    store,
+    { path, tables: TABLES },
+    isArchiveFiles(files) ? files.store : undefined,
+  );
+  const state = await openStateMachine({ ...target, files: target.openFiles() });
   const { snapshot, audit } = state.balloon.snapshotAt(size - 1);
   const signed = signedOf({ snapshot, audit, checkpoint: note });
 

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { MANIFEST } from '../archive/object-names.ts';
 import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
 import { checkEvicted, handOverArchive } from '../archive/publish/hand-over.ts';
-import { remoteSegments } from '../archive/remote-segments.ts';
 import { discoverArchive } from '../archive/repair/discover.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { writeFileAtomic } from '../base/atomic-file.ts';
@@ -30,6 +29,7 @@ import {
   hasWal,
   readRegistration,
   removeWal,
+  stateOnDisk,
 } from '../node/startup/data-directory.ts';
 import {
   checkRestoreFinished,
@@ -41,7 +41,6 @@ import {
 import { changeLogKey, readIdentity } from '../node/startup/identity.ts';
 import { credentialEvent, suspensionOf } from '../protocol/system-events/credential.ts';
 import { recoveryEvent } from '../protocol/system-events/recovery.ts';
-import { hyperOnDisk } from '../state/hyper-disk/open-hyper.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { encodeRecord, type AppendRequest } from '../state/record.ts';
 import { randomSeed, systemRequest } from '../state/request.ts';
@@ -49,7 +48,6 @@ import { type StateMachine } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { nodeDisk, type Disk } from '../storage/disk.ts';
 import { openLevelStore } from '../storage/level.ts';
-import { diskFiles } from '../storage/segments/disk-files.ts';
 import { emptyRoot } from '../trees/history/merkle.ts';
 import { openHead } from '../verify/head.ts';
 import { continueTrust, keysOf, parseTrust, type TrustRoot } from '../verify/trust.ts';
@@ -118,7 +116,7 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
 }
 
 async function run(context: Context): Promise<RecoveryReport> {
-  const { path, disk, from } = context;
+  const { path, from } = context;
   if (!savedPlan(context)) {
     checkUnused(context);
     if (from) await restoreArchive(from, context);
@@ -129,10 +127,8 @@ async function run(context: Context): Promise<RecoveryReport> {
   const store = await openLevelStore(join(path, 'db'));
   let state: StateMachine | undefined;
   try {
-    const openHyper = hyperOnDisk(join(path, 'hyper'), context.memory);
-    const files = diskFiles(disk, join(path, 'segments'));
-    const remote = context.archive && remoteSegments(context.archive);
-    state = await openStateMachine({ tables: TABLES, store, files, remote, hash, openHyper, durable: false });
+    const target = stateOnDisk(store, { ...context, tables: TABLES }, context.archive);
+    state = await openStateMachine({ ...target, files: target.openFiles() });
     checkArchiveGiven(state, context);
     const evictedTo = state.sealed.evictedEnd > 0 && context.archive;
     if (evictedTo) await checkEvicted(evictedTo, [context.key, ...keysOf(context.trustRoot)], state.sealed);
@@ -200,7 +196,7 @@ function headRequired(): QedError {
 }
 
 async function restoreArchive(files: Files, context: Context): Promise<void> {
-  const { path, raftPath, head, trustRoot } = context;
+  const { raftPath, head, trustRoot } = context;
   requireConsent([FROM_ARCHIVE], context);
   if (await hasWal(raftPath))
     throw new QedError('node-mismatch', `cannot recover from an archive: ${raftPath} contains a WAL`, {
@@ -208,23 +204,10 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
     });
   const log = openHead(trustRoot, head ?? (await readCheckpoint(files)), 'stored').key;
   if (isRevokedKey(formatVkey(log), context) && head === undefined) throw headRequired();
-  const { now, disk, memory, segmentLength, onProgress } = context;
   const leavesSegments = context.cacheBytes !== undefined && context.archive?.name === files.name;
   const lacksManifest = isArchiveFiles(files) && !(await files.store.get(MANIFEST));
-  await restore({
-    tables: TABLES,
-    files: lacksManifest ? (await discoverArchive(files.store, log, head)).files : files,
-    path,
-    log,
-    hash,
-    head,
-    now,
-    disk,
-    memory,
-    leavesSegments,
-    segmentLength,
-    onProgress,
-  });
+  const source = lacksManifest ? (await discoverArchive(files.store, log, head)).files : files;
+  await restore({ ...context, tables: TABLES, files: source, log, hash, leavesSegments });
 }
 
 async function planRecovery(state: StateMachine, vkey: string, context: Context) {

@@ -6,7 +6,6 @@
 // cluster, which is read-only: only a recovery, under a new key, may append to the restored data.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { hyperOnDisk, type BalloonEvent } from '../state/hyper-disk/open-hyper.ts';
 import { decodeHeader } from '../protocol/header.ts';
 import { openCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
@@ -15,7 +14,7 @@ import { type Hash } from '../crypto/hash.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
-import { checkOwner, hasWal } from '../node/startup/data-directory.ts';
+import { checkOwner, hasWal, type StateOptions, stateOnDisk } from '../node/startup/data-directory.ts';
 import { readState, writeState } from '../node/startup/directory-state.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
@@ -23,7 +22,6 @@ import { openLevelStore } from '../storage/level.ts';
 import { makeDirectory } from '../base/make-directory.ts';
 import { missingFile, type Files } from '../storage/archive-files.ts';
 import { openTree, type Tree } from '../replay/tile-reader.ts';
-import { type TableType } from '../state/table.ts';
 import { replay, payloadRows } from '../replay/replay.ts';
 import { IMPORT_ENTRIES, stateReplica } from '../replay/replica.ts';
 import { tileSource } from '../replay/tile-source.ts';
@@ -33,15 +31,11 @@ import { CHECKPOINT, readNote } from '../archive/signed-notes.ts';
 import { isArchiveFiles } from '../archive/open-archive.ts';
 import { NO_PAYLOADS, openPrivateReaders } from '../archive/private-reader.ts';
 import { createAccounting, eventsIn, type PrivateSource } from '../archive/private-source.ts';
-import { diskFiles } from '../storage/segments/disk-files.ts';
-import { nodeDisk, type Disk } from '../storage/disk.ts';
-import { remoteSegments } from '../archive/remote-segments.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { restoreSnapshot } from './restore-snapshot.ts';
 import { isOwed } from '../node/read/withheld-payloads.ts';
 
-export interface RestoreOptions {
-  readonly tables: readonly TableType[];
+export interface RestoreOptions extends StateOptions {
   readonly files: Files;
   /** The restored node then reports all stored payloads as withheld. */
   readonly skipsPayloads?: boolean | undefined;
@@ -56,13 +50,8 @@ export interface RestoreOptions {
   readonly replays?: boolean | undefined;
   /** The segments of a state snapshot stay in the archive, which the node then requires. */
   readonly leavesSegments?: boolean | undefined;
-  /** For a replay from the start. Only tests change the default. */
-  readonly segmentLength?: number | undefined;
-  readonly memory?: number | undefined;
-  readonly disk?: Disk | undefined;
   readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
   readonly onDamage?: ((error: QedError) => void) | undefined;
-  readonly onEvent?: ((event: BalloonEvent) => void) | undefined;
 }
 
 export interface Restored {
@@ -127,22 +116,10 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
 
 /** Installs a state snapshot of `archive` first. */
 async function openState(archive: ObjectStore | undefined, options: RestoreContext) {
-  const { path, log, tables, hash, leavesSegments, disk = nodeDisk, onEvent = () => undefined } = options;
+  const { path, log, leavesSegments } = options;
   const { size } = options.source.tree;
   const store = await openLevelStore(join(path, 'db'));
-  const treesPath = join(path, 'hyper');
-  const target = {
-    tables,
-    store,
-    hash,
-    treesPath,
-    openHyper: hyperOnDisk(treesPath, options.memory),
-    openFiles: () => diskFiles(disk, join(path, 'segments')),
-    segmentLength: options.segmentLength,
-    remote: archive && remoteSegments(archive),
-    durable: false,
-    onEvent,
-  };
+  const target = stateOnDisk(store, options, archive);
   try {
     const snapshot =
       archive &&

@@ -1112,8 +1112,8 @@ describe('node failures', () => {
       code: 'store-corrupt',
     });
     await expectResponse({ url: '/info' }, schemas.infoResponse, 200, broken);
-    expect(broken.events.filter(({ kind }) => kind === 'failed')).toMatchObject([
-      { kind: 'failed', error: { code: 'store-corrupt' } },
+    expect(broken.logged.filter((line) => /rejects appends|STOPPED SERVING/.test(line))).toEqual([
+      expect.stringContaining('(store-corrupt)'),
     ]);
   });
 });

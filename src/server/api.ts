@@ -18,15 +18,17 @@ import { outboxRoutes } from './outbox-routes.ts';
 import { proofRoutes } from './proof-routes.ts';
 import { rawAddRoute, tileRoutes } from './tile-routes.ts';
 import { traceRoute } from './trace-route.ts';
-import { type RouteOptions } from '../features/feature.ts';
-import { FEATURES } from '../features/index.ts';
 import { hasImplicitPublicProofs } from '../http/auth.ts';
 import { createAccess } from '../features/credentials/access.ts';
 import { privateRoutes } from './private-file-routes.ts';
 import { scheduledReads } from './scheduled-reads.ts';
 import { checkOriginHeader, ORIGIN_HEADER } from '../protocol/origin-header.ts';
+import { directoryRoutes } from '../features/directory/routes.ts';
+import { gatewayRoutes } from '../features/gateway-ranges/routes.ts';
+import { tokenRoute } from '../features/viewer-tokens/routes.ts';
+import { adminRoutes } from '../features/admin-routes.ts';
 
-export interface ApiOptions extends AppOptions, InfoOptions, RouteOptions, StatusOptions {
+export interface ApiOptions extends AppOptions, InfoOptions, StatusOptions {
   readonly outbox: Pick<Outbox, 'published' | 'newest'>;
   readonly readersMax?: number | undefined;
   /** The pages at /. Default: none. */
@@ -34,7 +36,7 @@ export interface ApiOptions extends AppOptions, InfoOptions, RouteOptions, Statu
 }
 
 export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
-  const options = { ...given, access: createAccess(node, given.access, FEATURES) };
+  const options = { ...given, access: createAccess(node, given.access) };
   const { outbox, access } = options;
   if (hasImplicitPublicProofs(access()))
     options.logger.info(
@@ -50,13 +52,15 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   await documentApi(app, options.software);
   appendRoutes(app, node);
   multiAppendRoute(app, node);
-  for (const { adminRoutes } of FEATURES) adminRoutes?.(app, node, options);
+  adminRoutes(app, node, options);
   const schedule = scheduledReads();
   proofRoutes(app, node, schedule);
   labelRoutes(app, node, access, schedule);
   listRoutes(app, node, access, schedule, options.readersMax);
   outboxRoutes(app, outbox);
-  for (const { routes } of FEATURES) routes?.(app, node, options);
+  gatewayRoutes(app, node, options);
+  tokenRoute(app, node);
+  directoryRoutes(app, node);
   infoRoutes(app, node, options);
   membersRoute(app, node, options);
   traceRoute(app, node);

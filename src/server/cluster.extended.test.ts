@@ -20,6 +20,7 @@ import {
   leaderOf,
   expectAgreement,
 } from './cluster.suite.ts';
+import { loggerTo } from '../../testutils/fixtures/silent-logger.ts';
 
 it('admits a node after the leader has changed its address', () =>
   withNodes(async (cluster) => {
@@ -172,10 +173,10 @@ it('keeps its data until the other nodes have a leader, because they may lack re
     const rebuilding = cluster.start('a', {
       ...joining(lagging),
       isRebuilt: true,
-      onEvent: ({ kind }) => void events.push(kind),
+      logger: loggerTo((line) => events.push(line)),
     });
-    await until('a retries', () => events.includes('join-retried'));
-    const isMovedEarly = events.includes('data-moved-aside');
+    await until('a retries', () => events.join().includes('could not join'));
+    const isMovedEarly = events.join().includes('was set aside');
     const restarted = await cluster.start('b');
     const rebuilt = await rebuilding;
     expect(isMovedEarly).toBe(false);
@@ -196,11 +197,9 @@ it('joins over TLS with a trusted certificate, and keeps retrying otherwise', ()
       tls,
       join: { ...joins!, isTls: true },
       signal: giveUp.signal,
-      onEvent(event) {
-        if (event.kind !== 'join-retried') return;
-        retries.push(event.why);
-        if (retries.length === 2) giveUp.abort();
-      },
+      logger: loggerTo((line) => {
+        if (line.startsWith('could not join') && retries.push(line) === 2) giveUp.abort();
+      }),
     });
     await expect(c).rejects.toThrow();
     expect(retries[0]).toMatch(/certificate/);
@@ -244,15 +243,15 @@ it('keeps the data of a majority that is rebuilt at once, although the last node
         ...joining(leader),
         isRebuilt: true,
         signal: giveUp.signal,
-        onEvent({ kind }) {
-          events.push(kind);
-          if (kind === 'join-retried') giveUp.abort();
-        },
+        logger: loggerTo((line) => {
+          events.push(line);
+          if (line.startsWith('could not join')) giveUp.abort();
+        }),
       });
       await expect(starting).rejects.toThrow();
     }
     await Promise.all(names.map(rebuild));
-    expect(events).not.toContain('data-moved-aside');
+    expect(events.join()).not.toContain('was set aside');
     await Promise.all(names.map((name) => cluster.start(name)));
     await addWithRetry([leader], 'y');
   }));

@@ -19,6 +19,7 @@ import {
   withMember,
   keyOf,
 } from './disk-rollback.suite.ts';
+import { loggerTo } from '../../testutils/fixtures/silent-logger.ts';
 
 it.each([true, false])(
   'stops a rolled-back majority when an up-to-date node returns (new appends: %s)',
@@ -52,9 +53,9 @@ it('does not count a gossip peer that it was not told to join as a response', ()
       gossip: { ...anyPort, join: [`127.0.0.1:${await freePort()}`] },
       // A second source shortens the wait.
       mirrors: [{ name: 'mirror', checkpoint: () => Promise.resolve(undefined) }],
-      onEvent(event) {
-        if (event.kind === 'sources-unreachable') unreachable = event.names;
-      },
+      logger: loggerTo((line) => {
+        unreachable = /^signing without .* from (.*);/.exec(line)?.[1]?.split(', ') ?? unreachable;
+      }),
     });
     await withMember(await keyOf(cluster), undefined, async (_address, member) => {
       await member.dial(a.addresses.gossipAddr!);

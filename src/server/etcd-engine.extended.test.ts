@@ -25,6 +25,7 @@ import { etcdTarget } from '../node/startup/open-etcd.ts';
 import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
+import { loggerTo } from '../../testutils/fixtures/silent-logger.ts';
 
 function withEtcd(work: (cluster: TestCluster, etcd: TestEtcd, on: Partial<ServerOptions>) => Promise<void>) {
   return withTestCluster(async (cluster) => {
@@ -143,9 +144,7 @@ itHere('keeps a stale node from appending to a restored etcd, and fences it afte
     const codes: string[] = [];
     const alone = await cluster.start('b', {
       ...on,
-      onEvent(event) {
-        if (event.kind === 'etcd-error') codes.push(event.error.code);
-      },
+      logger: loggerTo((line) => codes.push(/^a request to etcd failed.*\((.*)\)$/.exec(line)?.[1] ?? '')),
     });
     await until('b waits for a majority', () => codes.includes('no-leader'));
     expect(alone.node.cluster.status().routeId).toBeUndefined();
@@ -282,9 +281,9 @@ itHere('creates no second log when it joins a cluster that is not on its etcd', 
       ...on,
       ...joining(a),
       signal: giveUp.signal,
-      onEvent(event) {
-        if (event.kind === 'join-retried' && event.why.includes('not on this etcd')) giveUp.abort();
-      },
+      logger: loggerTo((line) => {
+        if (line.includes('not on this etcd')) giveUp.abort();
+      }),
     });
     await expect(starting).rejects.toThrow('aborted');
   }),

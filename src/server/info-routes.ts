@@ -1,7 +1,7 @@
 // Node information and health routes. They expose no secrets and need no API key.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { errorTable } from '../base/errors.ts';
-import { sendJson, type App } from '../http/create-server.ts';
+import { sendJson, type App, type AppOptions } from '../http/create-server.ts';
 import { livenessRoute } from '../http/liveness.ts';
 import { damageWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
@@ -16,10 +16,9 @@ export interface Addresses {
   readonly gossipAddr: string | null;
 }
 
-export interface InfoOptions {
+export interface InfoOptions extends Pick<AppOptions, 'tls'> {
   /** Called for each request, because ports are only known once they are open. */
   readonly addresses: () => Addresses;
-  readonly isTls: boolean;
   readonly software: string;
   /** Origins of web pages that may embed the console. Default: none. */
   readonly embedOrigins?: readonly string[] | undefined;
@@ -28,7 +27,7 @@ export interface InfoOptions {
 const config = { scope: 'anyone' } as const;
 
 export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
-  const { addresses, isTls, software, embedOrigins = [] } = options;
+  const { addresses, tls, software, embedOrigins = [] } = options;
   const { identity } = node;
   app.get(
     '/info',
@@ -69,7 +68,7 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
     },
     (_request, reply) => {
       const { nodeId } = identity;
-      const uriScheme = isTls ? 'https' : 'http';
+      const uriScheme = tls ? 'https' : 'http';
       const leaderId = node.cluster.leader()?.nodeId ?? '';
       const shards = Object.fromEntries(
         node.cluster.members().map(({ nodeId: id, httpAddr }) => [id, { nodeId: id, httpAddr }]),

@@ -19,7 +19,6 @@ it('rejects unreachable peer addresses with a hint', async () => {
     metrics,
     logger: silent,
     addresses: () => addresses,
-    isTls: false,
     software: 'qed test',
   });
   const { signer, joinMac } = node.identity;

@@ -18,10 +18,9 @@ import { peerProtocol } from '../base/versions.ts';
 import { optionalBody } from '../http/request-body.ts';
 import { createAccess } from '../features/credentials/access.ts';
 import { logMembership } from '../features/usage/membership-log.ts';
-import { FEATURES } from '../features/index.ts';
-import { type RouteOptions } from '../features/feature.ts';
+import { adminRoutes } from '../features/admin-routes.ts';
 
-export interface ManagementOptions extends AppOptions, InfoOptions, RouteOptions, StatusOptions {
+export interface ManagementOptions extends AppOptions, InfoOptions, StatusOptions {
   /** Enables network fault injection between this node and its peers. */
   readonly hasDrills?: boolean | undefined;
   readonly repair?: Parameters<typeof repairRoutes>[1] | undefined;
@@ -46,7 +45,7 @@ const delayBody = z.strictObject({ nodeId: nodeId.optional(), delayMs: z.number(
 const cutBody = z.strictObject({ nodeId: nodeId.optional(), cutTo: z.boolean(), cutFrom: z.boolean() });
 
 export async function buildManagement(node: Node, given: ManagementOptions): Promise<App> {
-  const options = { ...given, access: createAccess(node, given.access, FEATURES) };
+  const options = { ...given, access: createAccess(node, given.access) };
   const app = await createApp(options);
   // Drills have no system event, so only this line names their credential.
   app.addHook('onSend', ({ method, url, credential, log }, { statusCode }, _payload, done) => {
@@ -58,7 +57,7 @@ export async function buildManagement(node: Node, given: ManagementOptions): Pro
   membersRoute(app, node, options);
   memberRoutes(app, node);
   if (options.repair) repairRoutes(app, options.repair);
-  for (const { adminRoutes } of FEATURES) adminRoutes?.(app, node, options);
+  adminRoutes(app, node, options);
   if (options.hasDrills === true) drillRoutes(app, node);
   return app;
 }
@@ -87,7 +86,7 @@ function memberRoutes(app: App, node: Node): void {
         },
       );
     checkReachable(node, joiner.raftAddr, request.ip);
-    const joined = await admin.join({ ...joiner, isFresh: true });
+    const joined = await admin.join(joiner);
     await logMembership(node, request, 'join', joiner.nodeId);
     const proof = { vkey: identity.signer.vkey, mac: identity.joinMac.ofResponse(nonce, joined) };
     return sendJson(reply, formatJson({ ...joined, ...proof }));

@@ -1,9 +1,8 @@
 // What a node reports about itself for qed status. It uses only local state, so it needs no leader.
 import { z } from 'zod';
 import { PEER_VERSION } from '../base/versions.ts';
-import { type RouteOptions } from '../features/feature.ts';
 import { damageWarning, type Warning } from '../node/health.ts';
-import { type Node } from '../node/node.ts';
+import { type Node, type ArchiveProgress } from '../node/node.ts';
 
 const problem = z.object({ code: z.string(), message: z.string(), hint: z.string().optional() });
 
@@ -32,7 +31,7 @@ export const repairStatus = z.object({
   error: problem.optional(),
 });
 
-export interface StatusOptions extends Pick<RouteOptions, 'archivedSize'> {
+export interface StatusOptions extends ArchiveProgress {
   readonly software: string;
   readonly archiveWarning?: (() => Warning | undefined) | undefined;
 }

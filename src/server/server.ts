@@ -6,10 +6,8 @@ import { type FastifyBaseLogger } from 'fastify';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
 import { watchUnconfigured } from '../node/archive/unconfigured.ts';
 import { createRepairService, type RepairService } from '../node/repair/service.ts';
-import { type Access } from '../http/auth.ts';
-import { buildApi } from './api.ts';
+import { buildApi, type ApiOptions } from './api.ts';
 import { type App, type HttpLimits, type Tls } from '../http/create-server.ts';
-import { type ConsolePages } from './console-routes.ts';
 import { type Addresses } from './info-routes.ts';
 import {
   formatAddress,
@@ -23,51 +21,29 @@ import { registerHostMetrics } from './host-metrics.ts';
 import { reopenable, type Reopenable } from './reopenable.ts';
 import { buildManagement, buildMetrics } from './management.ts';
 import { createMetrics, registerProcessMetrics } from '../http/metrics.ts';
-import { type Node, type NodeEvent, type NodeFeature } from '../node/node.ts';
+import { type Node, type NodeContext, type Service } from '../node/node.ts';
 import { openNode, type OpenNodeOptions } from '../node/startup/open-node.ts';
-import {
-  openPublishing,
-  type GossipConfig,
-  type Mirror,
-  type Publishing,
-  type WitnessConfig,
-} from '../node/publish/publishing.ts';
-import { FEATURES } from '../features/index.ts';
+import { openPublishing, type Publishing, type PublishingOptions } from '../node/publish/publishing.ts';
 import { startAccessLog } from '../features/usage/access-log.ts';
 import { TABLES } from '../features/tables.ts';
+import { logThrottled } from '../base/logger.ts';
+import { purgeService } from '../features/retention/purge.ts';
 
-export interface ServerOptions extends Omit<
-  OpenNodeOptions,
-  'features' | 'tables' | 'metrics' | 'listeners'
-> {
+export interface ServerOptions
+  extends
+    Omit<OpenNodeOptions, 'features' | 'tables' | 'metrics' | 'listeners'>,
+    Pick<PublishingOptions, 'gossip' | 'witnesses' | 'publishIntervalMs' | 'mirrors'>,
+    Pick<ApiOptions, 'access' | 'tls' | 'corsOrigins' | 'embedOrigins' | 'allowedHosts' | 'console'> {
   readonly http: ListenConfig;
   readonly management: ListenConfig;
   readonly metrics: ListenConfig;
   /** The listener for other nodes. By default any free port on loopback. */
   readonly raft?: ListenConfig | undefined;
-  /** Without gossip, snapshots are only published in the list at GET /snapshots. */
-  readonly gossip?: GossipConfig | undefined;
-  /** Outside witnesses. A quorum of them must cosign a checkpoint before it is published. */
-  readonly witnesses?: WitnessConfig | undefined;
-  /** A fixed interval between publications. By default it adapts to the load. */
-  readonly publishIntervalMs?: number | undefined;
-  /** Stores and mirrors queried for newer checkpoints before the node signs anything. */
-  readonly mirrors?: readonly Mirror[] | undefined;
   /** The archive. It is also queried before the node signs anything. */
   readonly archive?: ArchiveConfig | undefined;
   /** The operator has stopped archiving, rather than omitted the archive. */
   readonly isArchiveDisabled?: boolean | undefined;
-  readonly access: () => Access;
-  readonly tls?: Tls | undefined;
   readonly httpLimits?: Partial<HttpLimits>;
-  /** Origins of web pages that may use the API. */
-  readonly corsOrigins?: readonly string[] | undefined;
-  /** Origins of web pages that may embed the console. */
-  readonly embedOrigins?: readonly string[] | undefined;
-  /** Non-loopback host names accepted without an API key. */
-  readonly allowedHosts?: readonly string[] | undefined;
-  /** The pages at /. Default: none. */
-  readonly console?: ConsolePages | undefined;
   /** Logs reads, exports and denied requests. */
   readonly logsAccess?: boolean | undefined;
   /** Enables network fault injection through the management API. */
@@ -100,18 +76,19 @@ export async function startServer(options: ServerOptions): Promise<Server> {
   let { tls } = options;
   let running: Reopenable<Server> | undefined = undefined;
   const closeFiles = () => Promise.all([options.archive?.store.close(), options.bootstrapFrom?.close()]);
-  function onEvent(event: NodeEvent): void {
-    options.onEvent?.(event);
-    if (event.kind === 'reopen-due') running?.reopen();
+  function onReopenDue(): void {
+    logThrottled(options.logger, 'warn', 'the disk has space again; reopening the data directory');
+    running?.reopen();
   }
-  const first = await openServer({ ...options, onEvent }).catch(async (error: unknown) => {
+  const first = await openServer({ ...options, onReopenDue }).catch(async (error: unknown) => {
     await closeFiles();
     throw error;
   });
   const { addresses } = first;
   running = reopenable(
     first,
-    (signal) => openServer({ ...onSamePorts(options, addresses), onEvent, tls, signal, isRebuilt: false }),
+    (signal) =>
+      openServer({ ...onSamePorts(options, addresses), onReopenDue, tls, signal, isRebuilt: false }),
     (error) => options.logger.error({ err: error }, 'cannot reopen the data directory; retrying'),
   );
   const { current, close } = running;
@@ -145,24 +122,22 @@ function onSamePorts(options: ServerOptions, addresses: Addresses): ServerOption
 
 async function openServer(options: ServerOptions): Promise<Server> {
   let certificate = options.tls?.cert;
-  const { access, logger, software, tls } = options;
+  const { logger, tls } = options;
   const metrics = createMetrics();
   let publishing: Publishing | undefined;
   let archive: NodeArchive | undefined;
   let repair: RepairService | undefined;
   const ports = await reservePorts(options);
-  const archiving: NodeFeature = {
-    service(opened, context) {
-      archive = options.archive && createNodeArchive({ ...options.archive, node: opened, context, logger });
-      repair = createRepairService(opened, context, { path: options.path, archive, logger });
-      return repair;
-    },
-  };
-  const unconfigured = options.archive || options.isArchiveDisabled ? undefined : watchUnconfigured(logger);
+  function archiving(opened: Node, context: NodeContext): Service {
+    archive = options.archive && createNodeArchive({ ...options.archive, node: opened, context });
+    repair = createRepairService(opened, context, { path: options.path, archive });
+    return repair;
+  }
+  const unconfigured = options.archive || options.isArchiveDisabled ? undefined : watchUnconfigured();
   const node = await openNode({
     tables: TABLES,
     ...options,
-    features: [...FEATURES, archiving, unconfigured ?? {}],
+    features: [purgeService, archiving, ...(unconfigured ? [unconfigured.service] : [])],
     metrics,
     listeners: {
       raft: ports.raft,
@@ -186,18 +161,15 @@ async function openServer(options: ServerOptions): Promise<Server> {
     gossipAddr: null,
   };
   const shared = {
-    access,
-    logger,
-    software,
+    ...options,
+    corsOrigins: undefined,
     metrics,
     limits: options.httpLimits ?? {},
-    allowedHosts: options.allowedHosts,
     addresses: () => addresses,
     archivedSize: archive?.size ?? unconfigured?.progress,
     archivePurged: archive?.purged ?? unconfigured?.progress,
     archiveWarning: (archive ?? unconfigured)?.warning,
   };
-  const isTls = tls !== undefined;
 
   async function start(name: Listener, app: App, { config, release }: ReservedPort): Promise<Address> {
     apps.push(app);
@@ -230,32 +202,13 @@ async function openServer(options: ServerOptions): Promise<Server> {
     await archive?.checkLocation();
     const { outbox } = publishing;
     archive?.start(() => outbox.newest()?.checkpoint);
-    const { corsOrigins, embedOrigins, console: pages } = options;
-    const api = await buildApi(node, {
-      ...shared,
-      tls,
-      isTls,
-      outbox,
-      corsOrigins,
-      embedOrigins,
-      console: pages,
-    });
+    const api = await buildApi(node, { ...shared, outbox, corsOrigins: options.corsOrigins });
     recordAddress('raftAddr', ports.raft.config.address);
     const httpAddress = await start('httpAddr', api, ports.http);
-    await start(
-      'mgmtAddr',
-      await buildManagement(node, {
-        ...shared,
-        tls,
-        isTls,
-        hasDrills: options.hasDrills,
-        repair,
-      }),
-      ports.management,
-    );
-    await start('metricsAddr', await buildMetrics(node, shared), ports.metrics);
+    await start('mgmtAddr', await buildManagement(node, { ...shared, repair }), ports.management);
+    await start('metricsAddr', await buildMetrics(node, { ...shared, tls: undefined }), ports.metrics);
     if (options.gossip) {
-      const gossipAddress = await publishing.join(options.gossip, httpAddress, isTls ? 'https' : 'http');
+      const gossipAddress = await publishing.join(options.gossip, httpAddress, tls ? 'https' : 'http');
       warnPortFallback(options.gossip, gossipAddress, logger);
       recordAddress('gossipAddr', gossipAddress);
     }

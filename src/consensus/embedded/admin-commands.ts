@@ -2,7 +2,7 @@
 // other members forward them at most one hop. Commands are idempotent and complete once the leader
 // has applied the change.
 import * as z from 'zod';
-import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Change, type ConfChange } from '../raft/membership.ts';
 import { NONE, noBytes } from '../raft/message.ts';
@@ -20,7 +20,6 @@ import {
   type NodeRecord,
   type MembershipSnapshot,
 } from '../peers/members.ts';
-import { type JoinRequest } from '../cluster-engine.ts';
 import { type RaftDriver } from './raft-driver.ts';
 
 export interface AdminCommandsOptions {
@@ -33,7 +32,7 @@ export interface AdminCommandsOptions {
 }
 
 export interface AdminCommands {
-  readonly join: (request: JoinRequest, signal?: AbortSignal) => Promise<JoinResponse>;
+  readonly join: (record: NodeRecord, signal?: AbortSignal) => Promise<JoinResponse>;
   readonly checkRemoval: (nodeId: string) => Promise<void>;
   readonly remove: (nodeId: string, signal?: AbortSignal) => Promise<void>;
   /** Transfers leadership to the given or most up-to-date member and waits for completion. */
@@ -51,7 +50,7 @@ export interface AdminCommands {
 
 const text = z.string().max(64);
 const commandSchema = z.discriminatedUnion('kind', [
-  z.strictObject({ kind: z.literal('join'), record: z.unknown(), isFresh: z.boolean() }),
+  z.strictObject({ kind: z.literal('join'), record: z.unknown() }),
   z.strictObject({ kind: z.literal('remove'), nodeId: text }),
   z.strictObject({ kind: z.literal('transfer'), nodeId: text.optional() }),
   z.strictObject({ kind: z.literal('update'), record: z.unknown() }),
@@ -71,14 +70,11 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   // --- forwarding
 
   /** Executes the command as leader or forwards it. Waits for an election in progress. */
-  async function run<Result>(
-    command: AdminCommand,
-    runLocally: (signal?: AbortSignal) => Promise<Result>,
-    signal?: AbortSignal,
-  ): Promise<unknown> {
+  async function run(command: AdminCommand, signal?: AbortSignal): Promise<unknown> {
     const leader = await waitForLeader(signal);
-    if (leader === memberState().id) return runLocally(signal);
-    return options.forward(recordOf(leader), JSON.parse(formatJson(command)), signal);
+    const json = toJson(command);
+    if (leader === memberState().id) return execute(leader, json, signal);
+    return options.forward(recordOf(leader), json, signal);
   }
 
   function waitForLeader(signal?: AbortSignal): Promise<number> {
@@ -91,6 +87,8 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     });
   }
 
+  const memberNamed = (name: string) => memberState().table.members.find(({ nodeId }) => nodeId === name);
+
   function findRecord(id: number): MemberRecord | undefined {
     return memberState().table.members.find((member) => member.id === id);
   }
@@ -101,17 +99,14 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     return record;
   }
 
-  async function execute(from: number, given: unknown, signal: AbortSignal): Promise<unknown> {
+  async function execute(from: number, given: unknown, signal?: AbortSignal): Promise<unknown> {
     const parsed = commandSchema.safeParse(given);
     if (!parsed.success)
       throw new QedError('bad-request', `invalid admin command: ${z.prettifyError(parsed.error)}`);
     if (!driver.isLeader)
       throw new QedError('no-leader', 'cannot run the command: the leader changed', { hint: 'Try again.' });
     const command = parsed.data;
-    if (command.kind === 'join')
-      return JSON.parse(
-        formatJson(await joinAsLeader({ ...checkNode(command.record), isFresh: command.isFresh }, signal)),
-      ) as unknown;
+    if (command.kind === 'join') return toJson(await joinAsLeader(checkNode(command.record), signal));
     if (command.kind === 'remove') return removeAsLeader(command.nodeId, signal);
     if (command.kind === 'transfer') return transferAsLeader(command.nodeId, signal);
     return updateAsLeader(from, checkNode(command.record));
@@ -148,14 +143,9 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     );
   }
 
-  async function joinAsLeader(request: JoinRequest, signal?: AbortSignal): Promise<JoinResponse> {
-    const { isFresh, ...record } = request;
+  async function joinAsLeader(record: NodeRecord, signal?: AbortSignal): Promise<JoinResponse> {
     const before = memberByKey(memberState().table, record.nodeKey);
     const oldId = before?.id ?? 0;
-    if (before && !isFresh) {
-      await updateAsLeader(oldId, record);
-      return { id: oldId, members: memberState().table.members };
-    }
     if (before) checkRemoval(before);
     const joined = (): MemberRecord | undefined => {
       const member = memberByKey(memberState().table, record.nodeKey);
@@ -195,17 +185,16 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   }
 
   async function removeAsLeader(nodeId: string, signal?: AbortSignal): Promise<void> {
-    const member = memberState().table.members.find((candidate) => candidate.nodeId === nodeId);
+    const member = memberNamed(nodeId);
     if (!member) return;
     checkRemoval(member);
     if (member.id === memberState().id) {
       // A leader cannot complete its own removal, so its successor executes it.
       await transferAsLeader(undefined, signal);
-      await run({ kind: 'remove', nodeId }, () => removeAsLeader(nodeId, signal), signal);
+      await run({ kind: 'remove', nodeId }, signal);
       return;
     }
-    const isGone = (): true | undefined =>
-      memberState().table.members.some(({ id }) => id === member.id) ? undefined : true;
+    const isGone = (): true | undefined => (findRecord(member.id) ? undefined : true);
     await change(
       isGone,
       () => ({ transition: 'auto', changes: [{ type: 'remove', id: member.id }], context: noBytes }),
@@ -238,10 +227,7 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
 
   async function transferAsLeader(nodeId: string | undefined, signal?: AbortSignal): Promise<void> {
     const own = memberState().id;
-    const to =
-      nodeId === undefined
-        ? bestTransferee()
-        : memberState().table.members.find((member) => member.nodeId === nodeId)?.id;
+    const to = nodeId === undefined ? bestTransferee() : memberNamed(nodeId)?.id;
     if (to === own) return;
     if (to === undefined || !memberState().membership.voters.includes(to))
       throw new QedError(
@@ -278,32 +264,24 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   }
 
   return {
-    async join({ isFresh, ...given }, signal) {
-      const record = checkNode({ ...given, nodeKey: encodeHex(given.nodeKey) });
-      const command: AdminCommand = { kind: 'join', record, isFresh };
-      return checkJoinResponse(
-        JSON.parse(
-          formatJson(await run(command, () => joinAsLeader({ ...record, isFresh }, signal), signal)),
-        ),
-      );
-    },
+    join: async (record, signal) => checkJoinResponse(await run({ kind: 'join', record }, signal)),
     async checkRemoval(nodeId) {
       await waitForLeader();
-      const member = memberState().table.members.find((candidate) => candidate.nodeId === nodeId);
+      const member = memberNamed(nodeId);
       if (member) checkRemoval(member);
     },
     async remove(nodeId, signal) {
-      await run({ kind: 'remove', nodeId }, () => removeAsLeader(nodeId, signal), signal);
+      await run({ kind: 'remove', nodeId }, signal);
     },
     async transfer(nodeId, signal) {
-      await run({ kind: 'transfer', nodeId }, () => transferAsLeader(nodeId, signal), signal);
+      await run({ kind: 'transfer', nodeId }, signal);
     },
     async update(record, members) {
       if (driver.isLeader) {
         await updateAsLeader(memberState().id, record);
         return;
       }
-      const command: unknown = JSON.parse(formatJson({ kind: 'update', record }));
+      const command = toJson({ kind: 'update', record });
       const others = members.filter(({ id }) => id !== memberState().id);
       await Promise.any(others.map((member) => options.forward(member, command, undefined)));
     },
@@ -311,3 +289,5 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     promote,
   };
 }
+
+const toJson = (value: unknown): unknown => JSON.parse(formatJson(value));

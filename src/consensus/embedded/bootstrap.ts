@@ -5,9 +5,7 @@ import { QedError } from '../../base/errors.ts';
 import { encodeChange } from '../raft/conf-change-codec.ts';
 import { noMembers } from '../raft/membership.ts';
 import {
-  checkJoinResponse,
   emptyTable,
-  formatJson,
   formatMember,
   formatMemberState,
   parseMemberState,
@@ -140,11 +138,10 @@ async function bootstrapCluster(
 /** The database may exist already: from a state snapshot, or if only the log was lost. */
 async function joinCluster(
   wal: WriteAheadLog,
-  joined: JoinResponse,
+  { id, members }: JoinResponse,
   appliedIndex: number,
   isCatchingUp: boolean,
 ): Promise<MembershipSnapshot> {
-  const { id, members } = checkJoinResponse(JSON.parse(formatJson(joined)));
   const memberState = {
     ...blank,
     id,

@@ -21,7 +21,7 @@ import { openTransport, type Transport } from '../peers/transport.ts';
 import { watchRaft } from '../trace/raft-events.ts';
 import { nodeDisk, type Disk } from '../../storage/disk.ts';
 import { openWal } from '../wal/wal.ts';
-import { type ClusterEngine, type MemberStatus, type EngineOptions } from '../cluster-engine.ts';
+import { type ClusterEngine, type MemberStatus, type EngineOptions, logMembers } from '../cluster-engine.ts';
 import { ELECTION_TICKS, openLog, TICK_MS, type LogOptions, type LogSettings } from './replicated-log.ts';
 import { createAdminCommands } from './admin-commands.ts';
 import { isEmpty, type BootstrapOptions } from './bootstrap.ts';
@@ -57,10 +57,9 @@ export async function storedMembers(directory: string) {
 
 export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promise<ClusterEngine> {
   const { clock = nodeClock, tickMs = TICK_MS, electionTicks = ELECTION_TICKS } = options;
-  const { nodeKey, logKey, canParticipate = () => true, onEvent = () => undefined } = options;
+  const { nodeKey, logKey, canParticipate = () => true, logger } = options;
   const self = checkNode({ ...options.self, nodeKey: encodeHex(publicKeyOf(nodeKey)) });
   const pingTicks = Math.ceil(PING_MS / tickMs);
-  let transport: Transport | undefined;
   /** Earliest tick for the next address announcement. */
   let announceAt = 0;
   let closing: Promise<void> | undefined;
@@ -78,7 +77,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
         // The core relays requests under their sender's id, which `receive` rejects. Senders retry.
         if (m.from !== ownId) return false;
         const bytes = encodeMessage(m);
-        return bytes !== undefined && canParticipate() && transport?.send(m.to, bytes) === true;
+        return bytes !== undefined && canParticipate() && transport.send(m.to, bytes);
       },
       isConnected,
     },
@@ -87,11 +86,11 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       commands.promote();
       announce();
       if (driver.ticks % pingTicks !== 0) return;
-      transport?.ping();
+      transport.ping();
       if (directory.mayBeStale()) discoverMembers();
     },
     onMembers,
-    onRaftEvent: (event) => onEvent({ kind: 'raft', event }),
+    onRaftEvent: (event) => logger.debug({ raft: event }, `raft: ${event.type}`),
     watcher: options.recorder && watchRaft(options.recorder, nameOf),
   });
   const { driver, memberState } = log;
@@ -101,17 +100,12 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     driver,
     memberState,
     electionTicks,
-    forward: (to, command, signal) => requireTransport().sendCommand(to, command, signal),
+    forward: (to, command, signal) => transport.sendCommand(to, command, signal),
     isConnected,
   });
 
-  function requireTransport(): Transport {
-    if (transport) return transport;
-    throw new QedError('busy', 'this node is starting');
-  }
-
   function isConnected(id: number): boolean {
-    return transport?.isConnected(id) === true;
+    return transport.isConnected(id);
   }
 
   // --- members
@@ -119,13 +113,13 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   const known = (): readonly MemberRecord[] => directory.connectable();
 
   function updatePeers(): void {
-    if (!closing && !log.status().failure) transport?.setPeers(known());
+    if (!closing && !log.status().failure) transport.setPeers(known());
   }
 
   function discoverMembers(): void {
     for (const peer of known().filter(({ id }) => id !== ownId && isConnected(id)))
       transport
-        ?.peer(peer)
+        .peer(peer)
         .fetch(MEMBERS_PATH, MEMBERS_LIMITS)
         .then(onReported, () => undefined);
   }
@@ -155,7 +149,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       ...member,
       isVoter: membership.voters.includes(member.id),
       isLeader: driver.leader === member.id,
-      roundTripMs: member.id === ownId ? undefined : transport?.roundTripMs(member.id),
+      roundTripMs: member.id === ownId ? undefined : transport.roundTripMs(member.id),
       matchIndex: progress.get(member.id)?.match,
     }));
   }
@@ -163,7 +157,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   function onMembers({ table }: MembershipSnapshot): void {
     updatePeers();
     if (table.removed.some(({ id }) => id === ownId)) onRemoved();
-    onEvent({ kind: 'members', members: members() });
+    logMembers(logger, members());
   }
 
   function onRemoved(): void {
@@ -199,35 +193,35 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     // Transfer leadership first to avoid downtime. On failure, the peers hold an election.
     await resign(alone.signal).catch(() => undefined);
     await log.close();
-    await transport?.close();
+    await transport.close();
   }
 
+  const transport: Transport = await openTransport({
+    credentials: createCredentials(nodeKey, { member: { ...self, id: ownId }, logKey }),
+    ownId,
+    address: options.listen,
+    beforeListening: options.beforeListening,
+    now: clock.now,
+    tickMs,
+    onCertificate,
+    callersOf: (key) => directory.callersOf(key),
+    onMessage: receive,
+    onCommand: commands.execute,
+    onFetch: async (path) => (path === MEMBERS_PATH ? formatMemberState(memberState()) : options.serve(path)),
+    logger,
+    onConnected: log.refreshStatus,
+    onUnreachable: (id) => driver.withNode((node) => node.reportUnreachable(id)),
+    onRemoved,
+  }).catch(async (error: unknown) => {
+    await log.close();
+    throw error;
+  });
   // A node whose log has failed closes its connections, so that the others choose another leader.
   log.onChange(() => {
-    if (log.status().failure) void transport?.close();
+    if (log.status().failure) void transport.close();
   });
-
   try {
-    const credentials = createCredentials(nodeKey, { member: { ...self, id: ownId }, logKey });
-    transport = await openTransport({
-      credentials,
-      ownId,
-      address: options.listen,
-      beforeListening: options.beforeListening,
-      now: clock.now,
-      tickMs,
-      onCertificate,
-      callersOf: (key) => directory.callersOf(key),
-      onMessage: receive,
-      onCommand: commands.execute,
-      onFetch: async (path) =>
-        path === MEMBERS_PATH ? formatMemberState(memberState()) : options.serve(path),
-      onRejected: (reason, remote) => onEvent({ kind: 'peer-refused', why: reason, remote }),
-      onConnected: log.refreshStatus,
-      onUnreachable: (id) => driver.withNode((node) => node.reportUnreachable(id)),
-      onRemoved,
-    });
-    if (log.repair !== undefined) onEvent({ kind: 'log-repaired', repair: log.repair });
+    if (log.repair !== undefined) logger.warn(`the replicated log was repaired: ${log.repair}`);
     onMembers(memberState());
     await log.start();
   } catch (error) {
@@ -245,7 +239,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     compact: log.compact,
     rollSegment: log.rollSegment,
     resign,
-    peers: () => directory.peers().map(requireTransport().peer),
+    peers: () => directory.peers().map(transport.peer),
     voters: () => directory.voters(),
     close: () => (closing ??= close()),
     leader: () => known().find(({ id }) => id === driver.leader),
@@ -259,7 +253,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     setFault(nodeId, fault) {
       const peer = known().find((member) => member.nodeId === nodeId);
       if (!peer) throw new QedError('not-found', `there is no member ${nodeId}`);
-      requireTransport().setFault(peer.id, fault);
+      transport.setFault(peer.id, fault);
     },
   };
 }

@@ -33,7 +33,7 @@ describe('members', () => {
     await expect(join(follower, nonMember)).rejects.toMatchObject({ code: 'node-mismatch' });
     const squatter = { ...(await createTestNode('d')), address: c.address };
     await expect(join(follower, squatter)).rejects.toMatchObject({ code: 'node-mismatch' });
-    await expect(follower.log!.join({ ...recordOf(c), nodeId: 'e', isFresh: false })).rejects.toMatchObject({
+    await expect(follower.log!.join({ ...recordOf(c), nodeId: 'e' })).rejects.toMatchObject({
       code: 'node-mismatch',
     });
 
@@ -141,7 +141,7 @@ describe('members', () => {
     await until(() => b.records.includes('x'), 'b catches up');
     expect(await read).toBeGreaterThan(0);
     await until(() => second.members().every(({ isVoter }) => isVoter), 'b votes');
-    expect(c.events).not.toContainEqual(expect.objectContaining({ why: 'malformed peer message' }));
+    expect(c.events.join()).not.toContain('malformed peer message');
     await stopAll([a, b, c]);
   });
 

@@ -6,6 +6,7 @@ import { type Disk } from '../../storage/disk.ts';
 import { RECORD_BYTES_MAX } from '../../state/record.ts';
 import { type ClusterEngine } from '../cluster-engine.ts';
 import { type EmbeddedEngineOptions } from './cluster.ts';
+import { loggerTo } from '../../../testutils/fixtures/silent-logger.ts';
 
 function open(disk: Disk, options: Partial<EmbeddedEngineOptions> = {}): Promise<ClusterEngine> {
   return openSingleNode('/log', { disk, ...options });
@@ -185,23 +186,21 @@ describe('single-node cluster', () => {
   it('reports a torn write truncated on open', async () => {
     const disk = createFakeDisk();
     const repairs: string[] = [];
-    const onEvent: EmbeddedEngineOptions['onEvent'] = (event) => {
-      if (event.kind === 'log-repaired') repairs.push(event.repair);
-    };
-    const log = await open(disk, { onEvent });
+    const logger = loggerTo((line) => repairs.push(...line.split('log was repaired: ').slice(1)));
+    const log = await open(disk, { logger });
     expect(repairs).toEqual([]);
     await appendSingleNode(log, payload(1));
     disk.faults = { powerOffAt: disk.steps + 4000 };
     await expect(appendSingleNode(log, payload(2, 5000))).rejects.toThrow('power off');
     await log.close().catch(() => undefined);
     const survivor = disk.restart('written', seededRandom(1));
-    const again = await open(survivor, { onEvent });
+    const again = await open(survivor, { logger });
     expect(repairs).toEqual([
       expect.stringMatching(/^truncated \d+ bytes of a torn write from \/log\/0+1\.wal at byte \d+$/),
     ]);
     expect(firstBytes(await readAll(again))).toEqual([1]);
     await again.close();
-    await (await open(survivor, { onEvent })).close();
+    await (await open(survivor, { logger })).close();
     expect(repairs).toHaveLength(1);
   });
 });

@@ -2,7 +2,7 @@
 import { nodesOnEtcd, type NodesOnEtcd } from '../../../testutils/fixtures/etcd-nodes.ts';
 import { etcdMissing, openEtcd, type TestEtcd } from '../../../testutils/e2e/harness/etcd.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { type ClusterEvent, type ClusterEngine, type NodeHooks } from '../cluster-engine.ts';
+import { type ClusterEngine, type NodeHooks } from '../cluster-engine.ts';
 import { type CommittedRecord } from '../engine.ts';
 import { nodeClock } from '../../base/clock.ts';
 import { openEtcdClient } from './client.ts';
@@ -10,6 +10,7 @@ import { compact } from './compaction.ts';
 import { inspectEtcd } from './registration.ts';
 import { removeMember } from './removal.ts';
 import { base64, idOf, LogKeys, put, under } from './key-layout.ts';
+import { loggerTo } from '../../../testutils/fixtures/silent-logger.ts';
 
 const bytesOf = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 const textOf = ({ payload }: CommittedRecord): string => Buffer.from(payload).toString();
@@ -18,18 +19,18 @@ const noBytes = (): Promise<undefined> => Promise.resolve(undefined);
 interface Node {
   readonly log: ClusterEngine;
   readonly records: CommittedRecord[];
-  readonly events: ClusterEvent[];
+  readonly events: string[];
   /** The position from which a node would resume. */
   readonly hooks: () => Partial<NodeHooks>;
 }
 
 async function open(nodes: NodesOnEtcd, nodeId: string, before?: Node): Promise<Node> {
   const records = [...(before?.records ?? [])];
-  const events: ClusterEvent[] = [];
+  const events: string[] = [];
   const log = await nodes.open(nodeId, {
     appliedIndex: 0,
     serve: noBytes,
-    onEvent: (event) => void events.push(event),
+    logger: loggerTo((line) => events.push(line)),
     ...before?.hooks(),
   });
   let position = before?.hooks().appliedIndex ?? 0;
@@ -138,7 +139,7 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     etcd.signal('SIGCONT');
     await addSome(a, 'after');
     expect(a.log.status().failure).toBeUndefined();
-    expect(a.events.some(({ kind }) => kind === 'etcd-error')).toBe(true);
+    expect(a.events.some((line) => line.startsWith('a request to etcd failed'))).toBe(true);
   });
 
   it('stops without bootstrapping again when etcd loses its data', async () => {
@@ -188,7 +189,7 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await until(
       'c has tried again',
       () =>
-        c.events.filter(({ kind }) => kind === 'etcd-error').length > 1 ||
+        c.events.filter((line) => line.startsWith('a request to etcd failed')).length > 1 ||
         c.log.status().routeId !== undefined,
     );
     expect([b, c].map(({ log }) => log.status().routeId)).toEqual([undefined, undefined]);

@@ -18,6 +18,7 @@ import {
   type ClusterStatus,
   type MemberStatus,
   type EngineOptions,
+  logMembers,
 } from '../cluster-engine.ts';
 import { WriteAlarm } from './alarm.ts';
 import { createRevisionGuard, REVISION_PATH } from './revision-guard.ts';
@@ -31,7 +32,7 @@ import { readClusterView, votersOf, type ClusterView } from './cluster-view.ts';
 import { quorumDurableRevision, compact } from './compaction.ts';
 import { createWriter } from './record-writer.ts';
 import { DURABLE_PATH, fetchPosition } from './removal.ts';
-import { toQedError } from '../peers/peer-error.ts';
+import { logThrottled } from '../../base/logger.ts';
 
 export interface EtcdConfig extends EtcdAccess {
   /** The prefix of all keys. */
@@ -64,7 +65,7 @@ const TIMEOUT_MS = 10_000;
 const POSITION_PATH = 'position';
 
 export async function openEtcdEngine(options: EtcdEngineOptions): Promise<ClusterEngine> {
-  const { etcd, origin, entered, mac, nodeKey, onEvent = () => undefined } = options;
+  const { etcd, origin, entered, mac, nodeKey, logger } = options;
   const { life: epoch, id: ownId } = entered;
   const self = checkNode({ ...options.self, nodeKey: encodeHex(publicKeyOf(nodeKey)) });
   const client = openEtcdClient(etcd, clock);
@@ -74,7 +75,6 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   const listeners = new Set<() => void>();
   /** Applied index of each peer, by numeric id. */
   const positions = new Map<number, number>();
-  let transport: Transport | undefined;
   let view: ClusterView | undefined;
   let failure: QedError | undefined;
   let isClosed = false;
@@ -90,7 +90,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   let lastNotified: readonly unknown[] = [undefined, false, 0, undefined];
 
   const reportError = (error: unknown): void => {
-    if (!isClosed) onEvent({ kind: 'etcd-error', error: toQedError(error) });
+    if (!isClosed) logThrottled(logger, 'warn', 'a request to etcd failed; retrying', error);
   };
   const { lastRecord, appliedIndex } = options;
   const session = { client, keys, epoch, mac, clock, onError: reportError };
@@ -116,7 +116,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   const peers = () =>
     known()
       .filter(({ id }) => id !== ownId)
-      .map((member) => requireTransport().peer(member));
+      .map((member) => transport.peer(member));
   const voters = () => (view ? votersOf(view) : []);
   const revisionGuard = createRevisionGuard({
     now: clock.now,
@@ -124,11 +124,6 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     voters: () => voters().map(({ nodeId }) => nodeId),
     readRevision: async () => (await readIndex(timeoutSignal(TIMEOUT_MS))) - epoch.base,
   });
-
-  function requireTransport(): Transport {
-    if (transport) return transport;
-    throw new QedError('busy', 'this node is starting');
-  }
 
   // --- polling
 
@@ -152,8 +147,8 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     const hasChanged = JSON.stringify(next.members) !== JSON.stringify(view?.members);
     view = next;
     if (hasChanged) {
-      transport?.setPeers(next.members);
-      onEvent({ kind: 'members', members: members() });
+      transport.setPeers(next.members);
+      logMembers(logger, members());
     }
     revisionGuard.observe(next.last);
     // The data may have been replaced by an older copy since the last report.
@@ -238,7 +233,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     stopPolling = clock.after(POLL_MS, tick);
     if (ticks % ALARM_TICKS === 0 && status().routeId !== undefined) void alarm.probe();
     ticks += 1;
-    if (ticks % PING_TICKS === 0) transport?.ping();
+    if (ticks % PING_TICKS === 0) transport.ping();
     if (ticks % PING_TICKS === 0 && status().isLeader) fetchPositions();
     void poll();
     notify();
@@ -247,9 +242,9 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   /** Fetches each peer's applied index for status output. Runs only on the leader. */
   function fetchPositions(): void {
     for (const member of known()) {
-      if (member.id === ownId || transport?.isConnected(member.id) !== true) continue;
+      if (member.id === ownId || !transport.isConnected(member.id)) continue;
       const limits = { bytesMax: U64_BYTES, timeoutMs: POLL_MS, isFrequent: true };
-      requireTransport()
+      transport
         .peer(member)
         .fetch(POSITION_PATH, limits)
         .then(
@@ -298,7 +293,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     stopPolling();
     records.close(reason);
     void leaderLease.release().catch(() => undefined);
-    if (reason.code === 'node-removed') void transport?.close();
+    if (reason.code === 'node-removed') void transport.close();
     for (const listener of listeners) listener();
   }
 
@@ -312,7 +307,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       ...member,
       isVoter: true,
       isLeader: member.nodeId === leader,
-      roundTripMs: member.id === ownId ? undefined : transport?.roundTripMs(member.id),
+      roundTripMs: member.id === ownId ? undefined : transport.roundTripMs(member.id),
       matchIndex: member.id === ownId ? records.applied : positions.get(member.id),
     }));
   }
@@ -322,8 +317,8 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     leaderLease,
     ownId,
     members: known,
-    isConnected: (id) => transport?.isConnected(id) === true,
-    positionOf: (member) => (member.id === ownId ? flush() : fetchPosition(requireTransport().peer(member))),
+    isConnected: (id) => transport.isConnected(id),
+    positionOf: (member) => (member.id === ownId ? flush() : fetchPosition(transport.peer(member))),
     confirmedView: () => (!failure && revisionGuard.isConfirmed() ? view : undefined),
     leader: () => leaderName(view?.leader),
     failure: () => failure,
@@ -337,42 +332,42 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     return epoch.base + (kvs[0]?.mod_revision ?? 0);
   });
 
-  async function close(): Promise<void> {
+  async function disconnect(): Promise<void> {
     stopPolling();
     await leaderLease.release().catch(() => undefined);
     isClosed = true;
     records.close(new QedError('store-closed', 'the log is closed'));
-    await transport?.close();
     await client.close();
   }
 
+  const close = (): Promise<void> => disconnect().finally(transport.close);
+
   let closing: Promise<void> | undefined;
+  const transport: Transport = await openTransport({
+    credentials: createCredentials(nodeKey),
+    ownId,
+    address: options.listen,
+    beforeListening: options.beforeListening,
+    now: clock.now,
+    tickMs: POLL_MS / 5,
+    callersOf: (key) =>
+      known()
+        .filter(({ nodeKey: other }) => equalBytes(other, key))
+        .map(({ id }) => ({ id, isRemoved: false })),
+    onMessage: () => false,
+    onCommand: () =>
+      Promise.reject(new QedError('not-found', 'the etcd engine does not accept forwarded commands')),
+    async onFetch(path) {
+      if (path === REVISION_PATH) return revisionGuard.respond();
+      if (path === DURABLE_PATH) return encodeU64(await flush());
+      return path === POSITION_PATH ? encodeU64(records.applied) : options.serve(path);
+    },
+    logger,
+  }).catch(async (error: unknown) => {
+    await disconnect();
+    throw error;
+  });
   try {
-    const credentials = createCredentials(nodeKey);
-    transport = await openTransport({
-      credentials,
-      ownId,
-      address: options.listen,
-      beforeListening: options.beforeListening,
-      now: clock.now,
-      tickMs: POLL_MS / 5,
-      callersOf: (key) =>
-        known()
-          .filter(({ nodeKey: other }) => equalBytes(other, key))
-          .map(({ id }) => ({ id, isRemoved: false })),
-      onMessage: () => false,
-      onCommand: () =>
-        Promise.reject(new QedError('not-found', 'the etcd engine does not accept forwarded commands')),
-      async onFetch(path) {
-        if (path === REVISION_PATH) return revisionGuard.respond();
-        if (path === DURABLE_PATH) return encodeU64(await flush());
-        return path === POSITION_PATH ? encodeU64(records.applied) : options.serve(path);
-      },
-      onRejected: (reason, remote) => onEvent({ kind: 'peer-refused', why: reason, remote }),
-      onConnected: () => undefined,
-      onUnreachable: () => undefined,
-      onRemoved: () => undefined,
-    });
     // If etcd is unreachable, the node still starts and serves its local data.
     for (let tries = 0; !view && !failure && tries < etcd.endpoints.length; tries++) await poll();
     if (failure) {
@@ -432,7 +427,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     setFault(nodeId, fault) {
       const member = known().find((one) => one.nodeId === nodeId);
       if (!member) throw new QedError('not-found', `there is no member ${nodeId}`);
-      requireTransport().setFault(member.id, fault);
+      transport.setFault(member.id, fault);
     },
     close: () => (closing ??= close()),
   };

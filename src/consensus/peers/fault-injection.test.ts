@@ -9,6 +9,7 @@ import { createDelayQueue } from './fault-injection.ts';
 import { createCredentials } from './mutual-tls.ts';
 import { type MemberRecord } from './members.ts';
 import { openTransport, type Transport } from './transport.ts';
+import { silent } from '../../../testutils/fixtures/silent-logger.ts';
 
 describe('delay queue', () => {
   it('preserves order when the delay changes and drops messages on a cut link', async () => {
@@ -65,7 +66,7 @@ describe('two nodes', () => {
           onMessage: (from) => Boolean(seen.push(`message ${from} to ${id}`)),
           onCommand: () => Promise.resolve('done'),
           onFetch: () => Promise.resolve(new Uint8Array(1)),
-          onRejected: () => undefined,
+          logger: silent,
           onUnreachable: () => undefined,
           onConnected: () => undefined,
           onRemoved: () => undefined,

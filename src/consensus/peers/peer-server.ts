@@ -29,6 +29,7 @@ import { VERSION_MISMATCH, nodeKeyOf, parseAddress, tlsOptions, type Credentials
 import { formatError, toQedError } from './peer-error.ts';
 import { limitUnauthenticated } from '../../http/unauthenticated-connections.ts';
 import { boundPort } from '../../base/address.ts';
+import { type Logger, logThrottled } from '../../base/logger.ts';
 
 /** An authenticated member. A removed member may connect but only receives 410 Gone. */
 export type Caller = { readonly id: number; readonly isRemoved: boolean };
@@ -52,7 +53,7 @@ export interface PeerServerOptions {
   readonly onFetch: (path: string) => Promise<Uint8Array | undefined>;
   readonly faultOf: (id: number) => Fault;
   readonly now: () => number;
-  readonly onRejected: (reason: string, remote: string) => void;
+  readonly logger: Logger;
 }
 
 export interface PeerServer {
@@ -71,7 +72,7 @@ const HANDSHAKE_MS = 5_000;
 const IDLE_TIMEOUT_MS = 30_000;
 
 export async function openPeerServer(options: PeerServerOptions): Promise<PeerServer> {
-  const { callersOf, onRejected, handshakeMs = HANDSHAKE_MS, faultOf, now } = options;
+  const { callersOf, logger, handshakeMs = HANDSHAKE_MS, faultOf, now } = options;
   const sockets = new Set<TLSSocket>();
   const keys = new WeakMap<TLSSocket, Uint8Array>();
   /**
@@ -98,14 +99,19 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
   server.maxConnections = MEMBER_CONNECTIONS_MAX + UNAUTHENTICATED_MAX;
   const markAuthenticated = limitUnauthenticated(server, UNAUTHENTICATED_MAX);
   server.on('secureConnection', admit);
-  server.on('tlsClientError', (error, socket) => {
-    onRejected(`TLS handshake failed: ${error.message}`, remoteOf(socket));
-    socket.destroy();
-  });
+  server.on('tlsClientError', (error, socket) =>
+    disconnect(socket, `TLS handshake failed: ${error.message}`),
+  );
   server.on('clientError', (_error, socket) => socket.destroy());
   server.on('request', (request, response) => void handleRequest(request, response));
   await options.beforeListening?.();
   await listen(server, options.address);
+
+  function disconnect(socket: IncomingMessage['socket'], reason: string): void {
+    const remote = socket.remoteAddress ?? 'an unknown address';
+    logThrottled(logger, 'warn', `a connection from ${remote} was rejected: ${reason}`);
+    socket.destroy();
+  }
 
   function admit(socket: TLSSocket): void {
     const certificate = socket.getPeerX509Certificate();
@@ -118,13 +124,11 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
     }
     if (certificate) options.onCertificate?.(certificate);
     if (!key || callersOf(key).length === 0) {
-      onRejected(key ? 'key does not belong to a member' : 'no node key presented', remoteOf(socket));
-      socket.destroy();
+      disconnect(socket, key ? 'key does not belong to a member' : 'no node key presented');
       return;
     }
     if (!socket.alpnProtocol) {
-      onRejected(VERSION_MISMATCH, remoteOf(socket));
-      socket.destroy();
+      disconnect(socket, VERSION_MISMATCH);
       return;
     }
     markAuthenticated(socket, () => true);
@@ -193,10 +197,7 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
       if (isOver() || handleFrame(from, frame, reply)) return;
       rejectStream();
     };
-    const rejectStream = (): void => {
-      onRejected('malformed peer message', remoteOf(request.socket));
-      request.socket.destroy();
-    };
+    const rejectStream = (): void => disconnect(request.socket, 'malformed peer message');
     request.once('close', outbound.close);
     request.on('data', (chunk: Buffer) => {
       const frames = read(chunk);
@@ -284,8 +285,4 @@ function listen(server: Server, address: string): Promise<void> {
     );
     server.listen(port, ...(host === '' ? [] : [host]), resolve);
   });
-}
-
-function remoteOf(socket: { readonly remoteAddress?: string | undefined }): string {
-  return socket.remoteAddress ?? 'unknown';
 }

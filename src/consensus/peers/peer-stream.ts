@@ -28,11 +28,11 @@ export interface PeerStreamOptions {
   readonly connectMs: number;
   /** Initial reconnect backoff. Doubles up to 20 times this value. */
   readonly retryMs: number;
-  readonly onConnected: () => void;
+  readonly onConnected?: () => void;
   /** Called when the connection has ended or could not be made. */
   readonly onUnreachable: () => void;
   /** Called when the peer reports that this node was removed from the cluster. */
-  readonly onRemoved: () => void;
+  readonly onRemoved?: () => void;
 }
 
 export interface PeerStream {
@@ -76,7 +76,7 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
         opened.on('error', () => disconnect(opened));
         opened.on('close', () => disconnect(opened));
         opened.on('response', (response) => {
-          if (response.statusCode === 410) options.onRemoved();
+          if (response.statusCode === 410) options.onRemoved?.();
           if (response.statusCode !== 200) {
             disconnect(opened);
             return;
@@ -86,7 +86,7 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
           failures = 0;
           missedPings = 0;
           flush();
-          options.onConnected();
+          options.onConnected?.();
         });
         opened.flushHeaders();
       },

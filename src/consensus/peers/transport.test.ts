@@ -88,8 +88,7 @@ describe('peer authentication', () => {
       expect(await received).toBe('');
     }
     const { events } = nodes[0]!;
-    const refusals = events.flatMap((event) => (event.kind === 'peer-refused' ? [event.why] : []));
-    expect(refusals.some((reason) => reason.includes('does not belong to a member'))).toBe(true);
+    expect(events.join()).toContain('does not belong to a member');
   });
 
   it('rejects a member of another format in the handshake', async () => {
@@ -216,7 +215,7 @@ describe('peer server', () => {
       onFetch: () => Promise.resolve(new Uint8Array(3)),
       faultOf: () => ({}),
       now: () => performance.now(),
-      onRejected: () => undefined,
+      logger: silent,
       ...more,
     });
     await work(server.port, createCredentials(member));

@@ -12,14 +12,13 @@ import { type MemberRecord } from './members.ts';
 import { type FetchOptions, type Peer } from './peer.ts';
 import { parseError } from './peer-error.ts';
 import { openPeerServer, type PeerServerOptions } from './peer-server.ts';
-import { openPeerStream, type PeerStream } from './peer-stream.ts';
+import { openPeerStream, type PeerStream, type PeerStreamOptions } from './peer-stream.ts';
 
-export interface TransportOptions extends Omit<PeerServerOptions, 'faultOf'> {
+export interface TransportOptions
+  extends Omit<PeerServerOptions, 'faultOf'>, Pick<PeerStreamOptions, 'onConnected' | 'onRemoved'> {
   readonly ownId: number;
   readonly tickMs: number;
-  readonly onConnected: () => void;
-  readonly onUnreachable: (id: number) => void;
-  readonly onRemoved: () => void;
+  readonly onUnreachable?: (id: number) => void;
 }
 
 export interface Transport {
@@ -63,7 +62,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
       connectMs,
       retryMs: Math.max(10, tickMs / 4),
       fault: () => faultOf(id),
-      onUnreachable: () => options.onUnreachable(id),
+      onUnreachable: () => options.onUnreachable?.(id),
     });
   }
 

@@ -19,8 +19,8 @@ import { type Node } from '../../node/node.ts';
 import { createReadBarrier } from '../../node/read/read-barrier.ts';
 import { credentialOfKey, credentialStatus } from '../../protocol/system-events/credential.ts';
 import { type LoggedCredential } from '../../protocol/system-events/log-view.ts';
-import { type Feature } from '../feature.ts';
 import { KEY_PATTERN } from './service.ts';
+import { verifyToken } from '../viewer-tokens/token.ts';
 
 const TOKEN_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 
@@ -40,9 +40,9 @@ const NO_LEADER = rejected(
 );
 
 /** Extends the local configuration with the keys and tenants of the log. */
-export function createAccess(node: Node, local: () => Access, features: readonly Feature[]): () => Access {
+export function createAccess(node: Node, local: () => Access): () => Access {
   const barrier = createReadBarrier(node);
-  const resolve = createResolver(node, local, features, barrier);
+  const resolve = createResolver(node, local, barrier);
   return () => {
     const { tenantSecret, credentials } = node.reader.view;
     const failure = node.cluster.status().failure?.code;
@@ -59,14 +59,8 @@ export function createAccess(node: Node, local: () => Access, features: readonly
   };
 }
 
-function createResolver(
-  node: Node,
-  local: () => Access,
-  features: readonly Feature[],
-  barrier: ReadBarrier,
-): Resolver {
+function createResolver(node: Node, local: () => Access, barrier: ReadBarrier): Resolver {
   const { reader } = node;
-  const verifyToken = features.find(({ tokenResolver }) => tokenResolver)?.tokenResolver?.(node);
 
   function keyNamed(name: string): ApiKey | undefined {
     return apiKeyOf(reader.view.credentials.get(name)) ?? local().keys.find((key) => key.name === name);
@@ -89,7 +83,7 @@ function createResolver(
   }
 
   async function findToken(token: string): Promise<Credential> {
-    const claims = await verifyToken?.(token, keyNamed);
+    const claims = await verifyToken(node, token, keyNamed);
     const parent = claims && keyNamed(claims.name);
     if (!parent || !hasScopeFor(parent, 'read')) return INVALID_TOKEN;
     const { name, tenant, label } = claims;

@@ -14,7 +14,6 @@ import { credentialStatus } from '../../protocol/system-events/credential.ts';
 import { SCOPES, type LogView } from '../../protocol/system-events/log-view.ts';
 import { isName, LOCAL_PREFIX } from '../../protocol/writer-identity.ts';
 import { nonceQuery, saltFor } from '../change-nonce.ts';
-import { type RouteOptions } from '../feature.ts';
 import { issueKey, logChange } from './service.ts';
 
 // URL parsers remove "." and ".." from a path, so such a key could not be revoked.
@@ -49,7 +48,7 @@ function route(summary: string, response: object, schema: FastifySchema = {}) {
   };
 }
 
-export function keyRoutes(app: App, node: Node, { access }: RouteOptions): void {
+export function keyRoutes(app: App, node: Node, access: () => Access): void {
   const { reader } = node;
   // The last-admin check must see the previous revocation. Other nodes can still race with it.
   const revocations = new Mutex();

@@ -6,11 +6,10 @@ import { tenantFor } from '../../http/tenant-access.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
 import { DEFAULT_JSON_LIMITS, jsonBody } from '../../http/request-body.ts';
 import { errorResponses, systemEventResponse, tenant, TEXT_EXPECTED, version } from '../../http/schemas.ts';
-import { type Node } from '../../node/node.ts';
+import { type Node, type ArchiveProgress } from '../../node/node.ts';
 import { withSnapshot } from '../../node/read/snapshot-signer.ts';
 import { ORIGIN_HEADER } from '../../protocol/origin-header.ts';
 import { nonceQuery, saltFor } from '../change-nonce.ts';
-import { type RouteOptions } from '../feature.ts';
 import { eraseEvents } from './service.ts';
 
 const JSON_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 4_000 };
@@ -40,7 +39,7 @@ export const erasedResponse = systemEventResponse
   })
   .meta({ id: 'Erased' });
 
-export function eraseRoute(app: App, node: Node, { archivePurged }: RouteOptions): void {
+export function eraseRoute(app: App, node: Node, { archivePurged }: ArchiveProgress): void {
   let isClosing = false;
   app.addHook('preClose', (done) => {
     isClosing = true;

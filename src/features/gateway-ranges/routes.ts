@@ -17,11 +17,10 @@ import { jsonBody } from '../../http/request-body.ts';
 import { QedError } from '../../base/errors.ts';
 import { validate } from '../../http/validation.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
-import { type Node } from '../../node/node.ts';
+import { type Node, type ArchiveProgress } from '../../node/node.ts';
 import { addedBulkResponse, errorResponses, version } from '../../http/schemas.ts';
 import { tenantFromSecret } from '../../protocol/tenant.ts';
 import { tenantIdIn } from '../../state/payloads.ts';
-import { type RouteOptions } from '../feature.ts';
 
 const JSON_LIMITS = { depthMax: 3, valuesMax: 20 };
 
@@ -90,7 +89,7 @@ const receiptBody = z.strictObject({
 
 const config = { scope: 'offsets' } as const;
 
-export function gatewayRoutes(app: App, node: Node, { archivedSize }: RouteOptions): void {
+export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchiveProgress): void {
   /** Ranges are never released, so each request resumes the scan here. */
   let free: number | null = 1;
   app.get(

@@ -5,6 +5,7 @@ import { type Node, type NodeContext, type Service } from '../../node/node.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { createPurgeLease } from '../../node/catch-up/purge-lease.ts';
 import { checkWritableAfter } from '../../node/safety/disk-guard.ts';
+import { logThrottled } from '../../base/logger.ts';
 
 const POLL_MS = 250;
 const RETRY_MS = 10_000;
@@ -12,7 +13,7 @@ const RETRY_MS = 10_000;
 const EXPIRE_MS = 1_000;
 
 export function purgeService(node: Node, context: NodeContext): Service {
-  const { state, pipeline, now, metrics, onEvent } = context;
+  const { state, pipeline, now, metrics, health, logger } = context;
   const { payloads } = state;
   const lease = createPurgeLease(() => performance.now());
 
@@ -42,7 +43,8 @@ export function purgeService(node: Node, context: NodeContext): Service {
       metrics.purgeFailing.set((await expire(signal)) ? 0 : 1);
     } catch (error) {
       metrics.purgeFailing.set(1);
-      if (!signal.aborted) onEvent({ kind: 'purge-failed', error: context.health.reportReadError(error) });
+      if (!signal.aborted)
+        logThrottled(logger, 'error', 'cannot purge payloads; retrying', health.reportReadError(error));
       await checkWritableAfter(error, context);
       await sleep(RETRY_MS, signal);
     }

@@ -10,7 +10,7 @@ import { z } from 'zod';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { type Node } from '../../node/node.ts';
 import { TOKEN_SECONDS_MAX } from '../../protocol/limits.ts';
-import { type TokenResolver } from '../feature.ts';
+import { type ApiKey } from '../../http/auth.ts';
 
 const ALGORITHM = 'HS256';
 const TYPE = 'qed-viewer+jwt';
@@ -47,22 +47,24 @@ export function signToken(key: Uint8Array, claims: z.output<typeof claimsSchema>
   return new SignJWT(claims).setProtectedHeader({ alg: ALGORITHM, typ: TYPE }).sign(key);
 }
 
-export function tokenResolver(node: Node): TokenResolver {
-  return async (token, keyNamed) => {
-    try {
-      const claims = claimsSchema.safeParse(decodeJwt(token)).data;
-      if (!claims || claims.exp > Date.now() / 1000 + TOKEN_SECONDS_MAX + SKEW_SECONDS) return undefined;
-      const parent = keyNamed(claims.sub);
-      // An unknown parent takes the same work, so that latency does not reveal key names.
-      await jwtVerify(token, macKey(node, parent?.digest ?? NO_PARENT, claims.tenant), {
-        algorithms: [ALGORITHM],
-        typ: TYPE,
-        currentDate: new Date(Date.now()),
-      });
-      return parent && { name: parent.name, tenant: claims.tenant, label: claims.label };
-    } catch (error) {
-      if (error instanceof JOSEError) return undefined;
-      throw error;
-    }
-  };
+/**
+ * Returns the claims of an authentic, unexpired token; `name` is its parent key. The caller checks
+ * the status, scopes and tenant of that key.
+ */
+export async function verifyToken(node: Node, token: string, keyNamed: (name: string) => ApiKey | undefined) {
+  try {
+    const claims = claimsSchema.safeParse(decodeJwt(token)).data;
+    if (!claims || claims.exp > Date.now() / 1000 + TOKEN_SECONDS_MAX + SKEW_SECONDS) return undefined;
+    const parent = keyNamed(claims.sub);
+    // An unknown parent takes the same work, so that latency does not reveal key names.
+    await jwtVerify(token, macKey(node, parent?.digest ?? NO_PARENT, claims.tenant), {
+      algorithms: [ALGORITHM],
+      typ: TYPE,
+      currentDate: new Date(Date.now()),
+    });
+    return parent && { name: parent.name, tenant: claims.tenant, label: claims.label };
+  } catch (error) {
+    if (error instanceof JOSEError) return undefined;
+    throw error;
+  }
 }

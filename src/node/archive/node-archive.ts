@@ -1,6 +1,5 @@
 // A node's archive. Before the node signs, the archive is checked for a checkpoint ahead of the
 // local log. After that the leader publishes to it.
-import { type FastifyBaseLogger } from 'fastify';
 import { Gauge } from 'prom-client';
 import { openManifest, type Contents } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';
@@ -27,7 +26,6 @@ export interface ArchiveConfig {
 export interface NodeArchiveOptions extends ArchiveConfig {
   readonly node: Node;
   readonly context: NodeContext;
-  readonly logger: FastifyBaseLogger;
 }
 
 export interface NodeArchive {
@@ -85,7 +83,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       const { monotonic = () => performance.now() } = context;
       const round = createSchedule({ publisher, log, everyMs, monotonic });
       tasks.push(startSnapshots(publisher, context, everyMs));
-      loop = startPublishLoop({ ...options, publisher, round });
+      loop = startPublishLoop({ ...options, publisher }, round);
       tasks.push(startTiering({ ...options, publisher }));
     },
     size: () => progress().size,
@@ -108,7 +106,7 @@ function gapWarning(contents: Contents | undefined, { store, context }: NodeArch
 }
 
 /** A node that is not the writer reads the manifest, but only while something asks for it. */
-function pollManifest({ store, everyMs, node, logger }: NodeArchiveOptions): () => Progress {
+function pollManifest({ store, everyMs, node, context: { logger } }: NodeArchiveOptions): () => Progress {
   let progress = NO_PROGRESS;
   let nextPollAt = 0;
 

@@ -1,24 +1,12 @@
 // Runs the rounds of the publisher while this node leads, and reports their failures.
-import { type FastifyBaseLogger } from 'fastify';
 import { Counter } from 'prom-client';
-import { type Publisher } from '../../archive/publish/publisher.ts';
 import { POLL_MS, type Round } from '../../archive/publish/schedule.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { backoffMs } from '../../base/retry.ts';
 import { sleep } from '../../base/sleep.ts';
 import { type Warning } from '../health.ts';
-import { type Node, type NodeContext } from '../node.ts';
-
-interface PublishLoopOptions {
-  readonly publisher: Publisher;
-  readonly round: () => Promise<Round>;
-  readonly store: { readonly name: string };
-  readonly everyMs: number;
-  readonly node: Node;
-  readonly context: Pick<NodeContext, 'health' | 'metrics'>;
-  readonly logger: FastifyBaseLogger;
-}
+import { type TieringOptions } from './tiering.ts';
 
 export interface PublishLoop {
   readonly failure: () => Warning | undefined;
@@ -30,9 +18,9 @@ const GRACE_MS = 10_000;
 /** The longest backoff, in publishing intervals. */
 const BACKOFF_INTERVALS = 6;
 
-export function startPublishLoop(options: PublishLoopOptions): PublishLoop {
-  const { publisher, round, store, everyMs, node, logger } = options;
-  const { health, metrics } = options.context;
+export function startPublishLoop(options: TieringOptions, round: () => Promise<Round>): PublishLoop {
+  const { publisher, store, everyMs, node } = options;
+  const { health, metrics, logger } = options.context;
   const failures = new Counter({
     name: 'qed_archive_failures_total',
     help: 'Failed publications and sweeps of the archive. They are retried.',

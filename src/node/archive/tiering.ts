@@ -1,5 +1,4 @@
 // Runs eviction on every node and the rewrites of the archive on its writer, and reports on them.
-import { type FastifyBaseLogger } from 'fastify';
 import { Gauge } from 'prom-client';
 import { type Publisher } from '../../archive/publish/publisher.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
@@ -20,7 +19,6 @@ export interface TieringOptions {
   readonly store: ObjectStore;
   readonly publisher: Publisher;
   readonly everyMs: number;
-  readonly logger: FastifyBaseLogger;
 }
 
 /** In publishing intervals: a minute and an hour by default. */
@@ -30,8 +28,8 @@ const ERASURE_POLL_MS = 250;
 const GRACE_MS = 10_000;
 
 export function startTiering(options: TieringOptions): BackgroundTask {
-  const { node, context, store, publisher, everyMs, logger } = options;
-  const { state, health, now, cacheBytes, metrics } = context;
+  const { node, context, store, publisher, everyMs } = options;
+  const { state, health, now, cacheBytes, metrics, logger } = context;
   const fetchPage = createPeerPayloads(context.log, () => performance.now());
   const rewriter = new PayloadRewriter({
     state,

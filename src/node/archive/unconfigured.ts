@@ -1,6 +1,5 @@
 // Detects that this node lacks --archive although its log has one: every writer raises the floor.
-import { type FastifyBaseLogger } from 'fastify';
-import { type NodeFeature } from '../node.ts';
+import { type Node, type NodeContext, type Service } from '../node.ts';
 
 const WARNING = {
   code: 'archive-unconfigured',
@@ -8,9 +7,9 @@ const WARNING = {
   hint: 'Restart it with --archive. To stop archiving, give every node --archive none.',
 };
 
-export function watchUnconfigured(logger: FastifyBaseLogger) {
+export function watchUnconfigured() {
   let isUnconfigured = false;
-  const service: NodeFeature['service'] = (node, { state }) => ({
+  const service = (node: Node, { state, logger }: NodeContext): Service => ({
     start() {
       function notify(): void {
         if (isUnconfigured || node.isReadOnly || state.archiveFloor === 0) return;

@@ -27,6 +27,7 @@ import {
   type SizedCheckpoint,
   type WitnessClientOptions,
 } from './witness-client.ts';
+import { logThrottled } from '../../base/logger.ts';
 
 export interface GossipConfig extends ListenConfig {
   /** Members to join: `host:port` or multiaddrs. */
@@ -70,7 +71,6 @@ export interface Publishing {
   readonly close: () => Promise<void>;
 }
 
-const LOG_THROTTLE_MS = 60_000;
 const POLL_MS = 50;
 /** External witnesses are contacted at most once per second. */
 const WITNESSED_CADENCE_MS = 1_000;
@@ -150,9 +150,8 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     verifiedTerm: sources.length === 0 ? leaderTerm() : undefined,
     verify: verifyLog,
     onOpen: () => outbox.notify(),
-    onFailure: throttle((error) =>
-      logger.error({ err: error }, 'cannot start publishing as the leader; retrying'),
-    ),
+    onFailure: (error) =>
+      logThrottled(logger, 'error', 'cannot start publishing as the leader; retrying', error),
     signal: stop.signal,
   });
   const outbox: Outbox = await openOutbox({
@@ -173,7 +172,7 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     },
     publish: async (signedSnapshot) => gossip?.publish(signedSnapshot),
     fetchPublished,
-    onFailure: throttle((error) => logger.error({ err: error }, 'cannot publish a snapshot; retrying')),
+    onFailure: (error) => logThrottled(logger, 'error', 'cannot publish a snapshot; retrying', error),
     now: () => performance.now(),
     cadenceMs: options.publishIntervalMs ?? (hasExternalWitnesses ? WITNESSED_CADENCE_MS : undefined),
     busyCadenceMs: options.publishIntervalMs,
@@ -273,16 +272,6 @@ function logNoteOf(note: string, { name }: Verifier): string {
     text,
     signatures.filter((one) => one.name === name),
   );
-}
-
-/** Reports at most one error per minute, since retries run every second. */
-function throttle(report: (error: unknown) => void): (error: unknown) => void {
-  let reportedAt = -Infinity;
-  return (error) => {
-    if (performance.now() - reportedAt < LOG_THROTTLE_MS) return;
-    reportedAt = performance.now();
-    report(error);
-  };
 }
 
 function witnessHooks(

@@ -8,6 +8,7 @@ import { type NewPayload } from '../../storage/segments/types.ts';
 import { type Node, type NodeContext, type Reader, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
 import { payloadMatches } from './payload-matches.ts';
+import { logThrottled } from '../../base/logger.ts';
 
 const RETRY_MS = 10_000;
 const BACKOFF_MS_MAX = 3_600_000;
@@ -16,7 +17,7 @@ const SPAN = 256;
 const FIND_BYTES = 16 * 1024 * 1024;
 
 export function withheldPayloadService({ expiryCutoff }: Node, context: NodeContext): Service {
-  const { log, health, metrics, onEvent } = context;
+  const { log, health, metrics, logger } = context;
   const fetchPage = createPeerPayloads(log, () => performance.now());
 
   async function retry(signal: AbortSignal): Promise<void> {
@@ -27,7 +28,8 @@ export function withheldPayloadService({ expiryCutoff }: Node, context: NodeCont
       // A millisecond for each keeps the retries cheap after a large, permanent loss.
       await sleep(Math.min(missing, BACKOFF_MS_MAX), signal);
     } catch (error) {
-      if (!signal.aborted) onEvent({ kind: 'catch-up-failed', error: health.reportReadError(error) });
+      if (!signal.aborted)
+        logThrottled(logger, 'warn', 'cannot fetch withheld payloads', health.reportReadError(error));
     }
   }
 

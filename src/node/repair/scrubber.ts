@@ -1,6 +1,5 @@
 // Finds damage before a request does, and repairs whatever is reported. Each node covers its own
 // files, and the leader also the archive. A step checks at most one segment of each.
-import { type FastifyBaseLogger } from 'fastify';
 import { parseObjectName } from '../../archive/object-names.ts';
 import { writeFileAtomic } from '../../base/atomic-file.ts';
 import { backoffMs } from '../../base/retry.ts';
@@ -12,10 +11,9 @@ import { checkFiles, fillWithheld, repairFiles, segmentOf } from './local-repair
 import { dueSegment, readScrubState, scrubState, type ScrubState } from './scrub-state.ts';
 import { type RepairContext } from './sources.ts';
 
-export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health' | 'onEvent'> {
+export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health' | 'logger'> {
   readonly path: string;
   readonly archive: Pick<ArchiveContext, 'store' | 'publisher'> | undefined;
-  readonly logger: FastifyBaseLogger;
   readonly onRepaired: () => void;
 }
 
@@ -73,7 +71,7 @@ export class Scrubber {
   }
 
   async #repair(damage: Damage): Promise<void> {
-    const { health, state, log, onEvent, signal } = this.#options;
+    const { health, state, log, logger, signal } = this.#options;
     const leader = log.peers().find(({ nodeId }) => nodeId === log.leader()?.nodeId);
     const writer = this.#writer();
     let isRepaired = false;
@@ -83,7 +81,7 @@ export class Scrubber {
     else if (this.#options.archive) return;
     health.clearDamage(damage);
     if (!isRepaired) return;
-    onEvent({ kind: 'repaired', name: damage.name });
+    logger.warn(`repaired the missing or corrupt ${damage.name}`);
     this.#options.onRepaired();
   }
 

@@ -42,13 +42,10 @@ const CLOSE_MS = 2_000;
 export function createRepairService(
   { expiryCutoff }: Node,
   context: NodeContext,
-  { path, archive, logger }: Pick<ScrubberOptions, 'path' | 'archive' | 'logger'>,
+  { path, archive }: Pick<ScrubberOptions, 'path' | 'archive'>,
 ): RepairService {
-  const {
-    health,
-    state,
-    metrics: { registry },
-  } = context;
+  const { health, state } = context;
+  const { registry } = context.metrics;
   const repairs = counter(
     registry,
     'qed_repairs_total',
@@ -64,7 +61,6 @@ export function createRepairService(
   const options: ScrubberOptions = {
     ...context,
     expiryCutoff,
-    logger,
     archive: archive && { store: archive.store, publisher: archive.publisher },
     store: archive?.store,
     path: join(path, 'scrub.json'),

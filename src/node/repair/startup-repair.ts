@@ -1,11 +1,9 @@
 // Opening a log reads its newest entries, so damage to those is repaired before the node runs.
 import { type Copy } from '../../archive/repair/copies.ts';
 import { hashBundle } from '../../archive/repair/salvage.ts';
-import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
-import { type Verifier } from '../../crypto/vkey.ts';
 import { type SnapshotTarget } from '../../state/snapshot/install.ts';
 import { DamageError, unlessDamaged, type Damage } from '../../storage/sealed/damage.ts';
 import {
@@ -23,25 +21,16 @@ import { perfectRoot } from '../../trees/history/merkle.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { tileKey } from '../../trees/history/store-layout.ts';
 import { hashAt } from '../../trees/history/tile.ts';
-import { type NodeEvent } from '../node.ts';
 import { archivedCopies, fileCopies, peerCopy } from './sources.ts';
+import { type JoinSources, openJoinedState } from '../snapshot/join.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
 
-interface StartupSources {
-  readonly members: () => Promise<readonly Peer[]>;
-  readonly archive: ObjectStore | undefined;
-  readonly log: Verifier;
-  readonly signal: AbortSignal;
-  readonly onEvent: (event: NodeEvent) => void;
-}
+type StartupSources = JoinSources & { readonly members: () => Promise<readonly Peer[]> };
 
-export async function openRepairing<State>(
-  target: SnapshotTarget,
-  sources: StartupSources,
-  open: () => Promise<State>,
-): Promise<State> {
+export async function openRepairing(target: SnapshotTarget, sources: StartupSources): Promise<StateMachine> {
   for (const tried = new Set<number>(); ;) {
     try {
-      return await open();
+      return await openJoinedState(target, sources);
     } catch (error) {
       if (!(error instanceof DamageError)) throw error;
       const { damage, message } = error;
@@ -52,7 +41,7 @@ export async function openRepairing<State>(
           hint: 'Start again when a peer or the archive is reachable. If neither has these events, see qed recover --help.',
         });
       tried.add(damage.first);
-      sources.onEvent({ kind: 'repaired', name: damage.name });
+      sources.logger.warn(`repaired the missing or corrupt ${damage.name}`);
     }
   }
 }

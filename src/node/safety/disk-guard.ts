@@ -5,6 +5,7 @@ import { QedError } from '../../base/errors.ts';
 import { repeat } from '../../base/sleep.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { type NodeContext, type Service } from '../node.ts';
+import { logStall } from '../readiness.ts';
 
 export interface DiskGuard extends Service {
   /** Why client appends are rejected. */
@@ -21,7 +22,7 @@ const TIMEOUT_MS = 5_000;
 
 export function createDiskGuard(
   reserve: DiskReserve,
-  { log, health, identity, onEvent }: Pick<NodeContext, 'log' | 'health' | 'identity' | 'onEvent'>,
+  { log, health, identity, logger, onReopenDue }: NodeContext,
 ): DiskGuard {
   // The margin prevents flapping, and keeps appends from using a released reserve file.
   const resumeBytes = reserve.bytes / 2;
@@ -46,13 +47,13 @@ export function createDiskGuard(
   async function tick(): Promise<void> {
     const status = health.status();
     if (!status.isStateUsable && isDiskFull(status.error)) {
-      if (await reserve.release()) onEvent({ kind: 'reopen-due' });
+      if (await reserve.release()) onReopenDue?.();
       return;
     }
     await refresh();
     await reserve.adjust();
     const full = error();
-    if (isReported !== (full !== undefined)) onEvent({ kind: 'stall', error: full });
+    if (isReported !== (full !== undefined)) logStall(logger, full);
     isReported = full !== undefined;
   }
 

@@ -4,15 +4,9 @@ import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { QedError } from '../../base/errors.ts';
-import {
-  createForkGuard,
-  maySign,
-  TIMEOUT_MS,
-  relationOf,
-  type ForkGuard,
-  type ForkGuardEvent,
-} from './fork-guard.ts';
+import { createForkGuard, maySign, TIMEOUT_MS, relationOf, type ForkGuard } from './fork-guard.ts';
 import { watchHealth } from '../health.ts';
+import { loggerTo } from '../../../testutils/fixtures/silent-logger.ts';
 
 const random = seededRandom(31);
 const batches = Array.from({ length: 9 }, () => [random.bytes(32)]);
@@ -28,7 +22,7 @@ interface Fixture {
   size: number;
   committed: number;
   hasLeader: boolean;
-  readonly events: ForkGuardEvent[];
+  readonly events: string[];
   readonly watch: ReturnType<typeof watchHealth>;
   readonly heads: ForkGuard;
 }
@@ -38,7 +32,7 @@ afterEach(() => opened.splice(0).forEach((heads) => heads.close()));
 
 function open(size: number, committed = size): Fixture {
   const watch = watchHealth(() => undefined);
-  const events: ForkGuardEvent[] = [];
+  const events: string[] = [];
   const heads = createForkGuard({
     log: log.trust.log,
     held: () => treeOf(at.size),
@@ -48,7 +42,7 @@ function open(size: number, committed = size): Fixture {
       at.size = at.committed;
     },
     watch,
-    onEvent: (event) => void events.push(event),
+    logger: loggerTo((line) => events.push(line)),
   });
   const at: Fixture = { size, committed, hasLeader: true, events, watch, heads };
   opened.push(heads);
@@ -98,7 +92,9 @@ it.each([
   expect(() => at.watch.checkWritable()).toThrow(QedError);
   // The evidence is reported once.
   await at.heads.checkCheckpoint(note, 'the mirror');
-  expect(at.events).toEqual([{ kind: 'conflicting-checkpoint', note, from: 'the mirror' }]);
+  expect(at.events).toEqual([
+    `the mirror has a signed checkpoint that is not in this node's history: ${note}`,
+  ]);
 });
 
 it('catches up with its cluster before treating a newer checkpoint as a conflict', async () => {

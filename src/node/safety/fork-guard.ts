@@ -15,6 +15,7 @@ import { type Verifier } from '../../crypto/vkey.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { type HealthWatch } from '../health.ts';
+import { type Logger } from '../../base/logger.ts';
 
 /** A reportedly signed tree size, with its root if available. */
 export interface TreeHead {
@@ -59,19 +60,13 @@ export function maySign({ sources, responded, waitedMs }: QueryProgress): boolea
   return waitedMs >= (responded > 0 ? TIMEOUT_MS.someResponded : TIMEOUT_MS.noneResponded);
 }
 
-export type ForkGuardEvent =
-  /** Some sources did not respond. The node proceeds and retries them in the background. */
-  | { readonly kind: 'sources-unreachable'; readonly names: readonly string[]; readonly responded: number }
-  /** Evidence: a checkpoint signed by the log's key that the local log does not contain. */
-  | { readonly kind: 'conflicting-checkpoint'; readonly note: string; readonly from: string };
-
 export interface ForkGuardOptions {
   readonly log: Verifier;
   readonly held: () => LocalTree;
   /** Resolves when everything that is committed is applied here. */
   readonly linearize: (signal: AbortSignal) => Promise<void>;
   readonly watch: Pick<HealthWatch, 'hold' | 'reportCorruption'>;
-  readonly onEvent: (event: ForkGuardEvent) => void;
+  readonly logger: Logger;
 }
 
 export interface ForkGuard {
@@ -93,7 +88,7 @@ export interface ForkGuard {
 const RETRY_MS = 1_000;
 const REQUEST_TIMEOUT_MS = 5_000;
 
-export function createForkGuard({ log, held, linearize, watch, onEvent }: ForkGuardOptions): ForkGuard {
+export function createForkGuard({ log, held, linearize, watch, logger }: ForkGuardOptions): ForkGuard {
   const stop = new AbortController();
   // Many checks can be pending while a starting node catches up.
   setMaxListeners(0, stop.signal);
@@ -127,7 +122,7 @@ export function createForkGuard({ log, held, linearize, watch, onEvent }: ForkGu
       const head = openCheckpoint(checkpoint, log, nativeVerify);
       const relation = await classify(head);
       if (isFound || relation === 'ours') return relation === 'ours';
-      onEvent({ kind: 'conflicting-checkpoint', note: checkpoint, from });
+      logger.error({ checkpoint }, `${from} has a signed checkpoint that is not in this node's history`);
       note(relation === 'ahead' ? head.size : 'other', from);
       return false;
     },
@@ -156,11 +151,7 @@ export function createForkGuard({ log, held, linearize, watch, onEvent }: ForkGu
       });
       release();
       if (pending.size > 0 && !stop.signal.aborted)
-        onEvent({
-          kind: 'sources-unreachable',
-          names: [...pending],
-          responded: sources.length - pending.size,
-        });
+        logger.warn(`signing without the latest checkpoint from ${[...pending].join(', ')}; retrying`);
     },
     close: () => stop.abort(),
   };

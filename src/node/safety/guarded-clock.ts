@@ -14,8 +14,9 @@ import { type StateMachine } from '../../state/state-machine.ts';
 import { type NodeClock, type NodeOptions, type Service } from '../node.ts';
 import { ClockGuard, type GuardedTime, type SavedTime } from './clock-guard.ts';
 import { formatTime } from './clock-skew.ts';
+import { withHint } from '../../base/logger.ts';
 
-export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotonic' | 'metrics' | 'onEvent'> {
+export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotonic' | 'metrics' | 'logger'> {
   /** The file for the saved time. */
   readonly path: string | undefined;
   readonly state: Pick<StateMachine, 'balloon' | 'entries' | 'sealed' | 'view'>;
@@ -72,7 +73,8 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
     if (observe().isExpiryPaused)
       await Promise.allSettled(options.peers().map((peer) => askPeer(peer, signal)));
     const jump = unconfirmedJump();
-    if (isReported !== (jump !== undefined)) options.onEvent?.({ kind: 'clock-jump', error: jump });
+    if (jump && !isReported) options.logger.error(withHint(jump));
+    if (!jump && isReported) options.logger.info('the clock is trusted again; expiry resumes');
     isReported = jump !== undefined;
     const { trusted, isMonotonic } = observe();
     if (isMonotonic !== saved?.isMonotonic || Math.abs(trusted - saved.trusted) >= SAVE_MS) await save();

@@ -7,7 +7,7 @@ import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { eraseEvents } from '../../features/erasure/service.ts';
 import { type Server, type ServerOptions } from '../../server/server.ts';
 import { versionsFrom } from '../../state/payloads.ts';
-import { type NodeEvent } from '../node.ts';
+import { loggerTo } from '../../../testutils/fixtures/silent-logger.ts';
 
 export async function grow({ node }: Server, count: number): Promise<void> {
   const versions = versionsFrom((node.reader.version ?? -1) + 1, count);
@@ -34,11 +34,12 @@ export async function startArchived({ start }: TestCluster) {
 /** `outcomes` has the size of an installed snapshot, and the messages of failed attempts. */
 export async function joinWith({ start }: TestCluster, name: string, options: Partial<ServerOptions>) {
   const outcomes: (number | string)[] = [];
-  function onEvent(event: NodeEvent): void {
-    if (event.kind === 'snapshot-installed') outcomes.push(event.size);
-    if (event.kind === 'snapshot-failed' && event.action === 'install') outcomes.push(String(event.error));
-  }
-  const server = await start(name, { ...options, onEvent });
+  const logger = loggerTo((line) => {
+    const size = /^installed a state snapshot of (\d+)/.exec(line)?.[1];
+    if (size !== undefined) outcomes.push(Number(size));
+    if (line.startsWith('could not install')) outcomes.push(line);
+  });
+  const server = await start(name, { ...options, logger });
   await until(`${name} is ready`, () => isReady(server));
   return { server, outcomes };
 }

@@ -16,10 +16,10 @@ import {
 } from '../../state/snapshot/install.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
-import { type NodeEvent } from '../node.ts';
 import { verifiedPayloads } from '../read/payload-matches.ts';
 import { createPeerPayloads } from '../read/peer-payloads.ts';
 import { fetchRange, fetchSnapshot, peerSegments } from './transfer.ts';
+import { type Logger } from '../../base/logger.ts';
 
 export interface JoinSources {
   /** Empty unless this node may need a snapshot. */
@@ -29,7 +29,7 @@ export interface JoinSources {
   readonly evicts: boolean;
   readonly log: Verifier;
   readonly signal: AbortSignal;
-  readonly onEvent: (event: NodeEvent) => void;
+  readonly logger: Logger;
 }
 
 /** On etcd, the members learn of a new one only at their next poll. */
@@ -43,7 +43,7 @@ export async function openJoinedState(target: SnapshotTarget, sources: JoinSourc
   if (peers.length === 0) return open();
   const found = await findPeer(peers, sources);
   if (stage === 'empty' && found?.range.end === 0) return open();
-  sources.onEvent({ kind: 'snapshot-installing' });
+  sources.logger.info('installing a state snapshot; the node starts serving afterwards');
   if (stage === 'empty' && !(await unpack(target, found, sources))) return open();
   await complete(target, peers, found, sources);
   const state = await open();
@@ -54,7 +54,7 @@ export async function openJoinedState(target: SnapshotTarget, sources: JoinSourc
     throw error;
   }
   const { size } = state.balloon;
-  if (size > 0) sources.onEvent({ kind: 'snapshot-installed', size });
+  if (size > 0) sources.logger.info(`installed a state snapshot of ${size} events`);
   return state;
 }
 
@@ -63,9 +63,9 @@ interface FoundPeer {
   readonly range: VersionRange;
 }
 
-function report(error: unknown, { signal, onEvent }: JoinSources): void {
+function report(error: unknown, { signal, logger }: JoinSources): void {
   signal.throwIfAborted();
-  onEvent({ kind: 'snapshot-failed', action: 'install', error });
+  logger.warn({ err: error }, 'could not install a state snapshot');
 }
 
 /** The first that responds. */
@@ -132,7 +132,7 @@ async function complete(
   found: FoundPeer | undefined,
   sources: JoinSources,
 ): Promise<void> {
-  const { evicts, signal, onEvent } = sources;
+  const { evicts, signal, logger } = sources;
   const ordered = new Set(found ? [found.peer, ...peers] : peers);
   const fromPeers = Array.from(ordered, (peer) => peerSegments(peer, signal));
   for (let attempt = 0; (await prepareTarget(target)) === 'unpacked'; attempt++) {
@@ -141,7 +141,7 @@ async function complete(
       await completeSnapshot(target, {
         sources: archived ? [archived.segments, ...fromPeers] : fromPeers,
         from: evicts ? Math.max(archived?.sealedEnd ?? 0, found?.range.first ?? 0) : 0,
-        onProgress: (progress) => onEvent({ kind: 'catch-up-progress', ...progress }),
+        onProgress: ({ versions, of }) => logger.debug(`fetched ${versions} of ${of} events`),
       });
     } catch (error) {
       if (error instanceof QedError && ['store-closed', 'node-removed'].includes(error.code)) throw error;

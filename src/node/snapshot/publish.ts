@@ -9,7 +9,7 @@ const BACKOFF_MS_MAX = 6 * 3_600_000;
 
 export function startSnapshots(
   publisher: Publisher,
-  { state, health, onEvent }: NodeContext,
+  { state, health, logger }: NodeContext,
   everyMs: number,
 ): BackgroundTask {
   let failures = 0;
@@ -31,7 +31,7 @@ export function startSnapshots(
       failures = 0;
     } catch (error) {
       if (signal.aborted) return;
-      onEvent({ kind: 'snapshot-failed', action: 'publish', error: health.reportReadError(error) });
+      logger.warn({ err: health.reportReadError(error) }, 'could not publish a state snapshot');
       await sleep(backoffMs(failures++, { initialMs: everyMs, maxMs: BACKOFF_MS_MAX }), signal);
     }
   }

@@ -15,11 +15,19 @@ import { QedError, reasonOf } from '../../base/errors.ts';
 import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { nodeDisk } from '../../storage/disk.ts';
+import { nodeDisk, type Disk } from '../../storage/disk.ts';
 import { stateOf } from './directory-state.ts';
 import { hasIdentity, type Identity } from './identity.ts';
 import { type FoundCluster, type JoinContext, type JoinOptions } from './join.ts';
 import { COUNTERS_FILE } from '../safety/disk-rollback-detector.ts';
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { type SnapshotTarget } from '../../state/snapshot/install.ts';
+import { type Store } from '../../storage/store.ts';
+import { type TableType } from '../../state/table.ts';
+import { diskFiles } from '../../storage/segments/disk-files.ts';
+import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
+import { nativeHash } from '../../crypto/hash-node.ts';
+import { remoteSegments } from '../../archive/remote-segments.ts';
 
 /** The inputs for opening an engine, once the node's database is open. */
 export interface StartupContext {
@@ -42,7 +50,6 @@ export interface StartupContext {
   readonly joinContext: JoinContext;
   /** Throws if this node must not bootstrap an empty log. */
   readonly checkBootstrap: () => void;
-  readonly onJoined: (nodeIds: readonly string[]) => void;
 }
 
 /** An engine that is ready to be opened. */
@@ -236,4 +243,31 @@ export function checkArchiveGiven(
       hint: 'Pass the --archive that this node evicted them to.',
     },
   );
+}
+
+export interface StateOptions {
+  readonly path: string;
+  readonly tables: readonly TableType[];
+  /** Bytes of memory for the hyper tree and the label index. */
+  readonly memory?: number | undefined;
+  /** For a new log. Only tests change the default. */
+  readonly segmentLength?: number | undefined;
+  readonly disk?: Disk | undefined;
+}
+
+/** The files of the state machine. `archive` supplies evicted segments. */
+export function stateOnDisk(store: Store, options: StateOptions, archive?: ObjectStore): SnapshotTarget {
+  const { path, tables, memory, segmentLength, disk = nodeDisk } = options;
+  const treesPath = join(path, 'hyper');
+  return {
+    tables,
+    store,
+    hash: nativeHash,
+    treesPath,
+    openHyper: hyperOnDisk(treesPath, memory),
+    openFiles: () => diskFiles(disk, join(path, 'segments')),
+    segmentLength,
+    remote: archive && remoteSegments(archive),
+    durable: false,
+  };
 }

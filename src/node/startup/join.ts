@@ -15,6 +15,7 @@ import { macEquals } from './join-mac.ts';
 import { urlMatchesAddress, urlOf, type Address } from '../../http/listen.ts';
 import { requestManagement } from '../../http/management-client.ts';
 import { PEER_PROTOCOLS } from '../../base/versions.ts';
+import { type Logger } from '../../base/logger.ts';
 
 export interface JoinOptions {
   /** Management addresses of members: host:port, or a URL. */
@@ -38,7 +39,7 @@ export interface JoinContext {
   /** The management address of this node itself, which is skipped. */
   readonly own: Address;
   readonly signal: AbortSignal;
-  readonly onRetry: (reason: string, tries: number) => void;
+  readonly logger: Logger;
 }
 
 const PROBE_TIMEOUT_MS = 5_000;
@@ -133,7 +134,7 @@ export function joinCluster(
 
 async function retryUntilResponse<Found>(
   options: JoinOptions,
-  { own, signal, onRetry }: JoinContext,
+  { own, signal, logger }: JoinContext,
   attempt: (url: string) => Promise<Found>,
 ): Promise<Found> {
   const urls = peerUrls(options, own);
@@ -153,7 +154,7 @@ async function retryUntilResponse<Found>(
       signal.throwIfAborted();
       if (error instanceof QedError && error.kind !== 'unavailable') throw error;
       const reason = error instanceof Error ? error.message : String(error);
-      onRetry(`${url}: ${reason}`, tries);
+      logger.warn(`could not join (attempt ${tries}): ${url}: ${reason}; retrying`);
     }
     const rounds = Math.floor((tries - 1) / urls.length);
     await wait(backoffMs(rounds, BACKOFF), undefined, { signal });

@@ -40,7 +40,7 @@ export async function prepareEmbedded(context: StartupContext): Promise<EngineOp
  * sign a second log under the same origin.
  */
 async function chooseStart(context: StartupContext): Promise<EmbeddedEngineOptions['start']> {
-  const { path, self, identity, cluster, join: wanted, joinContext, onJoined } = context;
+  const { path, self, identity, cluster, join: wanted, joinContext } = context;
   if (!cluster || !wanted) {
     if (isRestored(path)) return 'continue';
     if (hasIdentity(path) || stateOf(path) === 'joining') return 'resume';
@@ -50,6 +50,6 @@ async function chooseStart(context: StartupContext): Promise<EmbeddedEngineOptio
   if (stateOf(path) === undefined) await writeState(path, { state: 'joining', vkey: cluster.vkey });
   const record = { ...self, nodeKey: publicKeyOf(identity.nodeKey) };
   const joined = context.joined ?? (await joinCluster(wanted, record, identity, joinContext));
-  onJoined(joined.members.map(({ nodeId }) => nodeId));
+  joinContext.logger.info(`joined the cluster of ${joined.members.map(({ nodeId }) => nodeId).join(', ')}`);
   return joined;
 }

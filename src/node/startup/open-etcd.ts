@@ -103,11 +103,11 @@ async function register(
         await writeRegistration(path, entered);
         return entered;
       }
-      joinContext.onRetry('the log is not on this etcd yet', tries);
+      throw new QedError('unreachable', 'the log is not on this etcd yet');
     } catch (error) {
       joinContext.signal.throwIfAborted();
       if (!(error instanceof QedError) || error.code !== 'unreachable') throw error;
-      joinContext.onRetry(error.message, tries);
+      joinContext.logger.warn(`could not join (attempt ${tries}): ${error.message}; retrying`);
     }
     await wait(PAUSE_MS, undefined, { signal: joinContext.signal });
   }

@@ -4,9 +4,7 @@
 import { existsSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { nativeHash } from '../../crypto/hash-node.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
-import { remoteSegments } from '../../archive/remote-segments.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { isNewLog } from '../../consensus/embedded/cluster.ts';
@@ -15,7 +13,6 @@ import { type JoinResponse, type MemberRecord } from '../../consensus/peers/memb
 import { nodeDisk } from '../../storage/disk.ts';
 import { diskSpace, openDiskReserve, type DiskSpace } from '../../storage/disk-reserve.ts';
 import { VERIFIED_ROWS, type StateMachine } from '../../state/state-machine.ts';
-import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
 import {
@@ -46,7 +43,7 @@ import {
 import { checkRestoreFinished, clearState, readOnlyError, stateOf } from './directory-state.ts';
 import { openHandshakeCounters } from '../safety/disk-rollback-detector.ts';
 import { composeNode, type NodeParts } from '../compose-node.ts';
-import { type Node, type NodeOptions } from '../node.ts';
+import { type Node, type NodeOptions, type NodeContext } from '../node.ts';
 import {
   checkArchiveGiven,
   checkEngine,
@@ -60,20 +57,20 @@ import {
   type StartupContext,
   type EngineName,
   type EngineOpener,
+  type StateOptions,
+  stateOnDisk,
 } from './data-directory.ts';
 import { prepareEmbedded } from './open-embedded.ts';
 import { checkStopped, REQUEST_FILE, setAside, startCleanup } from './rebuild.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { type Store } from '../../storage/store.ts';
 import { openRepairing } from '../repair/startup-repair.ts';
-import { openJoinedState } from '../snapshot/join.ts';
 import { openTracing } from '../tracing.ts';
-import { type TableType } from '../../state/table.ts';
-import { diskFiles } from '../../storage/segments/disk-files.ts';
 import { storedPosition } from '../../state/state-rows.ts';
+import { type BalloonEvent } from '../../state/hyper-disk/open-hyper.ts';
+import { type Logger } from '../../base/logger.ts';
 
-export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
-  readonly tables: readonly TableType[];
+export interface OpenNodeOptions extends IdentityOptions, NodeOptions, Omit<StateOptions, 'disk'> {
   /** Directory of the replicated log. The default is `raft` in the data directory. */
   readonly raftPath?: string | undefined;
   /** The reserved port for other nodes, and the addresses for clients and operators. */
@@ -91,10 +88,6 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions {
   readonly bootstrapFrom?: ObjectStore | undefined;
   /** Ends the wait for a cluster to join. */
   readonly signal?: AbortSignal | undefined;
-  /** Bytes of memory for the hyper tree and the label index. */
-  readonly memory?: number | undefined;
-  /** For a new log. Only tests change the default. */
-  readonly segmentLength?: number | undefined;
   /** See `Identity.keepsEvents`. Default: as at the last start or on the joined node, else true. */
   readonly storeEvents?: boolean | undefined;
   /** Limits the disk reserve. */
@@ -112,7 +105,7 @@ const loadEtcd = () => import('./open-etcd.ts');
 
 /** Opens a node. If one part cannot be opened, those opened before it are closed again. */
 export async function openNode(options: OpenNodeOptions): Promise<Node> {
-  const { path, etcd, engine = 'embedded', onEvent = () => undefined } = options;
+  const { path, etcd, engine = 'embedded', logger } = options;
   const raftPath = options.raftPath ?? join(path, 'raft');
   const opened: (() => Promise<void>)[] = [];
   async function keep<Part extends { close: () => Promise<void> }>(opening: Promise<Part>): Promise<Part> {
@@ -131,12 +124,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     const reserve = await openDiskReserve(path, space, options.reserveBytes);
     const store = await keep(openLevelStore(join(path, 'db'), { checkedLater: VERIFIED_ROWS }));
     const cluster = rejoined?.cluster ?? (await discoverCluster(raftPath, options));
-    const identity = openIdentity({
-      ...options,
-      keepsEvents: options.storeEvents,
-      host: detectedHost(cluster),
-      cluster,
-    });
+    const identity = identityIn(cluster, options);
     // On etcd, no join confirms the setting, and a forged one would discard payloads.
     if (engine === 'etcd' && identity.inheritedKeepsEvents === false)
       throw new QedError('option-malformed', 'cannot verify that the cluster stores no payloads', {
@@ -157,7 +145,6 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       joined: rejoined?.joined,
       joinContext: createJoinContext(options),
       checkBootstrap: () => checkBootstrap(options),
-      onJoined: (members) => onEvent({ kind: 'join-accepted', members }),
     };
     const opener = await (engine === 'etcd'
       ? (await loadEtcd()).prepareEtcd(context)
@@ -184,31 +171,23 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     const tracing =
       options.tracePath === undefined
         ? undefined
-        : await keep(
-            openTracing({
-              path: options.tracePath,
-              nodeId: identity.nodeId,
-              now: options.now,
-              onFailure: (error) => onEvent({ kind: 'trace-failed', error }),
-            }),
-          );
+        : await keep(openTracing(options.tracePath, identity.nodeId, options));
     const parts: NodeParts = {
       identity,
       state,
       tracing,
       openLog,
-      hash: nativeHash,
       storageBytes,
       handshakes,
       reserve,
       clockPath: join(path, 'clock.json'),
       isReadOnly,
-      startCleanup: (...running) => startCleanup({ path, raftPath }, ...running),
     };
-    const node = await composeNode(parts, options);
+    const cleanup = (...running: [Node, NodeContext]) => ({ start: () => startCleanup(context, ...running) });
+    const node = await composeNode(parts, { ...options, features: [...options.features, cleanup] });
     store.verifyDeferred().catch((error: unknown) => {
       if (error instanceof QedError && error.code === 'store-corrupt') node.health.reportCorruption(error);
-      else onEvent({ kind: 'check-failed', error });
+      else logger.warn({ err: error }, 'cannot check the database files; will retry at the next start');
     });
     return node;
   } catch (error) {
@@ -223,24 +202,23 @@ function openState(
   { signer }: Identity,
   options: OpenNodeOptions,
 ): Promise<StateMachine> {
-  const { path, archive, signal = new AbortController().signal, onEvent = () => undefined } = options;
-  const treesPath = join(path, 'hyper');
+  const { archive, signal = new AbortController().signal, logger } = options;
   const target = {
-    tables: options.tables,
-    store,
-    hash: nativeHash,
-    treesPath,
-    openHyper: hyperOnDisk(treesPath, options.memory),
-    openFiles: () => diskFiles(nodeDisk, join(path, 'segments')),
-    segmentLength: options.segmentLength,
-    remote: archive && remoteSegments(archive.store),
-    durable: false,
-    onEvent,
+    ...stateOnDisk(store, options, archive?.store),
+    onEvent: (event: BalloonEvent) => logTreeEvent(logger, event),
   };
   const evicts = archive !== undefined && options.cacheBytes !== undefined;
   const source = evicts ? archive.store : (options.bootstrapFrom ?? archive?.store);
-  const sources = { members, peers, archive: source, evicts, log: signer.verifier, signal, onEvent };
-  return openRepairing(target, sources, () => openJoinedState(target, sources));
+  const sources = { members, peers, archive: source, evicts, log: signer.verifier, signal, logger };
+  return openRepairing(target, sources);
+}
+
+function logTreeEvent(logger: Logger, event: BalloonEvent): void {
+  if (event.kind === 'image-corrupt')
+    logger.warn(`the hyper tree image is corrupt (${event.why}); moved it to ${event.aside} and rebuilding`);
+  else if (event.kind === 'image-failed')
+    logger.warn({ err: event.error }, 'cannot write the hyper tree image; the next start will be slower');
+  else if (event.of > 0) logger.info(`reading the log: ${event.versions} of ${event.of} events`);
 }
 
 /**
@@ -252,7 +230,7 @@ async function discardData(
   raftPath: string,
   options: OpenNodeOptions,
 ): Promise<{ readonly joined: JoinResponse | undefined; readonly cluster: FoundCluster | undefined }> {
-  const { path, join, now, engine = 'embedded', etcd, onEvent = () => undefined } = options;
+  const { path, join, now, engine = 'embedded', etcd, logger } = options;
   checkOwner(path);
   await checkOnlyWal(raftPath);
   const { leaveForRebuild } = await loadEtcd();
@@ -262,12 +240,7 @@ async function discardData(
       hint: `The data is unchanged. To cancel the rebuild, delete ${REQUEST_FILE} in ${path}.`,
     });
   const cluster = join && (await findCluster(join, createJoinContext(options)));
-  const identity = openIdentity({
-    ...options,
-    keepsEvents: options.storeEvents,
-    host: detectedHost(cluster),
-    cluster,
-  });
+  const identity = identityIn(cluster, options);
   // The engine changes only together with the key.
   if (readIdentity(path)?.vkey === identity.signer.vkey) checkEngine(path, engine);
   await checkStopped({ path, raftPath });
@@ -280,7 +253,8 @@ async function discardData(
     const record = { nodeId, nodeKey: publicKeyOf(nodeKey), ...addressesOf(identity, options) };
     joined = await joinCluster(join, record, identity, createJoinContext(options));
   }
-  onEvent({ kind: 'data-moved-aside', places: await setAside({ path, raftPath }, now()) });
+  const places = await setAside({ path, raftPath }, now());
+  logger.warn(`the data of this node was set aside: ${places.join(', ') || 'there was none'}`);
   if (registration) await writeRegistration(path, registration);
   else await rm(etcdFolder(path), { recursive: true, force: true });
   await clearState(path);
@@ -313,7 +287,7 @@ async function discoverCluster(
   raftPath: string,
   options: OpenNodeOptions,
 ): Promise<FoundCluster | undefined> {
-  const { join, engine, path, onEvent = () => undefined } = options;
+  const { join, engine, path, logger } = options;
   if (!join) return undefined;
   const isNew = engine === 'etcd' ? engineOf(path) === undefined : await isNewLog(raftPath);
   if (isNew && isRestored(path)) {
@@ -324,12 +298,13 @@ async function discoverCluster(
   }
   if (isNew)
     return (options.isRebuilt ? findCluster : findClusterOrBootstrap)(join, createJoinContext(options));
-  onEvent({ kind: 'join-ignored' });
+  logger.info('--join-addr is not needed: this node is a member of its cluster already');
   return undefined;
 }
 
-function detectedHost(cluster: FoundCluster | undefined): string | undefined {
-  return cluster && !isLoopback({ host: cluster.localHost }) ? cluster.localHost : undefined;
+function identityIn(cluster: FoundCluster | undefined, options: OpenNodeOptions): Identity {
+  const host = cluster && !isLoopback({ host: cluster.localHost }) ? cluster.localHost : undefined;
+  return openIdentity({ ...options, keepsEvents: options.storeEvents, host, cluster });
 }
 
 function addressesOf(
@@ -344,10 +319,8 @@ function addressesOf(
 }
 
 function createJoinContext(options: OpenNodeOptions): JoinContext {
-  const { signal = new AbortController().signal, onEvent = () => undefined, listeners } = options;
-  const onRetry = (reason: string, tries: number): void =>
-    onEvent({ kind: 'join-retried', why: reason, tries });
-  return { own: listeners.management, signal, onRetry };
+  const { signal = new AbortController().signal, logger, listeners } = options;
+  return { own: listeners.management, signal, logger };
 }
 
 async function makeDataDirectory(path: string): Promise<void> {

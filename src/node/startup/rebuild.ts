@@ -71,7 +71,7 @@ function directoriesOf({ path, raftPath }: NodeData): readonly string[] {
  * Deletes what was set aside, because erasures do not reach it. It may be the last copy until this
  * node has stored the log and all its payloads again, which can take several starts.
  */
-export function startCleanup(data: NodeData, node: Node, { state, onEvent }: NodeContext): BackgroundTask {
+export function startCleanup(data: NodeData, node: Node, { state, logger }: NodeContext): BackgroundTask {
   const stop = new AbortController();
   const { signal } = stop;
   const isCaughtUp = (): Promise<boolean> =>
@@ -86,11 +86,12 @@ export function startCleanup(data: NodeData, node: Node, { state, onEvent }: Nod
     while (!(await isCaughtUp())) await sleep(POLL_MS, undefined, { signal });
     await state.flush({ durable: true });
     for (const place of places) await rm(place, { recursive: true, force: true });
-    onEvent({ kind: 'old-data-deleted', places });
+    logger.info(`the rebuild is complete; deleted ${places.join(', ')}`);
   }
 
   const running = run().catch((error: unknown) => {
-    if (!signal.aborted) onEvent({ kind: 'old-data-kept', error });
+    if (!signal.aborted)
+      logger.error({ err: error }, 'cannot delete the set-aside data; delete it, because erasures miss it');
   });
   return {
     async close() {

@@ -2,18 +2,20 @@
 import { repeat, sleep } from '../../base/sleep.ts';
 import { type NodeContext, type Service } from '../node.ts';
 import { checkWritableAfter } from '../safety/disk-guard.ts';
+import { logThrottled } from '../../base/logger.ts';
 
 const POLL_MS = 250;
 const RETRY_MS = 5_000;
 
 export function sealingService(context: NodeContext): Service {
-  const { state, health, onEvent } = context;
+  const { state, health, logger } = context;
 
   async function run(signal: AbortSignal): Promise<void> {
     try {
       await state.sealed.seal(signal);
     } catch (error) {
-      if (!signal.aborted) onEvent({ kind: 'seal-failed', error: health.reportReadError(error) });
+      if (!signal.aborted)
+        logThrottled(logger, 'error', 'cannot seal a segment; retrying', health.reportReadError(error));
       await checkWritableAfter(error, context);
       await sleep(RETRY_MS, signal);
     }

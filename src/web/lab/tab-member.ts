@@ -247,7 +247,7 @@ export class TabMember {
     const record = checkNode(join);
     if (!isOf(record, from))
       throw new QedError('forbidden', 'the join request does not match the identity of the sender');
-    return JSON.parse(formatJson(await member.admin.join({ ...record, isFresh: true }))) as unknown;
+    return JSON.parse(formatJson(await member.admin.join(record))) as unknown;
   }
 
   // --- states

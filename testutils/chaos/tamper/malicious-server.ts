@@ -163,7 +163,6 @@ export async function startMaliciousServer(port = 0): Promise<MaliciousServer> {
       metricsAddr: null,
       gossipAddr: null,
     }),
-    isTls: false,
     software: 'a liar',
     outbox: {
       published: (from, limit) =>

@@ -2,7 +2,7 @@ import { serverOptions } from '../../testutils/fixtures/servers.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { startServer } from '../../src/server/server.ts';
 import { type StartFlags } from './flags.ts';
-import { formatBanner } from './log-messages.ts';
+import { formatBanner } from './banner.ts';
 
 it('suggests only what the node serves', () =>
   withTempDir(async (path) => {
