@@ -14,7 +14,7 @@ import { validate } from '../../src/http/validation.ts';
 import { createApp, JSON_TYPE, sendJson, type App, type HttpLimits } from '../../src/http/create-server.ts';
 import { requestSeconds } from '../../src/http/metrics.ts';
 import { documentApi } from '../../src/http/openapi.ts';
-import { errorResponses, signedSnapshotResponse } from '../../src/http/schemas.ts';
+import { signedSnapshotResponse } from '../../src/http/schemas.ts';
 import { counter, gauge } from '../../src/base/metrics.ts';
 import { type SnapshotDatabase } from './database.ts';
 import { bytesOf, checkMedia, DEFAULT_JSON_LIMITS, parseJson } from '../../src/http/request-body.ts';
@@ -128,7 +128,7 @@ function batchRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics
     '/batch',
     route('append', 'Store signed snapshots', {
       body: batchBody,
-      response: { 200: batchResponse, ...errorResponses },
+      response: { 200: batchResponse },
     }),
     async (request, reply) => {
       checkMedia(request.mediaType, [JSON_TYPE]);
@@ -156,7 +156,7 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
     '/snapshot',
     route('read', 'The first stored snapshot that covers version `v`', {
       querystring: byVersion,
-      response: { 200: signedSnapshotResponse, ...errorResponses },
+      response: { 200: signedSnapshotResponse },
     }),
     async (request, reply) => {
       const version = numberOf(validate(byVersion, request.query).v, Number.MAX_SAFE_INTEGER);
@@ -173,7 +173,7 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
       'read',
       'The latest stored checkpoint as a signed note; a log checks it before it resumes signing',
       {
-        response: { 200: { content: { 'text/plain': { schema: z.string() } } }, ...errorResponses },
+        response: { 200: { content: { 'text/plain': { schema: z.string() } } } },
       },
     ),
     async (_request, reply) => {
@@ -190,7 +190,7 @@ function readRoutes(app: App, database: SnapshotDatabase, metrics: StoreMetrics)
     '/snapshots',
     route('read', 'Stored snapshots from a version on, oldest first', {
       querystring: listQuery,
-      response: { 200: listResponse, ...errorResponses },
+      response: { 200: listResponse },
     }),
     async (request, reply) => {
       const { from = '0', limit = String(LIST_MAX) } = validate(listQuery, request.query);

@@ -7,7 +7,7 @@ import { type Hash } from '../crypto/hash.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { openTree, type Tree } from '../replay/tile-reader.ts';
 import { type Files } from '../storage/archive-files.ts';
-import { CHECKPOINT, readNote } from './signed-notes.ts';
+import { readNote } from './signed-notes.ts';
 
 /** Returns `tree` itself unless a signed, readable tree extends it and contains `version`. */
 export async function openNewestTree(
@@ -16,7 +16,7 @@ export async function openNewestTree(
   version = tree.size,
 ): Promise<Tree> {
   try {
-    const checkpoint = openCheckpoint((await readNote(files, CHECKPOINT)) ?? '', log, nativeVerify);
+    const checkpoint = openCheckpoint((await readNote(files)) ?? '', log, nativeVerify);
     if (checkpoint.size <= Math.max(tree.size, version)) return tree;
     const newer = await openTree({ files, hash, checkpoint });
     if (equalBytes(await newer.rootAt(tree.size), tree.root)) return newer;

@@ -3,24 +3,18 @@
 //
 // The publisher deletes the objects that it replaces. Every later manifest has the same entries, so
 // a failed read is repeated under the newest one. Only a failure under that manifest is damage.
-import { QedError } from '../base/errors.ts';
+import { QedError, hasCode } from '../base/errors.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { type PayloadItem } from '../replay/log-source.ts';
 import { corruptFile, missingFile, type Files } from '../storage/archive-files.ts';
 import { DamageError, type Damage } from '../storage/sealed/damage.ts';
 import { parseTilePath } from '../trees/history/tlog-tiles.ts';
-import { type Contents, type Manifest, type Part } from './manifest.ts';
+import { type Contents, type Manifest } from './manifest.ts';
 import { MANIFEST } from './object-names.ts';
 import { serveChunk, type PrivateReaders } from './private-reader.ts';
 import { readHeaderItems, renderTile, type View } from './read/entries.ts';
-import {
-  fixedLayout,
-  manifestLoader,
-  readCatalogPage,
-  readManifest,
-  type LoadLayout,
-} from './read/layout.ts';
+import { fixedLayout, manifestLoader, readManifest, type LoadLayout, readSegments } from './read/layout.ts';
 import { ObjectReader } from './read/object-reader.ts';
 import { readPayloadItems } from './read/payloads.ts';
 import { PendingErasures } from './read/pending-erasures.ts';
@@ -136,9 +130,7 @@ export async function openArchive(store: ObjectStore, log: Verifier): Promise<Ma
   let manifest = await readManifest(store, log);
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     try {
-      const segments: Part[] = [];
-      for (const page of manifest.catalog) segments.push(...(await readCatalogPage(store, page)));
-      return { ...manifest, segments };
+      return { ...manifest, segments: await readSegments(store, manifest) };
     } catch (error) {
       if (!mayBeOutdated(error)) throw error;
       const { sequence } = manifest;
@@ -150,9 +142,7 @@ export async function openArchive(store: ObjectStore, log: Verifier): Promise<Ma
 }
 
 export function mayBeOutdated(error: unknown): boolean {
-  return (
-    error instanceof QedError && ['block-damaged', 'archive-damaged', 'header-missing'].includes(error.code)
-  );
+  return hasCode(error, 'block-damaged', 'archive-damaged', 'header-missing');
 }
 
 function changesTooFast({ name }: ObjectStore): QedError {

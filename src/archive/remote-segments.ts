@@ -1,7 +1,7 @@
 // A node's reads of evicted segments. They are cached only in memory, so a scan displaces no local
 // segment. The manifest serves only to find objects: the node verifies what it reads from them.
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { QedError } from '../base/errors.ts';
+import { QedError, hasCode, reasonOf } from '../base/errors.ts';
 import { Lru, shared } from '../base/lru.ts';
 import { concatAll } from '../crypto/encoding.ts';
 import { type NamedObject, type RemoteSegments } from '../storage/cold/fetch-blocks.ts';
@@ -46,12 +46,12 @@ export function remoteSegments(store: Pick<ObjectStore, 'name' | 'get' | 'getRan
       try {
         return await find(first);
       } catch (cause) {
-        if (!(cause instanceof QedError) || cause.code !== 'archive-damaged') throw cause;
+        if (!hasCode(cause, 'archive-damaged')) throw cause;
         manifests.clear();
         if (attempt === 3)
           throw new QedError(
             'store-failed',
-            `cannot find version ${first} in ${store.name}: ${cause.message}`,
+            `cannot find version ${first} in ${store.name}: ${reasonOf(cause)}`,
             {
               hint: 'Check --archive. If it is correct, run qed archive repair.',
             },

@@ -8,17 +8,17 @@ import { type TrustRoot } from '../verify/trust.ts';
 
 export const CHECKPOINT = 'checkpoint';
 
-export async function readNote(files: Files, path: string): Promise<string | undefined> {
-  const file = await files.get(path);
+export async function readNote(files: Files): Promise<string | undefined> {
+  const file = await files.get(CHECKPOINT);
   const text = file && decodeUtf8(file.bytes);
   if (file && text === undefined)
-    throw new QedError('note-malformed', `${path} of ${files.name} is not UTF-8`);
+    throw new QedError('note-malformed', `${CHECKPOINT} of ${files.name} is not UTF-8`);
   return text;
 }
 
 /** Opens the checkpoint of an archive, mirror or node. */
 export async function readHead(files: Files, trust: TrustRoot, use: HeadUse): Promise<Head> {
-  const note = await readNote(files, CHECKPOINT);
+  const note = await readNote(files);
   if (note === undefined)
     throw new QedError('unreachable', `no checkpoint found at ${files.name}`, {
       hint: 'Specify a directory, s3://bucket/prefix, or a URL that serves /checkpoint.',

@@ -1,13 +1,6 @@
 // Runs asynchronous tasks with bounded concurrency.
 
-export interface ConcurrencyLimiter {
-  /** Starts a task and resolves when a slot is free. Rejects once any task has failed. */
-  readonly run: (work: () => Promise<unknown>) => Promise<void>;
-  /** Resolves when all tasks have finished. */
-  readonly end: () => Promise<void>;
-}
-
-export function createConcurrencyLimiter(concurrency: number): ConcurrencyLimiter {
+export function createConcurrencyLimiter(concurrency: number) {
   const inFlight = new Set<Promise<void>>();
   let failure: { readonly error: unknown } | undefined;
 
@@ -25,13 +18,15 @@ export function createConcurrencyLimiter(concurrency: number): ConcurrencyLimite
   }
 
   return {
-    async run(work) {
+    /** Starts a task and resolves when a slot is free. Rejects once any task has failed. */
+    run: async (work: () => Promise<unknown>) => {
       await check();
       begin(work);
       if (inFlight.size >= concurrency) await Promise.race(inFlight);
       await check();
     },
-    async end() {
+    /** Resolves when all tasks have finished. */
+    end: async () => {
       await Promise.all(inFlight);
       await check();
     },

@@ -176,6 +176,10 @@ export class QedError extends Error {
   }
 }
 
+export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
+  return error instanceof QedError && codes.includes(error.code);
+}
+
 export function verificationError(code: VerificationErrorCode, message: string): QedError {
   return new QedError(code, message);
 }

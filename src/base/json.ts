@@ -1,5 +1,6 @@
 // Reads untrusted JSON values without a schema library, which the client SDK must not depend on.
 import { decodeHex, isSize } from './bytes.ts';
+import { QedError } from './errors.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -70,4 +71,17 @@ export function createJsonReader(malformed: (what: string, reason: string) => Er
   }
 
   return { readFields, readObject, readList, readDigest, readNumber };
+}
+
+/** Throws `store-corrupt` unless the schema accepts the JSON in this file of a data directory. */
+export function parseStored<Value>(
+  path: string,
+  bytes: Uint8Array,
+  schema: { parse: (json: unknown) => Value },
+): Value {
+  try {
+    return schema.parse(JSON.parse(new TextDecoder().decode(bytes)));
+  } catch (cause) {
+    throw new QedError('store-corrupt', `cannot parse ${path}: the file is corrupt`, { cause });
+  }
 }

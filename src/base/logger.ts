@@ -1,6 +1,6 @@
 // The process log.
 import type { BaseLogger } from 'pino';
-import { QedError } from './errors.ts';
+import { type QedError } from './errors.ts';
 import { fieldOf } from './json.ts';
 
 export type Logger = Pick<BaseLogger, 'debug' | 'info' | 'warn' | 'error'>;

@@ -16,6 +16,16 @@ export function sleep(ms: number, signal?: AbortSignal, clock?: Pick<Clock, 'aft
   });
 }
 
+/** Resolves with false if the condition does not hold within the timeout. */
+export async function pollUntil(condition: () => boolean, timeoutMs: number, everyMs = 50): Promise<boolean> {
+  const end = performance.now() + timeoutMs;
+  while (!condition()) {
+    if (performance.now() >= end) return false;
+    await sleep(everyMs);
+  }
+  return true;
+}
+
 /** Repeats `work` until the returned function is called, which awaits the run in progress. */
 export function repeat(everyMs: number, work: (signal: AbortSignal) => Promise<void>): () => Promise<void> {
   const stop = new AbortController();

@@ -1,5 +1,5 @@
 // Gossip addresses are `host:port` or libp2p multiaddrs. Only a multiaddr can pin the peer id.
-import { QedError } from '../base/errors.ts';
+import { type QedError, usage } from '../base/errors.ts';
 import { tryParseAddress, type Address } from '../base/address.ts';
 
 const IPV4 = /^\d{1,3}(?:\.\d{1,3}){3}$/;
@@ -34,9 +34,7 @@ function hostPart(host: string): string {
 }
 
 function malformed(text: string, flag: string): QedError {
-  return new QedError(
-    'option-malformed',
-    `${flag}: ${JSON.stringify(text.slice(0, 120))} is not the address of a gossip member`,
-    { hint: 'Write host:port, such as 127.0.0.1:8400, or a multiaddr, such as /ip4/127.0.0.1/tcp/8400.' },
-  );
+  return usage(`${flag}: ${JSON.stringify(text.slice(0, 120))} is not the address of a gossip member`, {
+    hint: 'Write host:port, such as 127.0.0.1:8400, or a multiaddr, such as /ip4/127.0.0.1/tcp/8400.',
+  });
 }

@@ -24,10 +24,7 @@ interface TestSubscriber {
   readonly authors: Set<string>;
 }
 
-function listen(
-  gossip: Gossip,
-  verdict: (message: Message) => Verdict | Promise<Verdict> = validateMessage,
-): TestSubscriber {
+function listen(gossip: Gossip, verdict: (message: Message) => Verdict = validateMessage): TestSubscriber {
   const ear: TestSubscriber = { gossip, heard: [], judged: [], authors: new Set() };
   gossip.subscribe(TOPIC, {
     validate(message) {
@@ -106,7 +103,12 @@ export function gossipSuite(name: string, openMember: OpenMember): void {
     });
 
     it('rejects a message if the validator throws', async () => {
-      const [a, b] = [listen(await open()), listen(await open(), () => Promise.reject(new Error('no')))];
+      const [a, b] = [
+        listen(await open()),
+        listen(await open(), () => {
+          throw new Error('no');
+        }),
+      ];
       await connect(a.gossip, b.gossip);
       await until('a rejection', async () => {
         await print(a, 'x');
@@ -125,20 +127,6 @@ export function gossipSuite(name: string, openMember: OpenMember): void {
         await print(ears[0]!, 'later');
         return last(ears).heard.includes('later');
       });
-    });
-
-    it('limits concurrent validations', async () => {
-      const release: (() => void)[] = [];
-      const slow = () => new Promise<Verdict>((resolve) => release.push(() => resolve('accept')));
-      const [a, b] = [listen(await open()), listen(await open({ limits: { pendingMax: 5 } }), slow)];
-      await connect(a.gossip, b.gossip);
-      await until('drops', () => {
-        void print(a, `x ${release.length}`);
-        return b.gossip.stats().dropped > 0;
-      });
-      expect(release).toHaveLength(5);
-      for (const free of release) free();
-      await until('five are received', () => b.heard.length >= 5);
     });
 
     it('disconnects only the peer that keeps sending invalid messages', async () => {

@@ -29,7 +29,7 @@ export type Verdict = 'accept' | 'ignore' | 'reject';
 
 export interface Subscriber {
   /** A message is also rejected if this throws. */
-  readonly validate: (message: Message) => Verdict | Promise<Verdict>;
+  readonly validate: (message: Message) => Verdict;
   /** Called once for each accepted message. */
   readonly receive: (message: Message) => void;
 }
@@ -46,7 +46,7 @@ export interface GossipStats {
   readonly accepted: number;
   readonly ignored: number;
   readonly rejected: number;
-  /** Dropped without validation because of a rate or concurrency limit. */
+  /** Dropped without validation because of the rate limit. */
   readonly dropped: number;
   /** Peers disconnected for sending too many invalid messages. */
   readonly muted: number;

@@ -1,17 +1,9 @@
 // Transport-independent handling of inbound messages: applies limits, then validates. Each peer is
 // rate limited, and muted after repeated invalid messages. Messages over a limit are dropped
 // without validation or penalty, because an honest peer may have many to forward.
-import {
-  MESSAGE_BYTES_MAX,
-  type GossipStats,
-  type Message,
-  type Subscriber,
-  type Verdict,
-} from './gossip.ts';
+import { MESSAGE_BYTES_MAX, type Message, type Subscriber, type Verdict } from './gossip.ts';
 
 export interface InboxLimits {
-  /** Maximum concurrent validations. */
-  readonly pendingMax: number;
   /** Per-peer rate limit in messages per second, and its burst size. */
   readonly rate: number;
   readonly burst: number;
@@ -20,7 +12,7 @@ export interface InboxLimits {
 }
 
 /** A log publishes at most ten snapshots a second. */
-const inboxLimits: InboxLimits = { pendingMax: 1_024, rate: 200, burst: 400, strikesMax: 16 };
+const inboxLimits: InboxLimits = { rate: 200, burst: 400, strikesMax: 16 };
 
 export interface InboxOptions {
   readonly limits?: Partial<InboxLimits> | undefined;
@@ -30,27 +22,15 @@ export interface InboxOptions {
   readonly onMute: (peerId: string) => void;
 }
 
-export interface Inbox {
-  readonly subscribe: (topic: string, subscriber: Subscriber) => () => void;
-  /** Validates the message and delivers it if accepted. */
-  readonly handle: (topic: string, message: Message) => Promise<Verdict>;
-  readonly countPublished: () => void;
-  readonly isMuted: (peerId: string) => boolean;
-  /** Call when a peer disconnects. Only its strike count is retained. */
-  readonly removePeer: (peerId: string) => void;
-  readonly stats: () => GossipStats;
-}
-
 const MUTED_MAX = 10_000;
 
-export function openInbox({ now, onMute, ...options }: InboxOptions): Inbox {
+export function openInbox({ now, onMute, ...options }: InboxOptions) {
   const limits = { ...inboxLimits, ...options.limits };
   const subscribers = new Map<string, Subscriber>();
   const allowances = new Map<string, { tokens: number; at: number }>();
   const strikes = new Map<string, number>();
   const muted = new Set<string>();
   const stats = { published: 0, accepted: 0, ignored: 0, rejected: 0, dropped: 0 };
-  let pending = 0;
 
   /** A token bucket per peer. */
   function isWithinRate(peerId: string): boolean {
@@ -62,15 +42,12 @@ export function openInbox({ now, onMute, ...options }: InboxOptions): Inbox {
     return tokens >= 1;
   }
 
-  async function validateMessage({ validate }: Subscriber, message: Message): Promise<Verdict> {
+  function validateMessage({ validate }: Subscriber, message: Message): Verdict {
     if (message.data.length > MESSAGE_BYTES_MAX) return 'reject';
-    pending += 1;
     try {
-      return await validate(message);
+      return validate(message);
     } catch {
       return 'reject';
-    } finally {
-      pending -= 1;
     }
   }
 
@@ -84,18 +61,19 @@ export function openInbox({ now, onMute, ...options }: InboxOptions): Inbox {
   }
 
   return {
-    subscribe(topic, subscriber) {
+    subscribe: (topic: string, subscriber: Subscriber): (() => void) => {
       subscribers.set(topic, subscriber);
       return () => void subscribers.delete(topic);
     },
-    async handle(topic, message) {
+    /** Validates the message and delivers it if accepted. */
+    handle: (topic: string, message: Message): Verdict => {
       const subscriber = subscribers.get(topic);
       if (subscriber === undefined || muted.has(message.via)) return 'ignore';
-      if (pending >= limits.pendingMax || !isWithinRate(message.via)) {
+      if (!isWithinRate(message.via)) {
         stats.dropped += 1;
         return 'ignore';
       }
-      const verdict = await validateMessage(subscriber, message);
+      const verdict = validateMessage(subscriber, message);
       if (verdict === 'accept') {
         stats.accepted += 1;
         subscriber.receive(message);
@@ -106,9 +84,10 @@ export function openInbox({ now, onMute, ...options }: InboxOptions): Inbox {
       }
       return verdict;
     },
-    countPublished: () => void (stats.published += 1),
-    isMuted: (peerId) => muted.has(peerId),
-    removePeer(peerId) {
+    countPublished: (): void => void (stats.published += 1),
+    isMuted: (peerId: string) => muted.has(peerId),
+    /** Call when a peer disconnects. Only its strike count is retained. */
+    removePeer: (peerId: string) => {
       allowances.delete(peerId);
       if (strikes.size > MUTED_MAX) strikes.clear();
     },

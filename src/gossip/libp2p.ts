@@ -13,7 +13,7 @@ import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import { publicKeyOf } from '../crypto/ed25519-node.ts';
 import { concat } from '../crypto/encoding.ts';
-import { assert, QedError } from '../base/errors.ts';
+import { assert, QedError, reasonOf } from '../base/errors.ts';
 import { dialAddress, listenAddresses } from './address.ts';
 import { MESSAGE_BYTES_MAX, type Gossip, type Verdict } from './gossip.ts';
 import { openInbox, type InboxLimits } from './inbox.ts';
@@ -108,10 +108,10 @@ export async function openLibp2pGossip(options: Libp2pOptions): Promise<Gossip> 
     },
     subscribe(topic, subscriber) {
       const forget = inbox.subscribe(topic, subscriber);
-      pubsub.topicValidators.set(topic, async (peer, message) => {
+      pubsub.topicValidators.set(topic, (peer, message) => {
         if (message.type !== 'signed') return TopicValidatorResult.Reject;
         const { data, from } = message;
-        return results[await inbox.handle(topic, { data, author: from.toString(), via: peer.toString() })];
+        return results[inbox.handle(topic, { data, author: from.toString(), via: peer.toString() })];
       });
       pubsub.subscribe(topic);
       return () => {
@@ -126,7 +126,7 @@ export async function openLibp2pGossip(options: Libp2pOptions): Promise<Gossip> 
         return (await node.dial(to, { signal: AbortSignal.timeout(DIAL_MS) })).remotePeer.toString();
       } catch (cause) {
         if (isSelf(cause)) return node.peerId.toString();
-        throw new QedError('unreachable', `cannot connect to gossip peer ${address}: ${reason(cause)}`, {
+        throw new QedError('unreachable', `cannot connect to gossip peer ${address}: ${reasonOf(cause)}`, {
           cause,
         });
       }
@@ -154,8 +154,4 @@ function libp2pKey(privateKey: KeyObject) {
 
 function isSelf(error: unknown): boolean {
   return error instanceof Error && error.name === 'InvalidPeerIdError';
-}
-
-function reason(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -4,23 +4,32 @@
 //
 // Announcements are unverified. Announced addresses are dialled only while there are few
 // connections. The announced vkey and URLs are a fallback, trusted only from a seed (`isSeed`).
-import { isObject } from '../base/json.ts';
+import { z } from 'zod';
 import { backoffMs } from '../base/retry.ts';
-import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
+import { encodeUtf8, decodeJson } from '../crypto/encoding.ts';
 import { type Gossip, type Message, type Verdict } from './gossip.ts';
 
 export const MEMBERS_TOPIC = 'qed/members/v1';
 
+const LIST_MAX = 8;
+const text = z
+  .string()
+  .max(512)
+  .regex(/^\P{Control}*$/u);
+const texts = z.array(text).max(LIST_MAX).readonly();
+
 /** The metadata that a member broadcasts. */
-export interface Announcement {
+const announcementSchema = z.strictObject({
   /** A display name, such as `qed start` or `publisher0`. */
-  readonly name: string;
-  readonly addresses: readonly string[];
+  name: text,
+  addresses: texts,
   /** The vkeys of the logs that it tracks. */
-  readonly vkeys: readonly string[];
+  vkeys: texts,
   /** URLs of the log that it queries, or its own if it is a node. */
-  readonly qedUrls: readonly string[];
-}
+  qedUrls: texts,
+});
+
+export type Announcement = Readonly<z.output<typeof announcementSchema>>;
 
 export interface Member extends Announcement {
   readonly id: string;
@@ -47,19 +56,11 @@ export interface MembersOptions {
   readonly now: () => number;
   /** Returns a random number from 0 (inclusive) to 1 (exclusive). */
   readonly jitter: () => number;
-  readonly intervals?: Partial<Intervals>;
+  readonly intervals?: Partial<typeof defaultIntervals>;
 }
 
 /** All in milliseconds. */
-export interface Intervals {
-  readonly tick: number;
-  readonly backoffFirst: number;
-  readonly backoffLast: number;
-  readonly announce: number;
-  readonly discover: number;
-}
-
-const defaultIntervals: Intervals = {
+const defaultIntervals = {
   tick: 250,
   backoffFirst: 250,
   backoffLast: 10_000,
@@ -67,18 +68,11 @@ const defaultIntervals: Intervals = {
   discover: 10_000,
 };
 
-export interface Members {
-  readonly members: () => readonly Member[];
-  /** Broadcasts this member's changed metadata immediately. */
-  readonly announce: () => void;
-  readonly close: () => void;
-}
+export type Members = ReturnType<typeof startMembership>;
 
 /** Below this peer count, announced addresses are dialled too. */
 const TARGET_PEERS = 6;
 const MEMBERS_MAX = 512;
-const LIST_MAX = 8;
-const TEXT_MAX = 512;
 const ANNOUNCEMENT_BYTES_MAX = 8 * 1024;
 /** A member expires after this many missed announcement intervals. */
 const SILENT_ROUNDS = 4;
@@ -94,7 +88,7 @@ interface Target {
   dueAt: number;
 }
 
-export function startMembership(options: MembersOptions): Members {
+export function startMembership(options: MembersOptions) {
   const { gossip, now, jitter, onEvent = () => undefined, onMember = () => undefined } = options;
   const intervals = { ...defaultIntervals, ...options.intervals };
   const targets = new Map<string, Target>();
@@ -232,8 +226,9 @@ export function startMembership(options: MembersOptions): Members {
 
   return {
     members: () => Array.from(announced.values(), ({ member }) => member),
+    /** Broadcasts this member's changed metadata immediately. */
     announce,
-    close() {
+    close: () => {
       isClosed = true;
       clearInterval(timer);
       unsubscribe();
@@ -244,24 +239,5 @@ export function startMembership(options: MembersOptions): Members {
 /** Returns undefined unless the announcement has exactly the form that this file writes. */
 function parseAnnouncement(data: Uint8Array): Announcement | undefined {
   if (data.length > ANNOUNCEMENT_BYTES_MAX) return undefined;
-  try {
-    const json: unknown = JSON.parse(decodeUtf8(data) ?? '');
-    if (!isObject(json) || Object.keys(json).length !== 4) return undefined;
-    const name = json['name'];
-    const [addresses, vkeys, qedUrls] = ['addresses', 'vkeys', 'qedUrls'].map((key) => readTexts(json[key]));
-    if (!isShortText(name)) return undefined;
-    return addresses && vkeys && qedUrls && { name, addresses, vkeys, qedUrls };
-  } catch {
-    return undefined;
-  }
-}
-
-function readTexts(json: unknown): readonly string[] | undefined {
-  const list: unknown[] = Array.isArray(json) ? json : [];
-  const texts = list.flatMap((one) => (isShortText(one) ? [one] : []));
-  return Array.isArray(json) && list.length <= LIST_MAX && texts.length === list.length ? texts : undefined;
-}
-
-function isShortText(value: unknown): value is string {
-  return typeof value === 'string' && value.length <= TEXT_MAX && !/\p{Control}/u.test(value);
+  return announcementSchema.safeParse(decodeJson(data)).data;
 }

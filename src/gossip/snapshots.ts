@@ -16,7 +16,7 @@
 import { formatSignedSnapshot, parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { contradict, Recent } from '../protocol/snapshot-conflicts.ts';
 import { checkSignedSnapshot, type Primitives, type Trust } from '../protocol/proofs/verify.ts';
-import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
+import { decodeUtf8, encodeUtf8, decodeJson } from '../crypto/encoding.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type Gossip, type Message, type Verdict } from './gossip.ts';
@@ -48,11 +48,7 @@ export interface SnapshotsOptions {
 
 export type Heads = () => readonly (SignedSnapshot | undefined)[];
 
-export interface Snapshots {
-  /** Resolves with the number of recipients. */
-  readonly publish: (signedSnapshot: SignedSnapshot) => Promise<number>;
-  readonly close: () => void;
-}
+export type Snapshots = ReturnType<typeof joinSnapshots>;
 
 /** Minimum interval between forwarded repeats of the latest snapshot. */
 const REPEAT_MS = 1_000;
@@ -113,12 +109,8 @@ export function formatLine(signedSnapshot: SignedSnapshot): string {
 
 /** Throws if `formatLine` would have written it differently. Does not verify anything. */
 export function parseLine(text: string): SignedSnapshot {
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch (cause) {
-    throw new QedError('proof-malformed', 'the signed snapshot is not valid JSON', { cause });
-  }
+  const json = decodeJson(text);
+  if (json === undefined) throw new QedError('proof-malformed', 'the signed snapshot is not valid JSON');
   const signedSnapshot = parseSignedSnapshot(json);
   if (formatLine(signedSnapshot) !== text) {
     throw new QedError('proof-malformed', 'the signed snapshot is not canonically encoded');
@@ -126,7 +118,7 @@ export function parseLine(text: string): SignedSnapshot {
   return signedSnapshot;
 }
 
-export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapshots {
+export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions) {
   const { trust, primitives, now, receive, heads = () => [] } = options;
   const topic = snapshotTopic(trust.log);
   const known = new Recent<readonly CachedSnapshot[]>(KNOWN_MAX);
@@ -211,12 +203,13 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions): Snapsh
   });
 
   return {
-    async publish(signedSnapshot) {
+    /** Resolves with the number of recipients. */
+    publish: async (signedSnapshot: SignedSnapshot): Promise<number> => {
       const line = formatLine(signedSnapshot);
       remember(signedSnapshot, line);
       return gossip.publish(topic, encodeUtf8(line));
     },
-    close() {
+    close: () => {
       isClosed = true;
       clearInterval(resend);
       unsubscribe();

@@ -8,7 +8,7 @@ import { type IncomingHttpHeaders } from 'node:http';
 import { decodeHex } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
-import { QedError, reasonOf } from '../base/errors.ts';
+import { QedError, reasonOf, usage } from '../base/errors.ts';
 import { isName, LOCAL_PREFIX } from '../protocol/writer-identity.ts';
 import { SCOPES, type Scope } from '../protocol/system-events/log-view.ts';
 
@@ -143,7 +143,7 @@ export function readDeniedKeys(path: string): ReadonlySet<string> {
   const names = readLines(path).map(({ words, where }) => {
     const name = words.join(' ');
     if (isName(name)) return name;
-    throw new QedError('option-malformed', `${where}: expected the name of a logged key`);
+    throw usage(`${where}: expected the name of a logged key`);
   });
   return new Set(names);
 }
@@ -179,7 +179,7 @@ function parseKeyLine([name, scopeList, hex, ...rest]: readonly string[], where:
 }
 
 function badLine(where: string, why: string): QedError {
-  return new QedError('option-malformed', `${where}: ${why}`, {
+  return usage(`${where}: ${why}`, {
     hint: 'A line looks like: ci append,read $(printf %s "$KEY" | sha256sum), without the dash at the end.',
   });
 }

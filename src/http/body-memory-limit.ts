@@ -4,14 +4,9 @@ import { type IncomingMessage, type ServerResponse } from 'node:http';
 import { finished, Transform, type Readable } from 'node:stream';
 import { QedError } from '../base/errors.ts';
 
-export interface BodyMemoryLimit {
-  /** Reserves memory for a body of known length. Throws `busy` at the limit. */
-  readonly reserve: (bytes: number, response: ServerResponse) => void;
-  /** Reserves memory as chunks of a body arrive. The stream fails with `busy` at the limit. */
-  readonly reserveStreaming: (body: Readable, response: ServerResponse) => Readable;
-}
+export type BodyMemoryLimit = ReturnType<typeof createBodyMemoryLimit>;
 
-export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
+export function createBodyMemoryLimit(bytesMax: number) {
   let reserved = 0;
 
   function reserve(bytes: number): void {
@@ -24,11 +19,13 @@ export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
   }
 
   return {
-    reserve(bytes, response) {
+    /** Reserves memory for a body of known length. Throws `busy` at the limit. */
+    reserve: (bytes: number, response: ServerResponse) => {
       reserve(bytes);
       finished(response, () => (reserved -= bytes));
     },
-    reserveStreaming(body, response) {
+    /** Reserves memory as chunks of a body arrive. The stream fails with `busy` at the limit. */
+    reserveStreaming: (body: Readable, response: ServerResponse): Readable => {
       let bytes = 0;
       let isReleased = false;
       finished(response, () => {

@@ -132,8 +132,9 @@ export const NDJSON = 'application/x-ndjson';
 export const OCTETS = 'application/octet-stream';
 const MEDIA_TYPES = [JSON_TYPE, NDJSON, OCTETS];
 
-/** Security headers for non-HTML responses. Pages set their own. */
+/** Defaults. Pages and cacheable responses set their own. */
 const plainHeaders = {
+  'cache-control': 'no-store',
   'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
   'x-content-type-options': 'nosniff',
 };
@@ -144,9 +145,6 @@ const SHORT_RESPONSE_BYTES = 16 * 1024;
 
 /** Faster appends are authenticated only once. */
 const REAUTHORIZE_AFTER_MS = 100;
-
-/** The longest path of a tile has 60 characters. */
-const PARAM_CHARS_MAX = 100;
 
 export type App = Awaited<ReturnType<typeof createApp>>;
 
@@ -162,7 +160,6 @@ export async function createApp(options: AppOptions) {
     // Request ids are unused.
     genReqId: () => '',
     bodyLimit: Math.min(limits.queryBytesMax, limits.bodyBytesMax),
-    routerOptions: { maxParamLength: PARAM_CHARS_MAX },
     // Route schemas are hidden from Fastify (see below), so compilers would only slow startup.
     schemaController: { compilersFactory: { buildValidator: noCompiler, buildSerializer: noCompiler } },
     return503OnClosing: false,
@@ -312,7 +309,14 @@ export async function createApp(options: AppOptions) {
         new QedError('rate-limited', `rate limit of ${limits.rateMax} requests per second exceeded`),
     });
   }
-  closeIdleWhileClosing(app.server, (hook) => app.addHook('preClose', hook));
+  // Closes keep-alive connections as they become idle, so that they do not block a shutdown.
+  app.addHook('preClose', (done) => {
+    if (app.server.listening) {
+      const timer = setInterval(() => app.server.closeIdleConnections(), 20);
+      app.server.once('close', () => clearInterval(timer));
+    }
+    done();
+  });
   return app;
 }
 
@@ -351,34 +355,12 @@ function createListener(listener: RequestListener, tls: Tls | undefined, limits:
   return server;
 }
 
-/** During shutdown, closes keep-alive connections as they become idle, so they do not block it. */
-function closeIdleWhileClosing(server: Server, onClose: (hook: (done: () => void) => void) => void): void {
-  onClose((done) => {
-    if (server.listening) {
-      const timer = setInterval(() => server.closeIdleConnections(), 20);
-      server.once('close', () => clearInterval(timer));
-    }
-    done();
-  });
-}
-
 /** Sends JSON that is already serialized. */
 export function sendJson(reply: FastifyReply, json: string | Uint8Array): FastifyReply {
-  return reply
-    .header('content-type', 'application/json; charset=utf-8')
-    .header('cache-control', 'no-store')
-    .send(json);
+  return reply.header('content-type', 'application/json; charset=utf-8').send(json);
 }
 
-export interface ErrorBody {
-  readonly code: string;
-  readonly message: string;
-  readonly hint?: string;
-}
-
-export function errorBody({ code, message, hint }: QedError): ErrorBody {
-  return { code, message, ...(hint === undefined ? {} : { hint }) };
-}
+export const errorBody = ({ code, message, hint }: QedError) => ({ code, message, hint });
 
 function sendError(error: unknown, request: FastifyRequest, reply: FastifyReply): void {
   const publicError = toPublicError(error, request);
@@ -435,7 +417,7 @@ const connectionErrors: ReadonlyMap<string, ConnectionError> = new Map([
 function rejectConnection(error: { readonly code?: string }, socket: Socket): void {
   if (error.code !== 'ECONNRESET' && socket.writable && !owesResponse(socket)) {
     const [status, code, message] = connectionErrors.get(error.code ?? '') ?? INVALID_HTTP;
-    const body = JSON.stringify(errorBody(new QedError(code, message)));
+    const body = JSON.stringify({ code, message });
     const head = [
       `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}`,
       'content-type: application/json; charset=utf-8',

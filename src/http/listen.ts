@@ -5,7 +5,7 @@ import { createServer, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { FastifyInstance } from 'fastify';
 import { fieldOf } from '../base/json.ts';
-import { QedError } from '../base/errors.ts';
+import { QedError, usage } from '../base/errors.ts';
 import { boundPort, PORT_RANGES, tryParseAddress, type Address } from '../base/address.ts';
 
 export type { Address };
@@ -14,7 +14,7 @@ export type { Address };
 export function parseAddress(text: string, flag: string): Address {
   const address = tryParseAddress(text);
   if (address) return address;
-  throw new QedError('option-malformed', `${flag}: ${JSON.stringify(text.slice(0, 80))} is not an address`, {
+  throw usage(`${flag}: ${JSON.stringify(text.slice(0, 80))} is not an address`, {
     hint: 'Write host:port, such as 127.0.0.1:8800, or :8800 for all interfaces.',
   });
 }

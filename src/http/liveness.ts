@@ -1,7 +1,7 @@
 // The liveness probe of every server. It depends on nothing but the event loop, because a failed
 // probe restarts the process, and a restart repairs neither a peer nor a disk.
 import { z } from 'zod';
-import { sendJson, type App } from './create-server.ts';
+import { type App } from './create-server.ts';
 
 const response = { 200: z.strictObject({ status: z.literal('alive') }) };
 
@@ -12,6 +12,6 @@ export function livenessRoute(app: App): void {
       config: { scope: 'anyone' },
       schema: { tags: ['node'], summary: 'Whether the process responds', response },
     },
-    (_request, reply) => sendJson(reply, JSON.stringify({ status: 'alive' })),
+    () => ({ status: 'alive' }),
   );
 }

@@ -1,15 +1,12 @@
 // Management API client for joining nodes. Rethrows the node's errors.
 import { z } from 'zod';
-import { directTransport, httpRequest } from '../base/http-client.ts';
+import { directTransport, httpRequest, type HttpOptions } from '../base/http-client.ts';
 import { decodeJson } from '../crypto/encoding.ts';
 import { isErrorCode, QedError } from '../base/errors.ts';
 
-export interface ManagementRequestOptions {
-  readonly apiKey?: string | undefined;
+interface ManagementRequestOptions extends Pick<HttpOptions, 'apiKey' | 'signal'> {
   /** Trusted CA certificates in PEM. Default: Node's trust store. */
   readonly ca?: string | undefined;
-  readonly timeoutMs?: number | undefined;
-  readonly signal?: AbortSignal | undefined;
 }
 
 export interface ManagementResponse {
@@ -44,5 +41,5 @@ export async function requestManagement(
   if (!parsed.success || !isErrorCode(parsed.data.code))
     throw new QedError('unreachable', `unexpected response from ${origin}: status ${status}`);
   const { code, message, hint } = parsed.data;
-  throw new QedError(code, `${origin}: ${message}`, hint === undefined ? {} : { hint });
+  throw new QedError(code, `${origin}: ${message}`, { hint });
 }

@@ -1,6 +1,7 @@
 // The metrics of a node at /metrics. Each node has one registry. docs/reference/metrics.md is
 // generated from these definitions.
-import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
+import { counter } from '../base/metrics.ts';
 
 const SECONDS = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10];
 const BATCH_EVENTS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000];
@@ -28,22 +29,13 @@ export function createMetrics() {
   const registers = [registry];
   return {
     registry,
-    added: new Counter({
-      name: 'qed_events_added_total',
-      help: 'Events appended through this node, excluding deduplicated retries.',
-      registers,
-    }),
-    refused: new Counter({
-      name: 'qed_adds_refused_total',
-      help: 'Failed append requests, by error code.',
-      labelNames: ['code'] as const,
-      registers,
-    }),
-    malformed: new Counter({
-      name: 'qed_malformed_records_total',
-      help: 'Malformed records that were skipped.',
-      registers,
-    }),
+    added: counter(
+      registry,
+      'qed_events_added_total',
+      'Events appended through this node, excluding deduplicated retries.',
+    ),
+    refused: counter(registry, 'qed_adds_refused_total', 'Failed append requests, by error code.', 'code'),
+    malformed: counter(registry, 'qed_malformed_records_total', 'Malformed records that were skipped.'),
     withheldPayloads: new Gauge({
       name: 'qed_withheld_payloads',
       help: 'Payloads that this node must store, but could not fetch from any peer.',
@@ -66,12 +58,12 @@ export function createMetrics() {
       buckets: SECONDS,
       registers,
     }),
-    proofs: new Counter({
-      name: 'qed_proofs_total',
-      help: 'Proofs generated, by kind: presence, absence, incremental, memberships, label or list.',
-      labelNames: ['kind'] as const,
-      registers,
-    }),
+    proofs: counter(
+      registry,
+      'qed_proofs_total',
+      'Proofs generated, by kind: presence, absence, incremental, memberships, label or list.',
+      'kind',
+    ),
     cosignatures: new Histogram({
       name: 'qed_cosignatures',
       help: 'Node cosignatures per published snapshot.',
@@ -84,18 +76,19 @@ export function createMetrics() {
       buckets: SECONDS,
       registers,
     }),
-    witnessRequests: new Counter({
-      name: 'qed_witness_requests_total',
-      help: 'Requests to external witnesses, by outcome: cosigned, refused or silent.',
-      labelNames: ['witness', 'outcome'] as const,
-      registers,
-    }),
-    witnessQuorum: new Counter({
-      name: 'qed_witness_quorum_total',
-      help: 'Publications sent to external witnesses, by quorum outcome: reached or missed.',
-      labelNames: ['outcome'] as const,
-      registers,
-    }),
+    witnessRequests: counter(
+      registry,
+      'qed_witness_requests_total',
+      'Requests to external witnesses, by outcome: cosigned, refused or silent.',
+      'witness',
+      'outcome',
+    ),
+    witnessQuorum: counter(
+      registry,
+      'qed_witness_quorum_total',
+      'Publications sent to external witnesses, by quorum outcome: reached or missed.',
+      'outcome',
+    ),
     requestSeconds: requestSeconds(registers),
   };
 }

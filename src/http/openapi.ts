@@ -3,6 +3,8 @@ import swagger, { type SwaggerTransform } from '@fastify/swagger';
 import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { sendJson, type App } from './create-server.ts';
+import { errorResponse } from './schemas.ts';
+import { fieldsOf } from '../base/json.ts';
 
 /** Call before adding routes. */
 export async function documentApi(app: App, software: string): Promise<void> {
@@ -69,7 +71,8 @@ const describeRoute: SwaggerTransform = (route) => {
   const isRead = ['read', 'membership', 'verify', 'offsets'].includes(scope ?? '');
   // An empty requirement makes the key optional: whether reads need one depends on the node.
   const security = [{ apiKey: [] }, { bearer: [] }, ...(isRead ? [{}] : [])];
-  const schema = { ...others, ...(scope === 'anyone' ? {} : { security }) };
+  const response = { ...fieldsOf(given.response), '4xx': errorResponse, '5xx': errorResponse };
+  const schema = { ...others, ...(scope === 'anyone' ? {} : { security, response }) };
   if (!isContentBody(body)) return jsonSchemaTransform({ ...route, schema: { ...schema, body } });
   const described = jsonSchemaTransform({ ...route, schema });
   const content = Object.entries(body.content).map(([type, { schema: one }]) => {

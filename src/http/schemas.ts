@@ -299,6 +299,3 @@ export const addedMultiResponse = z
     ),
   })
   .meta({ id: 'AddedMulti' });
-
-/** The errors that every route may return. */
-export const errorResponses = { '4xx': errorResponse, '5xx': errorResponse };

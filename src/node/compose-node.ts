@@ -230,10 +230,7 @@ function createCheckpoints(
       logger.error(`history digest mismatch at size ${size} between this node and ${nodeId ?? 'the leader'}`);
       runtime.leaderTasks?.requestComparison();
     },
-    onCollected({ cosignatures, seconds }) {
-      metrics.cosignatures.observe(cosignatures);
-      metrics.cosignSeconds.observe(seconds);
-    },
+    metrics,
     published: async (from) => (await context.published?.(from)) ?? [],
     grown: reader.nextAppend,
     now: context.now,

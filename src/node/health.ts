@@ -20,26 +20,7 @@ export interface Health {
 
 export type Warning = Pick<QedError, 'message' | 'hint'> & { readonly code: string };
 
-export interface HealthWatch {
-  readonly status: () => Health;
-  /** Throws if appends are disabled. */
-  readonly checkWritable: () => void;
-  /** Throws if reads are disabled. */
-  readonly checkReadable: () => void;
-  /** Throws if signing is disabled. */
-  readonly checkSigning: () => void;
-  /** Records a read error if it indicates damage or corruption, and returns it. */
-  readonly reportReadError: (error: unknown) => unknown;
-  /** Disables reads and writes because of corruption. */
-  readonly reportCorruption: (error: QedError) => void;
-  readonly reportDamage: (damage: Damage) => void;
-  readonly clearDamage: (damage: Damage) => void;
-  readonly warn: (warning: string) => void;
-  /** Stops all further writes after a failed one, whatever the error was. */
-  readonly reportWriteFailure: (error: QedError) => void;
-  /** Blocks adding and signing until the returned function is called. */
-  readonly hold: (reason: QedError) => () => void;
-}
+export type HealthWatch = ReturnType<typeof watchHealth>;
 
 /** Reads and scrubbing find the others again. */
 const DAMAGED_FILES_MAX = 1_000;
@@ -52,7 +33,7 @@ export function watchHealth(
   onFailure: (error: QedError) => void,
   lagError: () => QedError | undefined = () => undefined,
   unavailable: () => QedError | undefined = () => undefined,
-): HealthWatch {
+) {
   let failedWrite: QedError | undefined;
   let corruption: QedError | undefined;
   let warning: string | undefined;
@@ -64,6 +45,7 @@ export function watchHealth(
       damage = [...damage, found];
   }
 
+  /** Disables reads and writes because of corruption. */
   function reportCorruption(error: QedError): void {
     if (corruption) return;
     corruption = error;
@@ -71,7 +53,7 @@ export function watchHealth(
   }
 
   return {
-    status() {
+    status: (): Health => {
       const stateError = corruption ?? failedWrite ?? held ?? lagError();
       const error = stateError ?? unavailable();
       return {
@@ -82,34 +64,41 @@ export function watchHealth(
         damage,
       };
     },
-    checkWritable() {
+    /** Throws if appends are disabled. */
+    checkWritable: () => {
       const error = corruption ?? failedWrite ?? held;
       if (error) throw error;
     },
-    checkReadable() {
+    /** Throws if reads are disabled. */
+    checkReadable: () => {
       if (corruption) throw corruption;
     },
-    checkSigning() {
+    /** Throws if signing is disabled. */
+    checkSigning: () => {
       const error = corruption ?? held;
       if (error) throw error;
     },
-    reportReadError(error) {
+    /** Records a read error if it indicates damage or corruption, and returns it. */
+    reportReadError: (error: unknown): unknown => {
       if (error instanceof DamageError) reportDamage(error.damage);
       if (error instanceof QedError && isCorruption(error)) reportCorruption(error);
       return error;
     },
     reportCorruption,
     reportDamage,
-    clearDamage: (repaired) => void (damage = damage.filter(({ name }) => name !== repaired.name)),
-    warn: (text) => void (warning ??= text),
-    reportWriteFailure(error) {
+    clearDamage: (repaired: Damage): void =>
+      void (damage = damage.filter(({ name }) => name !== repaired.name)),
+    warn: (text: string): void => void (warning ??= text),
+    /** Stops all further writes after a failed one, whatever the error was. */
+    reportWriteFailure: (error: QedError) => {
       if (isCorruption(error)) reportCorruption(error);
       else if (!failedWrite) {
         failedWrite = error;
         onFailure(error);
       }
     },
-    hold(reason) {
+    /** Blocks adding and signing until the returned function is called. */
+    hold: (reason: QedError): (() => void) => {
       held = reason;
       return () => (held = undefined);
     },

@@ -18,17 +18,13 @@ export interface LeaderTasksOptions {
   readonly compareMs?: number | undefined;
 }
 
-export interface LeaderTasks {
-  /** Call on a digest mismatch. A leader then compares states on the next tick. */
-  readonly requestComparison: () => void;
-  readonly close: () => Promise<void>;
-}
+export type LeaderTasks = ReturnType<typeof startLeaderTasks>;
 
 const COMPARE_MS = 10_000;
 const POLL_MS = 1_000;
 const TIMEOUT_MS = 20_000;
 
-export function startLeaderTasks(options: LeaderTasksOptions): LeaderTasks {
+export function startLeaderTasks(options: LeaderTasksOptions) {
   const { log, state, isStuck, onDivergence, onFailure, compareMs = COMPARE_MS } = options;
   let comparedAt = performance.now();
   let comparedCount = -1;
@@ -55,7 +51,8 @@ export function startLeaderTasks(options: LeaderTasksOptions): LeaderTasks {
   }
 
   return {
-    requestComparison() {
+    /** Call on a digest mismatch. A leader then compares states on the next tick. */
+    requestComparison: () => {
       comparedAt = -Infinity;
       comparedCount = -1;
     },

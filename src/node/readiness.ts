@@ -19,18 +19,13 @@ export interface ReadinessOptions {
   readonly onChange: (error: QedError | undefined) => void;
 }
 
-export interface Readiness {
-  readonly error: () => QedError | undefined;
-  /** True if the fault may be local, so that another node would be a better leader. */
-  readonly isStalled: () => boolean;
-  readonly close: () => void;
-}
+export type Readiness = ReturnType<typeof startReadiness>;
 
 const TICK_MS = 1_000;
 /** Counted in ticks, so that a pause of the whole process is not mistaken for a stall. */
 const TIMEOUT_TICKS = 5;
 
-export function startReadiness(options: ReadinessOptions): Readiness {
+export function startReadiness(options: ReadinessOptions) {
   const { status, linearize, isCatchingUp, clock, onChange } = options;
   let probe: { readonly controller: AbortController; ticks: number } | undefined;
   let ticksWithoutProgress = 0;
@@ -73,8 +68,9 @@ export function startReadiness(options: ReadinessOptions): Readiness {
 
   return {
     error: () => fault() ?? (status().routeId === undefined ? noLeader() : undefined),
+    /** True if the fault may be local, so that another node would be a better leader. */
     isStalled: () => hasTimedOut() || status().alarm?.code === 'store-stalled',
-    close() {
+    close: () => {
       cancelTick();
       cancelProbe();
     },

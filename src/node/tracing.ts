@@ -3,16 +3,13 @@ import { Recorder } from '../consensus/trace/recorder.ts';
 import { openTraceFile } from '../consensus/trace/trace-file.ts';
 import { type Logger } from '../base/logger.ts';
 
-export interface Tracing {
-  readonly recorder: Recorder;
-  readonly close: () => Promise<void>;
-}
+export type Tracing = Awaited<ReturnType<typeof openTracing>>;
 
 export async function openTracing(
   path: string,
   node: string,
   { now, logger }: { readonly now: () => number; readonly logger: Logger },
-): Promise<Tracing> {
+) {
   const onFailure = (err: unknown) =>
     logger.warn({ err }, 'cannot write the --trace file; recording stopped');
   const file = await openTraceFile({ path, node, now, onFailure });
@@ -26,7 +23,7 @@ export async function openTracing(
   });
   return {
     recorder,
-    async close() {
+    close: async () => {
       recorder.record({ kind: 'life', at: recorder.now(), node, is: 'down' });
       await file.close();
     },

@@ -14,7 +14,6 @@ import { watchHealth } from '../node/health.ts';
 import { createAppendNotifier } from '../node/read/append-notifier.ts';
 import { createReader } from '../node/read/reader.ts';
 import { signedOf, type Signed } from '../node/read/snapshot-signer.ts';
-import { type Snapshot } from '../protocol/proofs/proof.ts';
 import { labelRoutes } from '../server/label-routes.ts';
 import { listRoutes } from '../server/list-routes.ts';
 import { proofRoutes } from '../server/proof-routes.ts';
@@ -24,18 +23,14 @@ import { openLevelStore } from '../storage/level.ts';
 import { restore, type RestoreOptions } from './restore.ts';
 import { stateOnDisk } from '../node/startup/data-directory.ts';
 
-export interface ArchivedLog {
-  readonly snapshot: Snapshot;
-  readonly addRoutes: (app: App, access: () => Access) => void;
-  readonly close: () => Promise<void>;
-}
+export type ArchivedLog = Awaited<ReturnType<typeof openArchivedLog>>;
 
 type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'onProgress'> & {
   readonly software: string;
 };
 
 /** A state snapshot is not trusted here, because clients verify every response. */
-export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
+export async function openArchivedLog(options: Options) {
   const { files, log, path, software } = options;
   const { size, note } = await restore({ ...options, tables: TABLES, hash, leavesSegments: true });
   const store = await openLevelStore(join(path, 'db'));
@@ -68,7 +63,7 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
   const info = { origin: log.name, vkey: formatVkey(log), role: 'archive', version: snapshot.version };
   return {
     snapshot,
-    addRoutes(app, access) {
+    addRoutes: (app: App, access: () => Access) => {
       const schedule = scheduledReads();
       app.get('/info', { config: { scope: 'anyone' } }, () => ({ ...info, keepsEvents: true, software }));
       proofRoutes(app, { reader }, schedule);

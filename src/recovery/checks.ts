@@ -2,7 +2,7 @@
 // returns the reasons why acknowledged events may be missing, which need the operator's consent.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { CHECKPOINT, readNote } from '../archive/signed-notes.ts';
+import { readNote } from '../archive/signed-notes.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { type EtcdConfig, type Registration } from '../consensus/etcd/etcd-engine.ts';
 import { inspectEpoch } from '../consensus/etcd/registration.ts';
@@ -81,7 +81,7 @@ export async function fetchHeads(trust: TrustRoot, sources: HeadSources): Promis
   const reads = [read('the outbox', readOutbox(join(path, 'outbox')))];
   for (const { name, checkpoint } of mirrors)
     reads.push(read(name, checkpoint(AbortSignal.timeout(TIMEOUT_MS)).then(open)));
-  if (archive) reads.push(read(`the archive ${archive.name}`, readNote(archive, CHECKPOINT).then(open)));
+  if (archive) reads.push(read(`the archive ${archive.name}`, readNote(archive).then(open)));
   return [own, ...(await Promise.all(reads))];
 }
 

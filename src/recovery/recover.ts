@@ -11,7 +11,7 @@ import { checkEvicted, handOverArchive } from '../archive/publish/hand-over.ts';
 import { discoverArchive } from '../archive/repair/discover.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { writeFileAtomic } from '../base/atomic-file.ts';
-import { assert, QedError } from '../base/errors.ts';
+import { assert, QedError, usage } from '../base/errors.ts';
 import { readStoppedWal, type StoppedWal } from '../consensus/embedded/recovery.ts';
 import { type EtcdConfig } from '../consensus/etcd/etcd-engine.ts';
 import { openWal } from '../consensus/wal/wal.ts';
@@ -172,7 +172,7 @@ function vkeyOf(path: string): string {
 function checkUnused({ trustRoot: { log, past }, key }: Context): void {
   for (const { name, publicKey } of [log, ...past.map(({ verifier }) => verifier)]) {
     if (name !== key.name && !equalBytes(publicKey, key.publicKey)) continue;
-    throw new QedError('option-malformed', `cannot recover: the origin or key of ${name} cannot be reused`, {
+    throw usage(`cannot recover: the origin or key of ${name} cannot be reused`, {
       hint: 'Create a key with qed generate keypair --origin NEW_ORIGIN, and update --private-key and --origin.',
     });
   }
@@ -180,7 +180,7 @@ function checkUnused({ trustRoot: { log, past }, key }: Context): void {
 
 function requireConsent(risks: readonly string[], { acceptsDataLoss, isDryRun }: Context): void {
   if (risks.length === 0 || acceptsDataLoss || isDryRun) return;
-  throw new QedError('option-malformed', `--accept-data-loss is required: ${risks.join('; ')}`, {
+  throw usage(`--accept-data-loss is required: ${risks.join('; ')}`, {
     hint: 'Compare your sources with --dry-run. For a planned change, remove the other members first.',
   });
 }
@@ -190,7 +190,7 @@ function isRevokedKey(vkey: string, { trustRoot, isRevoked = false }: Context): 
 }
 
 function headRequired(): QedError {
-  return new QedError('option-malformed', 'cannot recover: a revoked key does not authenticate an archive', {
+  return usage('cannot recover: a revoked key does not authenticate an archive', {
     hint: 'Pass --from with --head, a checkpoint that your own auditor has verified.',
   });
 }

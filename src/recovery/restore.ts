@@ -158,7 +158,7 @@ interface RestoreContext extends RestoreOptions {
 }
 
 export async function readCheckpoint(files: Files): Promise<string> {
-  const note = await readNote(files, CHECKPOINT);
+  const note = await readNote(files);
   if (note === undefined) throw missingFile(files, CHECKPOINT);
   return note;
 }

@@ -67,17 +67,11 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   if (options.console) consoleRoutes(app, options.console, embeddable(options.embedOrigins));
   privateRoutes(app, node, schedule);
   tileRoutes(app, node, { access, outbox, schedule });
-  await app.register((scope, _options, done) => {
-    ingestRoute(scope, addTo(node));
-    done();
-  });
-  await app.register((scope, _options, done) => {
-    otlpRoute(scope, addTo(node));
-    done();
-  });
-  await app.register((scope, _options, done) => {
-    rawAddRoute(scope, node);
-    done();
-  });
+  // Each of these replaces the body parsers, so it needs its own scope.
+  for (const route of [ingestRoute, otlpRoute, (scope: App) => rawAddRoute(scope, node)])
+    await app.register((scope, _options, done) => {
+      route(scope, addTo(node));
+      done();
+    });
   return app;
 }

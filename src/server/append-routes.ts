@@ -10,14 +10,7 @@ import { type AddPart } from '../ingest/http/shipper-requests.ts';
 import { JSON_TYPE, NDJSON, OCTETS, sendJson, type App } from '../http/create-server.ts';
 import { gatewayHeaders, appendAsGateway } from '../features/gateway-ranges/routes.ts';
 import { type Node } from '../node/node.ts';
-import {
-  addedResponse,
-  addedBulkResponse,
-  bulkBody,
-  eventBody,
-  octets,
-  errorResponses,
-} from '../http/schemas.ts';
+import { addedResponse, addedBulkResponse, bulkBody, eventBody, octets } from '../http/schemas.ts';
 import { sendBatched } from '../http/response-batcher.ts';
 import { bindEvents } from '../http/tenant-access.ts';
 import {
@@ -89,7 +82,7 @@ export function appendRoutes(app: App, node: Node): void {
         description: 'Accepts JSON or raw bytes. Responds once the event is durable and provable.',
         headers,
         body: { content: { [JSON_TYPE]: { schema: eventBody }, [OCTETS]: { schema: octets } } },
-        response: { 201: addedResponse, ...errorResponses },
+        response: { 201: addedResponse },
       },
     },
     (request, reply) => {
@@ -110,7 +103,7 @@ export function appendRoutes(app: App, node: Node): void {
           'Accepts one JSON document, or NDJSON with one POST /events body per line. The append is atomic.',
         headers: headers.extend(gatewayHeaders.shape),
         body: { content: { [JSON_TYPE]: { schema: bulkBody }, [NDJSON]: { schema: octets } } },
-        response: { 201: addedBulkResponse, ...errorResponses },
+        response: { 201: addedBulkResponse },
       },
     },
     async (request, reply) => addMany(request, reply, await bulkOf(request, reader)),
@@ -125,7 +118,7 @@ export function appendRoutes(app: App, node: Node): void {
         description: 'The body is the concatenated 32-byte SHA-256 digests. Payloads never leave the client.',
         headers,
         body: { content: { [OCTETS]: { schema: octets } } },
-        response: { 201: addedBulkResponse, ...errorResponses },
+        response: { 201: addedBulkResponse },
       },
     },
     (request, reply) => addMany(request, reply, digestsOf(request)),

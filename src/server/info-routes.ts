@@ -1,7 +1,6 @@
 // Node information and health routes. They expose no secrets and need no API key.
-import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { errorTable } from '../base/errors.ts';
-import { sendJson, type App, type AppOptions } from '../http/create-server.ts';
+import { type App, type AppOptions } from '../http/create-server.ts';
 import { livenessRoute } from '../http/liveness.ts';
 import { damageWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
@@ -39,21 +38,13 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
         response: { 200: infoResponse },
       },
     },
-    (_request, reply) => {
+    () => {
       const { role, term } = node.cluster.status();
       const { origin, nodeId, signer, cosigner } = identity;
+      const { keepsEvents, version = null } = node.reader;
       const who = { nodeId, origin, vkey: signer.vkey, nodeVkey: cosigner.vkey };
-      const { keepsEvents } = node.reader;
-      const state = {
-        role,
-        leaderId: node.cluster.leader()?.nodeId ?? null,
-        term,
-        version: node.reader.version ?? null,
-      };
-      return sendJson(
-        reply,
-        JSON.stringify({ ...who, keepsEvents, ...state, ...addresses(), embedOrigins, software }),
-      );
+      const leaderId = node.cluster.leader()?.nodeId ?? null;
+      return { ...who, keepsEvents, role, leaderId, term, version, ...addresses(), embedOrigins, software };
     },
   );
   app.get(
@@ -66,14 +57,14 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
         response: { 200: shardsResponse },
       },
     },
-    (_request, reply) => {
+    () => {
       const { nodeId } = identity;
       const uriScheme = tls ? 'https' : 'http';
       const leaderId = node.cluster.leader()?.nodeId ?? '';
       const shards = Object.fromEntries(
         node.cluster.members().map(({ nodeId: id, httpAddr }) => [id, { nodeId: id, httpAddr }]),
       );
-      return sendJson(reply, JSON.stringify({ nodeId, leaderId, uriScheme, shards }));
+      return { nodeId, leaderId, uriScheme, shards };
     },
   );
   healthRoutes(app, node);
@@ -96,12 +87,12 @@ function readinessRoute(app: App, path: string, node: Node): void {
         response: { 200: healthResponse, 503: healthResponse },
       },
     },
-    (_request: FastifyRequest, reply: FastifyReply) => {
+    (_request, reply) => {
       const { error, damage, warning = damageWarning(damage) } = node.health.status();
-      if (error === undefined) return sendJson(reply, JSON.stringify({ status: 'ready', warning }));
+      if (error === undefined) return { status: 'ready', warning };
       const { code, message } = error;
       const reason = errorTable[code].kind === 'bug' ? 'internal error; see the server logs' : message;
-      return sendJson(reply.code(503), JSON.stringify({ status: 'not ready', code, reason }));
+      return reply.code(503).send({ status: 'not ready', code, reason });
     },
   );
 }

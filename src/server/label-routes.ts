@@ -9,7 +9,6 @@ import { chainJson, prunedJson } from './proof-json.ts';
 import {
   digest,
   versionedEntry,
-  errorResponses,
   signedSnapshotResponse,
   version,
   erasures,
@@ -131,7 +130,7 @@ export function labelRoutes(
           'Needs the scope `read`. Large payloads shorten a page. ' +
           'For the next page, add `at`, `head` and `position`.',
         body: labelBody,
-        response: { 200: labelResponse, ...errorResponses },
+        response: { 200: labelResponse },
       },
     },
     async (request, reply) => {
@@ -156,7 +155,7 @@ export function labelRoutes(
         summary: `Prove membership or absence of up to ${MEMBERSHIPS_MAX} events`,
         description: 'Returns one combined proof. `events` contains the first entry of each logged event.',
         body: membershipsBody,
-        response: { 200: membershipsResponse, ...errorResponses },
+        response: { 200: membershipsResponse },
       },
     },
     async (request, reply) => {

@@ -16,14 +16,7 @@ import { validate } from '../http/validation.ts';
 import { checkConnected, sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { checkLeaderContact } from '../http/read-consistency.ts';
-import {
-  errorResponses,
-  listResponse,
-  pageEncoding,
-  byVersion,
-  versionOf,
-  decimal,
-} from '../http/schemas.ts';
+import { listResponse, pageEncoding, byVersion, versionOf, decimal } from '../http/schemas.ts';
 import { type Signed } from '../node/read/snapshot-signer.ts';
 import { listJson } from './proof-json.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
@@ -166,7 +159,7 @@ export function listRoutes(
           'Returns a page with one proof. To follow the log, repeat the request with `wait`. ' +
           'For a caller that may not read payloads, `detail` defaults to entries.',
         querystring: listQuery,
-        response: { 200: listResponse, ...errorResponses },
+        response: { 200: listResponse },
       },
     },
     async (request, reply) => {
@@ -199,7 +192,7 @@ export function listRoutes(
         description: 'An erased payload is replaced by the proof of its erasure.',
         querystring: eventQuery,
         params: byVersion,
-        response: { 200: listResponse, ...errorResponses },
+        response: { 200: listResponse },
       },
     },
     async (request, reply) => {

@@ -1,5 +1,4 @@
 // The management and metrics listeners, each on its own port.
-import { setTimeout as wait } from 'node:timers/promises';
 import { z } from 'zod';
 import { QedError } from '../base/errors.ts';
 import { checkNode, formatJson } from '../consensus/peers/members.ts';
@@ -19,6 +18,7 @@ import { optionalBody } from '../http/request-body.ts';
 import { createAccess } from '../features/credentials/access.ts';
 import { logMembership } from '../features/usage/membership-log.ts';
 import { adminRoutes } from '../features/admin-routes.ts';
+import { pollUntil } from '../base/sleep.ts';
 
 export interface ManagementOptions extends AppOptions, InfoOptions, StatusOptions {
   /** Enables network fault injection between this node and its peers. */
@@ -26,9 +26,8 @@ export interface ManagementOptions extends AppOptions, InfoOptions, StatusOption
   readonly repair?: Parameters<typeof repairRoutes>[1] | undefined;
 }
 
-/** Timeout and poll interval for a leader's change to reach this node. */
+/** Timeout for a leader's change to reach this node. */
 const PROPAGATION_TIMEOUT_MS = 3_000;
-const POLL_MS = 50;
 
 const config = { scope: 'admin' } as const;
 
@@ -92,7 +91,7 @@ function memberRoutes(app: App, node: Node): void {
     return sendJson(reply, formatJson({ ...joined, ...proof }));
   });
 
-  app.post('/leave', { config }, async (request, reply) => {
+  app.post('/leave', { config }, async (request) => {
     const { nodeId: leaving = identity.nodeId } = optionalBody(leaveBody, request.body);
     checkMember(node, leaving);
     const isSelf = leaving === identity.nodeId;
@@ -102,35 +101,26 @@ function memberRoutes(app: App, node: Node): void {
     }
     await admin.remove(leaving).catch(async (error: unknown) => {
       // A leader that removes itself may stop before responding.
-      if (!(await pollUntil(() => !isMember(node, leaving)))) throw error;
+      if (!(await pollUntil(() => !isMember(node, leaving), PROPAGATION_TIMEOUT_MS))) throw error;
     });
     if (!isSelf) await logMembership(node, request, 'remove', leaving);
-    return sendJson(reply, JSON.stringify({ left: leaving }));
+    return { left: leaving };
   });
 
-  app.post('/transfer-leadership', { config }, async (request, reply) => {
+  app.post('/transfer-leadership', { config }, async (request) => {
     const { nodeId: transferee } = optionalBody(leaveBody, request.body);
     if (transferee !== undefined) checkMember(node, transferee);
     const before = node.cluster.leader()?.nodeId;
     await admin.transferLeadership(transferee);
     const isChanged = (leaderId: string | undefined): boolean =>
       leaderId !== undefined && (transferee === undefined ? leaderId !== before : leaderId === transferee);
-    await pollUntil(() => isChanged(node.cluster.leader()?.nodeId));
+    await pollUntil(() => isChanged(node.cluster.leader()?.nodeId), PROPAGATION_TIMEOUT_MS);
     const after = node.cluster.leader()?.nodeId;
     const leaderId = transferee ?? after;
     if (leaderId !== undefined && leaderId !== before)
       await logMembership(node, request, 'transfer', leaderId);
-    return sendJson(reply, JSON.stringify({ leaderId: after ?? null }));
+    return { leaderId: after ?? null };
   });
-}
-
-/** Polls the condition, because a leader's change takes time to reach this node. */
-async function pollUntil(condition: () => boolean): Promise<boolean> {
-  for (let waitedMs = 0; waitedMs < PROPAGATION_TIMEOUT_MS; waitedMs += POLL_MS) {
-    if (condition()) return true;
-    await wait(POLL_MS);
-  }
-  return condition();
 }
 
 function isMember(node: Node, nodeId: string): boolean {
@@ -139,14 +129,14 @@ function isMember(node: Node, nodeId: string): boolean {
 
 /** Fault injection (--drills): delays or drops peer messages. Each command replaces the last. */
 function drillRoutes(app: App, node: Node): void {
-  app.post('/drills/delay', { config }, (request, reply) => {
+  app.post('/drills/delay', { config }, (request) => {
     const { nodeId: to, ...fault } = optionalBody(delayBody, request.body);
-    return sendJson(reply, JSON.stringify({ ...fault, nodeIds: setFault(node, to, fault) }));
+    return { ...fault, nodeIds: setFault(node, to, fault) };
   });
 
-  app.post('/drills/cut', { config }, (request, reply) => {
+  app.post('/drills/cut', { config }, (request) => {
     const { nodeId: to, ...fault } = optionalBody(cutBody, request.body);
-    return sendJson(reply, JSON.stringify({ ...fault, nodeIds: setFault(node, to, fault) }));
+    return { ...fault, nodeIds: setFault(node, to, fault) };
   });
 }
 
@@ -199,7 +189,7 @@ export async function buildMetrics(
   const app = await createApp(options);
   app.get('/metrics', { config: { scope: 'anyone' } }, async (_request, reply) => {
     const text = await registry.metrics();
-    return reply.header('content-type', registry.contentType).header('cache-control', 'no-store').send(text);
+    return reply.header('content-type', registry.contentType).send(text);
   });
   healthRoutes(app, node);
   return app;

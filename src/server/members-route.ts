@@ -3,9 +3,9 @@
 import { z } from 'zod';
 import { encodeHex } from '../crypto/encoding.ts';
 import { type MemberStatus } from '../consensus/cluster-engine.ts';
-import { sendJson, type App } from '../http/create-server.ts';
+import { type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
-import { errorResponses, version } from '../http/schemas.ts';
+import { version } from '../http/schemas.ts';
 import { nodeStatus, statusOf, type NodeStatus, type StatusOptions } from './node-status.ts';
 
 const membersResponse = z
@@ -41,26 +41,20 @@ export function membersRoute(app: App, node: Node, options: StatusOptions): void
       schema: {
         tags: ['node'],
         summary: 'Get the status of this node, and its view of the cluster members',
-        response: { 200: membersResponse, ...errorResponses },
+        response: { 200: membersResponse },
       },
     },
-    async (_request, reply) =>
-      sendJson(reply, JSON.stringify(describeMembers(node, await statusOf(node, options)))),
+    async () => describeMembers(node, await statusOf(node, options)),
   );
 }
 
 function describeMembers(node: Node, status: NodeStatus): unknown {
-  const describe = (member: MemberStatus) => ({
-    nodeId: member.nodeId,
+  const describe = ({ id, ...member }: MemberStatus) => ({
+    ...member,
     nodeKey: encodeHex(member.nodeKey),
-    raftAddr: member.raftAddr,
-    httpAddr: member.httpAddr,
-    mgmtAddr: member.mgmtAddr,
-    isVoter: member.isVoter,
-    isLeader: member.isLeader,
     roundTripMs: member.roundTripMs ?? null,
     matchIndex: member.matchIndex ?? null,
-    eventsBehind: node.cluster.eventsBehind(member) ?? null,
+    eventsBehind: node.cluster.eventsBehind({ id, ...member }) ?? null,
   });
   const members = node.cluster.members().map(describe);
   const { term, committed } = node.cluster.status();

@@ -6,7 +6,7 @@ import { errorTable } from '../base/errors.ts';
 import { fieldOf, isObject } from '../base/json.ts';
 import { errorBody, JSON_TYPE, sendJson, toPublicError, type App } from '../http/create-server.ts';
 import { badRequest, bytesOf, checkMedia, parseJson } from '../http/request-body.ts';
-import { addedMultiResponse, errorResponses, eventBody } from '../http/schemas.ts';
+import { addedMultiResponse, eventBody } from '../http/schemas.ts';
 import { bindEvents } from '../http/tenant-access.ts';
 import { type Node } from '../node/node.ts';
 import { bulkReceiptJson, loadReceipt, withIncremental } from '../node/read/receipt-json.ts';
@@ -62,7 +62,7 @@ export function multiAppendRoute(app: App, { reader, writer }: Node): void {
           'Each request succeeds or fails alone, and has its own idempotency key. The results are in the order of the requests: an error covers one, and a receipt one per version.',
         headers: verifiedHeader,
         body: { content: { [JSON_TYPE]: { schema: multiBody } } },
-        response: { 200: addedMultiResponse, ...errorResponses },
+        response: { 200: addedMultiResponse },
       },
     },
     async (request, reply) => {

@@ -4,7 +4,7 @@ import { validate } from '../http/validation.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { signedOf } from '../node/read/snapshot-signer.ts';
 import { type Outbox } from '../node/publish/outbox.ts';
-import { errorResponses, signedSnapshotResponse, decimal } from '../http/schemas.ts';
+import { signedSnapshotResponse, decimal } from '../http/schemas.ts';
 
 /** Maximum snapshots per response: about 300 KB. */
 const PUBLISHED_MAX = 256;
@@ -28,7 +28,7 @@ export function outboxRoutes(app: App, outbox: Pick<Outbox, 'published'>): void 
         summary: 'List published snapshots, oldest first',
         description: 'Under load, not every batch is published. Agents use this route to catch up.',
         querystring: snapshotsQuery,
-        response: { 200: publishedResponse, ...errorResponses },
+        response: { 200: publishedResponse },
       },
     },
     async (request, reply) => {

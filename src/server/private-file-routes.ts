@@ -2,7 +2,7 @@
 import { PRIVATE } from '../archive/chunks.ts';
 import { QedError } from '../base/errors.ts';
 import { OCTETS, type App } from '../http/create-server.ts';
-import { errorResponses, octets } from '../http/schemas.ts';
+import { octets } from '../http/schemas.ts';
 import { readPrivateFile } from '../node/archive/private-files.ts';
 import { type Node } from '../node/node.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
@@ -16,7 +16,7 @@ export function privateRoutes(app: App, { reader }: Node, schedule: ScheduleRead
       schema: {
         tags: ['tlog-tiles'],
         summary: 'Get private/headers/<index>/<slot> or private/payloads/<index>/<slot>',
-        response: { 200: { content: { [OCTETS]: { schema: octets } } }, ...errorResponses },
+        response: { 200: { content: { [OCTETS]: { schema: octets } } } },
       },
     },
     async (request, reply) => {
@@ -25,7 +25,7 @@ export function privateRoutes(app: App, { reader }: Node, schedule: ScheduleRead
       if (!bytes) throw new QedError('not-found', 'invalid chunk path');
       // Without the slot, which every access event advances.
       app.countRead?.(request, 'exports', path.slice(0, path.lastIndexOf('/')));
-      return reply.header('content-type', OCTETS).header('cache-control', 'no-store').send(bytes);
+      return reply.header('content-type', OCTETS).send(bytes);
     },
   );
 }

@@ -15,7 +15,6 @@ import {
   incrementalBody,
   membershipResponse,
   membershipBody,
-  errorResponses,
   signedSnapshotResponse,
   versionOf,
 } from '../http/schemas.ts';
@@ -44,7 +43,7 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
           'Proves neither tenant nor kind; for a named tenant, send the blinded digest. ' +
           'A version that the log has not reached is an error.',
         body: membershipBody,
-        response: { 200: membershipResponse, ...errorResponses },
+        response: { 200: membershipResponse },
       },
     },
     (request, reply) => {
@@ -65,13 +64,13 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
         tags: ['prove'],
         summary: 'Prove that the log at version `end` extends the log at version `start`',
         body: incrementalBody,
-        response: { 200: incrementalResponse, ...errorResponses },
+        response: { 200: incrementalResponse },
       },
     },
     async (request, reply) => {
       const { start, end } = jsonBody(incrementalBody, request);
       const proof = await load(reply, [start, end], () => reader.incremental(start, end));
-      return sendJson(reply, JSON.stringify(formatIncremental(proof)));
+      return formatIncremental(proof);
     },
   );
   app.get(
@@ -81,7 +80,7 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
       schema: {
         tags: ['read'],
         summary: 'Get the latest signed snapshot',
-        response: { 200: signedSnapshotResponse, ...errorResponses },
+        response: { 200: signedSnapshotResponse },
       },
     },
     (_request, reply) => sendJson(reply, reader.latest().json),
@@ -94,7 +93,7 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
         tags: ['read'],
         summary: 'Get the first signed snapshot that covers a version',
         params: byVersion,
-        response: { 200: signedSnapshotResponse, ...errorResponses },
+        response: { 200: signedSnapshotResponse },
       },
     },
     async (request, reply) => {

@@ -1,7 +1,7 @@
 // The management routes of qed archive repair. A repair can take hours, so the caller polls.
 import { z } from 'zod';
 import { QedError } from '../base/errors.ts';
-import { sendJson, type App } from '../http/create-server.ts';
+import { type App } from '../http/create-server.ts';
 import { optionalBody } from '../http/request-body.ts';
 import { type RepairService } from '../node/repair/service.ts';
 import { repairStatus } from './node-status.ts';
@@ -13,14 +13,14 @@ const repairBody = z.strictObject({
 });
 
 export function repairRoutes(app: App, repair: Pick<RepairService, 'request' | 'poll'>): void {
-  app.post('/repair', { config }, (request, reply) => {
+  app.post('/repair', { config }, (request) => {
     const job = repair.request(optionalBody(repairBody, request.body));
-    return sendJson(reply, JSON.stringify(repairStatus.parse(job)));
+    return repairStatus.parse(job);
   });
 
-  app.get('/repair', { config }, async (_request, reply) => {
+  app.get('/repair', { config }, async () => {
     const job = await repair.poll();
-    if (job) return sendJson(reply, JSON.stringify(repairStatus.parse(job)));
+    if (job) return repairStatus.parse(job);
     throw new QedError('not-found', 'no repair was requested since this node started', {
       hint: 'Run qed archive repair.',
     });

@@ -18,7 +18,7 @@ import { ANONYMOUS, isPermitted, type Access } from '../http/auth.ts';
 import { OCTETS, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { type Outbox } from '../node/publish/outbox.ts';
-import { octets, errorResponses } from '../http/schemas.ts';
+import { octets } from '../http/schemas.ts';
 import { rejectRequestTenant } from '../ingest/http/append-request.ts';
 import { bindEvents } from '../http/tenant-access.ts';
 import { bytesOf } from '../http/request-body.ts';
@@ -48,7 +48,7 @@ export function tileRoutes(app: App, node: Node, { access, outbox, schedule }: T
         description:
           'It may lag behind the latest state, especially while the log waits for witnesses. ' +
           'Use /snapshots/latest for the latest state. An empty log returns a checkpoint of size 0.',
-        response: { 200: { content: { 'text/plain': { schema: z.string() } } }, ...errorResponses },
+        response: { 200: { content: { 'text/plain': { schema: z.string() } } } },
       },
     },
     (_request, reply) => {
@@ -64,7 +64,7 @@ export function tileRoutes(app: App, node: Node, { access, outbox, schedule }: T
         tags: ['tlog-tiles'],
         summary:
           'A tile of hashes, tile/<level>/<index>[.p/<width>], or a bundle of entries, tile/entries/<index>[.p/<width>]',
-        response: { 200: { content: { [OCTETS]: { schema: octets } } }, ...errorResponses },
+        response: { 200: { content: { [OCTETS]: { schema: octets } } } },
       },
     },
     sendTile,
@@ -107,7 +107,7 @@ export function rawAddRoute(app: App, node: Node): void {
         tags: ['tlog-tiles'],
         summary: 'Add the raw body as an event and return its version in decimal',
         body: { content: { [OCTETS]: { schema: octets } } },
-        response: { 200: { content: { 'text/plain': { schema: z.string() } } }, ...errorResponses },
+        response: { 200: { content: { 'text/plain': { schema: z.string() } } } },
       },
     },
     async (request, reply) => {
@@ -125,10 +125,7 @@ export function rawAddRoute(app: App, node: Node): void {
           readAll(1, node.reader, () => ({ event })),
         ),
       });
-      return reply
-        .header('content-type', TEXT)
-        .header('cache-control', 'no-store')
-        .send(String(added.versionFirst));
+      return reply.header('content-type', TEXT).send(String(added.versionFirst));
     },
   );
 }

@@ -1,15 +1,16 @@
 // Live traces for `qed cluster watch`. They contain no events but reveal leadership and
 // load, so they require the admin scope, like /members.
 import { z } from 'zod';
-import { decodeDecimal } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { NDJSON, type App } from '../http/create-server.ts';
 import { validate } from '../http/validation.ts';
 import { type Node } from '../node/node.ts';
-import { errorResponses } from '../http/schemas.ts';
+import { decimal } from '../http/schemas.ts';
 
 const traceQuery = z.object({
-  since: z.string().optional().describe('the value of `next` in the header line of the previous response'),
+  since: decimal(Number.MAX_SAFE_INTEGER).describe(
+    'the value of `next` in the header line of the previous response',
+  ),
 });
 
 export function traceRoute(app: App, { cluster: { trace } }: Node): void {
@@ -21,18 +22,16 @@ export function traceRoute(app: App, { cluster: { trace } }: Node): void {
         tags: ['node'],
         summary: 'Get the node states and peer messages recorded with --trace',
         querystring: traceQuery,
-        response: { 200: { content: { [NDJSON]: { schema: z.string() } } }, ...errorResponses },
+        response: { 200: { content: { [NDJSON]: { schema: z.string() } } } },
       },
     },
     (request, reply) => {
-      const { since = '0' } = validate(traceQuery, request.query);
-      const from = decodeDecimal(since);
-      if (from === undefined) throw new QedError('bad-request', '"since" is not a number');
+      const { since = 0 } = validate(traceQuery, request.query);
       if (!trace)
         throw new QedError('not-found', 'tracing is disabled on this node', {
           hint: 'Start it with --trace FILE.',
         });
-      return reply.header('content-type', NDJSON).header('cache-control', 'no-store').send(trace(from));
+      return reply.header('content-type', NDJSON).send(trace(since));
     },
   );
 }

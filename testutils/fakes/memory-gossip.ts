@@ -79,7 +79,7 @@ function openMember(
     if (isClosed || seen.has(envelope.key)) return;
     seen.add(envelope.key);
     const message: Message = { data: envelope.data, author: envelope.author, via };
-    if ((await inbox.handle(envelope.topic, message)) === 'accept') {
+    if (inbox.handle(envelope.topic, message) === 'accept') {
       await spread(envelope, [via, envelope.author]);
     }
   }

@@ -51,7 +51,7 @@ export async function observe(
   for (const { files } of others.filter(({ isCompared }) => isCompared)) {
     const from = files.name;
     try {
-      const note = await readNote(files, CHECKPOINT);
+      const note = await readNote(files);
       if (note === undefined) throw new QedError('unreachable', 'not found');
       observations.push({ files, from, checkpoint: openHead(trust, note, 'saved', nativeVerify) });
     } catch (error) {

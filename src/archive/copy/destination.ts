@@ -6,11 +6,11 @@ import { decodeJson, encodeUtf8 } from '../../crypto/encoding.ts';
 import { parseNote } from '../../crypto/note.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { keysOf, type TrustRoot } from '../../verify/trust.ts';
-import { type Contents, type Manifest, type Part } from '../manifest.ts';
+import { type Contents, type Manifest } from '../manifest.ts';
 import { COPY_MARK, MANIFEST } from '../object-names.ts';
 import { openOwnManifest } from '../publish/ownership.ts';
-import { readCatalogPage } from '../read/layout.ts';
 import { PROBE_PREFIX, type ObjectStore, type StoredObject } from '../store/object-store.ts';
+import { readSegments } from '../read/layout.ts';
 
 const version = z.int().nonnegative();
 const markSchema = z.object({
@@ -28,17 +28,7 @@ export interface SignedArchive extends Manifest, Contents {
   readonly key: Verifier;
 }
 
-export interface Destination {
-  readonly store: ObjectStore;
-  /** Undefined until a run has succeeded. */
-  readonly archive: SignedArchive | undefined;
-  readonly mark: Mark;
-  /** The objects that existed before the source was read. */
-  readonly listed: ReadonlySet<string>;
-  /** Call before the first upload. */
-  readonly prepare: () => Promise<void>;
-  readonly commit: (manifest: Uint8Array, mark: Mark) => Promise<void>;
-}
+export type Destination = Awaited<ReturnType<typeof openDestination>>;
 
 const NOTHING_VERIFIED: Mark = { size: 0, config: [], incomplete: [] };
 
@@ -50,13 +40,11 @@ export async function openSignedArchive(
   const manifest = openOwnManifest(stored.bytes, keys, store.name);
   const { signatures } = parseNote(stored.bytes);
   const key = keys.find(({ name, id }) => signatures.some((one) => one.name === name && one.id === id))!;
-  const segments: Part[] = [];
-  for (const page of manifest.catalog) segments.push(...(await readCatalogPage(store, page)));
-  return { ...manifest, segments, stored, key };
+  return { ...manifest, segments: await readSegments(store, manifest), stored, key };
 }
 
 /** Writes nothing. */
-export async function openDestination(store: ObjectStore, trust: TrustRoot): Promise<Destination> {
+export async function openDestination(store: ObjectStore, trust: TrustRoot) {
   // Fails first without access, so that the error does not name the mark.
   await store.getRange(MANIFEST, 0, 1);
   const storedMark = await store.get(COPY_MARK);
@@ -88,14 +76,17 @@ export async function openDestination(store: ObjectStore, trust: TrustRoot): Pro
 
   return {
     store,
+    /** Undefined until a run has succeeded. */
     archive,
     mark,
+    /** The objects that existed before the source was read. */
     listed,
-    async prepare() {
+    /** Call before the first upload. */
+    prepare: async () => {
       await store.checkWritable();
       markTag ??= await swap(COPY_MARK, encodeUtf8(JSON.stringify(mark)), undefined);
     },
-    async commit(manifest, next) {
+    commit: async (manifest: Uint8Array, next: Mark) => {
       await swap(MANIFEST, manifest, stored?.tag);
       await swap(COPY_MARK, encodeUtf8(JSON.stringify(next)), markTag);
     },

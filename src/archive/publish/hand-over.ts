@@ -1,6 +1,6 @@
 // Transfers an archive to the new key of a recovered log. Nodes with the old key can no longer
 // write to it. Its checkpoint stays as it is until the new cluster publishes one.
-import { QedError } from '../../base/errors.ts';
+import { QedError, usage } from '../../base/errors.ts';
 import { parseCheckpoint } from '../../crypto/checkpoint.ts';
 import { parseNote } from '../../crypto/note.ts';
 import { type LogSigner } from '../../crypto/signer.ts';
@@ -34,7 +34,7 @@ export async function checkEvicted(
     while (firsts.has(end)) end += segmentLength;
   }
   if (end >= evictedEnd) return;
-  throw new QedError('option-malformed', `${store.name} lacks the evicted events from version ${end}`, {
+  throw usage(`${store.name} lacks the evicted events from version ${end}`, {
     hint: 'Set --archive to the old archive, or to a current qed archive copy of it.',
   });
 }

@@ -8,7 +8,7 @@
 //   rolled back to before the deletion.
 //
 // `upload` and `discard` may run at any time. The other operations must not overlap.
-import { assert, QedError } from '../../base/errors.ts';
+import { assert, QedError, hasCode } from '../../base/errors.ts';
 import { openCheckpoint, parseCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
@@ -109,7 +109,7 @@ export class ManifestWriter {
     try {
       if (stored) found = openOwnManifest(stored.bytes, [signer.verifier], location);
     } catch (error) {
-      if (!(error instanceof QedError) || error.code !== 'archive-damaged') throw error;
+      if (!hasCode(error, 'archive-damaged')) throw error;
     }
     yield* this.#checkPrefix(found.checkpoint);
     const names = yield* perform('list');
@@ -189,21 +189,11 @@ export class ManifestWriter {
     const sealed = { segments: next.segments.slice(0, contents.segments.length), tail: [], snapshots: [] };
     for (const replacement of onlyIn(sealed, contents)) yield* this.#read(replacement);
     const catalog = yield* this.#writeCatalog(claim, next.segments);
-    const { checkpoint, size, purged, tail, snapshots } = next;
+    const { segments: _, ...listed } = next;
     const sequence = manifest.sequence + 1;
-    const isTailOnly = isSame(catalog, manifest.catalog) && isSame(snapshots, manifest.snapshots);
+    const isTailOnly = isSame(catalog, manifest.catalog) && isSame(next.snapshots, manifest.snapshots);
     const floor = isTailOnly ? manifest.floor : sequence;
-    yield* this.#write(claim, {
-      ...manifest,
-      sequence,
-      floor,
-      checkpoint,
-      size,
-      purged,
-      catalog,
-      tail,
-      snapshots,
-    });
+    yield* this.#write(claim, { ...manifest, ...listed, sequence, floor, catalog });
     claim.contents = next;
     for (const { name } of [...added, ...catalog]) claim.pending.delete(name);
     const oldPages = manifest.catalog.filter((page, index) => page !== catalog[index]);

@@ -37,6 +37,12 @@ export async function readManifest(store: ObjectStore, log: Verifier): Promise<M
 
 type PageSource = Pick<ObjectStore, 'name' | 'get'>;
 
+export async function readSegments(store: PageSource, { catalog }: Manifest): Promise<Part[]> {
+  const segments: Part[] = [];
+  for (const page of catalog) segments.push(...(await readCatalogPage(store, page)));
+  return segments;
+}
+
 export async function readCatalogPage(store: PageSource, ref: CatalogRef): Promise<Part[]> {
   const found = await store.get(ref.name);
   if (!found) throw missingFile(store, ref.name);

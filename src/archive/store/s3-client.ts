@@ -31,11 +31,7 @@ export interface S3Response {
   readonly toError: () => QedError;
 }
 
-export interface S3Client {
-  readonly name: string;
-  readonly send: (request: S3Request) => Promise<S3Response>;
-  readonly close: () => Promise<void>;
-}
+export type S3Client = ReturnType<typeof createS3Client>;
 
 const TRIES = 4;
 const BACKOFF = { initialMs: 200, maxMs: 2_000 };
@@ -57,7 +53,7 @@ const HINTS = new Map<string | number | undefined, string>([
   [404, 'Check that the bucket exists. For a non-AWS store, set AWS_ENDPOINT_URL.'],
 ]);
 
-export function createS3Client({ bucket, prefix, region, endpoint, credentials }: Bucket): S3Client {
+export function createS3Client({ bucket, prefix, region, endpoint, credentials }: Bucket) {
   const name = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`;
   const base = endpoint === undefined ? awsUrl(bucket, region) : `${endpoint}/${bucket}`;
   const agent = new Agent({ connections: CONNECTIONS, headersTimeout: TIMEOUT_MS, bodyTimeout: TIMEOUT_MS });

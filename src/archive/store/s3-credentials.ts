@@ -1,7 +1,7 @@
 // Resolves the location of an S3 bucket and its credentials in the same way as the AWS SDKs.
 import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { getProfileName, parseKnownFiles } from '@smithy/core/config';
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { QedError, reasonOf, usage } from '../../base/errors.ts';
 import { isLoopbackUrl } from '../../base/address.ts';
 import { parseDuration } from '../../base/duration.ts';
 import { type LockClass } from './object-store.ts';
@@ -44,7 +44,7 @@ export async function resolveBucket(url: string): Promise<Bucket> {
   const [, bucket = '', path = '', query = ''] = /^s3:\/\/([^/?]*)\/?([^?]*)(.*)$/.exec(url) ?? [];
   const prefix = path.replace(/\/+$/, '');
   if (!BUCKET.test(bucket) || !/^[A-Za-z0-9._/-]*$/.test(prefix) || /(^|\/)(\/|\.{1,2}(\/|$))/.test(prefix))
-    throw new QedError('option-malformed', `invalid S3 URL ${JSON.stringify(url.slice(0, 200))}`, {
+    throw usage(`invalid S3 URL ${JSON.stringify(url.slice(0, 200))}`, {
       hint: 'Use s3://bucket/prefix, with letters, digits, dots, dashes and underscores.',
     });
   const lockMs = parseLockPeriods(query);
@@ -62,13 +62,9 @@ function parseLockPeriods(query: string): Bucket['lockMs'] {
   for (const [name, value] of new URLSearchParams(query)) {
     const period = parseDuration(value);
     if ((name !== 'lock' && name !== 'lock-payloads') || !period)
-      throw new QedError(
-        'option-malformed',
-        `invalid S3 URL parameter ${JSON.stringify(`${name}=${value}`)}`,
-        {
-          hint: 'The parameters are Object Lock periods, such as ?lock=365d&lock-payloads=30d.',
-        },
-      );
+      throw usage(`invalid S3 URL parameter ${JSON.stringify(`${name}=${value}`)}`, {
+        hint: 'The parameters are Object Lock periods, such as ?lock=365d&lock-payloads=30d.',
+      });
     periods[name === 'lock' ? 'entries' : 'payloads'] = period;
   }
   return periods;
@@ -78,9 +74,9 @@ function parseLockPeriods(query: string): Bucket['lockMs'] {
 function checkEndpoint(endpoint: string): void {
   const name = `the S3 endpoint ${JSON.stringify(endpoint)}`;
   if (!/^https?:\/\/[^/]/.test(endpoint) || !URL.canParse(endpoint))
-    throw new QedError('option-malformed', `${name} is not an HTTP URL`);
+    throw usage(`${name} is not an HTTP URL`);
   if (endpoint.startsWith('http:') && !isLoopbackUrl(endpoint) && process.env['AWS_ALLOW_HTTP'] !== 'true')
-    throw new QedError('option-malformed', `${name} does not use TLS`, {
+    throw usage(`${name} does not use TLS`, {
       hint: 'Use https://. On a trusted network, set AWS_ALLOW_HTTP=true.',
     });
 }

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import fs from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { QedError } from '../../base/errors.ts';
+import { QedError, hasCode } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 
@@ -53,7 +53,7 @@ export async function tryLock(path: string): Promise<(() => Promise<void>) | und
     return () => unlock().finally(release);
   } catch (error) {
     await release();
-    if (error instanceof QedError && error.code === 'store-locked') return undefined;
+    if (hasCode(error, 'store-locked')) return undefined;
     throw error;
   }
 }

@@ -3,7 +3,7 @@
 // has applied the change.
 import * as z from 'zod';
 import { equalBytes } from '../../crypto/encoding.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, hasCode } from '../../base/errors.ts';
 import { type Change, type ConfChange } from '../raft/membership.ts';
 import { NONE, noBytes } from '../raft/message.ts';
 import {
@@ -31,22 +31,7 @@ export interface AdminCommandsOptions {
   readonly isConnected: (id: number) => boolean;
 }
 
-export interface AdminCommands {
-  readonly join: (record: NodeRecord, signal?: AbortSignal) => Promise<JoinResponse>;
-  readonly checkRemoval: (nodeId: string) => Promise<void>;
-  readonly remove: (nodeId: string, signal?: AbortSignal) => Promise<void>;
-  /** Transfers leadership to the given or most up-to-date member and waits for completion. */
-  readonly transfer: (nodeId?: string, signal?: AbortSignal) => Promise<void>;
-  /**
-   * Announces this node's new addresses. Contacts every member, because the leader may be unable to
-   * reach this node.
-   */
-  readonly update: (record: NodeRecord, members: readonly MemberRecord[]) => Promise<void>;
-  /** Executes a forwarded command. */
-  readonly execute: (from: number, command: unknown, signal: AbortSignal) => Promise<unknown>;
-  /** Promotes learners that have caught up. Call after every tick. */
-  readonly promote: () => void;
-}
+export type AdminCommands = ReturnType<typeof createAdminCommands>;
 
 const text = z.string().max(64);
 const commandSchema = z.discriminatedUnion('kind', [
@@ -61,7 +46,7 @@ type AdminCommand = z.output<typeof commandSchema>;
 const PROMOTION_LAG = 100;
 const TIMEOUT_ELECTIONS = 4;
 
-export function createAdminCommands(options: AdminCommandsOptions): AdminCommands {
+export function createAdminCommands(options: AdminCommandsOptions) {
   const { driver, memberState, electionTicks, isConnected } = options;
   const timeoutTicks = TIMEOUT_ELECTIONS * electionTicks;
   /** The last proposed promotion. It blocks others until it is applied or times out. */
@@ -81,7 +66,7 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     const check = (): number | undefined =>
       driver.leader === NONE || !findRecord(driver.leader) ? undefined : driver.leader;
     return driver.until(check, timeoutTicks, signal).catch((error: unknown) => {
-      if (error instanceof QedError && error.code === 'busy')
+      if (hasCode(error, 'busy'))
         throw new QedError('no-leader', 'the cluster has no leader', { hint: 'Try again soon.' });
       throw error;
     });
@@ -246,6 +231,7 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     return others.sort((a, b) => rank(b) - rank(a))[0];
   }
 
+  /** Promotes learners that have caught up. Call after every tick. */
   function promote(): void {
     if (!driver.isLeader) return;
     const { membership, progress, hardState } = driver.status;
@@ -264,19 +250,25 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   }
 
   return {
-    join: async (record, signal) => checkJoinResponse(await run({ kind: 'join', record }, signal)),
-    async checkRemoval(nodeId) {
+    join: async (record: NodeRecord, signal?: AbortSignal) =>
+      checkJoinResponse(await run({ kind: 'join', record }, signal)),
+    checkRemoval: async (nodeId: string) => {
       await waitForLeader();
       const member = memberNamed(nodeId);
       if (member) checkRemoval(member);
     },
-    async remove(nodeId, signal) {
+    remove: async (nodeId: string, signal?: AbortSignal) => {
       await run({ kind: 'remove', nodeId }, signal);
     },
-    async transfer(nodeId, signal) {
+    /** Transfers leadership to the given or most up-to-date member and waits for completion. */
+    transfer: async (nodeId?: string, signal?: AbortSignal) => {
       await run({ kind: 'transfer', nodeId }, signal);
     },
-    async update(record, members) {
+    /**
+     * * Announces this node's new addresses. Contacts every member, because the leader may be
+     * unable to reach this node.
+     */
+    update: async (record: NodeRecord, members: readonly MemberRecord[]) => {
       if (driver.isLeader) {
         await updateAsLeader(memberState().id, record);
         return;
@@ -285,7 +277,9 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
       const others = members.filter(({ id }) => id !== memberState().id);
       await Promise.any(others.map((member) => options.forward(member, command, undefined)));
     },
-    execute: async (from, command, signal) => (await execute(from, command, signal)) ?? null,
+    /** Executes a forwarded command. */
+    execute: async (from: number, command: unknown, signal: AbortSignal) =>
+      (await execute(from, command, signal)) ?? null,
     promote,
   };
 }

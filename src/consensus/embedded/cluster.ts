@@ -231,13 +231,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
 
   return {
     ownId,
-    status: log.status,
-    onChange: log.onChange,
-    submit: log.submit,
-    committed: log.committed,
-    readIndex: log.readIndex,
-    compact: log.compact,
-    rollSegment: log.rollSegment,
+    ...log,
     resign,
     peers: () => directory.peers().map(transport.peer),
     voters: () => directory.voters(),
@@ -246,14 +240,8 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     members,
     quorumPeers: () => members().filter(({ isVoter }) => isVoter).length >> 1,
     isStandalone: () => known().length === 1,
-    join: commands.join,
-    checkRemoval: commands.checkRemoval,
-    remove: commands.remove,
+    ...commands,
     transferLeadership: commands.transfer,
-    setFault(nodeId, fault) {
-      const peer = known().find((member) => member.nodeId === nodeId);
-      if (!peer) throw new QedError('not-found', `there is no member ${nodeId}`);
-      transport.setFault(peer.id, fault);
-    },
+    setFault: transport.setFault,
   };
 }

@@ -113,25 +113,20 @@ export class RaftDriver {
   tick(): void {
     this.#ticks += 1;
     if (this.#pendingSaves > 0) this.#stalledTicks += 1;
-    this.#run((node) => node.tick());
+    this.withNode((node) => node.tick());
   }
 
   step(m: Message): void {
-    this.#run((node) => node.step(m));
+    this.withNode((node) => node.step(m));
   }
 
   /** Proposes a record, or passes it to the leader. False if the record will not be in the log. */
   propose(record: Uint8Array): boolean {
-    return this.#run((node) => node.propose(record) === undefined) ?? false;
+    return this.withNode((node) => node.propose(record) === undefined) ?? false;
   }
 
   proposeChange(change: ConfChange): void {
-    this.#run((node) => node.proposeConfChange(change));
-  }
-
-  /** Any other input for the core. */
-  withNode(what: (node: RaftNode) => void): void {
-    this.#run(what);
+    this.withNode((node) => node.proposeConfChange(change));
   }
 
   /** Stops the driver. In-flight writes still complete. */
@@ -187,7 +182,8 @@ export class RaftDriver {
 
   // --- the loop
 
-  #run<Result>(input: (node: RaftNode) => Result): Result | undefined {
+  /** Gives the core any input, and processes its effects. */
+  withNode<Result>(input: (node: RaftNode) => Result): Result | undefined {
     if (this.#end) return undefined;
     let result: Result | undefined;
     try {
@@ -240,7 +236,7 @@ export class RaftDriver {
         this.#stalledTicks = 0;
         if (snapshot && !this.#end) this.#options.onMembers(this.#storage.memberState);
         // A write that has only a new commit index has no responses.
-        if (responses.length > 0) this.#run(() => responses.forEach((response) => this.#route(response)));
+        if (responses.length > 0) this.withNode(() => responses.forEach((response) => this.#route(response)));
       },
       (error: unknown) => this.fail(error),
     );

@@ -9,6 +9,7 @@ import { type ClusterView } from './cluster-view.ts';
 import { type EpochKeys } from './key-layout.ts';
 import { type LeaderLease } from './leader-lease.ts';
 import { checkRemoval, removeMember, type PositionOf } from './removal.ts';
+import { sleep } from '../../base/sleep.ts';
 
 export interface AdminCommandsOptions {
   readonly client: EtcdClient;
@@ -44,7 +45,7 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
       if (reason) throw reason;
       if (signal?.aborted || clock.now() > end)
         throw new QedError('busy', `leadership transfer to ${nodeId} timed out`, { hint: 'Try again.' });
-      await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
+      await sleep(RETRY_MS, undefined, clock);
       await poll();
     }
   }

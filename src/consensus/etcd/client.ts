@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { type Clock } from '../../base/clock.ts';
 import { readLimited } from '../../base/read-limited.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { QedError, reasonOf, hasCode } from '../../base/errors.ts';
 
 export interface EtcdAccess {
   /** URLs of members, such as http://10.0.0.1:2379. */
@@ -36,6 +36,7 @@ export interface EtcdClient {
     schema: Schema,
     signal?: AbortSignal,
   ) => Promise<z.output<Schema>>;
+  readonly txn: (request: object, signal?: AbortSignal) => Promise<z.output<typeof txnResponse>>;
   /** Streams watch events. Throws on failover. */
   readonly watch: (create: unknown, signal: AbortSignal) => AsyncGenerator<readonly KeyValue[]>;
   /** Switches to the next endpoint, unless `generation` is stale. */
@@ -55,7 +56,7 @@ const bytes = z
   .transform((text): Uint8Array => Buffer.from(text, 'base64'));
 
 const keyValue = z.object({
-  key: bytes,
+  key: bytes.transform((key) => Buffer.from(key).toString()),
   value: bytes,
   create_revision: number,
   mod_revision: number,
@@ -183,8 +184,7 @@ export function openEtcdClient(access: EtcdAccess, clock: Clock): EtcdClient {
       token ??= await authenticate(name, password ?? '');
       return await send();
     } catch (error) {
-      const isRejected = error instanceof QedError && error.code === 'etcd-refused';
-      if (!isRejected) throw error;
+      if (!hasCode(error, 'etcd-refused')) throw error;
       token = undefined;
       if (before === undefined) throw error;
     }
@@ -202,7 +202,7 @@ export function openEtcdClient(access: EtcdAccess, clock: Clock): EtcdClient {
   const timeoutFor = (length: number): number =>
     TIMEOUT_MS * 2 ** Math.min(failures, DOUBLINGS_MAX) + (1000 * length) / BYTES_A_SECOND;
 
-  return {
+  const client: EtcdClient = {
     get generation() {
       return generation;
     },
@@ -219,6 +219,7 @@ export function openEtcdClient(access: EtcdAccess, clock: Clock): EtcdClient {
       lastContactAt = Math.max(lastContactAt, sentAt);
       return schema.parse(decodeJson(response));
     },
+    txn: (body, signal) => client.call('kv/txn', body, txnResponse, signal),
     async *watch(create, signal) {
       const controller = new AbortController();
       const end = (): void => controller.abort(new Error('watch cancelled'));
@@ -247,6 +248,7 @@ export function openEtcdClient(access: EtcdAccess, clock: Clock): EtcdClient {
     },
     close: () => agent.destroy(),
   };
+  return client;
 }
 
 function unreachableError(endpoint: string, cause: unknown): QedError {

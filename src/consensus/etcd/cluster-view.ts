@@ -1,6 +1,6 @@
 // Reads the metadata of the log and its nodes from etcd in one linearizable transaction.
 import { type MemberRecord } from '../peers/members.ts';
-import { txnResponse, type EtcdClient, type KeyValue } from './client.ts';
+import { type EtcdClient } from './client.ts';
 import {
   isCreatedAt,
   one,
@@ -11,6 +11,8 @@ import {
   type Epoch,
   type EpochKeys,
   type MacFunction,
+  modRevision,
+  textOf,
 } from './key-layout.ts';
 
 export interface ClusterView {
@@ -50,7 +52,7 @@ export async function readClusterView(
     one(keys.terms),
     one(keys.heir),
   ];
-  const { header, responses } = await client.call('kv/txn', { success: wanted.map(range) }, txnResponse);
+  const { header, responses } = await client.txn({ success: wanted.map(range) });
   const [log, last, compacted, members, durable, leader, terms, transferee] = responses.map(({ kvs }) => kvs);
   return {
     revision: header.revision,
@@ -59,12 +61,7 @@ export async function readClusterView(
     last: last?.[0]?.mod_revision ?? 0,
     compacted: Number(textOf(compacted?.[0]) ?? 0),
     members: (members ?? []).flatMap((kv) => parseMember(epoch, kv, mac) ?? []).sort((a, b) => a.id - b.id),
-    durable: new Map(
-      (durable ?? []).map((kv) => [
-        Buffer.from(kv.key).toString().slice(keys.durable.length),
-        Number(textOf(kv)),
-      ]),
-    ),
+    durable: new Map((durable ?? []).map((kv) => [kv.key.slice(keys.durable.length), Number(textOf(kv))])),
     leader: textOf(leader?.[0]),
     term: terms?.[0]?.version ?? 0,
     transferee: textOf(transferee?.[0]),
@@ -86,15 +83,10 @@ export function votersOf({
 
 /** Compares that hold while the members and the compacted revision are those of the view. */
 export function isCurrent(keys: EpochKeys, { members, revision }: ClusterView): readonly object[] {
-  const isOlder = { target: 'MOD', result: 'LESS', mod_revision: String(revision + 1) };
   return [
-    { ...one(keys.forgotten), ...isOlder },
-    { ...under(keys.members), ...isOlder },
+    modRevision(one(keys.forgotten), 'LESS', revision + 1),
+    modRevision(under(keys.members), 'LESS', revision + 1),
     // A range compare does not detect deleted keys.
     ...members.map(({ nodeId, id }) => isCreatedAt(keys.members + nodeId, id)),
   ];
-}
-
-function textOf(kv: KeyValue | undefined): string | undefined {
-  return kv && Buffer.from(kv.value).toString();
 }

@@ -1,8 +1,8 @@
 // The leader deletes records that a majority of nodes has stored durably. It publishes the
 // compacted revision first, so that lagging nodes catch up from peers instead of reporting data
 // loss.
-import { txnResponse, type EtcdClient, type KeyValue } from './client.ts';
-import { base64, isAbsent, isCreatedAt, put, range, remove, under, type EpochKeys } from './key-layout.ts';
+import { type EtcdClient } from './client.ts';
+import { isAbsent, isCreatedAt, put, range, remove, under, type EpochKeys, one } from './key-layout.ts';
 import { isCurrent, type ClusterView } from './cluster-view.ts';
 
 const LIST_KEYS = 10_000;
@@ -32,35 +32,31 @@ export async function compact(
   // A former leader must not count removed copies, or lower the revision: readers would skip the
   // deleted records above it.
   const publish = { compare: isCurrent(keys, view), success: [put(keys.forgotten, String(upTo))] };
-  if (upTo > view.compacted && !(await client.call('kv/txn', publish, txnResponse)).succeeded) return false;
+  if (upTo > view.compacted && !(await client.txn(publish)).succeeded) return false;
   const old = (prefix: string) =>
     range({ ...under(prefix), max_create_revision: String(upTo), keys_only: true, limit: String(LIST_KEYS) });
   for (let isMore = true; isMore && !isCancelled();) {
-    const { responses } = await client.call('kv/txn', { success: [old(keys.records)] }, txnResponse);
+    const { responses } = await client.txn({ success: [old(keys.records)] });
     const { kvs = [], more = false } = responses[0] ?? {};
     isMore = more;
     for (let at = 0; at < kvs.length && !isCancelled(); at += DELETED_AT_ONCE) {
       const batch = kvs.slice(at, at + DELETED_AT_ONCE);
       // A resubmitted record has the same key, at a revision that is not compacted.
-      const compare = batch.map((kv) => isCreatedAt(nameOf(kv), kv.create_revision));
-      const success = batch
-        .map(nameOf)
-        .flatMap((key) => [
-          remove({ key: base64(key) }),
-          remove(under(`${keys.parts}${key.slice(keys.records.length)}/`)),
-        ]);
-      if (!(await client.call('kv/txn', { compare, success }, txnResponse)).succeeded) return false;
+      const compare = batch.map((kv) => isCreatedAt(kv.key, kv.create_revision));
+      const success = batch.flatMap(({ key }) => [
+        remove(one(key)),
+        remove(under(`${keys.parts}${key.slice(keys.records.length)}/`)),
+      ]);
+      if (!(await client.txn({ compare, success })).succeeded) return false;
     }
   }
   // Delete orphaned chunks. If their record is still in flight, its write fails and is retried.
-  const { responses } = await client.call('kv/txn', { success: [old(keys.parts)] }, txnResponse);
-  for (const key of responses[0]?.kvs.map(nameOf) ?? []) {
+  const { responses } = await client.txn({ success: [old(keys.parts)] });
+  for (const { key } of responses[0]?.kvs ?? []) {
     if (isCancelled()) return false;
     const record = keys.records + key.slice(keys.parts.length, key.lastIndexOf('/'));
-    const success = [remove({ key: base64(key) })];
-    await client.call('kv/txn', { compare: [isAbsent(record)], success }, txnResponse);
+    const success = [remove(one(key))];
+    await client.txn({ compare: [isAbsent(record)], success });
   }
   return !isCancelled();
 }
-
-const nameOf = ({ key }: KeyValue): string => Buffer.from(key).toString();

@@ -20,9 +20,8 @@ import {
   type EngineOptions,
   logMembers,
 } from '../cluster-engine.ts';
-import { WriteAlarm } from './alarm.ts';
 import { createRevisionGuard, REVISION_PATH } from './revision-guard.ts';
-import { openEtcdClient, txnResponse, type EtcdAccess, rangeResponse } from './client.ts';
+import { openEtcdClient, type EtcdAccess, rangeResponse } from './client.ts';
 import { formatNode, isCreatedAt, LogKeys, one, put, type Epoch, type MacFunction } from './key-layout.ts';
 import { createAdminCommands } from './admin-commands.ts';
 import { createLeaderLease, leaderName } from './leader-lease.ts';
@@ -71,12 +70,13 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   const client = openEtcdClient(etcd, clock);
   const logKeys = new LogKeys(etcd.prefix, origin);
   const keys = logKeys.of(epoch);
-  const alarm = new WriteAlarm(client, keys);
   const listeners = new Set<() => void>();
   /** Applied index of each peer, by numeric id. */
   const positions = new Map<number, number>();
   let view: ClusterView | undefined;
   let failure: QedError | undefined;
+  let alarm: QedError | undefined;
+  let isProbing = false;
   let isClosed = false;
   let isCompacting = false;
   /** This node has deleted all records up to this revision from etcd. */
@@ -181,7 +181,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   /** Has no effect once this node is removed or has registered again. */
   function putAsMember(key: string, value: string): Promise<unknown> {
     const compare = [isCreatedAt(keys.members + self.nodeId, ownId)];
-    return client.call('kv/txn', { compare, success: [put(key, value)] }, txnResponse);
+    return client.txn({ compare, success: [put(key, value)] });
   }
 
   /** The first report makes this node a voter. Each poll retries a report that has failed. */
@@ -231,12 +231,28 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   function tick(): void {
     if (isClosed || failure) return;
     stopPolling = clock.after(POLL_MS, tick);
-    if (ticks % ALARM_TICKS === 0 && status().routeId !== undefined) void alarm.probe();
+    if (ticks % ALARM_TICKS === 0 && status().routeId !== undefined) void probeWrites();
     ticks += 1;
     if (ticks % PING_TICKS === 0) transport.ping();
     if (ticks % PING_TICKS === 0 && status().isLeader) fetchPositions();
     void poll();
     notify();
+  }
+
+  /**
+   * Detects an exceeded quota or a missing write permission. etcd checks a put even in the branch
+   * that is not taken, which creates no revision and, unlike the maintenance API, needs no root.
+   */
+  async function probeWrites(): Promise<void> {
+    if (isProbing) return;
+    isProbing = true;
+    try {
+      await client.txn({ failure: [put(keys.heir, '')] });
+      alarm = undefined;
+    } catch (error) {
+      if (error instanceof QedError && ['store-full', 'etcd-refused'].includes(error.code)) alarm = error;
+    }
+    isProbing = false;
   }
 
   /** Fetches each peer's applied index for status output. Runs only on the leader. */
@@ -274,7 +290,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       term: view?.term ?? 0,
       committed: Math.max(appliedIndex, epoch.base + (view?.last ?? 0)),
       behind: records.behind,
-      alarm: alarm.error,
+      alarm,
       failure,
     };
   }
@@ -424,11 +440,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     // There is no local WAL. Physical erasure of records is up to etcd.
     rollSegment: () => readIndex(timeoutSignal(TIMEOUT_MS)),
     ...commands,
-    setFault(nodeId, fault) {
-      const member = known().find((one) => one.nodeId === nodeId);
-      if (!member) throw new QedError('not-found', `there is no member ${nodeId}`);
-      transport.setFault(member.id, fault);
-    },
+    setFault: transport.setFault,
     close: () => (closing ??= close()),
   };
 }

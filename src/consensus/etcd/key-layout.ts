@@ -47,7 +47,6 @@ export class LogKeys {
   of({ id }: Pick<Epoch, 'id'>) {
     const under = `${this.#root}${id}/`;
     return {
-      all: under,
       records: `${under}records/`,
       parts: `${under}parts/`,
       last: `${under}last`,
@@ -90,12 +89,15 @@ export const isCreatedAt = (key: string, revision: number) => ({
   ...isAbsent(key),
   create_revision: String(revision),
 });
-export const isUnchanged = (key: string, revision: number) => ({
-  key: base64(key),
+/** Compares the mod revision of a key, or of all keys in a range. */
+export const modRevision = (keys: object, result: 'LESS' | 'EQUAL' | 'GREATER', revision: number) => ({
+  ...keys,
   target: 'MOD',
-  result: 'EQUAL',
+  result,
   mod_revision: String(revision),
 });
+
+export const textOf = (kv: KeyValue | undefined) => kv && Buffer.from(kv.value).toString();
 
 // --- epoch
 

@@ -2,7 +2,7 @@
 // digests. Safety does not depend on it: two overlapping leaders publish identical snapshots.
 import { z } from 'zod';
 import { timeoutSignal, type Clock } from '../../base/clock.ts';
-import { txnResponse, type EtcdClient } from './client.ts';
+import { type EtcdClient } from './client.ts';
 import { isAbsent, one, put, remove, type EpochKeys } from './key-layout.ts';
 import { type ClusterView } from './cluster-view.ts';
 
@@ -17,14 +17,7 @@ export interface LeaderLeaseOptions {
   readonly isCaughtUp: () => boolean;
 }
 
-export interface LeaderLease {
-  readonly leads: (view: ClusterView) => boolean;
-  /** Campaigns if there is no leader, renews the lease, or yields to the transferee. */
-  readonly maintain: (view: ClusterView) => Promise<void>;
-  readonly release: () => Promise<void>;
-  /** Requests a leadership transfer. Can be called on any node. */
-  readonly handOver: (transferee: string) => Promise<void>;
-}
+export type LeaderLease = ReturnType<typeof createLeaderLease>;
 
 const grantResponse = z.object({ ID: z.string() });
 const keepAliveResponse = z.object({ result: z.object({ TTL: z.string().optional() }) });
@@ -37,14 +30,7 @@ const MARGIN_MS = 500;
 /** Timeout for revoking the lease. On failure, the lease expires. */
 const LEAVE_MS = 1_000;
 
-export function createLeaderLease({
-  client,
-  keys,
-  nodeId,
-  clock,
-  mayLead,
-  isCaughtUp,
-}: LeaderLeaseOptions): LeaderLease {
+export function createLeaderLease({ client, keys, nodeId, clock, mayLead, isCaughtUp }: LeaderLeaseOptions) {
   let lease: string | undefined;
   let leadsUntil = -Infinity;
 
@@ -67,7 +53,7 @@ export function createLeaderLease({
       return;
     }
     const success = [put(keys.leader, nameOf(lease), lease), put(keys.terms, nodeId), remove(one(keys.heir))];
-    await client.call('kv/txn', { compare: [isAbsent(keys.leader)], success }, txnResponse);
+    await client.txn({ compare: [isAbsent(keys.leader)], success });
   }
 
   async function release(): Promise<void> {
@@ -81,8 +67,9 @@ export function createLeaderLease({
   const isOurs = ({ leader }: ClusterView): boolean => lease !== undefined && leader === nameOf(lease);
 
   return {
-    leads: (view) => isOurs(view) && clock.now() < leadsUntil,
-    async maintain(view) {
+    leads: (view: ClusterView) => isOurs(view) && clock.now() < leadsUntil,
+    /** Campaigns if there is no leader, renews the lease, or yields to the transferee. */
+    maintain: async (view: ClusterView) => {
       const { transferee, leader } = view;
       const isAnother = transferee !== undefined && transferee !== nodeId;
       if (isOurs(view)) {
@@ -91,9 +78,10 @@ export function createLeaderLease({
       } else if (leader === undefined && !isAnother && mayLead() && isCaughtUp()) await campaign();
     },
     release,
-    async handOver(transferee) {
+    /** Requests a leadership transfer. Can be called on any node. */
+    handOver: async (transferee: string) => {
       const id = await grant();
-      await client.call('kv/txn', { success: [put(keys.heir, transferee, id)] }, txnResponse);
+      await client.txn({ success: [put(keys.heir, transferee, id)] });
     },
   };
 }

@@ -1,7 +1,8 @@
 // Linearizable reads. Calls from one event loop turn share one etcd request, which is retried while
 // callers are still waiting.
 import { type Clock } from '../../base/clock.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, hasCode } from '../../base/errors.ts';
+import { sleep } from '../../base/sleep.ts';
 
 const RETRY_MS = 100;
 
@@ -25,11 +26,10 @@ export function coalesceReads(
       try {
         return await share();
       } catch (error) {
-        const isUnreachable = error instanceof QedError && error.code === 'unreachable';
-        if (!isUnreachable) throw error;
+        if (!hasCode(error, 'unreachable')) throw error;
         if (!signal || signal.aborted) throw unconfirmed(error);
       }
-      await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
+      await sleep(RETRY_MS, undefined, clock);
     }
   }
 

@@ -7,7 +7,7 @@ import { type Clock } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Committed, type CommittedRecord } from '../engine.ts';
 import { type LastRecord } from '../cluster-engine.ts';
-import { rangeResponse, txnResponse, type RangeResult, type EtcdClient, type KeyValue } from './client.ts';
+import { rangeResponse, type RangeResult, type EtcdClient, type KeyValue } from './client.ts';
 import {
   joinRecord,
   one,
@@ -17,7 +17,9 @@ import {
   type Epoch,
   type EpochKeys,
   type MacFunction,
+  textOf,
 } from './key-layout.ts';
+import { sleep } from '../../base/sleep.ts';
 
 export interface RecordReaderOptions {
   readonly client: EtcdClient;
@@ -34,19 +36,6 @@ export interface RecordReaderOptions {
   readonly onLoss: (error: QedError) => void;
 }
 
-export interface RecordReader {
-  /** Everything up to this revision was read. */
-  readonly position: number;
-  /** The applied index last reported by the caller. */
-  readonly applied: number;
-  /** The number of records that were read or listed, and not returned yet. */
-  readonly behind: number;
-  /** True while waiting for the caller to consume buffered records or catch up from peers. */
-  readonly isBlocked: boolean;
-  readonly committed: (from: number) => Promise<Committed>;
-  readonly close: (reason: QedError) => void;
-}
-
 /** Soft size limit for the read-ahead buffer and for one result. */
 const READY_BYTES = 8 * 1024 * 1024;
 const LIST_RECORDS = 10_000;
@@ -54,7 +43,7 @@ const LIST_RECORDS = 10_000;
 const FETCH_RECORDS = 8;
 const RETRY_MS = 100;
 
-export function readRecords(options: RecordReaderOptions): RecordReader {
+export function readRecords(options: RecordReaderOptions) {
   const { client, keys, epoch, clock, onError, onLoss } = options;
   const stop = new AbortController();
   /** The last revision that was read, and the index up to which no record is missing. */
@@ -95,7 +84,7 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
           return;
         }
         onError(error);
-        await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
+        await sleep(RETRY_MS, undefined, clock);
       } finally {
         listed = 0;
       }
@@ -111,7 +100,7 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
       max_create_revision: revision,
     };
     const success = [range(one(keys.forgotten)), range(there)];
-    const { responses } = await client.call('kv/txn', { success }, txnResponse, stop.signal);
+    const { responses } = await client.txn({ success }, stop.signal);
     if (compactedRevision(responses[0]) >= Number(revision)) return;
     const kv = responses[1]?.kvs[0];
     const record = kv && (await read(kv));
@@ -139,8 +128,8 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
       for (const kv of await fetch(kvs.slice(at, at + FETCH_RECORDS))) await take(kv);
     }
     listed = 0;
+    moveTo(more ? kvs.at(-1)!.create_revision : revision);
     if (more) return;
-    moveTo(revision);
     const create = {
       ...under(keys.records),
       start_revision: String(revision + 1),
@@ -165,7 +154,7 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
     };
     const before = known && { ...under(`${keys.records}${known.id}.`), keys_only: true };
     const success = [range(one(keys.forgotten)), range(behind), ...(before ? [range(before)] : [])];
-    const { header, responses } = await client.call('kv/txn', { success }, txnResponse, stop.signal);
+    const { header, responses } = await client.txn({ success }, stop.signal);
     const compacted = compactedRevision(responses[0]);
     const found = responses[2]?.kvs[0]?.create_revision;
     if (known && known.revision > compacted && found !== known.revision)
@@ -174,14 +163,15 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
     return { revision: header.revision, forgotten: compacted, kvs, more };
   }
 
-  async function fetch(wanted: readonly KeyValue[]): Promise<readonly KeyValue[]> {
-    const success = wanted.map(({ key }) => range({ key: Buffer.from(key).toString('base64') }));
-    const { responses } = await client.call('kv/txn', { success }, txnResponse, stop.signal);
+  async function fetch(batch: readonly KeyValue[]): Promise<readonly KeyValue[]> {
+    const wanted = batch.filter((kv) => partsOf(nameOf(kv)) !== undefined);
+    const success = wanted.map(({ key }) => range(one(key)));
+    const { responses } = await client.txn({ success }, stop.signal);
     return responses.map(({ kvs: [kv] }, at) => {
       // Deleted since it was listed. The next list determines whether it was compacted.
       if (!kv) throw new QedError('unreachable', 'a record was deleted while it was read');
       if (kv.version === 1 && kv.create_revision === wanted[at]!.create_revision) return kv;
-      throw dataLossError(`the key ${Buffer.from(kv.key).toString()} was written twice`);
+      throw dataLossError(`the key ${kv.key} was written twice`);
     });
   }
 
@@ -207,25 +197,46 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
     wake();
   }
 
-  const nameOf = ({ key }: KeyValue): string => Buffer.from(key).toString().slice(keys.records.length);
+  const nameOf = ({ key }: KeyValue): string => key.slice(keys.records.length);
 
-  const read = (kv: KeyValue) => readRecord(options, kv, stop.signal);
+  /** Returns undefined for an unauthenticated record, which all nodes skip. */
+  async function read(kv: KeyValue): Promise<Uint8Array | undefined> {
+    const name = nameOf(kv);
+    const count = partsOf(name);
+    if (count === undefined) return undefined;
+    const parts: Uint8Array[] = [];
+    for (let at = 0; at < count; at++) {
+      const { kvs } = await client.call(
+        'kv/range',
+        one(`${keys.parts}${name}/${at}`),
+        rangeResponse,
+        stop.signal,
+      );
+      if (!kvs[0]) throw new QedError('unreachable', 'a record chunk was deleted while it was read');
+      parts.push(kvs[0].value);
+    }
+    return joinRecord(epoch, { name, parts, value: kv.value }, options.mac);
+  }
 
   void run();
   return {
+    /** Everything up to this revision was read. */
     get position() {
       return position;
     },
+    /** The applied index last reported by the caller. */
     get applied() {
       return applied;
     },
+    /** The number of records that were read or listed, and not returned yet. */
     get behind() {
       return ready.length + listed;
     },
+    /** True while waiting for the caller to consume buffered records or catch up from peers. */
     get isBlocked() {
       return isBlocked;
     },
-    async committed(from) {
+    committed: async (from: number): Promise<Committed> => {
       applied = from;
       ready = ready.filter(({ index }) => index > from);
       readyBytes = ready.reduce((sum, { payload }) => sum + payload.length, 0);
@@ -238,7 +249,7 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
       const records = tooMany < 0 ? [...ready] : ready.slice(0, Math.max(1, tooMany));
       return { records, upTo: records.at(-1)!.index };
     },
-    close(reason) {
+    close: (reason: QedError) => {
       end ??= reason;
       stop.abort();
       wake();
@@ -246,29 +257,8 @@ export function readRecords(options: RecordReaderOptions): RecordReader {
   };
 }
 
-type RecordSource = Pick<RecordReaderOptions, 'client' | 'keys' | 'epoch' | 'mac'>;
-
-/** Returns undefined for an unauthenticated record, which all nodes skip. */
-async function readRecord(
-  { client, keys, epoch, mac }: RecordSource,
-  kv: KeyValue,
-  signal?: AbortSignal,
-): Promise<Uint8Array | undefined> {
-  const name = Buffer.from(kv.key).toString().slice(keys.records.length);
-  const count = partsOf(name);
-  if (count === undefined) return undefined;
-  const parts: Uint8Array[] = [];
-  for (let at = 0; at < count; at++) {
-    const { kvs } = await client.call('kv/range', one(`${keys.parts}${name}/${at}`), rangeResponse, signal);
-    if (!kvs[0]) throw new QedError('unreachable', 'a record chunk was deleted while it was read');
-    parts.push(kvs[0].value);
-  }
-  return joinRecord(epoch, { name, parts, value: kv.value }, mac);
-}
-
 function compactedRevision(found: RangeResult | undefined): number {
-  const kv = found?.kvs[0];
-  return kv ? Number(Buffer.from(kv.value).toString()) : 0;
+  return Number(textOf(found?.kvs[0]) ?? 0);
 }
 
 export function dataLossError(what: string): QedError {

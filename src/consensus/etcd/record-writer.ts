@@ -2,17 +2,15 @@
 // if absent. No result is returned, because nodes resubmit a record until it commits.
 //
 // etcd buffers requests in memory, so in-flight bytes are limited.
-import { txnResponse } from './client.ts';
 import {
-  base64,
   isAbsent,
   isPresent,
-  isUnchanged,
   one,
   put,
   range,
   splitRecord,
   type SplitRecord,
+  modRevision,
 } from './key-layout.ts';
 import { type RecordReaderOptions } from './record-reader.ts';
 
@@ -45,31 +43,22 @@ export function createWriter(options: WriterOptions): (record: Uint8Array) => bo
     const partKeys = parts.map((_, at) => `${keys.parts}${name}/${at}`);
     for (const [at, part] of parts.entries()) {
       const compare = [isAbsent(partKeys[at]!), isAbsent(key)];
-      await client.call('kv/txn', { compare, success: [put(partKeys[at]!, part)] }, txnResponse);
+      await client.txn({ compare, success: [put(partKeys[at]!, part)] });
     }
     const { key: logKey, revision } = options.log();
     const seen = options.seen();
     // Prevents an etcd restored from a backup from reusing the revisions of lost records.
-    const isBehind = {
-      key: base64(keys.last),
-      target: 'MOD',
-      result: 'GREATER',
-      mod_revision: String(seen - 1),
-    };
-    const response = await client.call(
-      'kv/txn',
-      {
-        compare: [
-          isAbsent(key),
-          isUnchanged(logKey, revision),
-          ...partKeys.map(isPresent),
-          ...(seen > 0 ? [isBehind] : []),
-        ],
-        success: [put(key, value), put(keys.last, name)],
-        failure: [range({ ...one(key), keys_only: true })],
-      },
-      txnResponse,
-    );
+    const isBehind = modRevision(one(keys.last), 'GREATER', seen - 1);
+    const response = await client.txn({
+      compare: [
+        isAbsent(key),
+        modRevision(one(logKey), 'EQUAL', revision),
+        ...partKeys.map(isPresent),
+        ...(seen > 0 ? [isBehind] : []),
+      ],
+      success: [put(key, value), put(keys.last, name)],
+      failure: [range({ ...one(key), keys_only: true })],
+    });
     if (!response.succeeded && response.responses[0]?.kvs.length === 0) onConflict();
   }
 

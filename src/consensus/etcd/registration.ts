@@ -5,16 +5,15 @@
 import { randomBytes, type KeyObject } from 'node:crypto';
 import { nodeClock } from '../../base/clock.ts';
 import { decodeJson, equalBytes } from '../../crypto/encoding.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, hasCode } from '../../base/errors.ts';
 import { checkMemberConflict, MEMBERS_MAX, type NodeRecord } from '../peers/members.ts';
 import { createCredentials } from '../peers/mutual-tls.ts';
 import { connectAs } from '../peers/transport.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { checkRemoval, fetchPosition, removeMember } from './removal.ts';
 import { type Registration, type EtcdConfig } from './etcd-engine.ts';
-import { openEtcdClient, txnResponse, type EtcdClient } from './client.ts';
+import { openEtcdClient, type EtcdClient } from './client.ts';
 import {
-  base64,
   formatEpoch,
   formatNode,
   isAbsent,
@@ -28,6 +27,7 @@ import {
   under,
   type Epoch,
   type MacFunction,
+  modRevision,
 } from './key-layout.ts';
 import { readClusterView, type ClusterView } from './cluster-view.ts';
 import { checkFormat } from '../../base/versions.ts';
@@ -55,11 +55,7 @@ export function registerInEtcd(options: RegistrationOptions): Promise<Registrati
       }
       if (!canBootstrap) return undefined;
       const created = formatEpoch({ id: randomBytes(8).toString('hex'), base: appliedIndex }, mac);
-      await client.call(
-        'kv/txn',
-        { compare: [isAbsent(keys.log)], success: [put(keys.log, created)] },
-        txnResponse,
-      );
+      await client.txn({ compare: [isAbsent(keys.log)], success: [put(keys.log, created)] });
     }
   });
 }
@@ -82,7 +78,7 @@ export function inspectEpoch(
   return withClient(options, async (client, logKeys) => {
     const keys = logKeys.of(epoch);
     const success = [range(under(keys.members)), range(one(keys.last))];
-    const [members, last] = (await client.call('kv/txn', { success }, txnResponse)).responses;
+    const [members, last] = (await client.txn({ success })).responses;
     return {
       memberIds: members?.kvs.map((kv) => kv.create_revision) ?? [],
       end: epoch.base + (last?.kvs[0]?.mod_revision ?? 0),
@@ -114,13 +110,6 @@ function isAhead(appliedIndex: number, { base }: Epoch): QedError {
   );
 }
 
-/** Returns undefined if the log is not in this etcd. */
-export function findEpoch(
-  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
-): Promise<Epoch | undefined> {
-  return withClient(options, (client, keys) => readEpoch(client, keys, options.mac));
-}
-
 async function withClient<Result>(
   { etcd, origin }: Pick<RegistrationOptions, 'etcd' | 'origin'>,
   work: (client: EtcdClient, keys: LogKeys) => Promise<Result>,
@@ -133,8 +122,7 @@ async function withClient<Result>(
         return await work(client, keys);
       } catch (error) {
         // Retry on the next endpoint. All operations here are idempotent.
-        const isUnreachable = error instanceof QedError && error.code === 'unreachable';
-        if (!isUnreachable || tries >= etcd.endpoints.length) throw error;
+        if (!hasCode(error, 'unreachable') || tries >= etcd.endpoints.length) throw error;
       }
     }
   } finally {
@@ -143,7 +131,7 @@ async function withClient<Result>(
 }
 
 async function readEpoch(client: EtcdClient, { log }: LogKeys, mac: MacFunction): Promise<Epoch | undefined> {
-  const { responses } = await client.call('kv/txn', { success: [range(one(log))] }, txnResponse);
+  const { responses } = await client.txn({ success: [range(one(log))] });
   const kv = responses[0]?.kvs[0];
   if (!kv) return undefined;
   checkFormat(decodeJson(kv.value), `the log at ${log} in etcd`);
@@ -168,22 +156,13 @@ async function register(
   const keys = logKeys.of(epoch);
   const key = keys.members + node.nodeId;
   for (;;) {
-    const { header, responses } = await client.call(
-      'kv/txn',
-      { success: [range(under(keys.members))] },
-      txnResponse,
-    );
+    const { header, responses } = await client.txn({ success: [range(under(keys.members))] });
     const members = (responses[0]?.kvs ?? []).flatMap((kv) => parseMember(epoch, kv, mac) ?? []);
     checkMemberConflict({ members, nextId: 1, removed: [] }, node);
-    const isAsRead = {
-      ...under(keys.members),
-      target: 'MOD',
-      result: 'LESS',
-      mod_revision: String(header.revision + 1),
-    };
+    const isAsRead = modRevision(under(keys.members), 'LESS', header.revision + 1);
     if (members.some(({ nodeKey }) => equalBytes(nodeKey, node.nodeKey))) {
-      const success = [remove({ key: base64(key) }), remove({ key: base64(keys.durable + node.nodeId) })];
-      await client.call('kv/txn', { compare: [isAsRead], success }, txnResponse);
+      const success = [remove(one(key)), remove(one(keys.durable + node.nodeId))];
+      await client.txn({ compare: [isAsRead], success });
       continue;
     }
     if ((responses[0]?.kvs.length ?? 0) > members.length)
@@ -193,7 +172,7 @@ async function register(
     if (members.length >= MEMBERS_MAX)
       throw new QedError('bad-request', `a cluster has at most ${MEMBERS_MAX} members`);
     const request = { compare: [isAsRead, isAbsent(key)], success: [put(key, formatNode(epoch, node, mac))] };
-    const response = await client.call('kv/txn', request, txnResponse);
+    const response = await client.txn(request);
     if (response.succeeded) return response.header.revision;
   }
 }

@@ -4,7 +4,7 @@ import { QedError } from '../../base/errors.ts';
 import { readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { type MemberRecord } from '../peers/members.ts';
 import { type Peer } from '../peers/peer.ts';
-import { txnResponse, type EtcdClient } from './client.ts';
+import { type EtcdClient } from './client.ts';
 import { isCurrent, votersOf, type ClusterView } from './cluster-view.ts';
 import { quorumDurableRevision } from './compaction.ts';
 import { one, remove, type EpochKeys } from './key-layout.ts';
@@ -48,7 +48,7 @@ export async function removeMember(
 ): Promise<void> {
   const success = [keys.members, keys.durable].map((prefix) => remove(one(prefix + nodeId)));
   const request = { compare: isCurrent(keys, view), success };
-  if ((await client.call('kv/txn', request, txnResponse, signal)).succeeded) return;
+  if ((await client.txn(request, signal)).succeeded) return;
   throw new QedError('busy', `cannot remove ${nodeId}: the cluster changed concurrently`, {
     hint: 'Try again.',
   });

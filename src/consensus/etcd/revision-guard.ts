@@ -23,25 +23,7 @@ export interface RevisionGuardOptions {
   readonly readRevision: () => Promise<number>;
 }
 
-export interface RevisionGuard {
-  readonly isConfirmed: () => boolean;
-  /** Records that etcd had a record at this revision. */
-  readonly observe: (revision: number) => void;
-  /** The response to a peer's request for `REVISION_PATH`. */
-  readonly respond: () => Uint8Array;
-  /**
-   * Call this after each successful poll of etcd. Rejects with `etcd-lost` if a peer has seen more
-   * than etcd has, and with `no-leader` while too few peers respond.
-   */
-  readonly confirm: () => Promise<void>;
-}
-
-export function createRevisionGuard({
-  now,
-  peers,
-  voters,
-  readRevision,
-}: RevisionGuardOptions): RevisionGuard {
+export function createRevisionGuard({ now, peers, voters, readRevision }: RevisionGuardOptions) {
   let observed = 0;
   let confirmedUntil = -Infinity;
   let isConfirming = false;
@@ -72,9 +54,15 @@ export function createRevisionGuard({
 
   return {
     isConfirmed,
-    observe: (revision) => void (observed = Math.max(observed, revision)),
+    /** Records that etcd had a record at this revision. */
+    observe: (revision: number): void => void (observed = Math.max(observed, revision)),
+    /** The response to a peer's request for `REVISION_PATH`. */
     respond: () => encodeU64(observed),
-    async confirm() {
+    /**
+     * * Call this after each successful poll of etcd. Rejects with `etcd-lost` if a peer has seen
+     * more than etcd has, and with `no-leader` while too few peers respond.
+     */
+    confirm: async () => {
       if (isConfirming) return;
       const startedAt = now();
       if (!isConfirmed() && peers().length > 0) {

@@ -110,8 +110,8 @@ describe('two nodes', () => {
       [{}, { delayMs: 20 }, 20],
       [{ delayMs: 12 }, { delayMs: 12 }, 24],
     ] as const) {
-      a.setFault(2, faultA);
-      b.setFault(1, faultB);
+      a.setFault('n2', faultA);
+      b.setFault('n1', faultB);
       for (const ms of await roundTrip()) {
         // Each timer may fire slightly more than a millisecond early, and a round trip passes two
         // at most.
@@ -119,8 +119,8 @@ describe('two nodes', () => {
         expect(ms).toBeLessThan(leastMs + 500);
       }
     }
-    a.setFault(2, {});
-    b.setFault(1, {});
+    a.setFault('n2', {});
+    b.setFault('n1', {});
   });
 
   it('drop messages in one-way and two-way partitions', async () => {
@@ -132,19 +132,19 @@ describe('two nodes', () => {
     seen.length = 0;
     both();
     await until('both', () => seen.length === 2);
-    a.setFault(2, { cutTo: true });
+    a.setFault('n2', { cutTo: true });
     seen.length = 0;
     both();
     await until('the forward direction', () => seen.length === 1);
     expect(seen).toEqual(['message 2 to 1']);
     await expect(a.peer(records[1]).fetch('x')).rejects.toMatchObject({ code: 'unreachable' });
-    a.setFault(2, { cutFrom: true });
+    a.setFault('n2', { cutFrom: true });
     seen.length = 0;
     both();
     await until('the reverse direction', () => seen.length === 1);
     expect(seen).toEqual(['message 1 to 2']);
     await expect(b.peer(records[0]).fetch('x')).rejects.toThrow(QedError);
-    a.setFault(2, {});
+    a.setFault('n2', {});
     expect(await b.peer(records[0]).fetch('x')).toHaveLength(1);
   });
 });

@@ -11,18 +11,13 @@ export interface Fault {
 }
 
 /** Messages to one peer. They stay in order, even when the delay changes. */
-export interface DelayQueue {
-  /** Runs `work` in order after the delay, if any. Drops it if the link is cut. */
-  readonly pass: (fault: Fault, work: () => void) => void;
-  readonly close: () => void;
-}
-
-export function createDelayQueue(now: () => number): DelayQueue {
+export function createDelayQueue(now: () => number) {
   const timers = new Set<NodeJS.Timeout>();
   const waiting: (() => void)[] = [];
   let lastDue = 0;
   return {
-    pass({ cutTo, delayMs = 0 }, work) {
+    /** Runs `work` in order after the delay, if any. Drops it if the link is cut. */
+    pass: ({ cutTo, delayMs = 0 }: Fault, work: () => void) => {
       if (cutTo) return;
       if (delayMs <= 0 && waiting.length === 0) {
         work();
@@ -38,7 +33,7 @@ export function createDelayQueue(now: () => number): DelayQueue {
       }, lastDue - time);
       timers.add(timer);
     },
-    close() {
+    close: () => {
       for (const timer of timers) clearTimeout(timer);
       timers.clear();
       waiting.length = 0;

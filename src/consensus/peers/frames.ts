@@ -1,6 +1,7 @@
 // Peer stream framing: u32 length ‖ u8 kind ‖ payload. Oversized frames are rejected before they
 // are buffered.
 import { MESSAGE_BYTES_MAX } from './message-codec.ts';
+import { ByteWriter } from '../../base/bytes.ts';
 
 export const MESSAGE_FRAME = 1;
 /** Carries up to 16 bytes of the sender's choice. A pong returns them. */
@@ -16,11 +17,7 @@ const PING_BYTES_MAX = 16;
 const HEADER_BYTES = 5;
 
 export function formatFrame(kind: number, payload: Uint8Array): Uint8Array {
-  const frame = new Uint8Array(HEADER_BYTES + payload.length);
-  new DataView(frame.buffer).setUint32(0, payload.length);
-  frame[4] = kind;
-  frame.set(payload, HEADER_BYTES);
-  return frame;
+  return new ByteWriter(HEADER_BYTES + payload.length).u32(payload.length).u8(kind).bytes(payload).finish();
 }
 
 /**

@@ -147,10 +147,9 @@ function idLists({ voters, votersOutgoing, learners, learnersNext }: Membership)
   return [voters, votersOutgoing, learners, learnersNext];
 }
 
-function sizeOf({ context, entries, snapshot }: Message): number {
+/** Excludes the rare snapshot, for which the buffer grows. */
+function sizeOf({ context, entries }: Message): number {
   let size = HEADER_BYTES + 4 + context.length + 4;
   for (const { data } of entries) size += ENTRY_HEAD_BYTES + data.length;
-  if (!snapshot) return size;
-  const ids = idLists(snapshot.membership).reduce((sum, list) => sum + 2 + list.length * U64_BYTES, 0);
-  return size + 2 * U64_BYTES + 1 + ids + 4 + snapshot.data.length;
+  return size;
 }

@@ -15,6 +15,7 @@ import { QedError } from '../../base/errors.ts';
 import { createCertificate } from './certificate.ts';
 import { formatMember, parseMember, type MemberRecord } from './members.ts';
 import { PEER_PROTOCOLS } from '../../base/versions.ts';
+import { tryParseAddress } from '../../base/address.ts';
 
 /** The version is negotiated with ALPN, so that incompatible nodes exchange no data. */
 export const VERSION_MISMATCH = `the peer does not support ${PEER_PROTOCOLS.join(' or ')}`;
@@ -82,7 +83,7 @@ export function connectTo(
   credentials: Credentials,
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
 ): Promise<TLSSocket> {
-  const { host, port } = parseAddress(raftAddr);
+  const { host, port } = tryParseAddress(raftAddr)!;
   const { secureContext } = credentials;
   const options: ConnectionOptions = { host, port, secureContext, ...tlsOptions(credentials) };
   return new Promise((resolve, reject) => {
@@ -114,13 +115,4 @@ export function connectTo(
       resolve(socket);
     });
   });
-}
-
-/**
- * Splits host:port. Removes the brackets around an IPv6 host. An empty host means all interfaces.
- */
-export function parseAddress(address: string): { readonly host: string; readonly port: number } {
-  const at = address.lastIndexOf(':');
-  const host = address.slice(0, Math.max(0, at)).replace(/^\[(.*)\]$/, '$1');
-  return { host, port: Number(address.slice(at + 1)) };
 }

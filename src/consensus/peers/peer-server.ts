@@ -8,14 +8,15 @@
 // violations also close the connection. Connections, headers, bodies, frames, handshake time and
 // idle time are all limited. Unauthenticated connections have a separate limit, so they cannot
 // starve members.
+import { once } from 'node:events';
 import { type X509Certificate } from 'node:crypto';
-import { createServer, type Server } from 'node:https';
+import { createServer } from 'node:https';
 import { type IncomingMessage, type ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { sleep } from '../../base/sleep.ts';
 import { readLimited } from '../../base/read-limited.ts';
 import { decodeDecimal, decodeJson } from '../../crypto/encoding.ts';
-import { errorTable, QedError } from '../../base/errors.ts';
+import { errorTable, QedError, reasonOf } from '../../base/errors.ts';
 import {
   createFrameReader,
   formatFrame,
@@ -25,10 +26,10 @@ import {
   type Frame,
 } from './frames.ts';
 import { createDelayQueue, type Fault } from './fault-injection.ts';
-import { VERSION_MISMATCH, nodeKeyOf, parseAddress, tlsOptions, type Credentials } from './mutual-tls.ts';
+import { VERSION_MISMATCH, nodeKeyOf, tlsOptions, type Credentials } from './mutual-tls.ts';
 import { formatError, toQedError } from './peer-error.ts';
 import { limitUnauthenticated } from '../../http/unauthenticated-connections.ts';
-import { boundPort } from '../../base/address.ts';
+import { boundPort, tryParseAddress } from '../../base/address.ts';
 import { type Logger, logThrottled } from '../../base/logger.ts';
 
 /** An authenticated member. A removed member may connect but only receives 410 Gone. */
@@ -56,13 +57,6 @@ export interface PeerServerOptions {
   readonly logger: Logger;
 }
 
-export interface PeerServer {
-  readonly port: number;
-  /** Disconnects peers that are no longer members. */
-  readonly recheck: () => void;
-  readonly close: () => Promise<void>;
-}
-
 const MEMBER_CONNECTIONS_MAX = 256;
 const UNAUTHENTICATED_MAX = 512;
 const FETCHES_MAX = 8;
@@ -71,7 +65,7 @@ const PONGS_BYTES_MAX = 64 * 1024;
 const HANDSHAKE_MS = 5_000;
 const IDLE_TIMEOUT_MS = 30_000;
 
-export async function openPeerServer(options: PeerServerOptions): Promise<PeerServer> {
+export async function openPeerServer(options: PeerServerOptions) {
   const { callersOf, logger, handshakeMs = HANDSHAKE_MS, faultOf, now } = options;
   const sockets = new Set<TLSSocket>();
   const keys = new WeakMap<TLSSocket, Uint8Array>();
@@ -105,7 +99,13 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
   server.on('clientError', (_error, socket) => socket.destroy());
   server.on('request', (request, response) => void handleRequest(request, response));
   await options.beforeListening?.();
-  await listen(server, options.address);
+  const { host, port } = tryParseAddress(options.address)!;
+  await once(server.listen(port, host), 'listening').catch((cause: unknown) => {
+    const message = `cannot listen for peers at ${options.address}: ${reasonOf(cause)}`;
+    throw new QedError('address-taken', message, { cause });
+  });
+  // A failed accept must not end the process.
+  server.on('error', (error) => logThrottled(logger, 'warn', 'cannot accept a peer connection', error));
 
   function disconnect(socket: IncomingMessage['socket'], reason: string): void {
     const remote = socket.remoteAddress ?? 'an unknown address';
@@ -153,7 +153,7 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
       if (!caller || caller.isRemoved) rejectRequest(request, response, caller ? 410 : 403);
       else if (faultOf(caller.id).cutFrom) request.socket.destroy();
       else if (method === 'POST' && url === '/stream') readStream(caller.id, request, response);
-      else await handleUnary(caller.id, method, url, request, response);
+      else await handleUnary(caller.id, request, response);
     } catch (error) {
       sendError(response, error);
     }
@@ -161,11 +161,10 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
 
   async function handleUnary(
     from: number,
-    method: string | undefined,
-    url: string,
     request: IncomingMessage,
     response: ServerResponse,
   ): Promise<void> {
+    const { method, url = '' } = request;
     const { delayMs } = faultOf(from);
     if (delayMs) await sleep(delayMs);
     if (method === 'POST' && url === '/order') await handleCommand(from, request, response);
@@ -188,29 +187,18 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
     response.writeHead(200, { 'content-type': 'application/octet-stream' }).flushHeaders();
     const read = createFrameReader();
     const outbound = createDelayQueue(now);
-    const isOver = (): boolean => request.socket.destroyed;
-    const reply = (pong: Uint8Array): void =>
-      outbound.pass(faultOf(from), () => {
-        if (!isOver()) writePong(pong, response);
-      });
-    const take = (frame: Frame): void => {
-      if (isOver() || handleFrame(from, frame, reply)) return;
-      rejectStream();
-    };
-    const rejectStream = (): void => disconnect(request.socket, 'malformed peer message');
+    const reject = (): void => disconnect(request.socket, 'malformed peer message');
+    function take({ kind, payload }: Frame): void {
+      if (request.socket.destroyed) return;
+      if (kind === PING_FRAME) outbound.pass(faultOf(from), () => writePong(payload, response));
+      else if (kind !== MESSAGE_FRAME || !options.onMessage(from, payload)) reject();
+    }
     request.once('close', outbound.close);
     request.on('data', (chunk: Buffer) => {
       const frames = read(chunk);
-      if (!frames) rejectStream();
+      if (!frames) reject();
       else if (!faultOf(from).cutFrom) frames.forEach(take);
     });
-  }
-
-  function handleFrame(from: number, { kind, payload }: Frame, reply: (pong: Uint8Array) => void): boolean {
-    if (kind === MESSAGE_FRAME) return options.onMessage(from, payload);
-    if (kind !== PING_FRAME) return false;
-    reply(payload);
-    return true;
   }
 
   /** Disconnects a peer that does not read its pongs. */
@@ -250,14 +238,15 @@ export async function openPeerServer(options: PeerServerOptions): Promise<PeerSe
 
   return {
     port: boundPort(server) ?? 0,
-    recheck() {
+    /** Disconnects peers that are no longer members. */
+    recheck: () => {
       for (const socket of sockets) {
         const key = keys.get(socket);
         if (awaitingResponse.has(socket)) continue;
         if (!key || callersOf(key).every(({ isRemoved }) => isRemoved)) socket.destroy();
       }
     },
-    async close() {
+    close: async () => {
       closing.abort();
       const closed = new Promise((resolve) => server.close(resolve));
       for (const socket of sockets) socket.destroy();
@@ -273,16 +262,4 @@ function sendError(response: ServerResponse, cause: unknown): void {
   response
     .writeHead(errorTable[error.code].status, { 'content-type': 'application/json' })
     .end(formatError(error));
-}
-
-function listen(server: Server, address: string): Promise<void> {
-  const { host, port } = parseAddress(address);
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause) =>
-      reject(
-        new QedError('address-taken', `cannot listen for peers at ${address}: ${cause.message}`, { cause }),
-      ),
-    );
-    server.listen(port, ...(host === '' ? [] : [host]), resolve);
-  });
 }

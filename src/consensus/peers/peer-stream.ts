@@ -35,21 +35,13 @@ export interface PeerStreamOptions {
   readonly onRemoved?: () => void;
 }
 
-export interface PeerStream {
-  /** Returns false if the message was dropped. */
-  readonly send: (message: Uint8Array) => boolean;
-  /** Measures the round trip and detects a dead connection. Call it about once a second. */
-  readonly ping: () => void;
-  readonly roundTripMs: number | undefined;
-  readonly isConnected: boolean;
-  readonly close: () => void;
-}
+export type PeerStream = ReturnType<typeof openPeerStream>;
 
 const WAITING_BYTES_MAX = 1024 * 1024;
 const QUEUED_BYTES_MAX = 32 * 1024 * 1024;
 const MISSED_PINGS_MAX = 6;
 
-export function openPeerStream(options: PeerStreamOptions): PeerStream {
+export function openPeerStream(options: PeerStreamOptions) {
   const { target, credentials, now } = options;
   let stream: ClientRequest | undefined;
   let isOpen = false;
@@ -173,8 +165,10 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
 
   const closing = new AbortController();
   return {
-    send: (message) => sendFrame(formatFrame(MESSAGE_FRAME, message)),
-    ping() {
+    /** Returns false if the message was dropped. */
+    send: (message: Uint8Array) => sendFrame(formatFrame(MESSAGE_FRAME, message)),
+    /** Measures the round trip and detects a dead connection. Call it about once a second. */
+    ping: () => {
       missedPings += 1;
       if (isOpen && missedPings > MISSED_PINGS_MAX) disconnect(stream);
       sendFrame(formatFrame(PING_FRAME, encodeU64(Math.round(now() * 1000))));
@@ -185,7 +179,7 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
     get isConnected() {
       return isOpen;
     },
-    close() {
+    close: () => {
       isClosed = true;
       closing.abort();
       outbound.close();

@@ -12,13 +12,15 @@ import {
   until,
   type TestNode,
 } from '../../../testutils/fixtures/engine-cluster.ts';
+import { silent } from '../../../testutils/fixtures/silent-logger.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { message, type Message, type MessageType } from '../raft/message.ts';
 import { createFrameReader, formatFrame, MESSAGE_FRAME, PING_FRAME } from './frames.ts';
-import { connectTo, createCredentials, parseAddress, tlsOptions, type Credentials } from './mutual-tls.ts';
+import { connectTo, createCredentials, tlsOptions, type Credentials } from './mutual-tls.ts';
 import { decodeMessage, encodeMessage } from './message-codec.ts';
 import { openPeerServer, type PeerServerOptions } from './peer-server.ts';
+import { tryParseAddress } from '../../base/address.ts';
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 const newKey = () => generateKeyPairSync('ed25519').privateKey;
@@ -72,7 +74,7 @@ describe('peer authentication', () => {
   afterAll(async () => {
     await Promise.all(nodes.map(stopNode));
   });
-  const portOf = (node: TestNode): number => parseAddress(node.address).port;
+  const portOf = (node: TestNode): number => tryParseAddress(node.address)!.port;
 
   it('disconnects non-members before reading any request', async () => {
     const port = portOf(nodes[0]!);

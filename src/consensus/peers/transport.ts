@@ -1,13 +1,12 @@
 // Peer transport: the server (peer-server.ts), an outbound stream per peer (peer-stream.ts) and
 // unary requests. Faults are injected at this layer (fault-injection.ts).
-import { request as httpRequest, type RequestOptions } from 'node:http';
+import { request as httpRequest, Agent, type IncomingMessage } from 'node:http';
 import { sleep } from '../../base/sleep.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { readLimited } from '../../base/read-limited.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Fault } from './fault-injection.ts';
-import { connectTo } from './mutual-tls.ts';
-import { createConnectionPool } from './connection-pool.ts';
+import { connectTo, type Credentials } from './mutual-tls.ts';
 import { type MemberRecord } from './members.ts';
 import { type FetchOptions, type Peer } from './peer.ts';
 import { parseError } from './peer-error.ts';
@@ -32,7 +31,7 @@ export interface Transport {
   readonly peer: (record: MemberRecord) => Peer;
   /** Sends an admin command to the leader. */
   readonly sendCommand: (to: MemberRecord, command: unknown, signal?: AbortSignal) => Promise<unknown>;
-  readonly setFault: (id: number, fault: Fault) => void;
+  readonly setFault: (nodeId: string, fault: Fault) => void;
   readonly close: () => Promise<void>;
 }
 
@@ -42,16 +41,26 @@ const COMMAND_RESPONSE_BYTES_MAX = 256 * 1024;
 const ERROR_BYTES_MAX = 16 * 1024;
 const CONNECT_MS_MIN = 1_000;
 /** Unlike a stream, a request does not reconnect, so it must outlast a lost SYN or a busy peer. */
-const REQUEST_CONNECT_MS_MIN = 5_000;
+const REQUEST_CONNECT_MS = 5_000;
+/** Below the server's 15 s idle timeout, so that a request never races with a close. */
+const IDLE_MS = 12_000;
 
 export async function openTransport(options: TransportOptions): Promise<Transport> {
   const { credentials, ownId, tickMs } = options;
-  const streams = new Map<number, { readonly record: MemberRecord; readonly stream: PeerStream }>();
+  const links = new Map<number, { record: MemberRecord; stream: PeerStream; pool: Agent }>();
   const faults = new Map<number, Fault>();
   const faultOf = (id: number): Fault => faults.get(id) ?? {};
   const connectMs = Math.max(CONNECT_MS_MIN, 10 * tickMs);
-  const pool = createConnectionPool(credentials, connectMs);
   const server = await openPeerServer({ ...options, faultOf });
+
+  /** For frequent requests, where the TLS handshake would dominate the cost. */
+  function openPool(to: MemberRecord): Agent {
+    return Object.assign(new Agent({ keepAlive: true, maxSockets: 2, timeout: IDLE_MS }), {
+      createConnection(_options: unknown, done: (error: unknown, socket?: unknown) => void): void {
+        connectTo(to, credentials, { timeoutMs: connectMs }).then((socket) => done(null, socket), done);
+      },
+    });
+  }
 
   function openStream(record: MemberRecord): PeerStream {
     const { id } = record;
@@ -66,44 +75,37 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
     });
   }
 
-  function sendRequest(to: MemberRecord, what: PeerRequest): Promise<Uint8Array> {
-    const { timeoutMs = FETCH_MS, signal } = what;
-    return withTimeout(timeoutMs, signal, (stop) => sendWithSignal(to, what, stop));
-  }
-
-  async function sendWithSignal(to: MemberRecord, what: PeerRequest, stop: AbortSignal): Promise<Uint8Array> {
+  async function sendRequest(to: MemberRecord, what: PeerRequest): Promise<Uint8Array> {
     const { cutTo, cutFrom, delayMs = 0 } = faultOf(to.id);
     if (cutTo || cutFrom)
       throw new QedError('unreachable', `node ${to.nodeId} is partitioned by an injected fault`);
-    if (delayMs > 0) await sleep(delayMs);
-    if (what.isFrequent === true) return send({ agent: pool.agent(to), signal: stop }, ownId, to, what);
-    return sendOnce({ credentials, ownId, connectMs }, to, what, stop);
+    return send(options, to, { ...what, delayMs }, what.isFrequent ? links.get(to.id)?.pool : undefined);
+  }
+
+  function disconnect(id: number): void {
+    links.get(id)?.stream.close();
+    links.get(id)?.pool.destroy();
+    links.delete(id);
   }
 
   return {
     setPeers(peers) {
-      pool.retain(peers);
       const wanted = new Map(peers.filter(({ id }) => id !== ownId).map((record) => [record.id, record]));
-      for (const [id, { record, stream }] of streams) {
-        if (wanted.get(id)?.raftAddr === record.raftAddr) continue;
-        stream.close();
-        streams.delete(id);
-      }
+      for (const [id, { record }] of links) if (wanted.get(id)?.raftAddr !== record.raftAddr) disconnect(id);
       for (const [id, record] of wanted)
-        if (!streams.has(id)) streams.set(id, { record, stream: openStream(record) });
+        if (!links.has(id)) links.set(id, { record, stream: openStream(record), pool: openPool(record) });
       server.recheck();
     },
-    send: (to, message) => streams.get(to)?.stream.send(message) ?? false,
+    send: (to, message) => links.get(to)?.stream.send(message) ?? false,
     ping() {
-      for (const { stream } of streams.values()) stream.ping();
+      for (const { stream } of links.values()) stream.ping();
     },
-    roundTripMs: (id) => streams.get(id)?.stream.roundTripMs,
-    isConnected: (id) => streams.get(id)?.stream.isConnected ?? false,
+    roundTripMs: (id) => links.get(id)?.stream.roundTripMs,
+    isConnected: (id) => links.get(id)?.stream.isConnected ?? false,
     peer: (record) => peerOf(record, (what) => sendRequest(record, what)),
     async sendCommand(to, command, signal) {
       const body = JSON.stringify(command);
       const bytes = await sendRequest(to, {
-        method: 'POST',
         path: '/order',
         body,
         bytesMax: COMMAND_RESPONSE_BYTES_MAX,
@@ -111,33 +113,25 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
       });
       return JSON.parse(Buffer.from(bytes).toString('utf8')) as unknown;
     },
-    setFault: (id, fault) => void faults.set(id, fault),
+    setFault(nodeId, fault) {
+      for (const [id, { record }] of links) if (record.nodeId === nodeId) faults.set(id, fault);
+    },
     async close() {
-      for (const { stream } of streams.values()) stream.close();
-      streams.clear();
-      pool.close();
+      for (const id of links.keys()) disconnect(id);
       await server.close();
     },
   };
 }
 
 /** A peer for a member that is not running. Each request uses its own connection. */
-export function connectAs(
-  ownId: number,
-  credentials: TransportOptions['credentials'],
-  to: MemberRecord,
-): Peer {
-  return peerOf(to, (what) =>
-    withTimeout(what.timeoutMs ?? FETCH_MS, what.signal, (stop) =>
-      sendOnce({ credentials, ownId }, to, what, stop),
-    ),
-  );
+export function connectAs(ownId: number, credentials: Credentials, to: MemberRecord): Peer {
+  return peerOf(to, (what) => send({ credentials, ownId }, to, what));
 }
 
 /** The peers of a member whose engine is not open yet. */
 export function connectToOthers(
   ownId: number,
-  credentials: TransportOptions['credentials'],
+  credentials: Credentials,
   members: readonly MemberRecord[],
 ): Peer[] {
   return members.filter(({ id }) => id !== ownId).map((member) => connectAs(ownId, credentials, member));
@@ -147,66 +141,52 @@ function peerOf({ nodeId }: MemberRecord, request: (what: PeerRequest) => Promis
   return {
     nodeId,
     fetch: (path, { bytesMax = FETCH_BYTES_MAX, ...rest } = {}) =>
-      request({ method: 'GET', path: `/fetch/${path}`, body: '', bytesMax, ...rest }),
+      request({ path: `/fetch/${path}`, bytesMax, ...rest }),
   };
 }
 
-async function sendOnce(
-  from: Pick<TransportOptions, 'credentials' | 'ownId'> & { readonly connectMs?: number },
+interface PeerRequest extends FetchOptions {
+  readonly path: string;
+  /** Without it, the request is a GET. */
+  readonly body?: string;
+  readonly bytesMax: number;
+  /** An injected delay, which counts towards the timeout. */
+  readonly delayMs?: number;
+}
+
+/** Sends one request and buffers the response. Without an agent, it uses its own connection. */
+function send(
+  { credentials, ownId }: Pick<TransportOptions, 'credentials' | 'ownId'>,
   to: MemberRecord,
   what: PeerRequest,
-  stop: AbortSignal,
+  agent?: Agent,
 ): Promise<Uint8Array> {
-  const timeoutMs = Math.max(REQUEST_CONNECT_MS_MIN, from.connectMs ?? 0);
-  const socket = await connectTo(to, from.credentials, { timeoutMs, signal: stop });
-  const cut = (): void => void socket.destroy();
-  stop.addEventListener('abort', cut, { once: true });
-  try {
-    return await send({ createConnection: () => socket }, from.ownId, to, what);
-  } finally {
-    stop.removeEventListener('abort', cut);
-    socket.destroy();
-  }
-}
-
-function send(route: Route, ownId: number, to: MemberRecord, what: PeerRequest): Promise<Uint8Array> {
-  return exchange(route, ownId, what).catch((cause: unknown) => Promise.reject(unreachableError(to, cause)));
-}
-
-type Route = Pick<RequestOptions, 'createConnection' | 'agent' | 'signal'>;
-
-interface PeerRequest extends FetchOptions {
-  readonly method: 'GET' | 'POST';
-  readonly path: string;
-  readonly body: string;
-  readonly bytesMax: number;
-}
-
-function unreachableError({ nodeId }: MemberRecord, cause: unknown): QedError {
-  if (cause instanceof QedError) return cause;
-  return new QedError('unreachable', `no response from node ${nodeId}: ${String(cause)}`, { cause });
-}
-
-/** Sends one request and buffers the response. */
-function exchange(
-  route: Route,
-  ownId: number,
-  { method, path, body, bytesMax }: PeerRequest,
-): Promise<Uint8Array> {
-  return new Promise((resolve, reject) => {
-    const headers = { 'x-qed-member': String(ownId), connection: route.agent ? 'keep-alive' : 'close' };
-    const outgoing = httpRequest({ method, path, headers, ...route });
-    outgoing.on('error', reject);
-    outgoing.on('response', (response) => {
-      const isOk = response.statusCode === 200;
-      const most = isOk ? bytesMax : ERROR_BYTES_MAX;
+  const { path, body, bytesMax, delayMs, timeoutMs = FETCH_MS } = what;
+  const method = body === undefined ? 'GET' : 'POST';
+  const headers = { 'x-qed-member': String(ownId), connection: agent ? 'keep-alive' : 'close' };
+  return withTimeout(timeoutMs, what.signal, async (signal) => {
+    if (delayMs) await sleep(delayMs);
+    const socket = agent
+      ? undefined
+      : await connectTo(to, credentials, { timeoutMs: REQUEST_CONNECT_MS, signal });
+    const route = socket ? { createConnection: () => socket } : { agent };
+    try {
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        httpRequest({ method, path, headers, signal, ...route }, resolve)
+          .on('error', reject)
+          .end(body);
+      });
+      const most = response.statusCode === 200 ? bytesMax : ERROR_BYTES_MAX;
       const tooLong = (): QedError => new QedError('server-failed', `peer response exceeds ${most} bytes`);
-      readLimited(response, most, tooLong).then((bytes) => {
-        if (isOk) resolve(bytes);
-        else reject(errorOf(bytes, response.statusCode ?? 0));
-      }, reject);
-    });
-    outgoing.end(body);
+      const bytes = await readLimited(response, most, tooLong);
+      if (response.statusCode === 200) return bytes;
+      throw errorOf(bytes, response.statusCode ?? 0);
+    } catch (cause) {
+      if (cause instanceof QedError) throw cause;
+      throw new QedError('unreachable', `no response from node ${to.nodeId}: ${String(cause)}`, { cause });
+    } finally {
+      socket?.destroy();
+    }
   });
 }
 

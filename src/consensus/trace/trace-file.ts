@@ -3,7 +3,7 @@
 import { appendFile, open, rename, type FileHandle } from 'node:fs/promises';
 import { fieldOf } from '../../base/json.ts';
 import { sleep } from '../../base/sleep.ts';
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { QedError, reasonOf, usage } from '../../base/errors.ts';
 import {
   formatTrace,
   parseTraceHeader,
@@ -23,21 +23,13 @@ export interface TraceFileOptions {
   readonly bytesMax?: number;
 }
 
-export interface TraceFile {
-  /** When the trace in the file begins, in milliseconds since 1970. */
-  readonly start: number;
-  readonly add: (event: TraceEvent) => void;
-  /** Resolves when everything is written. */
-  readonly close: () => Promise<void>;
-}
-
 /** Limit for each of the current and the rotated file. */
 const FILE_BYTES_MAX = 32 * 1024 * 1024;
 /** Write buffer limit, reached only if the disk cannot keep up. */
 const WAITING_CHARS_MAX = 4 * 1024 * 1024;
 const FLUSH_MS = 200;
 
-export async function openTraceFile(options: TraceFileOptions): Promise<TraceFile> {
+export async function openTraceFile(options: TraceFileOptions) {
   const { path, node, now, onFailure, bytesMax = FILE_BYTES_MAX } = options;
   const found = await inspectFile(path);
   if (found && found.head.by !== node)
@@ -83,9 +75,11 @@ export async function openTraceFile(options: TraceFileOptions): Promise<TraceFil
   // The file's modification time approximates when the previous process stopped.
   if (found) add({ kind: 'life', at: Math.max(0, found.writtenAt - head.start), node, is: 'down' });
   return {
+    /** When the trace in the file begins, in milliseconds since 1970. */
     start: head.start,
     add,
-    async close() {
+    /** Resolves when everything is written. */
+    close: async () => {
       closing.abort();
       await writing;
     },
@@ -121,7 +115,7 @@ async function inspectFile(path: string): Promise<ExistingTrace | undefined> {
 }
 
 function throwUnwritable(path: string, cause: unknown): never {
-  throw new QedError('option-malformed', `--trace: ${path} cannot be written: ${reasonOf(cause)}`, {
+  throw usage(`--trace: ${path} cannot be written: ${reasonOf(cause)}`, {
     hint: 'Specify a new file in an existing directory, or a trace created by this node.',
     cause,
   });

@@ -5,9 +5,9 @@ import { z } from 'zod';
 import { QedError } from '../../base/errors.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { hasKeys, type Access } from '../../http/auth.ts';
-import { sendJson, type App } from '../../http/create-server.ts';
+import { type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
-import { errorResponses, tenant, version } from '../../http/schemas.ts';
+import { tenant, version } from '../../http/schemas.ts';
 import { validate } from '../../http/validation.ts';
 import { type Node } from '../../node/node.ts';
 import { credentialStatus } from '../../protocol/system-events/credential.ts';
@@ -44,7 +44,7 @@ const keyList = z.strictObject({
 function route(summary: string, response: object, schema: FastifySchema = {}) {
   return {
     config: { scope: 'admin' as const },
-    schema: { tags: ['keys'], summary, ...schema, response: { ...response, ...errorResponses } },
+    schema: { tags: ['keys'], summary, ...schema, response },
   };
 }
 
@@ -80,7 +80,7 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
         { action: 'create', ...key, tenant, salt: saltFor(request) },
         request.credential.name,
       );
-      return sendJson(reply.code(201), JSON.stringify(created));
+      return reply.code(201).send(created);
     },
   );
   app.post(
@@ -90,26 +90,20 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
       { 200: issued },
       { params, querystring: nonceQuery },
     ),
-    async (request, reply) => {
+    async (request) => {
       const name = await existingName(request);
-      const rotated = await issueKey(
-        node,
-        { action: 'rotate', name, salt: saltFor(request) },
-        request.credential.name,
-      );
-      return sendJson(reply, JSON.stringify(rotated));
+      return issueKey(node, { action: 'rotate', name, salt: saltFor(request) }, request.credential.name);
     },
   );
   app.post(
     '/keys/:name/revoke',
     route('Revoke a key and its tokens', { 200: changed }, { params, querystring: nonceQuery }),
-    async (request, reply) => {
+    async (request) => {
       const name = await existingName(request);
-      const revoked = await revocations.run(() => {
+      return revocations.run(() => {
         checkRevocable(node, access(), name);
         return logChange(node, { action: 'revoke', name, salt: saltFor(request) }, request.credential.name);
       });
-      return sendJson(reply, JSON.stringify(revoked));
     },
   );
   app.post(
@@ -119,27 +113,22 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
       { 200: changed },
       { body: confirmBody, querystring: nonceQuery },
     ),
-    async (request, reply) => {
+    async (request) => {
       if (!request.credential.name.startsWith(LOCAL_PREFIX)) {
         throw new QedError('forbidden', 'only a local admin key can confirm keys', {
           hint: 'Use a key configured with qed start --api-key or --api-keys-file.',
         });
       }
       const name = request.body === undefined ? null : (jsonBody(confirmBody, request).name ?? null);
-      const confirmed = await logChange(
-        node,
-        { action: 'confirm', name, salt: saltFor(request) },
-        request.credential.name,
-      );
-      return sendJson(reply, JSON.stringify(confirmed));
+      return logChange(node, { action: 'confirm', name, salt: saltFor(request) }, request.credential.name);
     },
   );
 }
 
 function readRoutes(app: App, { reader }: Node, access: () => Access): void {
-  app.get('/keys', route('List logged keys', { 200: keyList }), (_request, reply) =>
-    sendJson(reply, JSON.stringify({ keys: listKeys(reader.view, access()) })),
-  );
+  app.get('/keys', route('List logged keys', { 200: keyList }), () => ({
+    keys: listKeys(reader.view, access()),
+  }));
   app.get(
     '/whoami',
     {
@@ -148,8 +137,7 @@ function readRoutes(app: App, { reader }: Node, access: () => Access): void {
       }),
       config: { scope: 'any-key', consistency: 'stale' },
     },
-    ({ credential: { name, scopes, tenant = null, label = null } }, reply) =>
-      sendJson(reply, JSON.stringify({ name, scopes, tenant, label })),
+    ({ credential: { name, scopes, tenant = null, label = null } }) => ({ name, scopes, tenant, label }),
   );
 }
 

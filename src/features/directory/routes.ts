@@ -1,8 +1,8 @@
 // Routes that suggest label and tenant names. They use POST to keep the names out of URLs.
 import { z } from 'zod';
-import { sendJson, type App } from '../../http/create-server.ts';
+import { type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
-import { errorResponses, tenant as tenantSchema } from '../../http/schemas.ts';
+import { tenant as tenantSchema } from '../../http/schemas.ts';
 import { tenantFor } from '../../http/tenant-access.ts';
 import { type Node } from '../../node/node.ts';
 import { LABEL_BYTES_MAX } from '../../protocol/labels.ts';
@@ -20,7 +20,6 @@ const tenantsBody = z.strictObject(search).meta({ id: 'TenantSuggestionsRequest'
 
 const response = {
   200: z.object({ names: z.array(z.string()).describe('best match first') }).meta({ id: 'Suggestions' }),
-  ...errorResponses,
 };
 
 const UNPROVEN = 'The result is not proven and may be incomplete.';
@@ -39,13 +38,13 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
         response,
       },
     },
-    async (request, reply) => {
+    async (request) => {
       const { credential } = request;
       const { text, limit, tenant: requested } = jsonBody(labelsBody, request);
       const tenant = tenantFor(credential, requested);
       const names = credential.label === undefined ? await suggestions.labels(tenant, text, limit) : [];
       if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/labels');
-      return sendJson(reply, JSON.stringify({ names }));
+      return { names };
     },
   );
   app.post(
@@ -60,11 +59,11 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
         response,
       },
     },
-    async (request, reply) => {
+    async (request) => {
       const { text, limit } = jsonBody(tenantsBody, request);
       const names = await suggestions.tenants(text, limit);
       if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/tenants');
-      return sendJson(reply, JSON.stringify({ names }));
+      return { names };
     },
   );
 }

@@ -1,20 +1,19 @@
 // The route that erases payloads. Their digests and proofs remain.
 import { z } from 'zod';
 import { QedError } from '../../base/errors.ts';
-import { sleep } from '../../base/sleep.ts';
 import { tenantFor } from '../../http/tenant-access.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
 import { DEFAULT_JSON_LIMITS, jsonBody } from '../../http/request-body.ts';
-import { errorResponses, systemEventResponse, tenant, TEXT_EXPECTED, version } from '../../http/schemas.ts';
+import { systemEventResponse, tenant, TEXT_EXPECTED, version } from '../../http/schemas.ts';
 import { type Node, type ArchiveProgress } from '../../node/node.ts';
 import { withSnapshot } from '../../node/read/snapshot-signer.ts';
 import { ORIGIN_HEADER } from '../../protocol/origin-header.ts';
 import { nonceQuery, saltFor } from '../change-nonce.ts';
 import { eraseEvents } from './service.ts';
+import { pollUntil } from '../../base/sleep.ts';
 
 const JSON_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 4_000 };
 const WAIT_SECONDS = 30;
-const POLL_MS = 50;
 
 const erasureBody = z
   .strictObject({
@@ -48,12 +47,9 @@ export function eraseRoute(app: App, node: Node, { archivePurged }: ArchiveProgr
 
   async function waitForArchive(version: number, seconds: number): Promise<boolean | null> {
     if (archivePurged?.() === undefined) return null;
-    const deadline = performance.now() + seconds * 1000;
-    while ((archivePurged() ?? 0) <= version) {
-      if (isClosing || performance.now() >= deadline) return false;
-      await sleep(POLL_MS);
-    }
-    return true;
+    const isPurged = () => (archivePurged() ?? 0) > version;
+    await pollUntil(() => isClosing || isPurged(), seconds * 1000);
+    return isPurged();
   }
 
   app.post(
@@ -69,7 +65,7 @@ export function eraseRoute(app: App, node: Node, { archivePurged }: ArchiveProgr
           '`archived` is false if the erasure is in effect on the nodes, but not yet in the archive.',
         querystring: nonceQuery,
         body: erasureBody,
-        response: { 201: erasedResponse, ...errorResponses },
+        response: { 201: erasedResponse },
       },
     },
     async (request, reply) => {

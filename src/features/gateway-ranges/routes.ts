@@ -18,11 +18,9 @@ import { QedError } from '../../base/errors.ts';
 import { validate } from '../../http/validation.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
 import { type Node, type ArchiveProgress } from '../../node/node.ts';
-import { addedBulkResponse, errorResponses, version } from '../../http/schemas.ts';
+import { addedBulkResponse, version, decimal } from '../../http/schemas.ts';
 import { tenantFromSecret } from '../../protocol/tenant.ts';
 import { tenantIdIn } from '../../state/payloads.ts';
-
-const JSON_LIMITS = { depthMax: 3, valuesMax: 20 };
 
 const RANGES_MAX = 1_000;
 
@@ -50,7 +48,7 @@ const gatewayList = z
   .meta({ id: 'Gateways' });
 
 const listQuery = z.object({
-  from: z.string().optional().describe(`the first range; ${RANGES_MAX} are listed at most`),
+  from: decimal(RANGE_MAX).describe(`the first range; ${RANGES_MAX} are listed at most`),
   owner: z.string().optional().describe('lists only the ranges of this owner'),
 });
 
@@ -100,16 +98,16 @@ export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchivePro
         querystring: listQuery,
         tags: ['node'],
         summary: 'List gateways and their offsets',
-        response: { 200: gatewayList, ...errorResponses },
+        response: { 200: gatewayList },
       },
     },
-    (request, reply) => {
-      const { from = '0', owner } = validate(listQuery, request.query);
+    (request) => {
+      const { from = 0, owner } = validate(listQuery, request.query);
       const wanted = owner === undefined ? undefined : decodeHex(owner, OWNER_BYTES);
       if (owner !== undefined && !wanted) throw new QedError('bad-request', '"owner" is not 32 hex digits');
-      const gateways = node.reader.table(RangeTable).list(rangeOf(from), RANGES_MAX, wanted).map(formatRow);
+      const gateways = node.reader.table(RangeTable).list(from, RANGES_MAX, wanted).map(formatRow);
       free = free && freeRange(node, free);
-      return sendJson(reply, JSON.stringify({ gateways, free }));
+      return { gateways, free };
     },
   );
   app.get(
@@ -120,15 +118,15 @@ export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchivePro
         tags: ['node'],
         summary: 'Get the offset of a gateway',
         params: rangeParams,
-        response: { 200: gatewayPosition, ...errorResponses },
+        response: { 200: gatewayPosition },
       },
     },
-    (request, reply) => {
+    (request) => {
       const requested = rangeIn(request);
       const unknown = { range: requested, owner: null, next: 0 };
       const row = node.reader.table(RangeTable).get(requested);
       const position = { ...(row ? formatRow(row) : unknown), archivedSize: archivedSize?.() };
-      return sendJson(reply, JSON.stringify(position));
+      return position;
     },
   );
   claimRoute(app, node);
@@ -147,11 +145,11 @@ function claimRoute(app: App, { reader, writer }: Node): void {
         description: 'The first claim wins. A repeated claim by the owner has no effect.',
         params: rangeParams,
         body: claimBody,
-        response: { 200: gatewayRow, ...errorResponses },
+        response: { 200: gatewayRow },
       },
     },
-    async (request, reply) => {
-      const { secret, offset, follows = null } = jsonBody(claimBody, request, JSON_LIMITS);
+    async (request) => {
+      const { secret, offset, follows = null } = jsonBody(claimBody, request);
       const owner = ownerOf(nativeHash, secretOf(secret));
       const claim = { range: rangeIn(request), owner, offset, follows, salt: randomSeed() };
       const { credential } = request;
@@ -161,7 +159,7 @@ function claimRoute(app: App, { reader, writer }: Node): void {
       } catch (error) {
         if (!reader.table(RangeTable).get(claim.range)) throw error;
       }
-      return sendJson(reply, JSON.stringify(formatRow(ownedRow(reader, claim.range, owner))));
+      return formatRow(ownedRow(reader, claim.range, owner));
     },
   );
 }
@@ -177,11 +175,11 @@ function receiptRoute(app: App, { reader }: Node): void {
         description: 'Only for the owner of the range. One receipt covers consecutive events of one batch.',
         params: rangeParams,
         body: receiptBody,
-        response: { 200: addedBulkResponse, ...errorResponses },
+        response: { 200: addedBulkResponse },
       },
     },
     async (request, reply) => {
-      const { secret, offset, limit } = jsonBody(receiptBody, request, JSON_LIMITS);
+      const { secret, offset, limit } = jsonBody(receiptBody, request);
       const row = ownedRow(reader, rangeIn(request), ownerOf(nativeHash, secretOf(secret)));
       const run = offset < row.offset && (await reader.table(RangeTable).runFrom(row.range, offset));
       if (!run) throw offsetMismatch(row, offset);

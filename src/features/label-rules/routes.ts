@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { checkTenantAccess } from '../../http/auth.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
-import { errorResponses, systemEventResponse, tenant } from '../../http/schemas.ts';
+import { systemEventResponse, tenant } from '../../http/schemas.ts';
 import { type Node } from '../../node/node.ts';
 import { withSnapshot } from '../../node/read/snapshot-signer.ts';
 import {
@@ -47,7 +47,7 @@ export function rulesRoute(app: App, { reader, writer }: Node): void {
           'Replaces all rules of the tenant, for later events. POST /proofs/label with kind 6 proves the rules.',
         querystring: nonceQuery,
         body: rulesBody,
-        response: { 201: rulesResponse, ...errorResponses },
+        response: { 201: rulesResponse },
       },
     },
     async (request, reply) => {

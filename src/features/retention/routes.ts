@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { checkTenantAccess } from '../../http/auth.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
-import { errorResponses, systemEventResponse, tenant } from '../../http/schemas.ts';
+import { systemEventResponse, tenant } from '../../http/schemas.ts';
 import { type Node } from '../../node/node.ts';
 import { withSnapshot } from '../../node/read/snapshot-signer.ts';
 import { nonceQuery, saltFor } from '../change-nonce.ts';
@@ -43,13 +43,13 @@ export function retentionRoutes(app: App, node: Node): void {
         summary: 'Confirm the clock after a jump, which resumes expiry',
         description: "Send your own time, which must be within five minutes of the node's.",
         body: clockBody,
-        response: { 200: clockBody, ...errorResponses },
+        response: { 200: clockBody },
       },
     },
-    async (request, reply) => {
+    async (request) => {
       await node.clock.confirm(jsonBody(clockBody, request).time);
       request.log.warn({ credential: request.credential.name }, 'an administrator confirmed the clock');
-      return sendJson(reply, JSON.stringify({ time: node.clock.now() }));
+      return { time: node.clock.now() };
     },
   );
   app.post(
@@ -63,7 +63,7 @@ export function retentionRoutes(app: App, node: Node): void {
           'Omitted settings keep their current values. POST /proofs/label with kind 5 proves the policies.',
         querystring: nonceQuery,
         body: retentionBody,
-        response: { 201: retentionResponse, ...errorResponses },
+        response: { 201: retentionResponse },
       },
     },
     async (request, reply) => {

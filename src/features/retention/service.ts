@@ -1,10 +1,10 @@
 // Changes a retention policy by appending a system event.
-import { fieldOf } from '../../base/json.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { type Node } from '../../node/node.ts';
 import { effectivePolicy, retentionEvent } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantFromSecret } from '../../protocol/tenant.ts';
 import { randomSeed } from '../../state/request.ts';
+import { hasCode } from '../../base/errors.ts';
 
 const LINEARIZE_MS = 10_000;
 const ATTEMPTS_MAX = 16;
@@ -26,8 +26,7 @@ export async function setRetention(node: Node, change: RetentionChange, credenti
     try {
       return await compareAndSet(node, change, credential);
     } catch (error) {
-      const isConflict =
-        fieldOf(error, 'code') === 'system-event-rejected' && node.reader.view.policies !== policies;
+      const isConflict = hasCode(error, 'system-event-rejected') && node.reader.view.policies !== policies;
       if (!isConflict || attempt === ATTEMPTS_MAX) throw error;
     }
   }

@@ -24,20 +24,7 @@ declare module 'fastify' {
 const FLUSH_MS = 5_000;
 const CLOSE_MS = 3_000;
 
-export interface AccessLog {
-  /** Call before the listener is ready. */
-  readonly watch: (app: App) => void;
-  /** Appends the minutes that have ended. Never rejects: failed appends are retried. */
-  readonly flush: () => Promise<void>;
-  /** Appends all remaining counts, or else writes them to the process log. */
-  readonly close: () => Promise<void>;
-}
-
-export function startAccessLog(
-  node: Node,
-  now: () => number,
-  logger: Pick<FastifyBaseLogger, 'warn'>,
-): AccessLog {
+export function startAccessLog(node: Node, now: () => number, logger: Pick<FastifyBaseLogger, 'warn'>) {
   const { identity, reader, writer } = node;
   const counter = new AccessCounter();
   const inFlight = new Map<MinuteCounts, Promise<void>>();
@@ -79,12 +66,14 @@ export function startAccessLog(
     }
   }
 
+  /** Appends the minutes that have ended. Never rejects: failed appends are retried. */
   function flush(): Promise<void> {
     return appendAll(inFlight.size > 0 ? [] : counter.take(now(), isActive()));
   }
 
   return {
-    watch(app) {
+    /** Call before the listener is ready. */
+    watch: (app: App) => {
       app.countRead = (request, type, result) => counter.read(now(), nameOf(request), type, identify(result));
       app.countDenied = (request) => counter.denied(now(), nameOf(request));
       // Unlike onResponse, this also runs if the caller has disconnected.
@@ -94,7 +83,8 @@ export function startAccessLog(
       });
     },
     flush,
-    async close() {
+    /** Appends all remaining counts, or else writes them to the process log. */
+    close: async () => {
       clearInterval(timer);
       await waitAtMost(CLOSE_MS, appendAll(counter.take(Infinity, true)));
       for (const summary of [...inFlight.keys(), ...counter.take(Infinity, true)])

@@ -4,9 +4,9 @@ import { QedError } from '../../base/errors.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { hasScopeFor, type Credential } from '../../http/auth.ts';
-import { sendJson, type App } from '../../http/create-server.ts';
+import { type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
-import { errorResponses, tenant as tenantSchema } from '../../http/schemas.ts';
+import { tenant as tenantSchema } from '../../http/schemas.ts';
 import { tenantFor } from '../../http/tenant-access.ts';
 import { type Node } from '../../node/node.ts';
 import { kindOfChainName } from '../../protocol/entry-kinds.ts';
@@ -47,7 +47,7 @@ export function tokenRoute(app: App, node: Node): void {
           'Needs a key with the scope `read`. The token reads one tenant until it expires ' +
           'or that key is rotated or revoked.',
         body: tokenBody,
-        response: { 201: tokenResponse, ...errorResponses },
+        response: { 201: tokenResponse },
       },
     },
     async (request, reply) => {
@@ -66,7 +66,7 @@ export function tokenRoute(app: App, node: Node): void {
           ? undefined
           : encodeHex(tenantFromSecret(nativeHash, tenantSecret, tenant).id);
       const token = await signToken(key, { sub: credential.name, tenant, tenantId, label, exp });
-      return sendJson(reply.code(201), JSON.stringify({ token, expiresAt: exp * 1000 }));
+      return reply.code(201).send({ token, expiresAt: exp * 1000 });
     },
   );
 }

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { QedError } from '../../base/errors.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { errorBody, JSON_TYPE, NDJSON, sendJson, type App } from '../../http/create-server.ts';
-import { errorResponses, octets } from '../../http/schemas.ts';
+import { octets } from '../../http/schemas.ts';
 import { validate } from '../../http/validation.ts';
 import { RECORD_FORMATS, splitRecords, type RecordFormat } from '../split.ts';
 import { truncateRecord } from '../truncate.ts';
@@ -38,7 +38,7 @@ const schema = {
     'Responds once all records are durable. Retries with the same Idempotency-Key are logged once.',
   querystring,
   body: { content: Object.fromEntries(Array.from(FORMATS.keys(), (type) => [type, { schema: octets }])) },
-  response: { 200: z.object({ accepted: z.int() }), ...errorResponses },
+  response: { 200: z.object({ accepted: z.int() }) },
 };
 
 /** Needs its own Fastify scope, because it accepts every content type. */

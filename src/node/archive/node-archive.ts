@@ -1,14 +1,11 @@
 // A node's archive. Before the node signs, the archive is checked for a checkpoint ahead of the
 // local log. After that the leader publishes to it.
-import { Gauge } from 'prom-client';
 import { openManifest, type Contents } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';
 import { Publisher } from '../../archive/publish/publisher.ts';
 import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
-import { QedError } from '../../base/errors.ts';
-import { type Warning } from '../health.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
 import { hasGaps } from '../repair/archive-repair.ts';
 import { startSnapshots } from '../snapshot/publish.ts';
@@ -16,6 +13,8 @@ import { startPublishLoop, type PublishLoop } from './publish-loop.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation } from './startup-checks.ts';
 import { startTiering } from './tiering.ts';
+import { gauge } from '../../base/metrics.ts';
+import { hasCode } from '../../base/errors.ts';
 
 export interface ArchiveConfig {
   readonly store: ObjectStore;
@@ -28,33 +27,14 @@ export interface NodeArchiveOptions extends ArchiveConfig {
   readonly context: NodeContext;
 }
 
-export interface NodeArchive {
-  readonly store: ObjectStore;
-  readonly publisher: Publisher;
-  /** Rejects if this log cannot use the location. An outage does not prevent a start. */
-  readonly checkLocation: () => Promise<void>;
-  /** Queried before the node signs. */
-  readonly mirror: {
-    readonly name: string;
-    readonly checkpoint: () => Promise<string | undefined>;
-  };
-  /** Starts publishing. `published` returns the last cosigned checkpoint. */
-  readonly start: (published: () => string | undefined) => void;
-  /** A lower bound on the number of archived entries. Never waits for the archive. */
-  readonly size: () => number;
-  /** Likewise, the version below which all erasures are applied to the archive. */
-  readonly purged: () => number;
-  /** A failure or a gap. Undefined on followers, which do not write the archive. */
-  readonly warning: () => Warning | undefined;
-  readonly close: () => Promise<void>;
-}
+export type NodeArchive = ReturnType<typeof createNodeArchive>;
 
 type Progress = Pick<Contents, 'size' | 'purged'>;
 
 const NO_PROGRESS: Progress = { size: 0, purged: 0 };
 const STARTUP_CHECK_MS = 5_000;
 
-export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
+export function createNodeArchive(options: NodeArchiveOptions) {
   const { store, everyMs, node, context } = options;
   const key = node.identity.signer.verifier;
   let newest = (): string | undefined => undefined;
@@ -64,20 +44,23 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   const progress = (): Progress => publisher.contents ?? polled();
   const tasks: BackgroundTask[] = [];
   let loop: PublishLoop | undefined;
-  const archived: Gauge = new Gauge({
-    name: 'qed_archived_events',
-    help: 'Events in the archive as last seen by the leader. 0 on followers.',
-    registers: [context.metrics.registry],
-    // The stale size of a former leader would hide a rollback.
-    collect: () => archived.set(node.cluster.status().isLeader ? progress().size : 0),
-  });
+  // The stale size of a former leader would hide a rollback.
+  gauge(
+    context.metrics.registry,
+    'qed_archived_events',
+    'Events in the archive as last seen by the leader. 0 on followers.',
+    () => (node.cluster.status().isLeader ? progress().size : 0),
+  );
 
   return {
     store,
     publisher,
+    /** Rejects if this log cannot use the location. An outage does not prevent a start. */
     checkLocation: () => waitAtMost(STARTUP_CHECK_MS, checkLocation(store, key, !node.isReadOnly)),
+    /** Queried before the node signs. */
     mirror: { name: `the archive ${store.name}`, checkpoint: () => archivedCheckpoint(store, key) },
-    start(published) {
+    /** Starts publishing. `published` returns the last cosigned checkpoint. */
+    start: (published: () => string | undefined) => {
       if (node.isReadOnly) return;
       newest = published;
       const { monotonic = () => performance.now() } = context;
@@ -86,10 +69,13 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       loop = startPublishLoop({ ...options, publisher }, round);
       tasks.push(startTiering({ ...options, publisher }));
     },
+    /** A lower bound on the number of archived entries. Never waits for the archive. */
     size: () => progress().size,
+    /** Likewise, the version below which all erasures are applied to the archive. */
     purged: () => progress().purged,
+    /** A failure or a gap. Undefined on followers, which do not write the archive. */
     warning: () => loop?.failure() ?? gapWarning(publisher.contents, options),
-    async close() {
+    close: async () => {
       // The last acknowledged events may not be cosigned yet.
       newest = () =>
         node.reader.version === undefined ? undefined : node.reader.latest().signedSnapshot.checkpoint;
@@ -133,7 +119,7 @@ function unlessBusy(checkpoint: () => string | undefined): string | undefined {
   try {
     return checkpoint();
   } catch (error) {
-    if (error instanceof QedError && error.code === 'busy') return undefined;
+    if (hasCode(error, 'busy')) return undefined;
     throw error;
   }
 }

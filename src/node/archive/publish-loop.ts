@@ -1,5 +1,4 @@
 // Runs the rounds of the publisher while this node leads, and reports their failures.
-import { Counter } from 'prom-client';
 import { POLL_MS, type Round } from '../../archive/publish/schedule.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
@@ -7,25 +6,22 @@ import { backoffMs } from '../../base/retry.ts';
 import { sleep } from '../../base/sleep.ts';
 import { type Warning } from '../health.ts';
 import { type TieringOptions } from './tiering.ts';
+import { counter } from '../../base/metrics.ts';
 
-export interface PublishLoop {
-  readonly failure: () => Warning | undefined;
-  /** Runs a last round, so that a stopping log is fully archived. */
-  readonly close: () => Promise<void>;
-}
+export type PublishLoop = ReturnType<typeof startPublishLoop>;
 
 const GRACE_MS = 10_000;
 /** The longest backoff, in publishing intervals. */
 const BACKOFF_INTERVALS = 6;
 
-export function startPublishLoop(options: TieringOptions, round: () => Promise<Round>): PublishLoop {
+export function startPublishLoop(options: TieringOptions, round: () => Promise<Round>) {
   const { publisher, store, everyMs, node } = options;
   const { health, metrics, logger } = options.context;
-  const failures = new Counter({
-    name: 'qed_archive_failures_total',
-    help: 'Failed publications and sweeps of the archive. They are retried.',
-    registers: [metrics.registry],
-  });
+  const failures = counter(
+    metrics.registry,
+    'qed_archive_failures_total',
+    'Failed publications and sweeps of the archive. They are retried.',
+  );
   const stop = new AbortController();
   let lastError: unknown;
   /** Failed publications in a row. A failed sweep does not stop them. */
@@ -88,7 +84,8 @@ export function startPublishLoop(options: TieringOptions, round: () => Promise<R
   const running = run();
   return {
     failure: () => (lastError === undefined ? undefined : failureOf(lastError)),
-    async close() {
+    /** Runs a last round, so that a stopping log is fully archived. */
+    close: async () => {
       stop.abort();
       await waitAtMost(GRACE_MS, running);
       publisher.release();

@@ -2,9 +2,9 @@
 import { CHECKPOINTS, COPY_MARK, MANIFEST, parseCheckpointName } from '../../archive/object-names.ts';
 import { copyError, openOwnManifest } from '../../archive/publish/ownership.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
-import { QedError } from '../../base/errors.ts';
 import { decodeUtf8 } from '../../crypto/encoding.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
+import { hasCode } from '../../base/errors.ts';
 
 /** Rejects only for a wrong configuration. The publisher reports outages and damage. */
 export async function checkLocation(store: ObjectStore, key: Verifier, isWriter: boolean): Promise<void> {
@@ -14,8 +14,7 @@ export async function checkLocation(store: ObjectStore, key: Verifier, isWriter:
     if (stored) openOwnManifest(stored.bytes, [key], store.name);
     if (isWriter) await store.checkWritable();
   } catch (error) {
-    if (error instanceof QedError && (error.code === 'archive-foreign' || error.code === 'store-failed'))
-      throw error;
+    if (hasCode(error, 'archive-foreign', 'store-failed')) throw error;
   }
 }
 

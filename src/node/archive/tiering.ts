@@ -3,7 +3,6 @@ import { Gauge } from 'prom-client';
 import { type Publisher } from '../../archive/publish/publisher.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
-import { fieldOf } from '../../base/json.ts';
 import { backoffMs } from '../../base/retry.ts';
 import { repeat, sleep } from '../../base/sleep.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
@@ -12,6 +11,8 @@ import { createPeerPayloads } from '../read/peer-payloads.ts';
 import { findPayloads } from '../read/withheld-payloads.ts';
 import { evictExcess } from './eviction.ts';
 import { PayloadRewriter } from './payload-rewriter.ts';
+import { gauge } from '../../base/metrics.ts';
+import { hasCode } from '../../base/errors.ts';
 
 export interface TieringOptions {
   readonly node: Node;
@@ -58,7 +59,7 @@ export function startTiering(options: TieringOptions): BackgroundTask {
         failures = 0;
         failing.set({ task }, 0);
       } catch (error) {
-        if (signal.aborted || fieldOf(error, 'code') === 'busy') return;
+        if (signal.aborted || hasCode(error, 'busy')) return;
         failing.set({ task }, 1);
         logger.error({ err: health.reportReadError(error) }, `${task} failed for ${store.name}; retrying`);
         await sleep(backoff(failures++, RETRY_INTERVALS_MAX), signal);
@@ -90,7 +91,6 @@ export function startTiering(options: TieringOptions): BackgroundTask {
 }
 
 function registerProgress({ node, context: { state, metrics, now }, publisher }: TieringOptions): void {
-  const registers = [metrics.registry];
   /** Remembered, because the writer has no contents during an outage. */
   let purged: number | undefined;
 
@@ -102,17 +102,17 @@ function registerProgress({ node, context: { state, metrics, now }, publisher }:
     return 0;
   }
 
-  const evicted: Gauge = new Gauge({
-    name: 'qed_evicted_events',
-    help: 'Events that this node reads from the archive.',
-    registers,
-    collect: () => evicted.set(state.sealed.evictedEnd),
-  });
-  const unpurged: Gauge = new Gauge({
-    name: 'qed_unpurged_erasure_seconds',
-    help: 'Age of the oldest erasure that is not yet applied to the archive. 0 on followers.',
-    registers,
+  gauge(
+    metrics.registry,
+    'qed_evicted_events',
+    'Events that this node reads from the archive.',
+    () => state.sealed.evictedEnd,
+  );
+  gauge(
+    metrics.registry,
+    'qed_unpurged_erasure_seconds',
+    'Age of the oldest erasure that is not yet applied to the archive. 0 on followers.',
     // A failed database must not fail the whole scrape.
-    collect: async () => unpurged.set((await unpurgedMs().catch(() => NaN)) / 1000),
-  });
+    async () => (await unpurgedMs().catch(() => NaN)) / 1000,
+  );
 }

@@ -14,19 +14,18 @@
 //   headers/<from>/<to>   a chunk (archive/chunks.ts) with a prefix of these versions
 //   events/<from>/<to>    the stored payloads of these versions:
 //                         u64 version at which the next page starts
-//                         ‖ for each: u64 version ‖ sized payload ‖ sized tenant name (or empty)
-//                         ‖ varint count ‖ sized label names
+//                         ‖ for each: u64 version ‖ the payload as in a chunk
 //   proof/<start>/<end>   the consistency proof between two sizes: 32 bytes for each hash
 //   state/<number>        the state digest after <number> records, for state-comparison.ts
 import { RECORD_ROW_BYTES } from '../../state/applied-records.ts';
 import { REQUEST_ROW_BYTES_MAX } from '../../state/idempotency.ts';
-import { decodeUtf8, encodeUtf8, U64_BYTES } from '../../crypto/encoding.ts';
+import { U64_BYTES } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 import { tryDecode, type ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { type HeaderItem } from '../../replay/log-source.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
-import { decodeChunk, encodeChunk, HEADERS } from '../../archive/chunks.ts';
+import { decodeChunk, encodeChunk, HEADERS, PAYLOADS } from '../../archive/chunks.ts';
 
 export const LENGTH_BYTES = 4;
 
@@ -91,10 +90,7 @@ export interface PayloadPage {
 
 export function encodePayloadPage({ next, rows }: PayloadPage): Uint8Array {
   const out = new ByteWriter().u64(next);
-  for (const { version, payload, tenant = '', labels } of rows) {
-    out.u64(version).sized(payload).sized(encodeUtf8(tenant)).varint(labels.length);
-    for (const label of labels) out.sized(encodeUtf8(label));
-  }
+  for (const row of rows) PAYLOADS.write(out.u64(row.version), row);
   return out.finish();
 }
 
@@ -106,11 +102,8 @@ export function decodePayloadPage(bytes: Uint8Array): PayloadPage | undefined {
 }
 
 function readPayload(reader: ByteReader): StoredPayload {
-  const name = (): string => decodeUtf8(reader.sized()) ?? reader.fail('a name is not UTF-8');
-  const [version, payload, tenant] = [reader.u64(), reader.sized(), name()];
-  const labels: string[] = [];
-  for (let left = reader.varint(); left > 0; left--) labels.push(name());
-  return { version, payload, labels, tenant: tenant === '' ? undefined : tenant };
+  const [version, item] = [reader.u64(), PAYLOADS.read(reader)];
+  return item && 'payload' in item ? { ...item, version } : reader.fail('not a payload');
 }
 
 export function encodeRows(rows: readonly Uint8Array[]): Uint8Array {

@@ -21,7 +21,6 @@ import { checkConsistency } from '../../trees/history/verify.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { type Write } from '../../storage/store.ts';
 import {
   decodeHeaderPage,
   decodeHead,
@@ -61,20 +60,7 @@ export interface CatchUpOptions {
   readonly onProgress?: (progress: { readonly versions: number; readonly of: number }) => void;
 }
 
-interface PeerHead {
-  readonly clusterVersion: number;
-  readonly archiveFloor: number;
-  /** Undefined while the log is empty. */
-  readonly signed: SignedHead | undefined;
-  readonly size: number;
-  /** The last record that is included. */
-  readonly position: number;
-  /** Writes that store the peer's applied records. */
-  readonly records: readonly Write[];
-  readonly rowsFrom: number;
-  readonly rowsTo: number;
-  readonly lastIndex: number;
-}
+type PeerHead = Awaited<ReturnType<typeof fetchHead>>;
 
 /**
  * Brings the database up to the state of a peer. Resolves with the index up to which everything is
@@ -110,14 +96,14 @@ async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
   await state.finishImport(head.position, head.records, head.clusterVersion, head.archiveFloor);
 }
 
-async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead> {
+async function fetchHead(peer: Peer, options: CatchUpOptions) {
   const { index, log, hash, verify, signal } = options;
   const recordWindow = options.state.records.window;
   const response = decodeHead(
     await peer.fetch(`head/${index}`, { bytesMax: headBytesMax(recordWindow), signal }),
   );
   if (!response) throw invalidResponse(peer, 'head');
-  const { clusterVersion, position, count, rowsFrom, rowsTo, json } = response;
+  const { clusterVersion, position, count, json } = response;
   checkClusterVersion(clusterVersion);
   const snapshot = json.length > 0 ? parseSignedSnapshot(decodeJson(json)) : undefined;
   if (snapshot) checkSignedSnapshot(snapshot, { log }, { hash, verify });
@@ -125,18 +111,8 @@ async function fetchHead(peer: Peer, options: CatchUpOptions): Promise<PeerHead>
   const size = signed?.size ?? 0;
   const records = tableWrites({ count, rows: response.records }, size, recordWindow);
   if (!records) throw invalidResponse(peer, 'record table');
-  return {
-    clusterVersion,
-    archiveFloor: response.archiveFloor,
-    signed,
-    size,
-    // The engine has internal entries, so the last record can precede the requested index.
-    position: Math.max(position, index),
-    records,
-    rowsFrom,
-    rowsTo,
-    lastIndex: response.lastIndex,
-  };
+  // The engine has internal entries, so the last record can precede the requested index.
+  return { ...response, signed, size, records, position: Math.max(position, index) };
 }
 
 async function* fetchRows(
@@ -179,12 +155,30 @@ async function verifyPrefix(
 }
 
 function peerSource(peer: Peer, head: SignedHead, signal: AbortSignal): LogSource {
+  const limits = { bytesMax: PAGE_BYTES_MAX, signal, isFrequent: true };
+
+  async function headers(from: number, to: number): Promise<readonly HeaderItem[]> {
+    const items = decodeHeaderPage(await peer.fetch(`headers/${from}/${to}`, limits));
+    if (!items) throw invalidResponse(peer, 'header page');
+    return items;
+  }
+
+  async function payloads(from: number, to: number): Promise<PayloadItem[]> {
+    const { next = from, rows = [] } =
+      decodePayloadPage(await peer.fetch(`events/${from}/${to}`, limits)) ?? {};
+    if (next <= from || next > to || rows.some(({ version }) => version < from || version >= next))
+      throw invalidResponse(peer, 'payload page');
+    const items = Array.from<PayloadItem>({ length: next - from });
+    for (const row of rows) items[row.version - from] = row;
+    return items;
+  }
+
   return {
     head,
     entries: (from, to) => fetchEntries(peer, from, to, signal),
     consistency: (size) => fetchProof(peer, size, head.size, signal),
-    headers: { items: (from, to) => fetchHeaders(peer, from, to, signal) },
-    payloads: { items: (from, to) => fetchPayloads(peer, from, to, signal) },
+    headers: { items: headers },
+    payloads: { items: payloads },
   };
 }
 
@@ -208,34 +202,6 @@ async function fetchProof(
 ): Promise<Uint8Array[]> {
   if (start === end) return [];
   return decodeProof(await peer.fetch(`proof/${start}/${end}`, { bytesMax: PROOF_BYTES_MAX, signal }));
-}
-
-async function fetchHeaders(
-  peer: Peer,
-  from: number,
-  to: number,
-  signal: AbortSignal,
-): Promise<readonly HeaderItem[]> {
-  const limits = { bytesMax: PAGE_BYTES_MAX, signal, isFrequent: true };
-  const items = decodeHeaderPage(await peer.fetch(`headers/${from}/${to}`, limits));
-  if (!items) throw invalidResponse(peer, 'header page');
-  return items;
-}
-
-async function fetchPayloads(
-  peer: Peer,
-  from: number,
-  to: number,
-  signal: AbortSignal,
-): Promise<PayloadItem[]> {
-  const limits = { bytesMax: PAGE_BYTES_MAX, signal, isFrequent: true };
-  const { next = from, rows = [] } =
-    decodePayloadPage(await peer.fetch(`events/${from}/${to}`, limits)) ?? {};
-  if (next <= from || next > to || rows.some(({ version }) => version < from || version >= next))
-    throw invalidResponse(peer, 'payload page');
-  const items = Array.from<PayloadItem>({ length: next - from });
-  for (const row of rows) items[row.version - from] = row;
-  return items;
 }
 
 function invalidResponse({ nodeId }: Peer, what: string): QedError {

@@ -10,23 +10,18 @@ const RENEW_MS = 1_000;
 export const LEASE_MS = 3_000;
 export const DEFERRAL_MS_MAX = 60_000;
 
-export interface PurgeLease {
-  readonly handle: (path: string) => Promise<Uint8Array | undefined>;
-  /** Poll this while a purge is due, and purge when it returns false. */
-  readonly defersPurge: () => boolean;
-}
-
 /** `now` must be monotonic. */
-export function createPurgeLease(now: () => number): PurgeLease {
+export function createPurgeLease(now: () => number) {
   let renewedAt = -Infinity;
   let dueSince: number | undefined;
   return {
-    handle(path) {
+    handle: (path: string): Promise<Uint8Array | undefined> => {
       if (path !== PATH) return Promise.resolve(undefined);
       renewedAt = now();
       return Promise.resolve(new Uint8Array(0));
     },
-    defersPurge() {
+    /** Poll this while a purge is due, and purge when it returns false. */
+    defersPurge: (): boolean => {
       dueSince ??= now();
       if (now() - renewedAt < LEASE_MS && now() - dueSince < DEFERRAL_MS_MAX) return true;
       dueSince = undefined;

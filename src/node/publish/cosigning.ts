@@ -31,11 +31,12 @@ import { addSignatures, formatSignature, parseNote } from '../../crypto/note.ts'
 import { type Cosigner } from '../../crypto/signer.ts';
 import { COSIGNER_KEY, createVerifier, type Verifier } from '../../crypto/vkey.ts';
 import { waitAtMost, timeoutSignal } from '../../base/clock.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, hasCode } from '../../base/errors.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type AppendNotifier } from '../read/append-notifier.ts';
+import { type Metrics } from '../../http/metrics.ts';
 
 export interface CosigningOptions {
   readonly origin: string;
@@ -53,7 +54,7 @@ export interface CosigningOptions {
   readonly onDisagreement: (nodeId: string | undefined, size: number) => void;
   /** The checkpoints that this node published last, from this version on, oldest first. */
   readonly published: (from: number) => Promise<readonly string[]>;
-  readonly onCollected?: (collected: { readonly cosignatures: number; readonly seconds: number }) => void;
+  readonly metrics?: Metrics;
   /** Milliseconds since 1970. */
   readonly now: () => number;
   /** Resolves when the log grows or the signal is aborted. */
@@ -72,26 +73,13 @@ export interface Collected {
   readonly isComplete: boolean;
 }
 
-export interface Cosigning {
-  /** With `waitForAll`, also waits for peers that timed out last time. */
-  readonly collect: (signedSnapshot: SignedSnapshot, waitForAll?: boolean) => Promise<Collected>;
-  /** Fetches the leader's recent checkpoints from this version on, without verifying them. */
-  readonly fetchPublished: (
-    leaderId: string,
-    from: number,
-    signal?: AbortSignal,
-  ) => Promise<readonly string[]>;
-  /** Handles a peer request. Undefined for other paths. */
-  readonly handle: (path: string) => Promise<Uint8Array | undefined>;
-  /** Extracts a note's valid cosignatures by cluster members and `others`. */
-  readonly verifiedLines: (note: string, others?: readonly Verifier[]) => string;
-}
+export type Cosigning = ReturnType<typeof createCosigning>;
 
 const WAIT_MS = 100;
 const LINE_BYTES_MAX = 1_024;
 const PUBLISHED_LIMITS = { timeoutMs: 2_000, isFrequent: true } as const;
 
-export function createCosigning(options: CosigningOptions): Cosigning {
+export function createCosigning(options: CosigningOptions) {
   const { origin, cosigner, rootAt, now, waitMs = WAIT_MS } = options;
   /** Peers whose last request timed out. */
   const unresponsive = new Set<string>();
@@ -119,6 +107,7 @@ export function createCosigning(options: CosigningOptions): Cosigning {
     }
   }
 
+  /** Handles a peer request. Undefined for other paths. */
   async function handle(path: string): Promise<Uint8Array | undefined> {
     const [what, decimal = '', hex, ...more] = path.split('/');
     const number = decodeDecimal(decimal);
@@ -154,8 +143,7 @@ export function createCosigning(options: CosigningOptions): Cosigning {
       for (const set of [unresponsive, disagreeing]) set.delete(peer.nodeId);
       return line;
     } catch (error) {
-      const isOther = error instanceof QedError && /^(diverged|signature-invalid)$/.test(error.code);
-      if (isOther) noteDisagreement(peer.nodeId, size);
+      if (hasCode(error, 'diverged', 'signature-invalid')) noteDisagreement(peer.nodeId, size);
       return undefined;
     }
   }
@@ -184,22 +172,29 @@ export function createCosigning(options: CosigningOptions): Cosigning {
   }
 
   return {
-    async collect(signedSnapshot, waitForAll = false) {
+    /** With `waitForAll`, also waits for peers that timed out last time. */
+    collect: async (signedSnapshot: SignedSnapshot, waitForAll = false): Promise<Collected> => {
       const began = performance.now();
       const { checkpoint } = signedSnapshot;
       const head = parseCheckpoint(parseNote(checkpoint).text);
       const collected = await gather(checkpoint, head, waitForAll);
-      const seconds = (performance.now() - began) / 1000;
-      options.onCollected?.({ cosignatures: collected.lines.split('\n').length - 1, seconds });
+      options.metrics?.cosignSeconds.observe((performance.now() - began) / 1000);
+      options.metrics?.cosignatures.observe(collected.lines.split('\n').length - 1);
       return collected;
     },
-    async fetchPublished(leaderId, from, signal) {
+    /** Fetches the leader's recent checkpoints from this version on, without verifying them. */
+    fetchPublished: async (
+      leaderId: string,
+      from: number,
+      signal?: AbortSignal,
+    ): Promise<readonly string[]> => {
       const leader = options.peers().find(({ nodeId }) => nodeId === leaderId);
       if (!leader) return [];
       return parseNotes(await leader.fetch(`published/${from}`, { ...PUBLISHED_LIMITS, signal }));
     },
     handle,
-    verifiedLines(note, others = []) {
+    /** Extracts a note's valid cosignatures by cluster members and `others`. */
+    verifiedLines: (note: string, others: readonly Verifier[] = []): string => {
       const members = options.members();
       const input = JSON.stringify([note, members.map(({ nodeId, nodeKey }) => [nodeId, nodeKey]), others]);
       if (input !== verified.input)

@@ -24,29 +24,23 @@ const RETRY_MS = 200;
 /** Maximum number of peers' snapshots whose check is being retried. */
 const RETRIED_MAX = 256;
 
-export interface ServerGossipOptions {
-  readonly node: Node;
-  readonly wanted: ListenConfig;
+export interface GossipConfig extends ListenConfig {
   /** Members to join: `host:port` or multiaddrs. */
   readonly join: readonly string[];
+}
+
+export interface ServerGossipOptions {
+  readonly node: Node;
+  readonly wanted: GossipConfig;
   /** API URLs announced to other members. */
   readonly qedUrls: readonly string[];
   readonly logger: FastifyBaseLogger;
   readonly registry: Registry;
 }
 
-export interface ServerGossip {
-  readonly address: Address;
-  readonly publish: (signedSnapshot: SignedSnapshot) => Promise<unknown>;
-  /**
-   * Resolves once a member in `join` has had time to send its latest snapshot, and that is checked.
-   * Other peers do not count, because anyone can connect.
-   */
-  readonly waitForHeads: (signal: AbortSignal) => Promise<void>;
-  readonly close: () => Promise<void>;
-}
+export type ServerGossip = Awaited<ReturnType<typeof startGossip>>;
 
-export async function startGossip(options: ServerGossipOptions): Promise<ServerGossip> {
+export async function startGossip(options: ServerGossipOptions) {
   const { node, logger, wanted } = options;
   const { signer, nodeId, nodeKey } = node.identity;
   const { host, port } = wanted.address;
@@ -61,7 +55,7 @@ export async function startGossip(options: ServerGossipOptions): Promise<ServerG
   /** The peer id at each address that has been dialled. */
   const ids = new Map<string, string>();
   function isJoined(): boolean {
-    const others = options.join.map((address) => ids.get(address)).filter((id) => id !== gossip.id);
+    const others = wanted.join.map((address) => ids.get(address)).filter((id) => id !== gossip.id);
     // A node that only lists itself is the member that the others join.
     return gossip.peers().some(({ id }) => others.length === 0 || others.includes(id));
   }
@@ -78,11 +72,11 @@ export async function startGossip(options: ServerGossipOptions): Promise<ServerG
   });
   const members = startMembership({
     gossip,
-    join: options.join,
+    join: wanted.join,
     discover: () => node.cluster.gossipOfPeers(),
     announcement: () => ({ name: nodeId, vkeys: [signer.vkey], qedUrls: options.qedUrls }),
     onEvent(event) {
-      if ((event.kind === 'joined' || event.kind === 'self') && options.join.includes(event.address))
+      if ((event.kind === 'joined' || event.kind === 'self') && wanted.join.includes(event.address))
         ids.set(event.address, event.kind === 'self' ? gossip.id : event.id);
       const line = describeMembersEvent(event);
       if (line) logger[line.level](line.text);
@@ -93,12 +87,16 @@ export async function startGossip(options: ServerGossipOptions): Promise<ServerG
   return {
     address: { host, port: portOf(gossip) },
     publish: snapshots.publish,
-    async waitForHeads(signal) {
+    /**
+     * * Resolves once a member in `join` has had time to send its latest snapshot, and that is
+     * checked. Other peers do not count, because anyone can connect.
+     */
+    waitForHeads: async (signal: AbortSignal) => {
       while (!isJoined()) await wait(POLL_MS, undefined, { signal });
       await wait(HEAD_WAIT_MS, undefined, { signal });
       while (heads.isPending()) await wait(POLL_MS, undefined, { signal });
     },
-    async close() {
+    close: async () => {
       unsubscribeHeads();
       heads.close();
       members.close();

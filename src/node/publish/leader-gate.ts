@@ -16,15 +16,9 @@ export interface LeaderGateOptions {
   readonly retryMs?: number;
 }
 
-export interface LeaderGate {
-  readonly isOpen: () => boolean;
-  /** Call this when the leader or the term may have changed. */
-  readonly notify: () => void;
-}
-
 const RETRY_MS = 1_000;
 
-export function createLeaderGate(options: LeaderGateOptions): LeaderGate {
+export function createLeaderGate(options: LeaderGateOptions) {
   const { leaderTerm, signal, retryMs = RETRY_MS } = options;
   let { verifiedTerm } = options;
   let isRunning = false;
@@ -50,7 +44,8 @@ export function createLeaderGate(options: LeaderGateOptions): LeaderGate {
 
   return {
     isOpen,
-    notify() {
+    /** Call this when the leader or the term may have changed. */
+    notify: () => {
       if (!isRunning) void run();
     },
   };

@@ -12,10 +12,9 @@ import { withTimeout } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { emptyRoot } from '../../trees/history/merkle.ts';
 import { openLevelStore } from '../../storage/level.ts';
-import { startGossip, urlsOf, type ServerGossip } from './gossip.ts';
-import { formatAddress, type Address, type ListenConfig } from '../../http/listen.ts';
+import { startGossip, urlsOf, type ServerGossip, type GossipConfig } from './gossip.ts';
+import { formatAddress, type Address } from '../../http/listen.ts';
 import { type Metrics } from '../../http/metrics.ts';
-import { registerOutboxMetrics } from './outbox-metrics.ts';
 import { type Node } from '../node.ts';
 import { type CheckpointSource } from '../safety/fork-guard.ts';
 import { createLeaderGate } from './leader-gate.ts';
@@ -28,11 +27,7 @@ import {
   type WitnessClientOptions,
 } from './witness-client.ts';
 import { logThrottled } from '../../base/logger.ts';
-
-export interface GossipConfig extends ListenConfig {
-  /** Members to join: `host:port` or multiaddrs. */
-  readonly join: readonly string[];
-}
+import { counters, gauge } from '../../base/metrics.ts';
 
 export interface WitnessConfig {
   readonly policy: Policy;
@@ -64,12 +59,7 @@ export interface Mirror {
   readonly checkpoint: (signal: AbortSignal) => Promise<string | undefined>;
 }
 
-export interface Publishing {
-  readonly outbox: Outbox;
-  /** Joins gossip. Resolves with the address on which it listens. */
-  readonly join: (wanted: GossipConfig, api: Address, scheme: 'http' | 'https') => Promise<Address>;
-  readonly close: () => Promise<void>;
-}
+export type Publishing = Awaited<ReturnType<typeof openPublishing>>;
 
 const POLL_MS = 50;
 /** External witnesses are contacted at most once per second. */
@@ -81,7 +71,7 @@ const LEADER_READ_MS = 10_000;
 /** Small, because the database holds only one line for each publication. */
 const OUTBOX_BYTES = 1024 * 1024;
 
-export async function openPublishing({ node, path, ...options }: PublishingOptions): Promise<Publishing> {
+export async function openPublishing({ node, path, ...options }: PublishingOptions) {
   const { logger, metrics } = options;
   const stop = new AbortController();
   let gossip: ServerGossip | undefined;
@@ -177,7 +167,20 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     cadenceMs: options.publishIntervalMs ?? (hasExternalWitnesses ? WITNESSED_CADENCE_MS : undefined),
     busyCadenceMs: options.publishIntervalMs,
   });
-  registerOutboxMetrics(metrics.registry, outbox);
+  const { registry } = metrics;
+  counters(
+    registry,
+    'qed_snapshots_published_total',
+    'Published snapshots by kind: new or repeated.',
+    'kind',
+    () => ({ new: outbox.stats().published, repeated: outbox.stats().repeated }),
+  );
+  gauge(
+    registry,
+    'qed_published_events',
+    'Log size at the last publication.',
+    () => (outbox.stats().version ?? -1) + 1,
+  );
   node.checkpoints.startHandshakes(publishedBy(node, outbox));
 
   /** A new leader must catch up with the previous one before publishing. */
@@ -197,19 +200,13 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
 
   return {
     outbox,
-    async join(wanted, api, scheme) {
-      gossip = await startGossip({
-        node,
-        wanted,
-        join: wanted.join,
-        qedUrls: urlsOf(api, scheme),
-        logger,
-        registry: metrics.registry,
-      });
+    /** Joins gossip. Resolves with the address on which it listens. */
+    join: async (wanted: GossipConfig, api: Address, scheme: 'http' | 'https'): Promise<Address> => {
+      gossip = await startGossip({ node, wanted, qedUrls: urlsOf(api, scheme), logger, registry });
       node.cluster.setGossipAddr(formatAddress(gossip.address));
       return gossip.address;
     },
-    async close() {
+    close: async () => {
       stop.abort();
       unsubscribe();
       await outbox.close();

@@ -19,7 +19,7 @@ import { decodeDecimal, decodeUtf8, encodeBase64, encodeUtf8 } from '../../crypt
 import { addSignatures } from '../../crypto/note.ts';
 import { coversLog, checkPolicy, quorumTime, type Policy } from '../../crypto/policy.ts';
 import { formatVkey, type Verifier } from '../../crypto/vkey.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, hasCode, usage } from '../../base/errors.ts';
 import { knownLines, withLines } from './cosigning.ts';
 import { type CheckpointSource } from '../safety/fork-guard.ts';
 
@@ -58,16 +58,6 @@ export interface WitnessClientOptions {
 /** `silent`: no usable response. `refused`: a rejection or an invalid cosignature. */
 export type WitnessOutcome = 'cosigned' | 'refused' | 'silent';
 
-export interface WitnessClient {
-  /**
-   * Returns `lines` plus the witnesses' cosignatures. Rejects with `cosignatures-missing` if a
-   * required quorum is not reached.
-   */
-  readonly cosign: (signedSnapshot: SignedSnapshot, lines: string) => Promise<string>;
-  /** Lets fork-guard.ts check whether any witness is ahead of this checkpoint. */
-  readonly sources: (submission: SizedCheckpoint) => readonly CheckpointSource[];
-}
-
 /** A signed checkpoint and its size. */
 export interface SizedCheckpoint {
   readonly size: number;
@@ -95,17 +85,14 @@ const TRIES = 3;
  */
 export function checkWitnessPolicy(policy: Policy, log: Verifier): void {
   if (!coversLog(policy, log))
-    throw new QedError(
-      'option-malformed',
-      `--witness-policy: the policy does not list this log, ${formatVkey(log)}`,
-    );
+    throw usage(`--witness-policy: the policy does not list this log, ${formatVkey(log)}`);
   for (const { verifier, url } of policy.witnesses) {
     if (url === undefined || (URL.canParse(url) && /^https?:$/.test(new URL(url).protocol))) continue;
-    throw new QedError('option-malformed', `--witness-policy: ${url} of ${verifier.name} is not an http URL`);
+    throw usage(`--witness-policy: ${url} of ${verifier.name} is not an http URL`);
   }
 }
 
-export function createWitnessClient(options: WitnessClientOptions): WitnessClient {
+export function createWitnessClient(options: WitnessClientOptions) {
   const { policy, now, waitMs = WAIT_MS } = options;
   const witnesses = policy.witnesses.flatMap(({ verifier, url }): Witness[] =>
     url === undefined ? [] : [{ verifier, url, size: 0, isBusy: false, failures: 0, notBefore: -Infinity }],
@@ -203,13 +190,17 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
       checkPolicy(withLines(signedSnapshot, lines).checkpoint, policy, nativeVerify);
       return true;
     } catch (error) {
-      if (error instanceof QedError && error.code === 'cosignatures-missing') return false;
+      if (hasCode(error, 'cosignatures-missing')) return false;
       throw error;
     }
   }
 
   return {
-    async cosign(signedSnapshot, lines) {
+    /**
+     * Returns `lines` plus the witnesses' cosignatures. Rejects with `cosignatures-missing` if a
+     * required quorum is not reached.
+     */
+    cosign: async (signedSnapshot: SignedSnapshot, lines: string): Promise<string> => {
       let collected = lines;
       const stop = new AbortController();
       const ready = witnesses.filter(({ isBusy, notBefore }) => !isBusy && now() >= notBefore);
@@ -233,7 +224,8 @@ export function createWitnessClient(options: WitnessClientOptions): WitnessClien
         { hint: 'Publication is retried. Use --witness-fail-open to publish without a quorum.' },
       );
     },
-    sources: (submission) =>
+    /** Lets fork-guard.ts check whether any witness is ahead of this checkpoint. */
+    sources: (submission: SizedCheckpoint): CheckpointSource[] =>
       witnesses.map((witness) => ({
         name: witness.verifier.name,
         async query() {

@@ -5,8 +5,7 @@ import { emptyLocationError } from '../../archive/publish/ownership.ts';
 import { type Candidate } from '../../archive/repair/copies.ts';
 import { listObjects } from '../../archive/repair/discover.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
-import { QedError } from '../../base/errors.ts';
-import { fieldOf } from '../../base/json.ts';
+import { QedError, hasCode } from '../../base/errors.ts';
 import { backoffMs } from '../../base/retry.ts';
 import { sleep } from '../../base/sleep.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
@@ -75,11 +74,11 @@ async function repairArchive(
   try {
     await retryBusy(context, () => publisher.takeOver());
   } catch (error) {
-    if (fieldOf(error, 'code') !== 'archive-damaged') throw error;
+    if (!hasCode(error, 'archive-damaged')) throw error;
     const onSegment = (isUploaded: boolean) => count(progress, isUploaded);
     await rebuildManifest(context, backup, onSegment).catch((cause: unknown) => {
       const isSuspect = listed?.length === 0 && state.sealed.evictedEnd > 0;
-      if (!isSuspect || fieldOf(cause, 'code') !== 'block-damaged') throw cause;
+      if (!isSuspect || !hasCode(cause, 'block-damaged')) throw cause;
       throw emptyLocationError(store.name, 'block-damaged', 'pass --from BACKUP or --accept-data-loss');
     });
     progress.isManifestRebuilt = true;
@@ -104,7 +103,7 @@ async function repairEach(
     try {
       count(progress, await repair(segment));
     } catch (error) {
-      if (fieldOf(error, 'code') !== 'block-damaged') throw error;
+      if (!hasCode(error, 'block-damaged')) throw error;
       losses.push(error);
     }
   }
@@ -117,7 +116,7 @@ async function retryBusy<Result>({ signal }: ScrubberOptions, step: () => Promis
     try {
       return await step();
     } catch (error) {
-      if (fieldOf(error, 'code') !== 'busy' || attempt === ATTEMPTS_MAX || signal.aborted) throw error;
+      if (!hasCode(error, 'busy') || attempt === ATTEMPTS_MAX || signal.aborted) throw error;
       await sleep(backoffMs(attempt, BACKOFF), signal);
     }
   }

@@ -35,26 +35,9 @@ export interface ClockSkewOptions {
   readonly onWrong: (error: QedError) => void;
 }
 
-export interface ClockSkewGuard {
-  /**
-   * Rejects with `clock-wrong` if no record with this time may be proposed, and with `no-leader` if
-   * too few peer clocks are known to decide.
-   */
-  readonly check: (time: number) => Promise<void>;
-  /**
-   * Decides synchronously from cached offsets. On rejection it resamples in the background, because
-   * the record will be resubmitted.
-   */
-  readonly accepts: (time: number) => boolean;
-  /** Why `check` would reject the current time, according to cached offsets. */
-  readonly error: () => QedError | undefined;
-  /** Samples peer clocks in advance, so that records need not wait. */
-  readonly sample: () => Promise<void>;
-  /** Handles a peer's clock request. Undefined for other paths. */
-  readonly handle: (path: string) => Uint8Array | undefined;
-}
+export type ClockSkewGuard = ReturnType<typeof createClockSkewGuard>;
 
-export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard {
+export function createClockSkewGuard(options: ClockSkewOptions) {
   const { now, peers, peersRequired, lastTime, onWrong } = options;
   /** Each peer's clock minus the local monotonic clock. */
   const offsets = new Map<string, number>();
@@ -68,6 +51,7 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
     return time !== undefined;
   }
 
+  /** Samples peer clocks in advance, so that records need not wait. */
   async function sample(): Promise<void> {
     const others = peers();
     if (others.length > 0) sampledAt = performance.now();
@@ -110,6 +94,10 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
 
   const isAnyUnknown = (): boolean => peers().some(({ nodeId }) => !offsets.has(nodeId));
 
+  /**
+   * Rejects with `clock-wrong` if no record with this time may be proposed, and with `no-leader` if
+   * too few peer clocks are known to decide.
+   */
   async function check(time: number): Promise<void> {
     if (!hasQuorum()) await awaitQuorum();
     if (isAnyUnknown() && performance.now() - sampledAt > RESAMPLE_MS) {
@@ -130,7 +118,11 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
   return {
     sample,
     check,
-    accepts(time) {
+    /**
+     * * Decides synchronously from cached offsets. On rejection it resamples in the background,
+     * because the record will be resubmitted.
+     */
+    accepts: (time: number): boolean => {
       const isAccepted = rejectionReason(time) === undefined;
       if (!isAccepted || isAnyUnknown())
         checking ??= check(time)
@@ -138,7 +130,8 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
           .finally(() => (checking = undefined));
       return isAccepted;
     },
-    error() {
+    /** Why `check` would reject the current time, according to cached offsets. */
+    error: (): QedError | undefined => {
       const time = now();
       const reason = rejectionReason(time);
       if (reason === undefined) return undefined;
@@ -146,7 +139,8 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
       if (performance.now() - sampledAt > SAMPLE_TIMEOUT_MS) void sample();
       return clockWrong(time, reason);
     },
-    handle: (path) => (path === CLOCK_PATH ? encodeU64(now()) : undefined),
+    /** Handles a peer's clock request. Undefined for other paths. */
+    handle: (path: string) => (path === CLOCK_PATH ? encodeU64(now()) : undefined),
   };
 }
 

@@ -28,10 +28,11 @@ import {
   readU64,
   U64_BYTES,
 } from '../../crypto/encoding.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, hasCode } from '../../base/errors.ts';
 import { replaceFile, diskError, type Disk } from '../../storage/disk.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
+import { parseStored } from '../../base/json.ts';
 
 type Member = Pick<MemberRecord, 'id' | 'nodeId'>;
 
@@ -90,18 +91,7 @@ export interface RollbackDetectorOptions {
   readonly timeoutMs?: number | undefined;
 }
 
-export interface RollbackDetector {
-  /**
-   * True once the handshakes show no rollback, so the node may vote and acknowledge records. Never
-   * reverts to false.
-   */
-  readonly mayParticipate: () => boolean;
-  /** Handles a handshake request. Undefined for other paths. */
-  readonly handle: (path: string) => Promise<Uint8Array | undefined>;
-  /** Starts the handshakes. `published` returns the latest published checkpoint. */
-  readonly start: (published: () => string | undefined) => void;
-  readonly close: () => Promise<void>;
-}
+export type RollbackDetector = ReturnType<typeof createRollbackDetector>;
 
 const EVERY_MS = 10_000;
 const RETRY_MS = 200;
@@ -109,7 +99,7 @@ const COMPARE_MS = 500;
 /** The timeout covers a slow link, the peer's fsyncs and COMPARE_MS. */
 const LIMITS = { bytesMax: 2_048, timeoutMs: 5_000, isFrequent: true } as const;
 
-export function createRollbackDetector(options: RollbackDetectorOptions): RollbackDetector {
+export function createRollbackDetector(options: RollbackDetectorOptions) {
   const { log, book = memoryCounters(), isNew = true, everyMs = EVERY_MS, timeoutMs } = options;
   const { sent, received } = book;
   const stop = new AbortController();
@@ -184,10 +174,9 @@ export function createRollbackDetector(options: RollbackDetectorOptions): Rollba
       if (isFirst && !isRolledBack) await sendCounter(peer, own);
       return true;
     } catch (error) {
-      const code = error instanceof QedError ? error.code : undefined;
-      if (code === 'head-rollback') options.onLacking(nodeId);
+      if (hasCode(error, 'head-rollback')) options.onLacking(nodeId);
       // Removal from the cluster is handled elsewhere.
-      return code === 'node-removed';
+      return hasCode(error, 'node-removed');
     } finally {
       inFlight.delete(nodeId);
     }
@@ -219,8 +208,13 @@ export function createRollbackDetector(options: RollbackDetectorOptions): Rollba
   }
 
   return {
+    /**
+     * * True once the handshakes show no rollback, so the node may vote and acknowledge records.
+     * Never reverts to false.
+     */
     mayParticipate: () => isAdmitted,
-    async handle(path) {
+    /** Handles a handshake request. Undefined for other paths. */
+    handle: async (path: string): Promise<Uint8Array | undefined> => {
       const [what, member = '', decimal = '', hex = '', ...more] = path.split('/');
       const number = decodeDecimal(decimal);
       const checkpoint = decodeHex(hex);
@@ -240,11 +234,12 @@ export function createRollbackDetector(options: RollbackDetectorOptions): Rollba
       if (isLacking) throw new QedError('head-rollback', 'this node lacks entries that the log has signed');
       return concat(encodeU64(Math.max(number, before)), encodeUtf8(published() ?? ''));
     },
-    start(getPublished) {
+    /** Starts the handshakes. `published` returns the latest published checkpoint. */
+    start: (getPublished: () => string | undefined) => {
       published = getPublished;
       running = run();
     },
-    async close() {
+    close: async () => {
       stop.abort();
       await running;
     },
@@ -295,13 +290,5 @@ async function readCounters(
   await disk.makeDirectory(directory);
   const isThere = (await disk.list(directory)).includes(COUNTERS_FILE);
   const path = join(directory, COUNTERS_FILE);
-  return isThere ? parseCounters(path, await disk.read(path)) : { sent: {}, received: {} };
-}
-
-function parseCounters(path: string, bytes: Uint8Array): z.output<typeof countersFile> {
-  try {
-    return countersFile.parse(JSON.parse(decodeUtf8(bytes) ?? ''));
-  } catch (cause) {
-    throw new QedError('store-corrupt', `cannot parse ${path}: the file is corrupt`, { cause });
-  }
+  return isThere ? parseStored(path, await disk.read(path), countersFile) : { sent: {}, received: {} };
 }

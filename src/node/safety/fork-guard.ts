@@ -6,13 +6,12 @@
 // it. Being ahead counts only after the node has caught up with its cluster. On such evidence the
 // node stops serving.
 import { setMaxListeners } from 'node:events';
-import { setTimeout as wait } from 'node:timers/promises';
 import { sleep } from '../../base/sleep.ts';
 import { openCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
-import { withTimeout } from '../../base/clock.ts';
+import { withTimeout, waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { type HealthWatch } from '../health.ts';
 import { type Logger } from '../../base/logger.ts';
@@ -69,26 +68,13 @@ export interface ForkGuardOptions {
   readonly logger: Logger;
 }
 
-export interface ForkGuard {
-  /**
-   * Resolves with true if the local log contains the checkpoint; otherwise stops the node. Rejects
-   * if the log has not signed it or the check cannot run now.
-   */
-  readonly checkCheckpoint: (note: string, from: string) => Promise<boolean>;
-  /**
-   * The same check for an unsigned report from a trusted source: a tree size, or `other` for a
-   * different history.
-   */
-  readonly checkReport: (seen: number | 'other', from: string) => Promise<void>;
-  /** Blocks signing and appends until the sources respond or time out (see `maySign`). */
-  readonly querySources: (sources: readonly CheckpointSource[]) => Promise<void>;
-  readonly close: () => void;
-}
+export type ForkGuard = ReturnType<typeof createForkGuard>;
 
+const POLL_MS = 100;
 const RETRY_MS = 1_000;
 const REQUEST_TIMEOUT_MS = 5_000;
 
-export function createForkGuard({ log, held, linearize, watch, logger }: ForkGuardOptions): ForkGuard {
+export function createForkGuard({ log, held, linearize, watch, logger }: ForkGuardOptions) {
   const stop = new AbortController();
   // Many checks can be pending while a starting node catches up.
   setMaxListeners(0, stop.signal);
@@ -118,7 +104,11 @@ export function createForkGuard({ log, held, linearize, watch, logger }: ForkGua
   }
 
   return {
-    async checkCheckpoint(checkpoint, from) {
+    /**
+     * * Resolves with true if the local log contains the checkpoint; otherwise stops the node.
+     * Rejects if the log has not signed it or the check cannot run now.
+     */
+    checkCheckpoint: async (checkpoint: string, from: string): Promise<boolean> => {
       const head = openCheckpoint(checkpoint, log, nativeVerify);
       const relation = await classify(head);
       if (isFound || relation === 'ours') return relation === 'ours';
@@ -126,29 +116,29 @@ export function createForkGuard({ log, held, linearize, watch, logger }: ForkGua
       note(relation === 'ahead' ? head.size : 'other', from);
       return false;
     },
-    async checkReport(seen, from) {
+    /**
+     * The same check for an unsigned report from a trusted source: a tree size, or `other` for a
+     * different history.
+     */
+    checkReport: async (seen: number | 'other', from: string) => {
       const isOurs = seen !== 'other' && (await classify({ size: seen, root: undefined })) === 'ours';
       if (!isOurs) note(seen, from);
     },
-    async querySources(sources) {
+    /** Blocks signing and appends until the sources respond or time out (see `maySign`). */
+    querySources: async (sources: readonly CheckpointSource[]) => {
       if (sources.length === 0) return;
       const pending = new Set(sources.map(({ name }) => name));
       const release = watch.hold(waitingFor([...pending]));
       const from = performance.now();
-      await new Promise<void>((resolve) => {
-        const evaluate = (): void => {
-          const responded = sources.length - pending.size;
-          const waitedMs = Math.ceil(performance.now() - from);
-          if (maySign({ sources: sources.length, responded, waitedMs })) resolve();
-        };
-        for (const source of sources)
-          void retryUntilResponse(source).then(() => {
-            pending.delete(source.name);
-            evaluate();
-          });
-        for (const ms of Object.values(TIMEOUT_MS))
-          void wait(ms, undefined, { signal: stop.signal, ref: false }).then(evaluate, resolve);
+      const queries = Promise.all(
+        sources.map((one) => retryUntilResponse(one).then(() => pending.delete(one.name))),
+      );
+      const progress = () => ({
+        sources: sources.length,
+        responded: sources.length - pending.size,
+        waitedMs: performance.now() - from,
       });
+      while (!maySign(progress()) && !stop.signal.aborted) await waitAtMost(POLL_MS, queries);
       release();
       if (pending.size > 0 && !stop.signal.aborted)
         logger.warn(`signing without the latest checkpoint from ${[...pending].join(', ')}; retrying`);

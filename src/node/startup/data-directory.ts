@@ -11,7 +11,7 @@ import { syncDirectory, writeFileAtomic } from '../../base/atomic-file.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { QedError, reasonOf, usage } from '../../base/errors.ts';
 import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
@@ -28,6 +28,7 @@ import { diskFiles } from '../../storage/segments/disk-files.ts';
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { remoteSegments } from '../../archive/remote-segments.ts';
+import { parseStored } from '../../base/json.ts';
 
 /** The inputs for opening an engine, once the node's database is open. */
 export interface StartupContext {
@@ -87,7 +88,7 @@ export function checkOwner(path: string): void {
   // An empty volume often belongs to root, and is writable through its group.
   const owner = ownerOf(join(path, 'db')) ?? (ownerOf(path) === 0 ? undefined : ownerOf(path));
   if (owner === undefined || owner === (process.geteuid?.() ?? owner)) return;
-  throw new QedError('option-malformed', `cannot use ${path}: it belongs to another user (uid ${owner})`, {
+  throw usage(`cannot use ${path}: it belongs to another user (uid ${owner})`, {
     hint: `Run the command as that user: sudo -u '#${owner}' qed …`,
   });
 }
@@ -129,12 +130,8 @@ export function checkEngine(path: string, wanted: EngineName): void {
 export async function readRegistration(path: string): Promise<Registration | undefined> {
   const file = registrationPath(path);
   if (!existsSync(file)) return undefined;
-  try {
-    const { life, id } = registrationFile.parse(JSON.parse(await readFile(file, 'utf8')));
-    return { life, id };
-  } catch (cause) {
-    throw new QedError('store-corrupt', `cannot parse ${file}: the file is corrupt`, { cause });
-  }
+  const { life, id } = parseStored(file, await readFile(file), registrationFile);
+  return { life, id };
 }
 
 export async function writeRegistration(path: string, { life, id }: Registration): Promise<void> {
@@ -176,7 +173,7 @@ export async function checkOnlyWal(raftPath: string): Promise<void> {
   const names = existsSync(raftPath) ? await readdir(raftPath) : [];
   const foreign = names.find((name) => !isInWalDirectory(name));
   if (foreign === undefined) return;
-  throw new QedError('option-malformed', `cannot set ${raftPath} aside: ${foreign} is not part of the WAL`, {
+  throw usage(`cannot set ${raftPath} aside: ${foreign} is not part of the WAL`, {
     hint: 'Move it to another directory, or check --raftpath.',
   });
 }
@@ -236,13 +233,9 @@ export function checkArchiveGiven(
   { path, archive }: { readonly path: string; readonly archive?: object | undefined },
 ): void {
   if (archive || sealed.evictedEnd === 0) return;
-  throw new QedError(
-    'option-malformed',
-    `cannot open ${path}: its first ${sealed.evictedEnd} events are only in the archive`,
-    {
-      hint: 'Pass the --archive that this node evicted them to.',
-    },
-  );
+  throw usage(`cannot open ${path}: its first ${sealed.evictedEnd} events are only in the archive`, {
+    hint: 'Pass the --archive that this node evicted them to.',
+  });
 }
 
 export interface StateOptions {

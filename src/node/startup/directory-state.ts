@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { syncDirectory, writeFileAtomic } from '../../base/atomic-file.ts';
 import { QedError } from '../../base/errors.ts';
+import { parseStored } from '../../base/json.ts';
 
 const recoveryPlan = z.strictObject({
   previousVkey: z.string(),
@@ -42,13 +43,8 @@ export type DirectoryState = z.output<typeof directoryState>;
 const fileIn = (path: string): string => join(path, 'state.json');
 
 export function readState(path: string): DirectoryState | undefined {
-  if (!existsSync(fileIn(path))) return undefined;
-  const text = readFileSync(fileIn(path), 'utf8');
-  try {
-    return directoryState.parse(JSON.parse(text));
-  } catch (cause) {
-    throw new QedError('store-corrupt', `cannot parse ${fileIn(path)}: the file is corrupt`, { cause });
-  }
+  const file = fileIn(path);
+  return existsSync(file) ? parseStored(file, readFileSync(file), directoryState) : undefined;
 }
 
 export const stateOf = (path: string): DirectoryState['state'] | undefined => readState(path)?.state;

@@ -7,15 +7,16 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { writeFileAtomicSync } from '../../base/atomic-file.ts';
-import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { encodeHex, equalBytes, decodeJson } from '../../crypto/encoding.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { createKeyFiles, readPrivateKey } from '../../crypto/keys.ts';
 import { createCosigner, createLogSigner, type Cosigner, type LogSigner } from '../../crypto/signer.ts';
 import { COSIGNER_KEY, formatVkey, LOG_KEY, parseVkey, type Verifier } from '../../crypto/vkey.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, usage } from '../../base/errors.ts';
 import { readState } from './directory-state.ts';
 import { createJoinMac, type JoinMac } from './join-mac.ts';
 import { checkFormat, formatTag } from '../../base/versions.ts';
+import { parseStored } from '../../base/json.ts';
 
 const LOG_KEY_FILE = 'log_key.pem';
 
@@ -86,13 +87,9 @@ type NodeFile = z.output<typeof nodeFile>;
 export function openIdentity(options: IdentityOptions): Identity {
   const { path, passphrase, cluster } = options;
   if (options.nodeId !== undefined && !NODE_ID.test(options.nodeId)) {
-    throw new QedError(
-      'option-malformed',
-      `the node id ${JSON.stringify(options.nodeId.slice(0, 80))} cannot be used`,
-      {
-        hint: 'Use up to 64 letters, digits, dots, dashes and underscores.',
-      },
-    );
+    throw usage(`the node id ${JSON.stringify(options.nodeId.slice(0, 80))} cannot be used`, {
+      hint: 'Use up to 64 letters, digits, dots, dashes and underscores.',
+    });
   }
   const known = readIdentity(path);
   const state = readState(path);
@@ -149,7 +146,11 @@ export function readLogKey(
 }
 
 export function readIdentity(path: string): NodeFile | undefined {
-  return hasIdentity(path) ? readNodeFile(join(path, 'node.json')) : undefined;
+  if (!hasIdentity(path)) return undefined;
+  const file = join(path, 'node.json');
+  const bytes = readFileSync(file);
+  checkFormat(decodeJson(bytes), file);
+  return parseStored(file, bytes, nodeFile);
 }
 
 /** Only for recover and rebuild. Also empties the outbox, which is valid for one key only. */
@@ -168,8 +169,8 @@ export function hasIdentity(path: string): boolean {
 /** Stores the identity, so that the data directory belongs to this node from now on. */
 export function saveIdentity(path: string, identity: Identity): void {
   const filePath = join(path, 'node.json');
-  if (hasIdentity(path)) {
-    const known = readNodeFile(filePath);
+  const known = readIdentity(path);
+  if (known) {
     const { keepsEvents } = identity;
     if (known.keepsEvents !== keepsEvents) writeNodeFile(filePath, { ...known, keepsEvents });
     return;
@@ -198,7 +199,7 @@ function fileOf({ origin, signer, nodeId, cosigner, host, keepsEvents }: Identit
     vkey: signer.vkey,
     nodeId,
     nodeVkey: cosigner.vkey,
-    ...(host === undefined ? {} : { host }),
+    host,
     keepsEvents,
   };
 }
@@ -271,17 +272,6 @@ function checkSame(path: string, known: NodeFile, found: NodeFile): void {
     throw new QedError('node-mismatch', `the data in ${path} has the ${what} ${before}, not ${now}`, {
       hint: 'Start with the original settings, or use a different --path for a new log.',
     });
-  }
-}
-
-function readNodeFile(filePath: string): NodeFile {
-  try {
-    const json: unknown = JSON.parse(readFileSync(filePath, 'utf8'));
-    checkFormat(json, filePath);
-    return nodeFile.parse(json);
-  } catch (cause) {
-    if (cause instanceof QedError) throw cause;
-    throw new QedError('store-corrupt', `cannot parse ${filePath}: the file is corrupt`, { cause });
   }
 }
 

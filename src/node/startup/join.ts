@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { backoffMs } from '../../base/retry.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, usage } from '../../base/errors.ts';
 import { checkJoinResponse, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';
 import { checkLogKey, type ClusterLogName, type Identity } from './identity.ts';
 import { macEquals } from './join-mac.ts';
@@ -139,13 +139,9 @@ async function retryUntilResponse<Found>(
 ): Promise<Found> {
   const urls = peerUrls(options, own);
   if (urls.length === 0)
-    throw new QedError(
-      'option-malformed',
-      '--join-addr: that is the management address of this node itself',
-      {
-        hint: 'Pass the address of an existing member, or omit the flag to bootstrap a cluster.',
-      },
-    );
+    throw usage('--join-addr: that is the management address of this node itself', {
+      hint: 'Pass the address of an existing member, or omit the flag to bootstrap a cluster.',
+    });
   for (let tries = 1; ; tries++) {
     const url = urls[(tries - 1) % urls.length]!;
     try {

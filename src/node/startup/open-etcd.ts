@@ -10,7 +10,6 @@ import { type LastRecord } from '../../consensus/cluster-engine.ts';
 import {
   deregister,
   registerInEtcd,
-  findEpoch,
   inspectEtcd,
   type RegistrationOptions,
 } from '../../consensus/etcd/registration.ts';
@@ -18,7 +17,7 @@ import { openEtcdEngine, type Registration, type EtcdConfig } from '../../consen
 import { dataLossError } from '../../consensus/etcd/record-reader.ts';
 import { createCredentials } from '../../consensus/peers/mutual-tls.ts';
 import { connectToOthers } from '../../consensus/peers/transport.ts';
-import { QedError } from '../../base/errors.ts';
+import { QedError, usage } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import {
@@ -42,7 +41,7 @@ const ID_BYTES = 16;
 export async function prepareEtcd(context: StartupContext): Promise<EngineOpener> {
   const { path, etcd, self, identity, listen, beforeListening } = context;
   const { nodeKey } = identity;
-  if (!etcd) throw new QedError('option-malformed', 'the etcd engine requires --etcd-endpoints');
+  if (!etcd) throw usage('the etcd engine requires --etcd-endpoints');
   const target = etcdTarget(etcd, identity);
   const before = await readRegistration(path);
   const isResumed = before !== undefined && before.id > 0;
@@ -94,7 +93,7 @@ async function register(
   const canBootstrap = !before && !context.cluster;
   for (let tries = 1; ; tries++) {
     try {
-      const life = await findEpoch(target);
+      const life = (await inspectEtcd(target))?.life;
       // An equal base means that an interrupted start of this directory bootstrapped the cluster.
       if (life && isRestored(path) && life.base !== position) throw restoredCannotJoin(path, 'in etcd');
       if (canBootstrap && !life && position === 0) context.checkBootstrap();

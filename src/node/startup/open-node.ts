@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { QedError, reasonOf, usage } from '../../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { isNewLog } from '../../consensus/embedded/cluster.ts';
 import { type EtcdConfig, type Registration } from '../../consensus/etcd/etcd-engine.ts';
@@ -127,7 +127,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     const identity = identityIn(cluster, options);
     // On etcd, no join confirms the setting, and a forged one would discard payloads.
     if (engine === 'etcd' && identity.inheritedKeepsEvents === false)
-      throw new QedError('option-malformed', 'cannot verify that the cluster stores no payloads', {
+      throw usage('cannot verify that the cluster stores no payloads', {
         hint: 'Pass --no-store-events or --store-events.',
       });
     const { release, config } = options.listeners.raft;
@@ -236,7 +236,7 @@ async function discardData(
   const { leaveForRebuild } = await loadEtcd();
   const isOnEtcd = engine === 'etcd' && etcd;
   if (!join && !isOnEtcd)
-    throw new QedError('option-malformed', 'cannot rebuild without a cluster: pass --join-addr', {
+    throw usage('cannot rebuild without a cluster: pass --join-addr', {
       hint: `The data is unchanged. To cancel the rebuild, delete ${REQUEST_FILE} in ${path}.`,
     });
   const cluster = join && (await findCluster(join, createJoinContext(options)));
@@ -366,11 +366,7 @@ function checkState({ path, engine }: OpenNodeOptions): void {
 
 function checkBootstrap({ bootstrapFrom }: OpenNodeOptions): void {
   if (!bootstrapFrom) return;
-  throw new QedError(
-    'option-malformed',
-    'cannot create a cluster with --bootstrap-from: it would fork the archived log',
-    {
-      hint: 'Join a running cluster with --join-addr. If no node is left, use qed recover --from; see docs/guides/recovery.md.',
-    },
-  );
+  throw usage('cannot create a cluster with --bootstrap-from: it would fork the archived log', {
+    hint: 'Join a running cluster with --join-addr. If no node is left, use qed recover --from; see docs/guides/recovery.md.',
+  });
 }

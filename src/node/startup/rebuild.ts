@@ -5,7 +5,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { withTimeout } from '../../base/clock.ts';
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { QedError, reasonOf, usage } from '../../base/errors.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
 import { etcdFolder, findSetAside, setAsideDirectory } from './data-directory.ts';
@@ -17,7 +17,7 @@ const TIMEOUT_MS = 5_000;
 
 export async function requestRebuild(path: string): Promise<void> {
   if (!readIdentity(path))
-    throw new QedError('option-malformed', `cannot rebuild ${path}: it is not the data directory of a node`, {
+    throw usage(`cannot rebuild ${path}: it is not the data directory of a node`, {
       hint: 'Check --path. A node without data only needs qed start with --join-addr.',
     });
   await writeFile(join(path, REQUEST_FILE), '').catch((cause: unknown) => {
