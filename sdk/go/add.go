@@ -179,15 +179,6 @@ func (o addOptions) apply(events []Event) ([]Event, error) {
 }
 
 func (c *Client) addRequest(events []Event, key string) request {
-	needsJSON := func(event Event) bool { return len(event.Labels) > 0 || event.Tenant.Name != "" }
-	if c.digestsOnly && !slices.ContainsFunc(events, needsJSON) {
-		req := request{method: "POST", path: "/events/bulk/digests", mediaType: "application/octet-stream", key: key}
-		for _, event := range events {
-			digest := sha256.Sum256(event.Data)
-			req.body = append(req.body, digest[:]...)
-		}
-		return req
-	}
 	items := make([]map[string]any, len(events))
 	for i, event := range events {
 		item := map[string]any{}

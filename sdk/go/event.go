@@ -179,7 +179,7 @@ func (e *logEntry) account(erasures map[int64]*Erasure, isRequested bool, clock 
 			return event, fail("erasure-mismatch", "no proven erasure at version %d covers version %d", *e.erasedBy, e.version)
 		}
 		// An operator could date an erasure in the future to pass the minimum age.
-		if event.Erasure.Time.UnixMilli() > clock.millis()+skewMillis {
+		if clock.isFuture(event.Erasure.Time.UnixMilli()) {
 			return event, fail("erasure-time", "the erasure at version %d is dated in the future", *e.erasedBy)
 		}
 	}

@@ -60,7 +60,6 @@ type caller struct {
 
 type request struct {
 	method, path string
-	mediaType    string
 	body         []byte
 	// key is the idempotency key, set only for writes.
 	key string
@@ -79,7 +78,7 @@ func post(path string, query map[string]any) request {
 	if err != nil {
 		panic(err) // The queries of this package can all be written as JSON.
 	}
-	return request{method: http.MethodPost, path: path, mediaType: "application/json", body: body}
+	return request{method: http.MethodPost, path: path, body: body}
 }
 
 // failure describes a failed attempt.
@@ -193,8 +192,8 @@ func (c *caller) try(ctx context.Context, node string, req request, round int) (
 	if err != nil {
 		return nil, &failure{kind: failedBadRequest, err: fail("bad-request", "%v", err)}
 	}
-	if req.mediaType != "" {
-		sent.Header.Set("Content-Type", req.mediaType)
+	if req.body != nil {
+		sent.Header.Set("Content-Type", "application/json")
 	}
 	if req.key != "" {
 		sent.Header.Set("Idempotency-Key", req.key)

@@ -180,7 +180,9 @@ class Client:
             if not refetch:
                 session = Session(self._pool, self._head)
             query = Query([["qed:tenant-secret"]], limit=1)
-            found = session.find(query, deadline)
+            found = session.search(query, deadline, False)
+            if withheld := found.incomplete:
+                raise withheld
             require(found.count != 0, "tenant-key-missing", "the log has no named tenants yet")
             require(found.count == 1, "log-invalid", "the log has more than one tenant secret")
             value = read_canonical(found.events[0].payload, "salt", "secret")

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from .errors import QedError, VerificationError
 from .headers import DERIVED_MAX, GIVEN_MAX, Reader, Tenant, is_text
 from .notes import NUMBER_LIMIT, decode_base64, decode_decimal
-from .trees import EMPTY, Empty, Leaf, Node, Tree, TreeItem, digest_of, u64
+from .trees import EMPTY, Leaf, Tree, TreeItem, digest_of, u64
 
 Item = TypeVar("Item")
 _HEX = re.compile("[0-9a-f]*")
@@ -239,18 +239,15 @@ def _read_sibling(value: object) -> bytes:
     return digest
 
 
-_NODE, _EMPTY = Node(), Empty()
-
-
 def read_tree(value: object) -> list[TreeItem]:
     return read_list(value, 512_001, _read_tree_item)
 
 
 def _read_tree_item(value: object) -> TreeItem:
     if value == "node":
-        return _NODE
+        return "node"
     if value == "empty":
-        return _EMPTY
+        return "empty"
     key, colon, written = read_text(value).partition(":")
     if colon == "":
         return read_digest(key)

@@ -179,13 +179,6 @@ class Session:
 
     # --- queries and saved proofs
 
-    def find(self, query: Query, deadline: float) -> Found:
-        """For internal queries. Errors carry no result, which callers would take for their own."""
-        found = self.search(query, deadline, False)
-        message = f"the log withheld a payload of {query.clauses[0][0]}"
-        require(not found.payloads["withheld"], "payload-withheld", message)
-        return found
-
     def search(self, query: Query, deadline: float, keep_proof: bool) -> Found:
         """The caller must check for withheld payloads."""
         pinned: list[Accepted] = []

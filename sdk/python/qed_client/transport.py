@@ -36,7 +36,6 @@ class Request:
     method: str
     path: str
     body: bytes | None = None
-    media_type: str | None = None
     key: str | None = None
     """Idempotency key, set only for writes."""
     fresh: bool = False
@@ -52,7 +51,7 @@ def get(path: str) -> Request:
 
 
 def post(path: str, query: Mapping[str, object], key: str | None = None) -> Request:
-    return Request("POST", path, json.dumps(query).encode(), "application/json", key)
+    return Request("POST", path, json.dumps(query).encode(), key)
 
 
 class _NotSentError(OSError):
@@ -192,25 +191,17 @@ def _read(response: HTTPResponse, limit: int) -> bytes:
     return bytes(content)
 
 
+@dataclass
 class _Failure(Exception):
     """A failed attempt."""
 
-    def __init__(
-        self,
-        error: QedError,
-        *,
-        again: bool,
-        maybe_done: bool,
-        bad_request: bool = False,
-        after: float = 0,
-    ) -> None:
-        self.error = error
-        self.again = again
-        """Trying again later may help."""
-        self.bad_request = bad_request
-        """The request is wrong, so every node would reject it."""
-        self.maybe_done = maybe_done
-        self.after = after
+    error: QedError
+    again: bool
+    """Trying again later may help."""
+    maybe_done: bool
+    bad_request: bool = False
+    """The request is wrong, so every node would reject it."""
+    after: float = 0
 
 
 class NodePool:
@@ -279,8 +270,8 @@ class NodePool:
         if len(self.nodes) > 1 or is_urgent:
             timeout = min(FIRST_ATTEMPT_SECONDS * 2 ** min(round_number, 2), timeout)
         headers = {}
-        if request.media_type is not None:
-            headers["content-type"] = request.media_type
+        if request.body is not None:
+            headers["content-type"] = "application/json"
         if request.key is not None:
             # http.client writes each character as one byte.
             headers["idempotency-key"] = request.key.encode().decode("latin-1")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import sha256
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 EMPTY = bytes(32)
 LEAF_TAG = b"qed hyper tree leaf v1\0\0"
@@ -61,16 +61,8 @@ def _matches_root(key: bytes, value: bytes, path: Sequence[bytes], root: bytes) 
     return value == root
 
 
-class Node:
-    """A node of a pruned tree. Its two parts follow."""
-
-
-class Empty:
-    """An empty slot of a pruned tree."""
-
-
-TreeItem = Node | Empty | Leaf | bytes
-"""Bytes are the value of a part that was cut off."""
+TreeItem = Literal["node", "empty"] | Leaf | bytes
+"""A node is followed by its two parts. Bytes are the value of a part that was cut off."""
 
 
 def read_pruned(
@@ -92,7 +84,7 @@ def _read(
     item = next(items, None)
     at = bisect_left(keys, bits << KEY_BITS - depth)
     is_requested = at < len(keys) and keys[at] >> KEY_BITS - depth == bits
-    if isinstance(item, Empty):
+    if item == "empty":
         return EMPTY, 0
     if isinstance(item, bytes):
         return None if is_requested or item == EMPTY or item.startswith(LEAF_TAG) else (item, 2)

@@ -288,13 +288,13 @@ class ExampleTest(unittest.TestCase):
         check_snapshot(signed, Trust(self.log))
         self.assertEqual(SignedSnapshot.from_json(json.loads(json.dumps(signed.to_json()))), signed)
 
-    def test_signatures_without_openssl(self) -> None:
+    def test_signatures(self) -> None:
         text, _, rest = self.responses["signedSnapshot"].partition('"checkpoint": ')
         note: str = json.loads(rest.rpartition("}")[0])
         body, _, line = note.rpartition("\n\n")
         signature = b64decode(line.split(" ")[2])[4:]
         message, key = f"{body}\n".encode(), self.log.public_key
-        order = ed25519.ORDER.to_bytes(32, "little")
+        order = (2**252 + 27742317777372353535851937790883648493).to_bytes(32, "little")
         too_large = int.from_bytes(signature[32:], "little") + int.from_bytes(order, "little")
         changed = [
             signature[:32] + too_large.to_bytes(32, "little"),
@@ -304,11 +304,10 @@ class ExampleTest(unittest.TestCase):
             signature + b"\0",
             b"",
         ]
-        for with_openssl in {False, ed25519.HAS_OPENSSL}:
-            self.assertTrue(ed25519.is_signed(key, message, signature, with_openssl))
-            self.assertFalse(ed25519.is_signed(key, message + b" ", signature, with_openssl))
-            for other in changed:
-                self.assertFalse(ed25519.is_signed(key, message, other, with_openssl))
+        self.assertTrue(ed25519.is_signed(key, message, signature))
+        self.assertFalse(ed25519.is_signed(key, message + b" ", signature))
+        for other in changed:
+            self.assertFalse(ed25519.is_signed(key, message, other))
 
     def test_labels_are_a_list(self) -> None:
         client = Client("http://127.0.0.1:1", vkey=self.vkeys[0])

@@ -1,5 +1,5 @@
 // Runs the Go and Python SDK test suites against a log.
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 
@@ -41,7 +41,11 @@ export const sdks: readonly Sdk[] = [
   {
     name: 'python',
     folder: join(SDK, 'python'),
-    missing: tooOld('python3', ['--version'], /Python 3\.(\d+)/, 11),
+    missing:
+      tooOld('python3', ['--version'], /Python 3\.(\d+)/, 11) ??
+      (spawnSync('python3', ['-c', 'import cryptography']).status === 0
+        ? undefined
+        : 'Python lacks cryptography'),
     test: (environment, only) =>
       runTests('python3', ['-m', 'unittest', ...(only ? ['-k', 'many_events'] : [])], 'python', environment),
   },
