@@ -54,12 +54,7 @@ export function openReport(path: string, { proof, trust, request }: Subject, con
 
   return {
     write(checked: CheckedFile): void {
-      const { tone, title, detail, scope, verdict, events } = describeFile(
-        checked,
-        trust,
-        request.now,
-        request,
-      );
+      const { tone, title, detail, scope, verdict, events } = describeFile(checked, trust, request);
       const { content } = checked;
       const digest =
         'eventDigest' in content ? [['Event digest', encodeHex(content.eventDigest)] as const] : [];

@@ -111,7 +111,7 @@ function inBrowser(browserPath: string): void {
       await client.add({ user: 'bob', action: 'login' });
 
       await lookUp(page, 'Event', 'alice pays bob 10');
-      await waitForText(page, /^Logged at version 0 today at \d\d:\d\d$/);
+      await waitForText(page, /^Logged at version 0 at [\d-]{10} [\d:]{8} UTC$/);
       await waitForText(page, 'Save the proof');
       await lookUp(page, 'Event', 'alice pays bob 1000');
       await waitForText(page, 'This event is not in the log');
@@ -191,7 +191,7 @@ function inBrowser(browserPath: string): void {
       expect(await page.getByText('a secret').count()).toBe(0);
       await page.getByRole('link', { name: 'Administration' }).click();
       await waitForVerdict(page, 'verified', /^0 events for label:qed:credential/);
-      for (const type of await page.locator('.types button').all()) {
+      for (const type of await page.locator('.tabs button').all()) {
         await type.click();
         await type.and(page.locator('[aria-pressed=true]')).waitFor();
         await waitForVerdict(page, 'verified', /for label:qed:/);
@@ -377,7 +377,7 @@ function inBrowser(browserPath: string): void {
       await client.add('one');
       await client.add('two');
       await page.goto(url);
-      await lookUp(page, 'Version', '0');
+      await lookUp(page, 'Event', 'one');
       await waitForText(page, 'Save the proof');
       expect(await findA11yViolations(page)).toEqual([]);
       for (const [name, text] of [

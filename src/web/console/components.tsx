@@ -1,11 +1,12 @@
-// Shared components: errors, digests and timestamps.
+// Shared components: notes, errors, lists of facts and forms.
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useLayoutEffect } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { describeVerdict, type ClientVerdict } from '../../verify/checks.ts';
 import { type QedError } from '../../base/errors.ts';
-import { type Evidence } from '../../verify/evidence/evidence.ts';
-import { sentence, formatAgo, formatFullTime, shorten } from './format.ts';
+import { sentence } from './format.ts';
+import { type Findings } from './connect.tsx';
+import { revealControls } from '../explorer/detail/payload-tokens.ts';
 
 /** Receives the verification failures displayed below it, so that no success stays beside them. */
 export const FailureListener = createContext<(error: QedError) => void>(() => undefined);
@@ -27,18 +28,10 @@ export function ErrorNotice({ error }: { readonly error: QedError }) {
       </Note>
     );
   }
-  if (error.code === 'unreachable') {
-    return (
-      <div class="note warn" role="alert">
-        <strong>The node is not responding</strong>
-        <p>If it is restarting, it will be available shortly.</p>
-      </div>
-    );
-  }
   const remedy = error.hint ?? (isRejected ? errorDescriptions[error.code] : undefined);
   return (
     <div class={`note ${isRejected ? 'bad' : 'warn'}`} role="alert">
-      <strong>{isRejected ? 'Verification failed: do not trust this response' : titleOf(error)}</strong>
+      <strong>{isRejected ? 'Verification failed: do not trust this response' : 'Operation failed'}</strong>
       <p>{sentence(error.message)}</p>
       {remedy !== undefined && <p>{remedy}</p>}
     </div>
@@ -49,31 +42,13 @@ export function needsKey(error: QedError | undefined): boolean {
   return error?.code === 'unauthorized' || error?.code === 'forbidden';
 }
 
-function titleOf({ kind }: QedError): string {
-  return kind === 'bug' ? 'Internal console error' : 'Operation failed';
-}
-
-export function Digest({ hex }: { readonly hex: string }) {
-  return <code title={hex}>{shorten(hex)}</code>;
-}
-
-export function Ago({ time, now }: { readonly time: number; readonly now: number }) {
-  return (
-    <time dateTime={new Date(time).toISOString()} title={formatFullTime(time)}>
-      {formatAgo(time, now)}
-    </time>
-  );
-}
-
-export function Note({
-  tone,
-  title,
-  children,
-}: {
+interface NoteProps {
   readonly tone: 'good' | 'warn' | 'bad' | 'plain';
   readonly title: ComponentChildren;
   readonly children?: ComponentChildren;
-}) {
+}
+
+export function Note({ tone, title, children }: NoteProps) {
   return (
     <div class={`note ${tone}`} role="status">
       <strong>{title}</strong>
@@ -95,6 +70,45 @@ export function Checks({ verdict }: { readonly verdict: ClientVerdict }) {
   );
 }
 
+/** Omits the facts without a value. */
+export function Facts({ facts }: { readonly facts: Readonly<Record<string, ComponentChildren>> }) {
+  return (
+    <dl>
+      {Object.entries(facts).map(
+        ([name, value]) =>
+          Boolean(value) && [
+            <dt>{name}</dt>,
+            <dd>{typeof value === 'string' ? revealControls(value) : value}</dd>,
+          ],
+      )}
+    </dl>
+  );
+}
+
+interface TabsProps<Name> {
+  readonly label: string;
+  readonly names: readonly Name[];
+  readonly chosen: Name;
+  readonly onChange: (name: Name) => void;
+}
+
+export function Tabs<Name extends string>({ label, names, chosen, onChange }: TabsProps<Name>) {
+  return (
+    <div class="tabs" role="group" aria-label={label}>
+      {names.map((name) => (
+        <button key={name} type="button" aria-pressed={name === chosen} onClick={() => onChange(name)}>
+          {name}
+        </button>
+      ))}
+    </div>
+  );
+}
+
+export const onSubmit = (handle: (form: HTMLFormElement) => unknown) => (submitted: SubmitEvent) => {
+  submitted.preventDefault();
+  handle(submitted.currentTarget as HTMLFormElement);
+};
+
 /** Returns the value of a form field. */
 export function fieldOf(form: HTMLFormElement, name: string): string {
   const value = new FormData(form).get(name);
@@ -110,24 +124,27 @@ export function saveAs(name: string, text: string | readonly string[]): void {
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }
 
-export function Contradiction({ evidence }: { readonly evidence: Evidence }) {
-  return (
-    <Note tone="bad" title="This log has signed conflicting statements">
-      <p>Save the evidence. It can be verified with only the public key of the log.</p>
-      <button type="button" onClick={() => saveAs('evidence.json', `${JSON.stringify(evidence, null, 2)}\n`)}>
-        Save the evidence
-      </button>
-    </Note>
-  );
-}
+const FINDINGS = {
+  evidence: [
+    'This log has signed conflicting statements',
+    'Anyone can verify the evidence with its public key.',
+  ],
+  'lost-head': [
+    'A recovery has lost events that this browser had verified',
+    'This is reported only once. Save the signed snapshot as evidence, then reload the page.',
+  ],
+} as const;
 
-export function LostHistory({ head }: { readonly head: unknown }) {
-  return (
-    <Note tone="bad" title="A recovery has lost events that this browser had verified">
-      <p>This is reported only once. Save the signed snapshot as evidence, then reload the page.</p>
-      <button type="button" onClick={() => saveAs('lost-head.json', `${JSON.stringify(head, null, 2)}\n`)}>
-        Save the snapshot
-      </button>
-    </Note>
-  );
+export function FindingNotes({ findings }: { readonly findings: Findings }) {
+  return Object.entries(findings).map(([name, json]) => {
+    const [title, advice] = FINDINGS[name as keyof Findings];
+    return (
+      <Note key={name} tone="bad" title={title}>
+        <p>{advice}</p>
+        <button type="button" onClick={() => saveAs(`${name}.json`, `${JSON.stringify(json, null, 2)}\n`)}>
+          Save the evidence
+        </button>
+      </Note>
+    );
+  });
 }

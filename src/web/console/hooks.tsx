@@ -1,5 +1,5 @@
 // Shared hooks: clock, hash routing and asynchronous queries.
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
 import { needsQuorum } from '../../verify/checks.ts';
 import { type Client } from '../../client/client.ts';
@@ -20,40 +20,14 @@ export function useNow(): number {
   return now;
 }
 
-/** Minimum interval between renders, to limit CPU use. */
-const RENDER_INTERVAL_MS = 100;
-
-/** Returns a function that schedules a throttled re-render. */
-export function useRedraw(): () => void {
-  const [, setGeneration] = useState(0);
-  const isDue = useRef(false);
-  return () => {
-    if (isDue.current) return;
-    isDue.current = true;
-    setTimeout(() => {
-      isDue.current = false;
-      setGeneration((generation) => generation + 1);
-    }, RENDER_INTERVAL_MS);
-  };
-}
-
-export interface ConsoleRoute {
-  readonly page: string;
-  readonly query: URLSearchParams;
+/** Returns a count, and a function that increments it and thereby renders again. */
+export function useCounter() {
+  const [count, setCount] = useState(0);
+  return [count, () => setCount((before) => before + 1)] as const;
 }
 
 /** Parses the URL fragment after `#/`, which is never sent to the server. */
-export function useRoute(): ConsoleRoute {
-  const [hash, setHash] = useState(location.hash);
-  useEffect(() => {
-    const listen = () => setHash(location.hash);
-    addEventListener('hashchange', listen);
-    return () => removeEventListener('hashchange', listen);
-  }, []);
-  return parseRoute(hash);
-}
-
-export function parseRoute(hash: string): ConsoleRoute {
+export function parseRoute(hash: string) {
   const [page = '', ...rest] = hash.replace(/^#\/?/, '').split('?');
   return { page, query: new URLSearchParams(rest.join('?')) };
 }
@@ -62,45 +36,41 @@ export function asQedError(error: unknown): QedError {
   return error instanceof QedError ? error : new QedError('bug', reasonOf(error), { cause: error });
 }
 
-export interface QueryState<Value> {
-  readonly value?: Value | undefined;
-  readonly error?: QedError | undefined;
-}
-
 const REFETCH_MS = 3_000;
 
 /** A counter that increments shortly after a transient error, to trigger a retry. */
 export function useRetry(error: QedError | undefined): number {
-  const [tries, setTries] = useState(0);
+  const [tries, retry] = useCounter();
   useEffect(() => {
     if (error?.kind !== 'unavailable') return undefined;
-    const timer = setTimeout(() => setTries((count) => count + 1), REFETCH_MS);
+    const timer = setTimeout(retry, REFETCH_MS);
     return () => clearTimeout(timer);
   }, [error]);
   return tries;
 }
 
 /**
- * Refetches when `keys` change or after a transient error, keeping the previous value meanwhile. A
- * late response is discarded only if a newer one has arrived.
+ * Loads when `keys` change, and after a transient error. A result is returned only with the keys
+ * that produced it. `latest` outlasts them, for lists that would otherwise flicker.
  */
-export function useQuery<Value>(load: () => Promise<Value>, keys: readonly unknown[]): QueryState<Value> {
-  const [state, setState] = useState<QueryState<Value>>({});
-  const tries = useRetry(state.error);
-  const generations = useRef({ last: 0, shown: 0 });
+export function useQuery<Value>(
+  load: (signal: AbortSignal) => Promise<Value>,
+  keys: readonly unknown[],
+  { retries = true } = {},
+) {
+  const input = useMemo(() => ({}), keys);
+  const [state, setState] = useState<{ input?: object; value?: Value; error?: QedError }>({});
+  const { value, error } = state.input === input ? state : {};
+  const tries = useRetry(retries ? error : undefined);
   useEffect(() => {
-    const generation = (generations.current.last += 1);
-    const show = (change: (before: QueryState<Value>) => QueryState<Value>): void => {
-      if (generation < generations.current.shown) return;
-      generations.current.shown = generation;
-      setState(change);
-    };
-    load().then(
-      (value) => show(() => ({ value })),
-      (error: unknown) => show((before) => ({ ...before, error: asQedError(error) })),
+    const stop = new AbortController();
+    load(stop.signal).then(
+      (value) => stop.signal.aborted || setState({ input, value }),
+      (error: unknown) => stop.signal.aborted || setState({ input, error: asQedError(error) }),
     );
-  }, [...keys, tries]);
-  return state;
+    return () => stop.abort();
+  }, [input, tries]);
+  return { value, error, latest: state.value };
 }
 
 export interface LogHeadState {
@@ -153,28 +123,13 @@ export function useHead(client: Client, startsEmpty = false): LogHeadState {
       }
     }
     async function watch(): Promise<void> {
-      while (!stop.signal.aborted) {
-        await poll();
+      for (let isFirst = true; !stop.signal.aborted; isFirst = false) {
+        if (isFirst || !document.hidden) await poll();
         await sleep(SECOND, stop.signal);
-        if (document.hidden) await untilVisible(stop.signal);
       }
     }
     void watch();
     return () => stop.abort();
   }, [client]);
   return head;
-}
-
-/** Resolves when the page is visible again. */
-function untilVisible(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const done = new AbortController();
-    const poll = () => {
-      if (document.hidden && !signal.aborted) return;
-      done.abort();
-      resolve();
-    };
-    document.addEventListener('visibilitychange', poll, { signal: done.signal });
-    signal.addEventListener('abort', poll, { signal: done.signal });
-  });
 }

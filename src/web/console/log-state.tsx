@@ -2,9 +2,9 @@
 import { QedError } from '../../base/errors.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
-import { Ago, ErrorNotice } from './components.tsx';
-import { type LogConnection } from './connect.ts';
-import { formatCount } from './format.ts';
+import { ErrorNotice } from './components.tsx';
+import { type LogConnection } from './connect.tsx';
+import { formatCount, formatAgo } from './format.ts';
 import { useNow, useQuery } from './hooks.tsx';
 import { readPublished, type CosignatureStatus } from './cosignatures.ts';
 
@@ -12,7 +12,9 @@ const COSIGNED_EVERY = 5_000;
 
 /** A cosignature counts only if its checkpoint is in the history that this page has verified. */
 async function fetchCosignatures(log: LogConnection): Promise<readonly CosignatureStatus[]> {
-  const { size, root, vouching } = readPublished(await log.fetchText('/checkpoint'), log.trust);
+  const headers = log.apiKey === undefined ? {} : { 'api-key': log.apiKey };
+  const response = await fetch('checkpoint', { headers, signal: AbortSignal.timeout(COSIGNED_EVERY) });
+  const { size, root, vouching } = readPublished(await response.text(), log.trust);
   const { snapshot } = await log.client.snapshot(size - 1);
   if (snapshot.version !== size - 1) return [];
   if (equalBytes(snapshot.historyDigest, root)) return vouching;
@@ -22,20 +24,20 @@ async function fetchCosignatures(log: LogConnection): Promise<readonly Cosignatu
 export function LogState({ log, newest }: { readonly log: LogConnection; readonly newest: SnapshotFound }) {
   const now = useNow();
   const { version, time } = newest.snapshot;
-  const { value, error } = useQuery(() => fetchCosignatures(log), [log, Math.floor(now / COSIGNED_EVERY)]);
+  const { latest, error } = useQuery(() => fetchCosignatures(log), [log, Math.floor(now / COSIGNED_EVERY)]);
   return (
     <>
       <p>
         The log has {formatCount(version + 1, 'entry', 'entries')}; the newest was logged{' '}
-        <Ago time={time} now={now} />.{' '}
+        {formatAgo(time, now)}.{' '}
         {log.pinnedKey.by === 'person' ? 'You entered its key.' : 'Its key was pinned at your first visit.'}{' '}
         This page comes from the node that it verifies: see <a href="#/trust">the limits of these checks</a>.
       </p>
       {error?.code === 'consistency-mismatch' && <ErrorNotice error={error} />}
       <ul class="checks">
-        {value?.slice(0, 5).map(({ name, time: cosigned, isChecked }) => (
+        {latest?.slice(0, 5).map(({ name, time: cosigned, isChecked }) => (
           <li key={name} class={isChecked ? 'good' : 'plain'}>
-            Cosigned by {name} <Ago time={cosigned} now={now} />
+            Cosigned by {name} {formatAgo(cosigned, now)}
             {!isChecked && ', not verified (not in your policy)'}
           </li>
         ))}

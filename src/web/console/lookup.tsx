@@ -1,73 +1,42 @@
 // Looks up an exact event, document, digest or version, and shows the verified result.
-import { useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { type Membership, type MembershipQuery } from '../../client/proof-requests.ts';
 import { type EventFound } from '../../client/list.ts';
-import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { decodeDecimal, decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, portableHash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { checkLookupPayload } from '../../protocol/tenant.ts';
-import { type LogConnection } from './connect.ts';
 import { Content } from './content.tsx';
-import { asQedError } from './hooks.tsx';
-import { Checks, Note, saveAs, ErrorNotice } from './components.tsx';
-import { describeMembership, formatNumber, formatOnDate, INCOMPLETE } from './format.ts';
+import { useQuery } from './hooks.tsx';
+import { Checks, Note, saveAs, ErrorNotice, Tabs, fieldOf, onSubmit } from './components.tsx';
+import { INCOMPLETE } from './format.ts';
+import { type Client } from '../../client/client.ts';
+import { describeLogged } from '../explorer/time.ts';
 
-const KINDS = {
-  event: { title: 'Event', hint: 'The exact text, such as: alice pays bob 10' },
-  file: { title: 'Document', hint: 'Only its digest leaves this browser' },
-  digest: { title: 'Digest', hint: 'SHA-256 of the event, 64 hex digits' },
-  version: { title: 'Version', hint: 'A non-negative integer' },
-} as const;
-type Kind = keyof typeof KINDS;
+const HINTS = {
+  Event: 'The exact text, such as: alice pays bob 10',
+  Document: 'Only its digest leaves this browser',
+  Digest: 'SHA-256 of the event, 64 hex digits',
+  Version: 'A non-negative integer',
+};
+type Kind = keyof typeof HINTS;
 
-type Tenant = string | undefined;
-
-type LookupResult =
-  | { readonly kind: 'membership'; readonly found: Membership; readonly event?: LoggedEvent | undefined }
-  | { readonly kind: 'event'; readonly event: EventFound };
-
-interface LookupState {
-  readonly result?: LookupResult;
-  readonly error?: QedError;
-  readonly isBusy?: boolean;
+interface Props {
+  readonly client: Client;
+  readonly tenant: string | undefined;
 }
 
-export function LookUp({
-  log,
-  tenant,
-}: {
-  readonly log: LogConnection;
-  readonly tenant: string | undefined;
-}) {
-  const scope = tenant ?? log.client.tenant;
-  const [kind, setKind] = useState<Kind>('event');
-  const [text, setText] = useState('');
-  const [{ result, error, isBusy = false }, setState] = useState<LookupState>({});
-  const generation = useRef(0);
+interface Request {
+  readonly kind: Kind;
+  readonly input?: string | File | undefined;
+}
 
-  /** A result does not name its input, so any change of the input discards it, even if pending. */
-  function reset(): number {
-    setState({});
-    return ++generation.current;
-  }
-
-  async function find(runQuery: () => Promise<LookupResult>): Promise<void> {
-    const own = reset();
-    setState({ isBusy: true });
-    const next = await runQuery().then(
-      (found) => ({ result: found }),
-      (caught: unknown) => ({ error: asQedError(caught) }),
-    );
-    if (own === generation.current) setState(next);
-  }
-
-  function edit(nextKind: Kind, nextText: string): void {
-    setKind(nextKind);
-    setText(nextText);
-    reset();
-  }
-
+export function LookUp(props: Props) {
+  const scope = props.tenant ?? props.client.tenant;
+  // A result does not name its input, so any change of the input discards it.
+  const [request, setRequest] = useState<Request>({ kind: 'Event' });
+  const { kind } = request;
+  const { value, error } = useQuery(() => lookUp(props, request), [request], { retries: false });
   return (
     <section class="look-up">
       <h1>Exact lookup</h1>
@@ -76,63 +45,41 @@ export function LookUp({
         <bdi>{scope === undefined ? 'the default tenant' : `tenant ${scope}`}</bdi>. To find events by actor
         or action, use <a href="#/">Events</a>.
       </p>
+      <Tabs
+        label="What to look up"
+        names={Object.keys(HINTS) as Kind[]}
+        chosen={kind}
+        onChange={(next) => setRequest({ kind: next })}
+      />
       <form
-        onSubmit={(submitted) => {
-          submitted.preventDefault();
-          void find(() => lookUp(log, tenant, kind, text));
-        }}
+        key={kind}
+        class="ask"
+        onSubmit={onSubmit((form) => setRequest({ kind, input: fieldOf(form, 'text') }))}
       >
-        <div class="choice" role="group" aria-label="What to look up">
-          {Object.entries(KINDS).map(([name, { title }]) => (
-            <button
-              key={name}
-              type="button"
-              aria-pressed={name === kind}
-              onClick={() => edit(name as Kind, '')}
-            >
-              {title}
-            </button>
-          ))}
-        </div>
-        <div class="ask">
-          {kind === 'file' ? (
+        {kind === 'Document' ? (
+          <input
+            type="file"
+            aria-label="Document to look up"
+            title={HINTS[kind]}
+            onChange={({ currentTarget }) => setRequest({ kind, input: currentTarget.files?.[0] })}
+          />
+        ) : (
+          <>
             <input
-              type="file"
-              aria-label="Document to look up"
-              onChange={({ currentTarget: { files } }) => {
-                const file = files?.[0];
-                if (file)
-                  void find(async () => membershipOf(log, tenant, { eventDigest: await digestOf(file) }));
-                else reset();
-              }}
+              name="text"
+              aria-label={kind}
+              placeholder={HINTS[kind]}
+              autoComplete="off"
+              spellcheck={false}
+              onInput={() => setRequest({ kind })}
             />
-          ) : (
-            <>
-              <input
-                name="text"
-                aria-label={KINDS[kind].title}
-                value={text}
-                placeholder={KINDS[kind].hint}
-                inputMode={kind === 'version' ? 'numeric' : 'text'}
-                autoComplete="off"
-                spellcheck={false}
-                required={kind !== 'event'}
-                onInput={({ currentTarget }) => edit(kind, currentTarget.value)}
-              />
-              <button type="submit" class="primary" disabled={isBusy}>
-                Look up
-              </button>
-            </>
-          )}
-        </div>
-      </form>
-      <div aria-live="polite">
-        {error && <ErrorNotice error={error} />}
-        {result?.kind === 'membership' && (
-          <MembershipResult {...result} onError={(caught) => setState({ error: asQedError(caught) })} />
+            <button type="submit" class="primary">
+              Look up
+            </button>
+          </>
         )}
-        {result?.kind === 'event' && <EventResult event={result.event} />}
-      </div>
+      </form>
+      <div aria-live="polite">{error ? <ErrorNotice error={error} /> : value}</div>
     </section>
   );
 }
@@ -145,107 +92,50 @@ async function digestOf(file: Blob): Promise<Uint8Array> {
   return new Uint8Array(await crypto.subtle.digest('SHA-256', bytes));
 }
 
-async function lookUp(log: LogConnection, tenant: Tenant, kind: Kind, text: string): Promise<LookupResult> {
-  if (kind === 'version') return atVersion(log, tenant, text.trim());
-  if (kind !== 'digest') return membershipOf(log, tenant, text);
-  const digest = decodeHex(text.trim().toLowerCase(), DIGEST_BYTES);
-  if (digest) return membershipOf(log, tenant, { eventDigest: digest, orBlinded: true });
+async function queryOf(kind: Kind, input: string | File): Promise<MembershipQuery> {
+  if (typeof input !== 'string') return { eventDigest: await digestOf(input) };
+  if (kind === 'Event') return input;
+  const eventDigest = decodeHex(input.trim().toLowerCase(), DIGEST_BYTES);
+  if (eventDigest) return { eventDigest, orBlinded: true };
   throw new QedError('digest-malformed', 'a digest must be 64 hex digits');
 }
 
-async function membershipOf(
-  { client }: LogConnection,
-  tenant: Tenant,
-  query: MembershipQuery,
-): Promise<LookupResult> {
-  return { kind: 'membership', found: await client.membership(query, { tenant }) };
-}
-
-async function atVersion({ client }: LogConnection, tenant: Tenant, text: string): Promise<LookupResult> {
-  const version = decodeDecimal(text);
-  if (version === undefined)
-    throw new QedError('version-malformed', 'a version must be a non-negative integer');
-  const { snapshot } = await client.snapshot();
-  if (version > snapshot.version) {
-    throw new QedError('version-unknown', `the newest version is ${snapshot.version}`);
-  }
-  const event = await client.event(version, { tenant });
-  // A named tenant's digest is already blinded. A membership query would blind it again.
-  if (!event.verified || (tenant ?? client.tenant) !== undefined) return { kind: 'event', event };
-  return {
-    kind: 'membership',
-    found: await client.membership({ eventDigest: event.eventDigest }),
-    event,
-  };
+async function lookUp({ client, tenant }: Props, { kind, input }: Request) {
+  if (input === undefined) return null;
+  if (kind === 'Version' && typeof input === 'string')
+    return <EventResult event={await client.event(decodeDecimal(input.trim()) ?? NaN, { tenant })} />;
+  const found = await client.membership(await queryOf(kind, input), { tenant });
+  return <MembershipResult found={found} saved={await found.save()} />;
 }
 
 function EventResult({ event }: { readonly event: EventFound }) {
-  const title = `Logged at version ${formatNumber(event.version)} ${formatOnDate(event.time, Date.now())}`;
+  const { verified, verdict, version, time } = event;
   return (
-    <Note tone={event.verified ? 'good' : 'warn'} title={event.verified ? title : INCOMPLETE}>
+    <Note tone={verified ? 'good' : 'warn'} title={verified ? describeLogged(version, time) : INCOMPLETE}>
       <p class="whole">
-        <Content event={event} isWhole />
+        <Content event={event} chars={Infinity} />
       </p>
-      <Checks verdict={event.verdict} />
+      <Checks verdict={verdict} />
     </Note>
   );
 }
 
-function MembershipResult({
-  found,
-  event,
-  onError,
-}: {
-  readonly found: Membership;
-  readonly event?: LoggedEvent | undefined;
-  readonly onError: (caught: unknown) => void;
-}) {
-  if (!found.verified)
+function MembershipResult({ found, saved }: { readonly found: Membership; readonly saved: string }) {
+  const { verified, verdict, exists, version, proof, eventDigest } = found;
+  if (!verified)
     return (
       <Note tone="warn" title={INCOMPLETE}>
-        <Checks verdict={found.verdict} />
+        <Checks verdict={verdict} />
       </Note>
     );
-  const now = Date.now();
-  const { proof, eventDigest, version } = found;
-  const { isPresent, title, detail } = describeMembership({ ...found, time: proof.entry?.time ?? null }, now);
-  const isRepeated = event !== undefined && event.version !== version;
-  const about =
-    event === undefined || event.payload === 'present'
-      ? detail
-      : 'Its digest has stayed in the log ever since.';
-  const save = (): void => {
-    found.save().then((text) => saveAs(`${encodeHex(eventDigest).slice(0, 8)}.qed.json`, text), onError);
-  };
+  const title = exists ? describeLogged(version!, proof.entry!.time) : 'This event is not in the log';
   return (
-    <Note
-      tone={isPresent ? 'good' : 'plain'}
-      title={
-        isRepeated
-          ? `Logged again at version ${formatNumber(event.version)} ${formatOnDate(event.time, now)}`
-          : title
-      }
-    >
-      {event && (
-        <p class="whole">
-          <Content event={event} isWhole />
-        </p>
-      )}
-      <p>
-        {isRepeated && version !== null
-          ? `It was in the log before, since version ${formatNumber(version)}.`
-          : about}
-      </p>
-      {!isPresent && <p>Other tenants were not searched.</p>}
-      <Checks verdict={found.verdict} />
-      <p>
-        Digest: <code class="long">{encodeHex(eventDigest)}</code>
-      </p>
-      <p>
-        <button type="button" onClick={save}>
-          Save the proof
-        </button>
-      </p>
+    <Note tone={exists ? 'good' : 'plain'} title={title}>
+      <p>{exists ? 'It has been in the log ever since.' : 'Other tenants were not searched.'}</p>
+      <Checks verdict={verdict} />
+      <button type="button" onClick={() => saveAs(`${encodeHex(eventDigest).slice(0, 8)}.qed.json`, saved)}>
+        Save the proof
+      </button>
     </Note>
   );
 }

@@ -2,24 +2,20 @@
 // routes between the explorer and the other pages.
 import { render } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { type Evidence } from '../../verify/evidence/evidence.ts';
-import { type QedError } from '../../base/errors.ts';
-import { connect, type LogConnection } from './connect.ts';
-import { asQedError, useRoute } from './hooks.tsx';
+import { connect, type LogConnection, type Findings, storage } from './connect.tsx';
+import { parseRoute, useCounter, useQuery } from './hooks.tsx';
 import { EventsPage } from './events-page.tsx';
 import { LookUp } from './lookup.tsx';
 import { SignIn } from './sign-in.tsx';
-import { Contradiction, LostHistory, Note, ErrorNotice } from './components.tsx';
-import { formatOnDate } from './format.ts';
-import { pinKey, type PinnedKey } from './trust.ts';
+import { Note, ErrorNotice, FindingNotes } from './components.tsx';
+import { pinKey, type PinnedKey, clearTrust } from './trust.ts';
 import { TrustPage } from './trust-page.tsx';
 import { takeViewerLink, UnusableLink, Viewer } from './viewer.tsx';
 import { serveJobs } from '../explorer/worker/worker.tsx';
+import { formatInstant } from '../explorer/time.ts';
+import { formatVkey } from '../../crypto/vkey.ts';
 
 const API_KEY = 'qed.api-key';
-const RETRY_MS = 2_000;
-/** A reverse proxy may serve the page under a path prefix. */
-const BASE = new URL('.', location.href.split('#')[0]).href.replace(/\/$/, '');
 
 const PAGES = [
   ['', 'Events'],
@@ -29,35 +25,11 @@ const PAGES = [
 ] as const;
 
 function Console() {
-  const { page, query } = useRoute();
-  const [apiKey, setApiKey] = useState(() => sessionStorage.getItem(API_KEY) ?? '');
-  const [tries, setTries] = useState(0);
-  const [log, setLog] = useState<LogConnection>();
-  const [error, setError] = useState<QedError>();
-  const [evidence, setEvidence] = useState<Evidence>();
-  const [lost, setLost] = useState<unknown>();
-
-  useEffect(() => {
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    let isCurrent = true;
-    const options = { base: BASE, apiKey, storage: localStorage, now: Date.now, onEvidence: setEvidence };
-    connect({ ...options, onLost: setLost }).then(
-      (connected) => {
-        if (!isCurrent) return;
-        setLog(connected);
-        setError(undefined);
-      },
-      (caught: unknown) => {
-        if (!isCurrent) return;
-        setError(asQedError(caught));
-        timer = setTimeout(() => setTries((count) => count + 1), RETRY_MS);
-      },
-    );
-    return () => {
-      isCurrent = false;
-      clearTimeout(timer);
-    };
-  }, [apiKey, tries]);
+  const { page, query } = parseRoute(location.hash);
+  const apiKey = sessionStorage.getItem(API_KEY) ?? undefined;
+  const [attempt, restart] = useCounter();
+  const [findings, setFindings] = useState<Findings>({});
+  const { value: log, error } = useQuery(() => connect(apiKey, setFindings), [apiKey, attempt]);
 
   const origin = log?.info.origin;
   useEffect(() => {
@@ -67,21 +39,14 @@ function Console() {
   function updateApiKey(key: string): void {
     if (key === '') sessionStorage.removeItem(API_KEY);
     else sessionStorage.setItem(API_KEY, key);
-    setApiKey(key);
     restart();
     if (page === 'sign-in') location.replace('#/');
   }
-  function updatePinnedKey(pinnedKey: PinnedKey): void {
-    pinKey(localStorage, pinnedKey);
-    reconnect();
-  }
-  function reconnect(): void {
-    setEvidence(undefined);
+  function updatePinnedKey(pinnedKey: PinnedKey | undefined): void {
+    if (pinnedKey) pinKey(storage, pinnedKey);
+    else clearTrust(storage);
+    setFindings(({ evidence: _evidence, ...rest }) => rest);
     restart();
-  }
-  function restart(): void {
-    setLog(undefined);
-    setTries((count) => count + 1);
   }
 
   const isArchive = log?.info.role === 'archive';
@@ -105,20 +70,17 @@ function Console() {
           ))}
           <a href="verifier.html">Verify a file</a>
         </nav>
-        {apiKey === '' ? (
-          <a class="session" href="#/sign-in">
-            Sign in
-          </a>
+        {apiKey === undefined ? (
+          <a href="#/sign-in">Sign in</a>
         ) : (
-          <button type="button" class="session link" onClick={() => updateApiKey('')}>
+          <button type="button" class="link" onClick={() => updateApiKey('')}>
             Sign out
           </button>
         )}
       </header>
       <main id="content" class={isExplorer ? 'full' : undefined}>
         {error && <ErrorNotice error={error} />}
-        {evidence && <Contradiction evidence={evidence} />}
-        {lost !== undefined && <LostHistory head={lost} />}
+        <FindingNotes findings={findings} />
         {log && <KeyMismatchWarning log={log} onAccept={updatePinnedKey} />}
         {!log && !error && <p class="quiet">Connecting…</p>}
         {log && isExplorer && (
@@ -126,15 +88,16 @@ function Console() {
             log={log}
             page={page}
             fields={query}
-            evidence={evidence}
-            hasKey={apiKey !== ''}
+            findings={findings}
             onApiKey={updateApiKey}
             onRestart={restart}
           />
         )}
-        {log && page === 'lookup' && <LookUp key={tenant} log={log} tenant={tenant} />}
+        {log && page === 'lookup' && <LookUp key={tenant} client={log.client} tenant={tenant} />}
         {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
-        {log && page === 'trust' && <TrustPage log={log} onChoice={updatePinnedKey} onForget={reconnect} />}
+        {log && page === 'trust' && (
+          <TrustPage log={log} onChoice={updatePinnedKey} onForget={() => updatePinnedKey(undefined)} />
+        )}
       </main>
       <footer>
         {log?.info.software} ·{' '}
@@ -150,51 +113,40 @@ function Console() {
   );
 }
 
-/** Warns when the node reports a key other than the pinned one. */
-function KeyMismatchWarning({
-  log: { info, pinnedKey, isKeyMismatch },
-  onAccept,
-}: {
+interface KeyMismatchProps {
   readonly log: LogConnection;
   readonly onAccept: (pinnedKey: PinnedKey) => void;
-}) {
-  if (!isKeyMismatch) return null;
+}
+
+function KeyMismatchWarning({ log: { info, pinnedKey, trust }, onAccept }: KeyMismatchProps) {
+  if ([trust.log, trust.next].some((key) => key && formatVkey(key) === info.vkey)) return null;
   // One click must not discard the user's trust file because of an unsigned response.
-  if (pinnedKey.by === 'person') {
-    return (
-      <Note tone="warn" title="The log key has changed">
-        <p>
-          The node reports a different key from the one you entered. If the log was recovered, get its new
-          trust file from the operator and enter it under <a href="#/trust">Trust</a>.
-        </p>
-      </Note>
-    );
-  }
+  const isEntered = pinnedKey.by === 'person';
   return (
     <Note tone="warn" title="The log key has changed">
       <p>
-        The node reports a different key from the one pinned {formatOnDate(pinnedKey.since, Date.now())}. If
-        you created a new log, accept its key. Otherwise get the trust file from the operator and enter it
-        under <a href="#/trust">Trust</a>.
+        The node reports a different key from the one {isEntered ? 'you entered' : 'pinned'} at{' '}
+        {formatInstant(pinnedKey.since)}. Unless you created a new log, get the trust file from the operator
+        and enter it under <a href="#/trust">Trust</a>.
       </p>
-      <button type="button" onClick={() => onAccept({ text: info.vkey, by: 'node', since: Date.now() })}>
-        Accept the new key
-      </button>
+      {!isEntered && (
+        <button type="button" onClick={() => onAccept({ text: info.vkey, by: 'node', since: Date.now() })}>
+          Accept the new key
+        </button>
+      )}
     </Note>
   );
 }
 
-let linkedKey: string | undefined;
-
 function renderPage(): void {
   const link = takeViewerLink();
   const root = document.querySelector('#console')!;
-  if (link) render(<Viewer key={JSON.stringify(link)} base={BASE} link={link} />, root);
+  if (link) render(<Viewer key={JSON.stringify(link)} link={link} />, root);
   // A parent chooses the frame's URL and can cover it, so it must not get the operator's pages.
   else if (parent !== window) render(<UnusableLink reason="is not a viewer link" />, root);
   else {
     takeApiKey();
-    render(<Console key={linkedKey} />, root);
+    render(<Console />, root);
   }
 }
 
@@ -204,12 +156,11 @@ function takeApiKey(): void {
   if (key === undefined) return;
   sessionStorage.setItem(API_KEY, key);
   history.replaceState(null, '', '#/');
-  linkedKey = key;
 }
 
 if (typeof document === 'undefined') serveJobs();
 else {
-  // Opening a link in the same tab changes only the fragment.
+  // Every link within the console changes only the fragment.
   addEventListener('popstate', renderPage);
   renderPage();
 }

@@ -1,5 +1,5 @@
 // The prompt for an API key.
-import { fieldOf } from './components.tsx';
+import { fieldOf, onSubmit } from './components.tsx';
 
 interface SignInProps {
   /** Why the current key is not enough. */
@@ -9,13 +9,7 @@ interface SignInProps {
 
 export function SignIn({ problem, onApiKey }: SignInProps) {
   return (
-    <form
-      class="card narrow"
-      onSubmit={(submitted) => {
-        submitted.preventDefault();
-        onApiKey(fieldOf(submitted.currentTarget, 'api-key').trim());
-      }}
-    >
+    <form class="card narrow" onSubmit={onSubmit((form) => onApiKey(fieldOf(form, 'api-key').trim()))}>
       <h1>Sign in</h1>
       {problem === undefined ? (
         <p>Enter an API key with the read scope to see the events of this log.</p>

@@ -2,25 +2,22 @@
 import { useState } from 'preact/hooks';
 import { type QedError } from '../../base/errors.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
-import { type LogConnection } from './connect.ts';
+import { type LogConnection } from './connect.tsx';
 import { asQedError } from './hooks.tsx';
-import { fieldOf, ErrorNotice } from './components.tsx';
-import { formatOnDate } from './format.ts';
-import { clearTrust, parseTrustInput, type PinnedKey } from './trust.ts';
+import { fieldOf, ErrorNotice, onSubmit } from './components.tsx';
+import { parseTrustInput, type PinnedKey } from './trust.ts';
+import { formatInstant } from '../explorer/time.ts';
 
-export function TrustPage({
-  log,
-  onChoice,
-  onForget,
-}: {
+interface Props {
   readonly log: LogConnection;
   readonly onChoice: (pinnedKey: PinnedKey) => void;
   readonly onForget: () => void;
-}) {
+}
+
+export function TrustPage({ log, onChoice, onForget }: Props) {
   const { pinnedKey, trust } = log;
   const vkey = formatVkey(trust.log);
   const [error, setError] = useState<QedError>();
-  const now = Date.now();
 
   function take(text: string): void {
     try {
@@ -48,25 +45,20 @@ export function TrustPage({
         </pre>
         <p>
           A proof that you save here can be checked on any machine, without this node:{' '}
-          <code>qed client verify FILE --trust …</code>
+          <code>qed verify FILE --trust …</code>
         </p>
       </section>
       <section>
         <h2>Log key</h2>
-        <code class="long">{vkey}</code>
+        <code>{vkey}</code>
         <p>
           {pinnedKey.by === 'person'
-            ? `You entered this key ${formatOnDate(pinnedKey.since, now)}.`
-            : `The node reported this key at your first visit, ${formatOnDate(pinnedKey.since, now)}. Compare it with the one that its operator publishes.`}
+            ? `You entered this key at ${formatInstant(pinnedKey.since)}.`
+            : `The node reported this key at your first visit, ${formatInstant(pinnedKey.since)}. Compare it with the one that its operator publishes.`}
           {trust.policy !== undefined &&
             ' Every snapshot also requires the witness quorum of your trust file.'}
         </p>
-        <form
-          onSubmit={(submitted) => {
-            submitted.preventDefault();
-            take(fieldOf(submitted.currentTarget, 'key'));
-          }}
-        >
+        <form onSubmit={onSubmit((form) => take(fieldOf(form, 'key')))}>
           <label>
             A different key, or a trust file
             <textarea
@@ -91,14 +83,7 @@ export function TrustPage({
         {error && <ErrorNotice error={error} />}
         <p class="quiet">
           This browser stores the key and the latest verified snapshot to detect rollbacks.{' '}
-          <button
-            type="button"
-            class="link"
-            onClick={() => {
-              clearTrust(localStorage);
-              onForget();
-            }}
-          >
+          <button type="button" class="link" onClick={onForget}>
             Forget both
           </button>
         </p>

@@ -1,21 +1,24 @@
 // The explorer's menus: tenant and time range.
 import { type ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Client } from '../../client/client.ts';
-import { fieldOf } from '../console/components.tsx';
+import { fieldOf, onSubmit } from '../console/components.tsx';
 import { useQuery } from '../console/hooks.tsx';
-import { type ExplorerQuery, type Scope } from './query.ts';
+import { type Scope } from './query.ts';
 import { describeRange, formatTimestamp, parseTimestamp, zoneName } from './time.ts';
+import { useExplorer } from './context.tsx';
 
 interface MenuProps {
   readonly title: ComponentChildren;
+  /** Each new value opens the menu. */
+  readonly news?: object | undefined;
   /** Rendered only while the menu is open. */
   readonly children: (close: () => void) => ComponentChildren;
 }
 
-function Menu({ title, children }: MenuProps) {
+export function Menu({ title, news, children }: MenuProps) {
   const root = useRef<HTMLDivElement>(null);
   const [isOpen, setOpen] = useState(false);
+  useEffect(() => news && setOpen(true), [news]);
   useEffect(() => {
     if (!isOpen) return undefined;
     const stop = new AbortController();
@@ -30,72 +33,49 @@ function Menu({ title, children }: MenuProps) {
   return (
     <div class="dropdown" ref={root} onKeyDown={({ key }) => key === 'Escape' && close()}>
       <button type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-        <span>{title}</span>
+        <span class="ellipsis">{title}</span>
       </button>
-      {isOpen && <div class="popover">{children(close)}</div>}
+      {isOpen && <div class="panel popover">{children(close)}</div>}
     </div>
   );
 }
 
-const onSubmit = (handle: (form: HTMLFormElement) => void) => (submitted: SubmitEvent) => {
-  submitted.preventDefault();
-  handle(submitted.currentTarget as HTMLFormElement);
-};
-
-interface TenantProps {
-  readonly client: Client;
-  readonly onChange: (tenant: Scope) => void;
+interface FormProps {
+  readonly close: () => void;
 }
 
-/** Unverified, like all suggestions. Renders nothing if there is none. */
-function TenantChoices({ client, text, onChange }: TenantProps & { readonly text: string }) {
-  const { value: tenants = [] } = useQuery(() => client.suggestTenants(text, { limit: 10 }), [client, text]);
-  return (
-    <>
-      {tenants.map((name) => (
-        <button key={name} type="button" class="item" onClick={() => onChange(name)}>
-          {name}
-        </button>
-      ))}
-    </>
-  );
+const item = (title: string, onClick: () => void, look = '') => (
+  <button type="button" class={`item ${look}`} onClick={onClick}>
+    {title}
+  </button>
+);
+
+export function TenantMenu() {
+  const { tenant } = useExplorer().query;
+  const name = tenant === undefined ? '(all)' : (tenant ?? '(default)');
+  return <Menu title={`Tenant ${name}`}>{(close) => <TenantForm close={close} />}</Menu>;
 }
 
-export function TenantMenu({ client, tenant, onChange }: TenantProps & { readonly tenant: Scope }) {
+function TenantForm({ close }: FormProps) {
+  const { client, search } = useExplorer();
   const [text, setText] = useState('');
+  // Unverified, like all suggestions.
+  const { latest: names } = useQuery(() => client.suggestTenants(text, { limit: 10 }), [text]);
+  function choose(tenant: Scope): void {
+    close();
+    search({ tenant });
+  }
   return (
-    <Menu
-      title={
-        <>
-          <span class="quiet">Tenant</span> {tenant === undefined ? '(all)' : (tenant ?? '(default)')}
-        </>
-      }
-    >
-      {(close) => {
-        function choose(name: Scope): void {
-          setText('');
-          close();
-          onChange(name);
-        }
-        return (
-          <form onSubmit={onSubmit(() => choose(text || undefined))}>
-            <input
-              aria-label="Tenant name"
-              placeholder="Tenant name"
-              value={text}
-              onInput={({ currentTarget }) => setText(currentTarget.value)}
-            />
-            <button type="button" class="item quiet" onClick={() => choose(undefined)}>
-              All tenants
-            </button>
-            <button type="button" class="item quiet" onClick={() => choose(null)}>
-              Default tenant
-            </button>
-            <TenantChoices client={client} text={text} onChange={choose} />
-          </form>
-        );
-      }}
-    </Menu>
+    <form onSubmit={onSubmit(() => choose(text || undefined))}>
+      <input
+        aria-label="Tenant name"
+        placeholder="Tenant name"
+        onInput={({ currentTarget }) => setText(currentTarget.value)}
+      />
+      {item('All tenants', () => choose(undefined), 'quiet')}
+      {item('Default tenant', () => choose(null), 'quiet')}
+      {names?.map((name) => item(name, () => choose(name)))}
+    </form>
   );
 }
 
@@ -109,14 +89,15 @@ const PRESETS = [
   ['Last 30 days', 30 * 24 * HOUR_MS],
 ] as const;
 
-interface TimeProps {
-  readonly query: ExplorerQuery;
-  readonly utc: boolean;
-  readonly onChange: (change: Partial<ExplorerQuery>) => void;
-  readonly onZone: (utc: boolean) => void;
+export function TimeMenu() {
+  const { query, utc } = useExplorer();
+  return (
+    <Menu title={describeRange(query.since, query.until, utc)}>{(close) => <TimeForm close={close} />}</Menu>
+  );
 }
 
-export function TimeMenu({ query, utc, onChange, onZone }: TimeProps) {
+function TimeForm({ close }: FormProps) {
+  const { query, utc, search, navigate } = useExplorer();
   const bound = (name: 'since' | 'until', title: string) => {
     const time = query[name];
     const value = time === undefined ? '' : formatTimestamp(time, utc).replace(' ', 'T');
@@ -134,54 +115,39 @@ export function TimeMenu({ query, utc, onChange, onZone }: TimeProps) {
       </label>
     );
   };
+  function choose(since: number | undefined, until?: number): void {
+    close();
+    search({ since, until });
+  }
+  function apply(form: HTMLFormElement): void {
+    const [since, until] = ['since', 'until'].map((name) => parseTimestamp(fieldOf(form, name), utc));
+    // The last second is included in full.
+    choose(since, until === undefined ? undefined : until + 999);
+  }
   return (
-    <Menu title={describeRange(query.since, query.until, utc)}>
-      {(close) => {
-        function choose(since: number | undefined, until?: number): void {
-          close();
-          onChange({ since, until });
-        }
-        function apply(form: HTMLFormElement): void {
-          const [since, until] = ['since', 'until'].map((name) => parseTimestamp(fieldOf(form, name), utc));
-          // The last second is included in full.
-          choose(since, until === undefined ? undefined : until + 999);
-        }
-        return (
-          <form onSubmit={onSubmit(apply)}>
-            {PRESETS.map(([title, span]) => (
-              <button
-                key={title}
-                type="button"
-                class="item"
-                onClick={() => choose(span && Date.now() - span)}
-              >
-                {title}
-              </button>
-            ))}
-            {bound('since', 'From')}
-            {bound('until', 'To')}
-            <button type="submit" class="primary">
-              Apply
-            </button>
-            <label class="item">
-              <input type="checkbox" checked={!utc} onChange={() => onZone(!utc)} />
-              Local time ({zoneName(false)})
-            </label>
-            <label class="item">
-              <input
-                type="checkbox"
-                checked={query.time === 'log'}
-                onChange={() => onChange({ time: query.time === 'log' ? 'event' : 'log' })}
-              />
-              Use log time
-            </label>
-            <p class="quiet">
-              Event time comes from the label rule <code>date</code>, if there is one. Writers can backdate
-              it, but not log time.
-            </p>
-          </form>
-        );
-      }}
-    </Menu>
+    <form onSubmit={onSubmit(apply)}>
+      {PRESETS.map(([title, span]) => item(title, () => choose(span && Date.now() - span)))}
+      {bound('since', 'From')}
+      {bound('until', 'To')}
+      <button type="submit" class="primary">
+        Apply
+      </button>
+      <label class="item">
+        <input type="checkbox" checked={!utc} onChange={() => navigate({ utc: !utc })} />
+        Local time ({zoneName(false)})
+      </label>
+      <label class="item">
+        <input
+          type="checkbox"
+          checked={query.time === 'log'}
+          onChange={() => search({ time: query.time === 'log' ? 'event' : 'log' })}
+        />
+        Use log time
+      </label>
+      <p class="quiet">
+        Event time comes from the label rule <code>date</code>, if there is one. Writers can backdate it, but
+        not log time.
+      </p>
+    </form>
   );
 }

@@ -1,32 +1,28 @@
 // Replaces the table if a finished search has no rows.
 import { revealControls } from './detail/payload-tokens.ts';
-import { hasRange, type ExplorerQuery } from './query.ts';
+import { hasRange } from './query.ts';
 import { type Results } from './results.ts';
 import { isUnused } from './summary.ts';
 import { sentence } from '../console/format.ts';
+import { useExplorer } from './context.tsx';
 
-interface Props {
-  readonly query: ExplorerQuery;
-  readonly results: Results;
-  readonly onChange: (change: Partial<ExplorerQuery>) => void;
-}
-
-export function NoMatches({ query, results, onChange }: Props) {
+export function NoMatches({ results }: { readonly results: Results }) {
+  const { query, search } = useExplorer();
   if (isUnused(results)) {
     return (
-      <div class="rows nothing">
+      <div class="panel rows nothing">
         <h2>No events yet</h2>
         <p>Events appear here as soon as they are logged.</p>
       </div>
     );
   }
   return (
-    <div class="rows nothing">
+    <div class="panel rows nothing">
       <h2>{results.verdict.status === 'verified' ? 'No events match' : 'No events to show'}</h2>
       {!query.viewerScope &&
         results.scan.hints.map((hint) => <p key={hint}>{revealControls(sentence(hint))}</p>)}
       {hasRange(query) && (
-        <button type="button" onClick={() => onChange({ since: undefined, until: undefined })}>
+        <button type="button" onClick={() => search({ since: undefined, until: undefined })}>
           Search all time
         </button>
       )}

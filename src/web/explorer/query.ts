@@ -19,14 +19,6 @@ export interface ExplorerQuery {
   readonly time: 'event' | 'log';
 }
 
-export const ALL_EVENTS: ExplorerQuery = {
-  text: '',
-  tenant: undefined,
-  since: undefined,
-  until: undefined,
-  time: 'event',
-};
-
 export function searchOptionsOf({ tenant, since, until, time }: ExplorerQuery): SearchOptions {
   const dateOf = (bound: number | undefined) => (bound === undefined ? undefined : new Date(bound));
   return { tenant, time, since: dateOf(since), until: dateOf(until) };

@@ -1,11 +1,13 @@
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { QedError } from '../../base/errors.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
-import { ALL_EVENTS } from './query.ts';
+import { parseView } from './query.ts';
 import { addPage, hasOlder, pageRequest, type Results, type Step } from './results.ts';
 import { summarize } from './summary.ts';
 import { type Match, type SearchStatus } from '../../client/search/api.ts';
 import { countTimes } from './histogram/buckets.ts';
+
+const ALL_EVENTS = parseView(new URLSearchParams()).query;
 
 const LIMITS = { step: 12, page: 4, pageBytes: 60, rows: 10, bytes: 150 };
 const VERIFIED: ClientVerdict = { status: 'verified', checks: [], notChecked: [] };

@@ -1,15 +1,12 @@
 // The progress of an unfinished scan, and the button that stops or continues it.
 import { formatCount, formatNumber } from '../console/format.ts';
-import { type Scan } from './use-results.tsx';
+import { type useResults } from './use-results.tsx';
 
-interface Props {
-  readonly scan: Scan;
-  readonly onStop: () => void;
-  readonly onContinue: () => void;
-}
-
-export function ScanProgress({ scan: { state, read, total }, onStop, onContinue }: Props) {
-  if (state === 'done') return null;
+export function ScanProgress({
+  scan: { state, read, total },
+  onStop,
+  onContinue,
+}: ReturnType<typeof useResults>) {
   const isRunning = state === 'running';
   return (
     <div class="scan" data-state={state}>

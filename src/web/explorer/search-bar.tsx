@@ -1,35 +1,36 @@
 // The search bar. It completes the last word with unverified suggestions, and explains the syntax.
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type Client } from '../../client/client.ts';
 import { type FieldSummary } from './columns.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { completions, lastWord } from './query-text.ts';
-import { type ExplorerQuery } from './query.ts';
 import { type QueryError } from '../../search/parse.ts';
 import { sentence } from '../console/format.ts';
+import { Facts } from '../console/components.tsx';
+import { sleep } from '../../base/sleep.ts';
+import { useExplorer } from './context.tsx';
+import { useQuery } from '../console/hooks.tsx';
 
 const DEBOUNCE_MS = 120;
-const SYNTAX = [
-  ['denied  "not authorized"', 'Text anywhere in the event'],
-  ['user.name:alice', 'A field with exactly this value'],
-  ['action:*delete*  error:*', 'A pattern, or any value'],
-  ['status:>=400', 'A number'],
-  ['(a OR b) -c', 'Either term, and not another'],
-] as const;
+const SYNTAX = {
+  'denied  "not authorized"': 'Text anywhere in the event',
+  'user.name:alice': 'A field with exactly this value',
+  'action:*delete*  error:*': 'A pattern, or any value',
+  'status:>=400': 'A number',
+  '(a OR b) -c': 'Either term, and not another',
+};
 
 interface SearchBarProps {
-  readonly client: Client;
-  readonly query: ExplorerQuery;
   readonly fields: readonly FieldSummary[];
   readonly problem: QueryError | undefined;
-  readonly onSubmit: (text: string) => void;
+  readonly onRefresh: () => void;
 }
 
-export function SearchBar({ client, query: { text, tenant }, fields, problem, onSubmit }: SearchBarProps) {
+export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
+  const { client, query, search } = useExplorer();
+  const { text, tenant } = query;
   const input = useRef<HTMLInputElement>(null);
   const [typed, setTyped] = useState(text);
   const [isOpen, setOpen] = useState(false);
-  const [labels, setLabels] = useState<readonly string[]>([]);
   const [active, setActive] = useState<string>();
   useLayoutEffect(() => setTyped(text), [text]);
   useLayoutEffect(
@@ -37,17 +38,14 @@ export function SearchBar({ client, query: { text, tenant }, fields, problem, on
     [problem],
   );
   const word = isOpen ? lastWord(typed) : '';
+  // The search works without suggestions, so their errors are not reported.
+  const { latest: labels = [] } = useQuery(suggest, [word, tenant]);
+  async function suggest(signal: AbortSignal) {
+    await sleep(DEBOUNCE_MS, signal);
+    return word === '' || signal.aborted ? [] : client.suggestLabels(word, { tenant: tenant ?? undefined });
+  }
   const choices = completions(word, fields, labels);
   const index = choices.indexOf(active ?? '');
-
-  useEffect(() => {
-    if (word === '') return undefined;
-    const timer = setTimeout(() => {
-      // The search works without suggestions, so their errors are not reported.
-      client.suggestLabels(word, { tenant: tenant ?? undefined }).then(setLabels, () => undefined);
-    }, DEBOUNCE_MS);
-    return () => clearTimeout(timer);
-  }, [word, tenant]);
 
   useEffect(() => {
     function focusOnSlash(key: KeyboardEvent): void {
@@ -66,7 +64,8 @@ export function SearchBar({ client, query: { text, tenant }, fields, problem, on
   }
   function submit(next = input.current!.value): void {
     setOpen(false);
-    onSubmit(next.trim());
+    if (next.trim() === text) onRefresh();
+    else search({ text: next.trim() });
   }
   function choose(choice: string): void {
     const next = typed.slice(0, -word.length) + choice;
@@ -86,7 +85,7 @@ export function SearchBar({ client, query: { text, tenant }, fields, problem, on
   }
 
   return (
-    <div class="search" role="search">
+    <div class="panel search" role="search">
       <input
         ref={input}
         role="combobox"
@@ -110,17 +109,22 @@ export function SearchBar({ client, query: { text, tenant }, fields, problem, on
         Search
       </button>
       {isOpen && typed === '' && (
-        <div class="popover">
-          <Syntax />
+        <div class="panel popover">
+          <Facts facts={SYNTAX} />
         </div>
       )}
       {/* Preventing the default keeps the focus in the input until the click arrives. */}
-      <div class="popover" hidden={choices.length === 0} onMouseDown={(press) => press.preventDefault()}>
+      <div
+        class="panel popover"
+        hidden={choices.length === 0}
+        onMouseDown={(press) => press.preventDefault()}
+      >
         <ul id="suggestions" role="listbox" aria-label="Suggestions">
           {choices.map((choice, i) => (
             <li
               key={choice}
               id={`suggestion-${i}`}
+              class="item ellipsis"
               role="option"
               aria-selected={i === index}
               onClick={() => choose(choice)}
@@ -135,26 +139,11 @@ export function SearchBar({ client, query: { text, tenant }, fields, problem, on
   );
 }
 
-function Syntax() {
-  return (
-    <dl class="syntax">
-      {SYNTAX.map(([example, meaning]) => (
-        <>
-          <dt>
-            <code>{example}</code>
-          </dt>
-          <dd>{meaning}</dd>
-        </>
-      ))}
-    </dl>
-  );
-}
-
 export function InvalidQuery({ text, problem }: { readonly text: string; readonly problem: QueryError }) {
   const { position, message, hint } = problem;
   const [char = ' '] = text.slice(position);
   return (
-    <div class="invalid-query">
+    <div class="note invalid-query">
       <div role="alert">
         <strong>{sentence(message)}</strong>
         <pre>
@@ -164,7 +153,7 @@ export function InvalidQuery({ text, problem }: { readonly text: string; readonl
         </pre>
         <p>{hint}</p>
       </div>
-      <Syntax />
+      <Facts facts={SYNTAX} />
     </div>
   );
 }

@@ -4,7 +4,7 @@ import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';
-import { formatInstant } from './instant.ts';
+import { formatInstant } from './time.ts';
 import { describeScope, hasRange, type ExplorerQuery } from './query.ts';
 import { type Results } from './results.ts';
 

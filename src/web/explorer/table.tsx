@@ -8,41 +8,29 @@ import { type Match } from '../../client/search/api.ts';
 import { MessageLine } from './fields/message-line.tsx';
 import { Value } from './fields/value.tsx';
 import { KIND } from '../../protocol/entry-kinds.ts';
+import { MISSING } from '../console/content.tsx';
+import { useExplorer } from './context.tsx';
 
 const OVERSCAN_ROWS = 8;
 /** The next page is requested when the viewport is this close to the end of the rows. */
 const PREFETCH_ROWS = 10;
 const VALUE_CHARS = 200;
 const VALUES_MAX = 2;
-const MISSING: Partial<Record<Match['payload'], string>> = {
-  erased: 'Erased',
-  expired: 'Expired',
-  withheld: 'Withheld',
-};
 
-interface RowActions {
-  readonly columns: readonly string[];
-  readonly utc: boolean;
-  readonly onOpen: (version: number) => void;
-}
-
-interface TableProps extends RowActions {
+interface TableProps {
   readonly results: Results;
-  readonly selected: number | undefined;
   readonly onEdge: (step: Step) => void;
 }
 
-export function Table({ results, selected, onEdge, ...actions }: TableProps) {
+export function Table({ results, onEdge }: TableProps) {
+  const { columns, utc, event: selected } = useExplorer();
   const { rows, start, skipped, count, scan } = results;
   const scroller = useRef<HTMLDivElement>(null);
   const [{ top, visible, rowHeight }, setViewport] = useState({ top: start, visible: 20, rowHeight: 36 });
   const [active, setActive] = useState<number>();
   const shown = useRef({ start, shouldFocus: false });
-  const zone = useMemo(() => zoneName(actions.utc), [actions.utc]);
-  const widths = useMemo(
-    () => actions.columns.map((column) => widthOf(rows, column)),
-    [actions.columns.join('\n')],
-  );
+  const zone = useMemo(() => zoneName(utc), [utc]);
+  const widths = useMemo(() => columns.map((column) => widthOf(rows, column)), [columns.join('\n')]);
 
   function measure(): void {
     const element = scroller.current;
@@ -129,7 +117,7 @@ export function Table({ results, selected, onEdge, ...actions }: TableProps) {
     </tr>
   );
   return (
-    <div class="rows" ref={scroller} onScroll={measure}>
+    <div class="panel rows" ref={scroller} onScroll={measure}>
       <table
         style={{ '--values': `${widths.reduce((sum, width) => sum + width + 3, 0)}ch` }}
         aria-label="Events"
@@ -140,7 +128,7 @@ export function Table({ results, selected, onEdge, ...actions }: TableProps) {
             <th class="time" title={zone}>
               Time ({zone})
             </th>
-            {actions.columns.map((column, i) => (
+            {columns.map((column, i) => (
               <th key={column} class="value" title={titleOf(column)} style={{ width: `${widths[i]! + 3}ch` }}>
                 {titleOf(column)}
               </th>
@@ -154,10 +142,10 @@ export function Table({ results, selected, onEdge, ...actions }: TableProps) {
           {near.map((event, i) => (
             <Row
               key={event.version}
-              {...actions}
+
               event={event}
               index={skipped + from + i + 2}
-              isSelected={event.version === selected}
+
               tabIndex={event.version === tabStop ? 0 : -1}
               onFocus={setActive}
             />
@@ -170,15 +158,15 @@ export function Table({ results, selected, onEdge, ...actions }: TableProps) {
   );
 }
 
-interface RowProps extends RowActions {
+interface RowProps {
   readonly event: Match;
   readonly index: number;
-  readonly isSelected: boolean;
   readonly tabIndex: number;
   readonly onFocus: (version: number) => void;
 }
 
-function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFocus }: RowProps) {
+function Row({ event, index, tabIndex, onFocus }: RowProps) {
+  const { columns, utc, event: selected, navigate } = useExplorer();
   const { version, eventTime, payload } = event;
   const cells = useMemo(
     () => columns.map((column) => cellFields(event, column)),
@@ -190,9 +178,9 @@ function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFocus
       data-version={version}
       data-payload={payload}
       aria-rowindex={index}
-      aria-current={isSelected || undefined}
+      aria-current={version === selected || undefined}
       onFocusIn={() => onFocus(version)}
-      onClick={() => onOpen(version)}
+      onClick={() => navigate({ event: version })}
     >
       <td class="time">
         <button
@@ -218,7 +206,7 @@ function Row({ event, index, isSelected, tabIndex, columns, utc, onOpen, onFocus
       <td class="payload">
         {lacksLabels(event) && <span class="badge">Label names missing</span>}
         {event.kind !== KIND.client && event.writer !== '' && <span class="badge">By {event.writer}</span>}
-        <MessageLine event={event} columns={columns} />
+        <MessageLine event={event} />
       </td>
     </tr>
   );

@@ -1,5 +1,16 @@
-// Timestamps of the table and the time range, in UTC or in the browser's time zone.
-import { formatInstant } from './instant.ts';
+// Absolute times, in UTC or in the browser's time zone.
+import { formatNumber } from '../console/format.ts';
+
+/** For example "2026-03-01 14:05:09 UTC", or in local time "2026-03-01 15:05:09 UTC+01:00". */
+export function formatInstant(time: number, utc = true, hasMilliseconds = false): string {
+  const minutes = utc ? 0 : -new Date(time).getTimezoneOffset();
+  const text = new Date(time + minutes * 60_000).toJSON() as string | null;
+  // A signed time can be outside the range of a Date.
+  if (text === null) return `${time} ms since 1970`;
+  const offset = new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
+  const zone = minutes === 0 ? 'UTC' : `UTC${minutes > 0 ? '+' : '-'}${offset}`;
+  return `${text.slice(0, hasMilliseconds ? -1 : -5).replace('T', ' ')} ${zone}`;
+}
 
 export const zoneName = (utc: boolean): string =>
   utc ? 'UTC' : new Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -20,3 +31,6 @@ export function describeRange(since: number | undefined, until: number | undefin
   const [from, to] = [formatTimestamp(since, utc), formatInstant(until, utc)];
   return `${from} to ${to.startsWith(from.slice(0, 11)) ? to.slice(11) : to}`;
 }
+
+export const describeLogged = (version: number, time: number): string =>
+  `Logged at version ${formatNumber(version)} at ${formatInstant(time)}`;

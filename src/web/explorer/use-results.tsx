@@ -1,9 +1,9 @@
 // Drives a search. The scan and the window of rows each have at most one step in flight.
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useEffect, useMemo } from 'preact/hooks';
 import { type QedError } from '../../base/errors.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
-import { asQedError, useRetry } from '../console/hooks.tsx';
+import { asQedError, useRetry, useCounter } from '../console/hooks.tsx';
 import { defaultColumns } from './columns.ts';
 import { type ExplorerQuery } from './query.ts';
 import { addPage, addVerdict, pageRequest, type Results, type Step } from './results.ts';
@@ -53,10 +53,10 @@ export function useResults(
 ) {
   const run = useMemo<Run>(() => ({ inFlight: new Map(), budget: BUDGET, seen: -1 }), [runJob, query]);
   useEffect(() => () => run.inFlight.forEach((stop) => stop.abort()), [run]);
-  const [, setRenders] = useState(0);
+  const [, redraw] = useCounter();
   function update(change: Partial<Run>): void {
     Object.assign(run, change);
-    setRenders((count) => count + 1);
+    redraw();
   }
 
   async function load(step: Step): Promise<void> {
@@ -112,7 +112,6 @@ export function useResults(
       update({ budget: 0 });
     },
     onContinue: (): void => update({ budget: Infinity }),
-    /** For the verdicts of other reads of this query, so that no success stays beside a gap. */
     onVerdict: (verdict: ClientVerdict): void => {
       if (verdict.status !== 'verified' && run.results) update({ results: addVerdict(run.results, verdict) });
     },

@@ -24,7 +24,7 @@ export function VerdictLine({
   const [isOpen, setOpen] = useState(false);
   const isProblem = status === 'failed' || status === 'incomplete';
   return (
-    <div class="verdict-line" data-status={status}>
+    <div class="panel verdict-line" data-status={status}>
       <p role={isProblem ? 'alert' : 'status'}>
         <strong>{title}</strong>
         {status === 'verified' ? ', ' : ': '}

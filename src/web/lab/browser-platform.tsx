@@ -7,6 +7,7 @@ import { openMemoryStore } from '../../storage/memory.ts';
 import type { Store, Write } from '../../storage/store.ts';
 import { NONCE_BYTES } from './relay-client.ts';
 import type { RelayConnection, RelayConnectionOptions } from './tab-member.ts';
+import { createWorker } from '../console/start-worker.tsx';
 
 export function randomBytes(length: number): Uint8Array {
   return crypto.getRandomValues(new Uint8Array(length));
@@ -14,35 +15,23 @@ export function randomBytes(length: number): Uint8Array {
 
 // --- time
 
-type CreateUrl = (
-  policy: string,
-  rules: { createScriptURL: (url: string) => string },
-) => {
-  createScriptURL: (url: string) => string;
-};
-
-/** A timer that is not throttled in hidden tabs (timer-worker.tsx). One timeout at a time. */
-export function createWorkerTimer(): Pick<Clock, 'now' | 'after'> {
-  const { trustedTypes } = globalThis as { readonly trustedTypes?: { readonly createPolicy: CreateUrl } };
-  const policy = trustedTypes?.createPolicy('alarm', { createScriptURL: (url) => url });
-  const worker = new Worker(policy?.createScriptURL('alarm.js') ?? 'alarm.js');
-  let number = 0;
-  let fire = (): void => undefined;
+/** A clock that is not throttled in hidden tabs (timer-worker.tsx). */
+export function createWorkerClock(): Clock {
+  const worker = createWorker('alarm', 'alarm.js');
+  const timers = new Map<number, () => void>();
+  let last = 0;
   worker.addEventListener('message', ({ data }: MessageEvent<number>) => {
-    if (data === number) fire();
+    const run = timers.get(data);
+    timers.delete(data);
+    run?.();
   });
-  return {
-    now: () => performance.now(),
-    after(ms, run) {
-      number += 1;
-      fire = run;
-      worker.postMessage({ number, ms });
-      const own = number;
-      return () => {
-        if (own === number) fire = () => undefined;
-      };
-    },
-  };
+  function after(ms: number, run: () => void): () => void {
+    const number = ++last;
+    timers.set(number, run);
+    worker.postMessage({ number, ms });
+    return () => void timers.delete(number);
+  }
+  return { now: () => performance.now(), after, soon: (run) => void after(0, run) };
 }
 
 // --- the log

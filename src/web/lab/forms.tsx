@@ -1,27 +1,23 @@
 // The add form and the event list of a member.
 import { useState } from 'preact/hooks';
 import { asQedError } from '../console/hooks.tsx';
-import { fieldOf } from '../console/components.tsx';
-import { sentence, formatShortTime } from '../console/format.ts';
+import { fieldOf, onSubmit } from '../console/components.tsx';
+import { sentence } from '../console/format.ts';
 import { type EventView } from './recent-events.ts';
 
 export function AddForm({ add }: { readonly add: (key: string, value: string) => Promise<number> }) {
-  const [status, setStatus] = useState<{ readonly isGood: boolean; readonly text: string }>();
+  const [status, setStatus] = useState<string>();
+  function submit(form: HTMLFormElement): void {
+    setStatus(undefined);
+    add(fieldOf(form, 'key'), fieldOf(form, 'value')).then(
+      (version) => setStatus(`Logged at version ${version}`),
+      (error: unknown) => setStatus(sentence(asQedError(error).message)),
+    );
+  }
   return (
     <section>
       <h2>Add an event</h2>
-      <form
-        class="pair"
-        onSubmit={(event) => {
-          event.preventDefault();
-          const form = event.currentTarget;
-          setStatus(undefined);
-          add(fieldOf(form, 'key'), fieldOf(form, 'value')).then(
-            (version) => setStatus({ isGood: true, text: `Logged at version ${version}` }),
-            (error: unknown) => setStatus({ isGood: false, text: sentence(asQedError(error).message) }),
-          );
-        }}
-      >
+      <form class="ask" onSubmit={onSubmit(submit)}>
         <label>
           Key
           <input name="key" required maxLength={100} defaultValue="test" autocomplete="off" />
@@ -35,7 +31,7 @@ export function AddForm({ add }: { readonly add: (key: string, value: string) =>
         </button>
       </form>
       <p class="quiet" role="status">
-        {status?.text ?? (
+        {status ?? (
           <>
             Or in the console of your browser: <code>qed.add('test', 'value')</code>
           </>
@@ -47,19 +43,20 @@ export function AddForm({ add }: { readonly add: (key: string, value: string) =>
 
 export function Events({ events }: { readonly events: readonly EventView[] }) {
   if (events.length === 0) return null;
-  const now = Date.now();
   return (
     <section>
       <h2>Latest events</h2>
-      <ol class="events" reversed>
-        {events.map(({ version, time, text }) => (
-          <li key={version}>
-            <span>{version}</span>
-            <time dateTime={new Date(time).toISOString()}>{formatShortTime(time, now)}</time>
-            <span class="event">{text}</span>
-          </li>
-        ))}
-      </ol>
+      <table>
+        <tbody>
+          {events.map(({ version, time, text }) => (
+            <tr key={version}>
+              <td>{version}</td>
+              <td class="quiet">{new Date(time).toLocaleTimeString()}</td>
+              <td class="event">{text}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
     </section>
   );
 }

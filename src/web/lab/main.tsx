@@ -15,10 +15,7 @@ function Lab() {
           <img src="lab.svg" alt="" width="22" height="22" /> qed lab
         </a>
       </header>
-      <main>
-        {route.page === 'start' && <StartPage />}
-        {route.page === 'member' && <MemberPage {...route} />}
-      </main>
+      <main>{route ? <MemberPage {...route} /> : <StartPage />} </main>
       <footer>
         For learning only. Members run real node code, but browser storage is not durable or backed up. Use{' '}
         <code>qed start</code> for real data.
@@ -35,7 +32,7 @@ function StartPage() {
         Each member of this cluster runs in a tab of its own. Open all three, side by side if you can. They
         elect a leader and replicate the same log.
       </p>
-      <ul class="tabs">
+      <ul>
         {[0, 1, 2].map((number) => (
           <li key={number}>
             <a href={addressOf(number, DEFAULT_ROOM)} target="_blank">

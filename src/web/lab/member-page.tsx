@@ -2,12 +2,11 @@
 import { useEffect, useState } from 'preact/hooks';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
-import { asQedError, useRedraw } from '../console/hooks.tsx';
-import { Note } from '../console/components.tsx';
-import { sentence, formatCount } from '../console/format.ts';
+import { asQedError, useCounter } from '../console/hooks.tsx';
+import { Note, ErrorNotice, Facts } from '../console/components.tsx';
+import { formatCount } from '../console/format.ts';
 import { addressOf, MEMBERS_MAX } from './routing.ts';
-import { connectRelay, createWorkerTimer, openBrowserStore, randomBytes } from './browser-platform.tsx';
-import { createTimerQueue } from './timer-queue.ts';
+import { connectRelay, openBrowserStore, randomBytes, createWorkerClock } from './browser-platform.tsx';
 import { AddForm, Events } from './forms.tsx';
 import { TabMember } from './tab-member.ts';
 import { describeAgreement, describeCluster, viewOf, type MemberView, type View } from './view-model.ts';
@@ -21,7 +20,7 @@ const ROOM_BYTES = 4;
 
 export function MemberPage({ number, room }: MemberPageProps) {
   const [{ tab, isTaken, failure }, setOpened] = useState<Opened>({});
-  const redraw = useRedraw();
+  const [, redraw] = useCounter();
   useEffect(() => {
     openTabMember({ number, room }, redraw, () => setOpened({ isTaken: true })).then(
       (opened) => setOpened({ tab: opened }),
@@ -67,7 +66,7 @@ async function openTabMember(
   onChange: () => void,
   onTaken: () => void,
 ): Promise<TabMember> {
-  const clock = createTimerQueue(createWorkerTimer());
+  const clock = createWorkerClock();
   const taken = { close: (): unknown => undefined };
   const store = await openBrowserStore(`qed lab ${room} ${number}`, () => {
     taken.close();
@@ -127,13 +126,7 @@ function Taken({ number }: { readonly number: number }) {
 
 function MemberError({ error, number }: { readonly error: QedError; readonly number: number }) {
   const [other] = useState(() => encodeHex(randomBytes(ROOM_BYTES)));
-  if (error.code !== 'node-mismatch')
-    return (
-      <Note tone="warn" title="This member has failed">
-        <p>{sentence(error.message)}</p>
-        {error.hint !== undefined && <p>{error.hint}</p>}
-      </Note>
-    );
+  if (error.code !== 'node-mismatch') return <ErrorNotice error={error} />;
   return (
     <Note tone="bad" title={`Rejected: member ${number} has a different key`}>
       <p>
@@ -176,9 +169,9 @@ function JoinedMember({ view, number, room, add }: JoinedMemberProps) {
           <p>Its key does not match the one registered for this number, so all members reject it.</p>
         </Note>
       ))}
-      <section class="state">
+      <section>
         <h1>
-          Member {number} holds <span class="figure">{size}</span> {size === 1 ? 'event' : 'events'}
+          Member {number} holds {size} {size === 1 ? 'event' : 'events'}
         </h1>
         <div role="status">
           <ul class="checks">
@@ -187,16 +180,12 @@ function JoinedMember({ view, number, room, add }: JoinedMemberProps) {
           </ul>
         </div>
         {snapshot && (
-          <dl class="digests">
-            <dt>History digest</dt>
-            <dd>
-              <code>{encodeHex(snapshot.historyDigest)}</code>
-            </dd>
-            <dt>Hyper digest</dt>
-            <dd>
-              <code>{encodeHex(snapshot.hyperDigest)}</code>
-            </dd>
-          </dl>
+          <Facts
+            facts={{
+              'History digest': <code>{encodeHex(snapshot.historyDigest)}</code>,
+              'Hyper digest': <code>{encodeHex(snapshot.hyperDigest)}</code>,
+            }}
+          />
         )}
       </section>
       <AddForm add={add} />
@@ -205,14 +194,6 @@ function JoinedMember({ view, number, room, add }: JoinedMemberProps) {
     </>
   );
 }
-
-const AGREEMENTS: Readonly<Record<MemberView['agreement'], string>> = {
-  same: 'in sync',
-  behind: 'consistent, behind',
-  ahead: 'ahead',
-  different: 'DIVERGED',
-  unknown: 'not signed yet',
-};
 
 function Members({ members, room }: { readonly members: readonly MemberView[]; readonly room: string }) {
   const missing = Array.from({ length: MEMBERS_MAX }, (_, number) => number).filter((number) =>
@@ -244,7 +225,7 @@ function Members({ members, room }: { readonly members: readonly MemberView[]; r
                   )}
                 </th>
                 <td>{role}</td>
-                <td>{isSelf ? '' : AGREEMENTS[agreement]}</td>
+                <td>{isSelf ? '' : agreement}</td>
                 <td>
                   <code>{key}…</code>
                 </td>

@@ -28,8 +28,6 @@ import { TABLES } from '../../features/tables.ts';
 import { createRecentEvents, type EventView } from './recent-events.ts';
 
 export interface MemberOptions extends Pick<LogOptions, 'openWal' | 'start'> {
-  readonly tickMs: number;
-  readonly electionTicks: number;
   readonly self: NodeRecord;
   readonly clock: Clock;
   readonly random: (length: number) => Uint8Array;
@@ -52,6 +50,9 @@ export interface Member {
   readonly close: () => Promise<void>;
 }
 
+/** Short enough for interactive use, long enough for a busy host. */
+const TICK_MS = 100;
+const ELECTION_TICKS = 13;
 /** Bounded because the trees are in memory and rebuilt on each page load. */
 const EVENTS_MAX = 10_000;
 const EVENT_BYTES_MAX = 10_000;
@@ -76,6 +77,8 @@ export async function openMember(options: MemberOptions): Promise<Member> {
   const hasCapacity = (): boolean => state.balloon.size < EVENTS_MAX;
   const log = await openLog({
     ...options,
+    tickMs: TICK_MS,
+    electionTicks: ELECTION_TICKS,
     directory: 'this browser',
     appliedIndex: 0,
     tail: ALL,
@@ -87,7 +90,7 @@ export async function openMember(options: MemberOptions): Promise<Member> {
   const admin = createAdminCommands({
     driver: log.driver,
     memberState: log.memberState,
-    electionTicks: options.electionTicks,
+    electionTicks: ELECTION_TICKS,
     forward: network.forward,
     isConnected: network.isConnected,
   });

@@ -50,12 +50,10 @@ const KINDS = ['message', 'state', 'request', 'response', 'error'] as const;
 type Kind = (typeof KINDS)[number];
 
 const hex = (bytes: number) =>
-  z.string().transform((text, context) => {
-    const decoded = decodeHex(text, bytes);
-    if (decoded) return decoded;
-    context.addIssue({ code: 'custom', message: 'not hex' });
-    return z.NEVER;
-  });
+  z
+    .string()
+    .transform((text) => decodeHex(text, bytes))
+    .pipe(z.custom<Uint8Array>(Boolean));
 const peerSchema = z.strictObject({
   connection: z.int().min(0).max(255),
   number: z
@@ -81,7 +79,7 @@ interface PendingRequest {
 
 export class RelayClient {
   readonly #options: RelayClientOptions;
-  #peers: readonly RelayPeer[] = [];
+  peers: readonly RelayPeer[] = [];
   #channels = new Map<number, PeerChannel>();
   readonly #pending = new Map<number, PendingRequest>();
   #lastRequestId = 0;
@@ -90,18 +88,14 @@ export class RelayClient {
     this.#options = options;
   }
 
-  get peers(): readonly RelayPeer[] {
-    return this.#peers;
-  }
-
   /** Applies the relay's peer list, given the local connection nonce. False if it is malformed. */
   updatePeers(text: string, nonce: Uint8Array): boolean {
     const list = listSchema.safeParse(decodeJson(encodeUtf8(text))).data;
     if (!list) return false;
-    this.#peers = list.present.filter(({ connection }) => connection !== list.own);
+    this.peers = list.present.filter(({ connection }) => connection !== list.own);
     const before = this.#channels;
     this.#channels = new Map();
-    for (const peer of this.#peers) {
+    for (const peer of this.peers) {
       const known = before.get(peer.connection);
       const isSame = known && equalBytes(known.peer.life, peer.life);
       const channel = isSame ? known.channel : this.#open(nonce, peer);
@@ -120,12 +114,8 @@ export class RelayClient {
 
   /** Drops all peers when the relay disconnects. */
   clearPeers(): void {
-    this.#peers = [];
+    this.peers = [];
     this.#channels.clear();
-  }
-
-  send(to: RelayPeer, kind: 'message' | 'state', bytes: Uint8Array): boolean {
-    return this.#send(to, kind, bytes);
   }
 
   request(to: RelayPeer, request: unknown, signal?: AbortSignal): Promise<unknown> {
@@ -133,28 +123,16 @@ export class RelayClient {
       return Promise.reject(new QedError('busy', 'too many requests in flight'));
     this.#lastRequestId += 1;
     const number = this.#lastRequestId;
+    const done = new AbortController();
     return new Promise((resolve, reject) => {
-      const end = (): void => {
-        stopWaiting();
-        signal?.removeEventListener('abort', giveUp);
-        this.#pending.delete(number);
-      };
-      const fail = (error: QedError): void => {
-        end();
-        reject(error);
-      };
-      const giveUp = (): void => fail(new QedError('unreachable', `member ${to.number} is not responding`));
-      const stopWaiting = this.#options.clock.after(REQUEST_TIMEOUT_MS, giveUp);
-      signal?.addEventListener('abort', giveUp);
-      this.#pending.set(number, {
-        to: to.connection,
-        reject: fail,
-        resolve(response) {
-          end();
-          resolve(response);
-        },
-      });
-      if (!this.#send(to, 'request', numbered(number, encodeJson(request)))) giveUp();
+      const giveUp = (): void => reject(new QedError('unreachable', `member ${to.number} is not responding`));
+      done.signal.addEventListener('abort', this.#options.clock.after(REQUEST_TIMEOUT_MS, giveUp));
+      signal?.addEventListener('abort', giveUp, { signal: done.signal });
+      this.#pending.set(number, { to: to.connection, resolve, reject });
+      if (!this.send(to, 'request', numbered(number, encodeJson(request)))) giveUp();
+    }).finally(() => {
+      done.abort();
+      this.#pending.delete(number);
     });
   }
 
@@ -169,15 +147,10 @@ export class RelayClient {
     else this.#handleRpc(peer, kind, readU64(body) ?? 0, body.subarray(U64_BYTES));
   }
 
-  #handleRpc(
-    from: RelayPeer,
-    kind: 'request' | 'response' | 'error',
-    number: number,
-    bytes: Uint8Array,
-  ): void {
+  #handleRpc(from: RelayPeer, kind: Kind, number: number, bytes: Uint8Array): void {
     if (kind === 'request') {
       const reply = (how: 'response' | 'error', response: Uint8Array): void =>
-        void this.#send(from, how, numbered(number, response));
+        void this.send(from, how, numbered(number, response));
       this.#options.onRequest(from, decodeJson(bytes)).then(
         (response) => reply('response', encodeJson(response)),
         (error: unknown) => reply('error', formatError(toQedError(error))),
@@ -193,7 +166,7 @@ export class RelayClient {
       );
   }
 
-  #send(to: RelayPeer, kind: Kind, body: Uint8Array): boolean {
+  send(to: RelayPeer, kind: Kind, body: Uint8Array): boolean {
     const channel = this.#channels.get(to.connection)?.channel;
     if (!channel) return false;
     return this.#options.send(

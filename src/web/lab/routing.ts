@@ -5,16 +5,12 @@
 export const MEMBERS_MAX = 7;
 export const DEFAULT_ROOM = 'main';
 
-export type LabRoute =
-  | { readonly page: 'start' }
-  | { readonly page: 'member'; readonly number: number; readonly room: string };
-
 const MEMBER = /^#(?<number>[0-6])(?:@(?<room>[a-z0-9]{1,16}))?$/;
 
-export function parseRoute(hash: string): LabRoute {
+/** Undefined for the start page. */
+export function parseRoute(hash: string) {
   const { number, room = DEFAULT_ROOM } = MEMBER.exec(hash)?.groups ?? {};
-  if (number !== undefined) return { page: 'member', number: Number(number), room };
-  return { page: 'start' };
+  return number === undefined ? undefined : { number: Number(number), room };
 }
 
 export function addressOf(number: number, room: string): string {

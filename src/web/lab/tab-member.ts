@@ -3,7 +3,7 @@
 // Member 0 bootstraps the cluster if none exists. All others join, as does member 0 if it lost its
 // log. As on a real node, joining records the member's key in the log; other keys are then rejected
 // for that member number.
-import { formatSignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { formatSignedSnapshot, type Snapshot } from '../../protocol/proofs/proof.ts';
 import { signSnapshot } from '../../protocol/proofs/sign-snapshot.ts';
 import type { Clock } from '../../base/clock.ts';
 import { encodeHex, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
@@ -21,10 +21,10 @@ import { toQedError } from '../../consensus/peers/peer-error.ts';
 import type { Store } from '../../storage/store.ts';
 import type { WriteAheadLog } from '../../consensus/wal/wal.ts';
 import { openStoreBackedWal } from '../../consensus/wal/store-backed-wal.ts';
-import { openKey, SEED_BYTES, type MemberKey } from './keys.ts';
+import { openKey, SEED_BYTES, type MemberKey, verifierOf } from './keys.ts';
 import { numberOf, openMember, recordOf, type Member } from './member.ts';
 import { RelayClient, type RelayPeer } from './relay-client.ts';
-import { SignedStates } from './signed-states.ts';
+import { verifySignedSnapshot } from '../../protocol/proofs/verify.ts';
 
 /** The relay connection. Reconnects automatically. */
 export interface RelayConnection {
@@ -52,9 +52,6 @@ export interface TabMemberOptions {
   readonly onChange: () => void;
 }
 
-/** Short enough for interactive use, long enough for a busy host. */
-const TICK_MS = 100;
-const ELECTION_TICKS = 13;
 const RETRY_MS = 1_000;
 /** Signing takes milliseconds, so a burst of events shares one signature. */
 const SIGN_MS = 200;
@@ -66,12 +63,14 @@ export class TabMember {
   readonly #wal: WriteAheadLog;
   readonly #connection: RelayConnection;
   readonly relay: RelayClient;
-  readonly states: SignedStates;
+  /** The latest verified snapshot of each peer, by member number. */
+  readonly states = new Map<number, Snapshot>();
   /** Undefined until the member has joined. */
   member: Member | undefined;
   /** The last join error, or a fatal error. */
   failure: QedError | undefined;
-  #isConnected: boolean | undefined;
+  /** Undefined until the first connection attempt completes. */
+  isConnected: boolean | undefined;
   #isClosed = false;
   #signedVersion = -1;
   #isSigning = false;
@@ -81,25 +80,24 @@ export class TabMember {
     this.#options = options;
     this.#key = key;
     this.#wal = wal;
-    this.states = new SignedStates(options.room);
     this.relay = new RelayClient({
       key,
       clock,
       send: (connection, bytes) => this.#connection.send(connection, bytes),
       onMessage: (from, bytes) => this.#receive(from, bytes),
-      onState: (from, state) => this.#compare(from, state),
+      onState: (from, state) => this.#receiveState(from, state),
       onRequest: (from, request) => this.#handleRequest(from, request),
     });
     this.#connection = connect({
       key: key.publicKey,
       onList: (text, nonce) => {
-        this.#isConnected = this.relay.updatePeers(text, nonce);
+        this.isConnected = this.relay.updatePeers(text, nonce);
         this.#signedVersion = -1;
         this.#changed();
       },
       onBytes: (connection, bytes) => this.relay.receive(connection, bytes),
       onClose: () => {
-        this.#isConnected = false;
+        this.isConnected = false;
         this.relay.clearPeers();
         this.#changed();
       },
@@ -116,11 +114,6 @@ export class TabMember {
     const tab = new TabMember(options, openKey(seed, room), await openStoreBackedWal(store));
     void tab.#run();
     return tab;
-  }
-
-  /** Undefined until the first connection attempt completes. */
-  get isConnected(): boolean | undefined {
-    return this.#isConnected;
   }
 
   get publicKey(): Uint8Array {
@@ -147,8 +140,6 @@ export class TabMember {
         clock,
         random,
         now,
-        tickMs: TICK_MS,
-        electionTicks: ELECTION_TICKS,
         network: {
           send: (m) => this.#send(m.to, encodeMessage(m)),
           isConnected: (id) => this.#peerOf(this.#memberWith(id)) !== undefined,
@@ -166,7 +157,7 @@ export class TabMember {
   /** Retries until the join succeeds or this member must bootstrap the cluster. */
   async #joinOrBootstrap(): Promise<BootstrapOptions['start']> {
     while (!this.#isClosed) {
-      if (this.#isConnected) {
+      if (this.isConnected) {
         const responses = await Promise.all(this.relay.peers.map((other) => this.#join(other)));
         const joined = responses.find((response) => 'members' in response);
         if (joined) return joined;
@@ -252,9 +243,15 @@ export class TabMember {
 
   // --- states
 
-  #compare(from: RelayPeer, state: unknown): void {
-    const member = this.#memberOf(from);
-    if (member && this.states.add(from.number, from.key, state)) this.#changed();
+  #receiveState(from: RelayPeer, state: unknown): void {
+    if (!this.#memberOf(from)) return;
+    try {
+      const log = verifierOf(this.#options.room, from.key);
+      this.states.set(from.number, verifySignedSnapshot(state, { log }).snapshot);
+    } catch {
+      return; // An invalid snapshot shows nothing about the peer's log.
+    }
+    this.#changed();
   }
 
   #changed(): void {

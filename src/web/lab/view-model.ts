@@ -1,10 +1,8 @@
 // View model for the member page.
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
-import { NONE } from '../../consensus/raft/message.ts';
 import { numberOf, type Member } from './member.ts';
 import { type TabMember } from './tab-member.ts';
-import { type Agreement } from './signed-states.ts';
 import { type EventView } from './recent-events.ts';
 
 export interface MemberView {
@@ -12,7 +10,7 @@ export interface MemberView {
   readonly isSelf: boolean;
   readonly isHere: boolean;
   readonly role: 'leader' | 'follower' | 'learner' | 'offline';
-  readonly agreement: Agreement;
+  readonly agreement: ReturnType<typeof compare>;
   /** Public key prefix. */
   readonly key: string;
 }
@@ -43,7 +41,7 @@ export function viewOf({ member, relay, states, publicKey }: TabMember): View | 
   const known = member.known();
   return {
     term: log.status().term,
-    leader: leader === NONE ? undefined : numberIn(member, leader),
+    leader: known.filter(({ id }) => id === leader).map(numberOf)[0],
     size: balloon.size,
     snapshot: balloon.snapshot,
     members: known
@@ -58,7 +56,7 @@ export function viewOf({ member, relay, states, publicKey }: TabMember): View | 
           isSelf,
           isHere,
           role: isHere ? role : 'offline',
-          agreement: isSelf ? 'same' : states.compare(number, balloon),
+          agreement: isSelf ? 'in sync' : compare(states.get(number), member),
           key: encodeHex(one.nodeKey).slice(0, KEY_CHARS),
         };
       })
@@ -72,31 +70,32 @@ export function viewOf({ member, relay, states, publicKey }: TabMember): View | 
   };
 }
 
-function numberIn(member: Member, id: number): number | undefined {
-  const record = member.known().find((one) => one.id === id);
-  return record && numberOf(record);
+/** The history digest also commits to the hyper tree. */
+function compare(theirs: Snapshot | undefined, { state: { balloon } }: Member) {
+  if (!theirs) return 'not signed yet';
+  if (theirs.version >= balloon.size) return 'ahead';
+  const ours = balloon.snapshotAt(theirs.version).snapshot;
+  if (!equalBytes(ours.historyDigest, theirs.historyDigest)) return 'DIVERGED';
+  return theirs.version === balloon.size - 1 ? 'in sync' : 'consistent, behind';
 }
 
 /** "0, 1 and 2" */
-function listNumbers(numbers: readonly number[]): string {
-  return [numbers.slice(0, -1).join(', '), ...numbers.slice(-1)].filter((part) => part !== '').join(' and ');
-}
+const listNumbers = (members: readonly MemberView[]): string =>
+  new Intl.ListFormat('en-GB').format(members.map(({ number }) => String(number)));
 
 /** Summarizes whether the members have signed the same state. */
 export function describeAgreement({ members, size }: View): {
   readonly isGood: boolean;
   readonly text: string;
 } {
-  const different = members.filter(({ agreement }) => agreement === 'different');
+  const different = members.filter(({ agreement }) => agreement === 'DIVERGED');
   if (different.length > 0)
-    return { isGood: false, text: `Member ${listNumbers(numbersOf(different))} has signed a divergent log` };
-  const same = members.filter(({ agreement }) => agreement === 'same');
+    return { isGood: false, text: `Member ${listNumbers(different)} has signed a divergent log` };
+  const same = members.filter(({ agreement }) => agreement === 'in sync');
   if (size === 0 || same.length < 2)
     return { isGood: false, text: 'No other member has signed this state yet' };
-  return { isGood: true, text: `Members ${listNumbers(numbersOf(same))} have signed the same state` };
+  return { isGood: true, text: `Members ${listNumbers(same)} have signed the same state` };
 }
-
-const numbersOf = (members: readonly MemberView[]): number[] => members.map(({ number }) => number);
 
 /** Summarizes cluster status as seen by this member. */
 export function describeCluster({ members, leader, term }: View): string {

@@ -1,16 +1,16 @@
 // The offline verifier: a single HTML file whose Content Security Policy forbids all requests. It
 // has no key of its own, and never uses the key that a file names.
 import { render } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { QedError } from '../../base/errors.ts';
 import { checkFromError } from '../../base/verdict.ts';
 import { needsQuorum } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { parseTrust, type TrustRoot } from '../../verify/trust.ts';
-import { Checks, fieldOf, Note } from '../console/components.tsx';
+import { Checks, fieldOf, Note, Facts, onSubmit } from '../console/components.tsx';
 import { sentence, formatNumber } from '../console/format.ts';
-import { asQedError } from '../console/hooks.tsx';
+import { asQedError, useQuery } from '../console/hooks.tsx';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { requestOf, type Expectation } from './inputs.ts';
 import { describeEvent, TOO_LARGE, verifySavedFile, type FileReport } from './verify-file.ts';
@@ -44,21 +44,11 @@ function Verifier() {
       return { keyError: sentence(asQedError(caught).message) };
     }
   }, [keyText]);
-  const job = useMemo(() => file && trust && { file, trust, expectation }, [file, trust, expectation]);
-  const [outcome, setOutcome] = useState<{ job: unknown; report?: FileReport; error?: QedError }>();
-  useEffect(() => {
-    if (!job) return undefined;
-    let isCurrent = true;
-    verify(job.file, job.trust, job.expectation).then(
-      (report) => isCurrent && setOutcome({ job, report }),
-      (caught: unknown) => isCurrent && setOutcome({ job, error: asQedError(caught) }),
-    );
-    return () => {
-      isCurrent = false;
-    };
-  }, [job]);
-  // A result is shown only with the inputs that produced it.
-  const { report, error } = job && outcome?.job === job ? outcome : {};
+  const { value: report, error } = useQuery(
+    async () => file && trust && verify(file, trust, expectation),
+    [file, trust, expectation],
+    { retries: false },
+  );
 
   return (
     <main class="verifier">
@@ -96,7 +86,7 @@ function Verifier() {
             : 'Get it from a source that you trust, not from the file: a forger can sign a file with any key.')}
       </p>
       <h2>2. File</h2>
-      <label class="verifier-drop">
+      <label class="panel verifier-drop">
         {file && <strong>{file.name}</strong>}
         <span>Drop {file ? 'another' : 'a'} file here, or choose one</span>
         <input
@@ -110,9 +100,9 @@ function Verifier() {
       </label>
       <div aria-live="polite">
         {file && !trust && <Note tone="warn" title="Not verified yet: enter the log key" />}
-        {job && !report && !error && <Note tone="plain" title="Verifying…" />}
+        {file && trust && !report && !error && <Note tone="plain" title="Verifying…" />}
         {error && <Rejection error={error} />}
-        {report && <Result report={report} />}
+        {report && <Result {...report} />}
       </div>
       <Compare onChange={setExpectation} />
     </main>
@@ -132,23 +122,12 @@ function Rejection({ error }: { readonly error: QedError }) {
   );
 }
 
-function Result({
-  report: { tone, title, detail, scope, verdict, events },
-}: {
-  readonly report: FileReport;
-}) {
+function Result({ tone, title, detail, scope, verdict, events }: FileReport) {
   return (
     <>
       <Note tone={tone} title={tone === 'good' ? `Verified: ${title}` : title}>
         <p>{revealControls(detail)}</p>
-        {scope.length > 0 && (
-          <dl class="detail-facts">
-            {scope.map(([name, value]) => [
-              <dt key={name}>{name}</dt>,
-              <dd key={`${name} value`}>{revealControls(value)}</dd>,
-            ])}
-          </dl>
-        )}
+        {scope.length > 0 && <Facts facts={Object.fromEntries(scope)} />}
         <Checks verdict={verdict} />
       </Note>
       {events ? <Events events={events} /> : <p class="quiet">{TOO_LARGE}</p>}
@@ -196,14 +175,7 @@ function Compare({ onChange }: { readonly onChange: (expectation: Expectation) =
   return (
     <details>
       <summary>Compare with the query or event that you expect</summary>
-      <form
-        autoComplete="off"
-        onSubmit={(submitted) => {
-          submitted.preventDefault();
-          void submit(submitted.currentTarget);
-        }}
-        onReset={() => onChange(NO_EXPECTATION)}
-      >
+      <form autoComplete="off" onSubmit={onSubmit(submit)} onReset={() => onChange(NO_EXPECTATION)}>
         <label>
           Labels <span class="quiet">one condition per line, with OR between alternatives</span>
           <textarea name="labels" rows={2} placeholder={'actor:alice\naction:read OR action:write'} />

@@ -5,7 +5,7 @@ import { type FileContent } from '../../verify/saved/file.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { formatNumber } from '../console/format.ts';
-import { formatInstant } from '../explorer/instant.ts';
+import { formatInstant } from '../explorer/time.ts';
 
 export type Fact = readonly [name: string, value: string];
 

@@ -7,9 +7,9 @@ import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { type CheckedFile, type FileContent } from '../../verify/saved/file.ts';
 import { type ProofFile } from '../../verify/saved/format.ts';
 import { type TrustRoot } from '../../verify/trust.ts';
-import { sentence, formatCount, describeMembership, formatNumber, INCOMPLETE } from '../console/format.ts';
+import { sentence, formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
-import { formatInstant } from '../explorer/instant.ts';
+import { formatInstant, describeLogged } from '../explorer/time.ts';
 import { scopeOf, type Fact } from './scope.ts';
 
 interface Summary {
@@ -34,21 +34,20 @@ export async function verifySavedFile(
   request: FileRequest = {},
 ): Promise<FileReport> {
   const checked = await verifyFile(file, { ...request, now, allowIncomplete: true }, trust);
-  return describeFile(checked, trust, now, request);
+  return describeFile(checked, trust, request);
 }
 
 export function describeFile(
   { content, verified, verdict }: CheckedFile,
   trust: TrustRoot,
-  now: number,
   request: FileRequest,
 ): FileReport {
   const scope = scopeOf(content, request);
   const events = verified && 'eventCount' in content ? content.events : [];
   if (content.kind === 'evidence')
-    return { ...summarize(content, trust, now), tone: 'bad', verdict, scope, events };
+    return { ...summarize(content, trust), tone: 'bad', verdict, scope, events };
   if (verified) {
-    const summary = summarize(content, trust, now);
+    const summary = summarize(content, trust);
     const gone = events?.filter(({ payload }) => payload === 'erased' || payload === 'expired').length;
     const title = gone
       ? `${summary.title}; ${formatCount(gone, 'payload')} erased or expired`
@@ -69,7 +68,7 @@ export function describeEvent(event: LoggedEvent): { readonly heading: string; r
   const { version, time, kind, tenant, writer } = event;
   const heading = [
     `Version ${formatNumber(version)}`,
-    `logged at ${formatInstant(time, true)}`,
+    `logged at ${formatInstant(time)}`,
     kind !== KIND.client && `system event ${kindName(kind) ?? kind}`,
     tenant && `tenant ${tenant}`,
     writer && `credential ${writer}`,
@@ -96,7 +95,7 @@ function contentOf({ kind, event, text = '' }: LoggedEvent): string {
   return `Reason: ${JSON.stringify(erasure.reason)}. Erased versions: ${ranges.join(', ')}`;
 }
 
-function summarize(proven: FileContent, { log }: TrustRoot, now: number): Summary {
+function summarize(proven: FileContent, { log }: TrustRoot): Summary {
   switch (proven.kind) {
     case 'evidence': {
       const { conclusive, statement } = proven.evidence;
@@ -114,24 +113,23 @@ function summarize(proven: FileContent, { log }: TrustRoot, now: number): Summar
       };
     case 'tlog-proof':
       return {
-        title: `Logged at version ${formatNumber(proven.version)} at ${formatInstant(proven.time, true)}`,
+        title: describeLogged(proven.version, proven.time),
         detail: `Signed by a key of ${log.name}.`,
       };
     case 'membership': {
-      const { snapshot } = proven;
-      const { title, detail, isPresent } = describeMembership(proven, now);
-      const coverage = `The proof covers the log up to version ${formatNumber(snapshot.version)}, logged at ${formatInstant(snapshot.time, true)}.`;
+      const { exists, version, time, queryVersion, snapshot } = proven;
+      const later = version === null ? '' : ` It was logged later, at version ${formatNumber(version)}.`;
       return {
-        title: isPresent
-          ? `Logged at version ${formatNumber(proven.version!)} at ${formatInstant(proven.time!, true)}`
-          : title,
-        detail: proven.exists ? coverage : detail,
+        title: exists ? describeLogged(version!, time!) : 'This event is not in the log',
+        detail: exists
+          ? `The proof covers the log up to version ${formatNumber(snapshot.version)}, logged at ${formatInstant(snapshot.time)}.`
+          : `Absence is proven up to version ${formatNumber(queryVersion)}.${later}`,
       };
     }
     case 'receipt':
       return {
         title: `A receipt for ${formatCount(proven.to - proven.from + 1, 'event')}`,
-        detail: `Logged from version ${formatNumber(proven.from)} to ${formatNumber(proven.to)} at ${formatInstant(proven.time, true)}.`,
+        detail: `Logged from version ${formatNumber(proven.from)} to ${formatNumber(proven.to)} at ${formatInstant(proven.time)}.`,
       };
     case 'incremental':
       return {
@@ -141,7 +139,7 @@ function summarize(proven: FileContent, { log }: TrustRoot, now: number): Summar
     case 'snapshot':
       return {
         title: `A signed snapshot of ${formatCount(proven.snapshot.version + 1, 'entry', 'entries')}`,
-        detail: `The log signed it; its newest entry was logged at ${formatInstant(proven.snapshot.time, true)}.`,
+        detail: `The log signed it; its newest entry was logged at ${formatInstant(proven.snapshot.time)}.`,
       };
     case 'erasure':
       return {

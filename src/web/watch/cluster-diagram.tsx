@@ -1,81 +1,56 @@
 // Renders the cluster at one point in time.
 import { type SentType } from '../../consensus/raft/message.ts';
-import { linkName, type ClusterView, type NodeView } from './cluster-view.ts';
-import { beside, isAbove, placeNodes, pointOn, segmentBetween, type Point, type Ring } from './layout.ts';
+import { linkName, type NodeView } from './cluster-view.ts';
+import { beside, isAbove, placeNodes, pointOn, segmentBetween, type Ring } from './layout.ts';
 import { describeRole } from './describe-events.ts';
-import { type AddEvent, type FlightView } from './timeline.ts';
+import { type Timeline } from './timeline.ts';
 
 export interface ClusterDiagramProps {
-  readonly view: ClusterView;
-  readonly flights: readonly FlightView[];
-  readonly adds: readonly AddEvent[];
-  /** Progress of an add animation, from 0 to 1. */
-  readonly progressOf: (at: number) => number;
+  readonly timeline: Timeline;
+  readonly time: number;
+  /** How long a message or an add is drawn at least, in trace time. */
+  readonly shownMs: number;
 }
 
 /** Number of trailing log entries drawn per node. */
 const ENTRIES_SHOWN = 6;
 const ADD_DISTANCE = 40;
 
-export function ClusterDiagram({ view, flights, adds, progressOf }: ClusterDiagramProps) {
-  const { nodes, cuts } = view;
+export function ClusterDiagram({ timeline, time, shownMs }: ClusterDiagramProps) {
+  const { nodes, cuts } = timeline.viewAt(time);
   const ring = placeNodes(nodes.map(({ name }) => name));
   const lastOfAll = Math.max(0, ...nodes.map(({ last }) => last));
   return (
     <svg viewBox={ring.viewBox} aria-hidden>
-      {nodes.flatMap((from) =>
-        nodes
-          .filter((to) => to !== from)
-          .map((to) => (
-            <Link
-              key={linkName(from.name, to.name)}
-              from={from.name}
-              to={to.name}
-              ring={ring}
-              isCut={cuts.has(linkName(from.name, to.name))}
-            />
-          )),
+      {[...ring.positions].map(([from, start], _, all) =>
+        all.map(([to, end]) => {
+          const [a, b] = segmentBetween(start, end, ring.radius);
+          const look = cuts.has(linkName(from, to)) ? 'cut' : undefined;
+          return from !== to && <line class={look} x1={a.x} y1={a.y} x2={b.x} y2={b.y} />;
+        }),
       )}
-      {flights.map(({ flight: { message, sentAt }, progress, isLost }) => {
+      {timeline.flightsAt(time, shownMs).map(({ flight: { message }, progress, isLost }) => {
         const [from, to] = [ring.positions.get(message.from), ring.positions.get(message.to)];
         if (!from || !to) return null;
         const { x, y } = pointOn(segmentBetween(from, to, ring.radius), progress);
-        const key = `${message.from} ${message.to} ${message.type} ${sentAt}`;
         const [kind, radius] = messageStyle(message.type);
         return isLost ? (
-          <path key={key} class="lost" d={`M${x - 4} ${y - 4} l8 8 m0 -8 l-8 8`} />
+          <path class="lost" d={`M${x - 4} ${y - 4} l8 8 m0 -8 l-8 8`} />
         ) : (
-          <circle
-            key={key}
-            class={`message ${kind}${message.reject === true ? ' refused' : ''}`}
-            cx={x}
-            cy={y}
-            r={radius}
-          />
+          <circle class={message.reject === true ? 'refused' : kind} cx={x} cy={y} r={radius} />
         );
       })}
-      {adds.map(({ at, node, events }, place) => {
+      {timeline.addsAt(time, shownMs).map(({ at, node }) => {
         const point = ring.positions.get(node);
         if (!point) return null;
-        const { x, y } = beside(point, ring.radius, ADD_DISTANCE * (1 - progressOf(at)));
-        return (
-          <rect
-            key={`${at} ${place}`}
-            class="add"
-            x={x - 5}
-            y={y - 5}
-            width="10"
-            height="10"
-            rx="2"
-            data-events={events}
-          />
-        );
+        const { x, y } = beside(point, ring.radius, ADD_DISTANCE * (1 - (time - at) / shownMs));
+        return <rect class="add" x={x - 5} y={y - 5} width="10" height="10" rx="2" />;
       })}
       {nodes.map((node) => (
         <Node
           key={node.name}
           node={node}
-          place={ring.positions.get(node.name)!}
+
           ring={ring}
           lastOfAll={lastOfAll}
         />
@@ -91,30 +66,14 @@ function messageStyle(type: SentType): readonly [string, number] {
   return [/^Msg(?:App|Prop|Snap)/.test(type) ? 'entries' : 'vote', size];
 }
 
-interface LinkProps {
-  readonly from: string;
-  readonly to: string;
-  readonly ring: Ring;
-  readonly isCut: boolean;
-}
-
-function Link({ from, to, ring, isCut }: LinkProps) {
-  const [a, b] = segmentBetween(ring.positions.get(from)!, ring.positions.get(to)!, ring.radius);
-  return (
-    <g class={`link${isCut ? ' cut' : ''}`}>
-      <line x1={a.x} y1={a.y} x2={b.x} y2={b.y} />
-    </g>
-  );
-}
-
 interface NodeProps {
   readonly node: NodeView;
-  readonly place: Point;
   readonly ring: Ring;
   readonly lastOfAll: number;
 }
 
-function Node({ node, place: { x, y }, ring: { radius }, lastOfAll }: NodeProps) {
+function Node({ node, ring: { positions, radius }, lastOfAll }: NodeProps) {
+  const { x, y } = positions.get(node.name)!;
   const { name, life, role, term, isKnown } = node;
   const look = life === 'running' ? role : life;
   return (
@@ -134,30 +93,16 @@ const NAME_CHARS_MAX = 16;
 /** Default node names derive from the key, such as `node-4a04f335`. */
 function Name({ name, width }: { readonly name: string; readonly width: number }) {
   const shown = name.replace(/^node-(?=[0-9a-f]{8}$)/, '');
-  if (shown.length <= NAME_CHARS) {
-    return (
-      <text y="-12" class="title">
-        {shown}
-      </text>
-    );
-  }
+  const textLength = shown.length > NAME_CHARS ? width : undefined;
   return (
-    <text y="-12" class="title long" textLength={width} lengthAdjust="spacingAndGlyphs">
+    <text y="-12" class="title" textLength={textLength} lengthAdjust="spacingAndGlyphs">
       {shown.length > NAME_CHARS_MAX ? `${shown.slice(0, 7)}…${shown.slice(-7)}` : shown}
     </text>
   );
 }
 
 /** The last entries, side by side with those of the other nodes. Committed ones are filled. */
-function Log({
-  node: { last, committed },
-  lastOfAll,
-  top,
-}: {
-  readonly node: NodeView;
-  readonly lastOfAll: number;
-  readonly top: number;
-}) {
+function Log({ node: { last, committed }, lastOfAll, top }: Omit<NodeProps, 'ring'> & { top: number }) {
   const first = Math.max(1, lastOfAll - ENTRIES_SHOWN + 1);
   const width = 14;
   return (

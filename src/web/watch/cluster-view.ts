@@ -17,9 +17,6 @@ export interface ClusterView {
   readonly note: string | undefined;
 }
 
-/** Events that change the view. All others are transient. */
-export type Change = Extract<TraceEvent, { kind: 'state' | 'life' | 'link' | 'note' }>;
-
 export const linkName = (from: string, to: string): string => `${from} → ${to}`;
 
 export function emptyView(names: readonly string[]): ClusterView {
@@ -31,7 +28,7 @@ function unknownNode(name: string): NodeView {
   return { name, life: 'running', isKnown: false, role: 'follower', term: 0, leader: null, ...log };
 }
 
-export function fold(view: ClusterView, event: Change): ClusterView {
+export function fold(view: ClusterView, event: TraceEvent): ClusterView {
   switch (event.kind) {
     case 'state': {
       const { kind: _kind, at: _at, node, ...state } = event;
@@ -48,6 +45,11 @@ export function fold(view: ClusterView, event: Change): ClusterView {
     }
     case 'note':
       return { ...view, note: event.text };
+    case 'add':
+    case 'sent':
+    case 'received':
+    case 'lost':
+      return view;
   }
 }
 

@@ -1,34 +1,45 @@
 // Playback controls: play, pause, step, speed and seek.
-import { play, formatElapsed, seek, SPEEDS, type Live, type Player } from './player.ts';
 import { type Timeline } from './timeline.ts';
 
-export interface ControlsProps {
-  readonly timeline: Timeline;
-  readonly player: Player;
-  readonly live: Live | undefined;
-  readonly onChange: (player: Player) => void;
+export interface Player {
+  readonly time: number;
+  /** Relative to real time. */
+  readonly speed: number;
+  readonly isPlaying: boolean;
+  /** Whether playback follows the end of a live trace. */
+  readonly isLive: boolean;
 }
 
-export function Controls({ timeline, player, live, onChange }: ControlsProps) {
+interface ControlsProps {
+  readonly timeline: Timeline;
+  readonly player: Player;
+  readonly canFollow: boolean;
+  readonly onChange: (change: Partial<Player>) => void;
+}
+
+const SPEEDS = [0.1, 0.25, 0.5, 1, 2, 5, 10];
+
+export const formatElapsed = (ms: number): string => `${(Math.max(0, ms) / 1_000).toFixed(1)} s`;
+
+export function Controls({ timeline, player, canFollow, onChange }: ControlsProps) {
   const { time, speed, isPlaying, isLive } = player;
   const { begin, end } = timeline;
+  const seek = (to: number): void => onChange({ time: to, isPlaying: false, isLive: false });
+  const toggle = (): void =>
+    onChange({ isPlaying: !isPlaying, time: isPlaying || time < end ? time : begin });
   return (
     <div class="controls">
-      <button type="button" onClick={() => onChange(seek(player, timeline.stepFrom(time, 'back')))}>
+      <button type="button" onClick={() => seek(timeline.stepFrom(time, 'back'))}>
         Back
       </button>
-      <button
-        type="button"
-        class="primary"
-        onClick={() => onChange(isPlaying ? { ...player, isPlaying: false } : play(player, timeline))}
-      >
+      <button type="button" class="primary" onClick={toggle}>
         {isPlaying ? 'Pause' : 'Play'}
       </button>
-      <button type="button" onClick={() => onChange(seek(player, timeline.stepFrom(time, 'forth')))}>
+      <button type="button" onClick={() => seek(timeline.stepFrom(time, 'forth'))}>
         Next
       </button>
-      {live && !isLive && (
-        <button type="button" onClick={() => onChange({ ...player, isLive: true, isPlaying: true })}>
+      {canFollow && !isLive && (
+        <button type="button" onClick={() => onChange({ isLive: true, isPlaying: true })}>
           Live
         </button>
       )}
@@ -36,7 +47,7 @@ export function Controls({ timeline, player, live, onChange }: ControlsProps) {
         <select
           aria-label="Speed"
           value={speed}
-          onChange={({ currentTarget }) => onChange({ ...player, speed: Number(currentTarget.value) })}
+          onChange={({ currentTarget }) => onChange({ speed: Number(currentTarget.value) })}
         >
           {SPEEDS.map((one) => (
             <option key={one} value={one}>
@@ -53,7 +64,7 @@ export function Controls({ timeline, player, live, onChange }: ControlsProps) {
         max={Math.max(end, time)}
         step="any"
         value={time}
-        onInput={({ currentTarget }) => onChange(seek(player, Number(currentTarget.value)))}
+        onInput={({ currentTarget }) => seek(Number(currentTarget.value))}
       />
       <output>{isLive && isPlaying ? 'live' : formatElapsed(time - begin)}</output>
     </div>

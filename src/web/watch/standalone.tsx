@@ -1,19 +1,18 @@
 // Standalone trace viewer, built as one file with sample scenarios that opens without a server.
 // `qed cluster watch` serves the same file with live or recorded traces.
 import { render } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { QedError } from '../../base/errors.ts';
 import { parseTrace, type Trace } from '../../consensus/trace/format.ts';
 import { mergeTraces } from '../../consensus/trace/merge.ts';
-import { asQedError } from '../console/hooks.tsx';
+import { asQedError, useQuery } from '../console/hooks.tsx';
 import { ErrorNotice } from '../console/components.tsx';
-import { LiveCluster } from './live.tsx';
 import { Timeline } from './timeline.ts';
 import { Watch } from './watch.tsx';
+import { pollTraces } from './poll-traces.ts';
+import { sleep } from '../../base/sleep.ts';
 
-/** A recorded trace, or the live cluster. */
-type TraceSource = Trace | 'live';
-
+const POLL_MS = 250;
 /** Scenarios last a few seconds; slow them down so that each message is visible. */
 const SCENARIO_SPEED = 0.1;
 const isServed = location.protocol !== 'file:';
@@ -36,37 +35,36 @@ const scenarios = Array.from(document.querySelectorAll('script[type="application
   parseTrace(one.textContent),
 );
 
+async function wait(): Promise<void> {
+  do await sleep(POLL_MS);
+  while (document.hidden);
+}
+
 function Page() {
-  const [shown, setShown] = useState<TraceSource | undefined>(isServed ? undefined : scenarios[0]);
-  const [error, setError] = useState<unknown>();
-  useEffect(() => {
-    if (!isServed) return;
-    fetchTrace(undefined, 0)
-      .then(parseTrace)
-      .then((trace) => setShown(trace.head.next === undefined ? trace : 'live'), setError);
-  }, []);
-
-  function choose(trace: Trace): void {
-    setShown(trace);
-    setError(undefined);
+  // Without a choice, the page shows the trace that the server has.
+  const [chosen, choose] = useState<Trace | File[] | undefined>(isServed ? undefined : scenarios[0]);
+  const [pollError, onError] = useState<unknown>();
+  const { value, error = chosen ? undefined : pollError } = useQuery(load, [chosen]);
+  async function load(signal: AbortSignal) {
     scrollTo(0, 0);
-  }
-
-  async function openFiles(files: FileList | null): Promise<void> {
-    try {
-      const texts = await Promise.all(Array.from(files ?? [], (file) => file.text()));
-      if (texts.length > 0) choose(mergeTraces(texts.map(parseTrace)));
-    } catch (caught) {
-      setError(caught);
-    }
+    const trace = Array.isArray(chosen)
+      ? mergeTraces(await Promise.all(chosen.map(async (file) => parseTrace(await file.text()))))
+      : (chosen ?? parseTrace(await fetchTrace(undefined, 0)));
+    const { title, next } = trace.head;
+    if (chosen || next === undefined)
+      return { title: title ?? 'Recorded', timeline: new Timeline(trace), speed: title ? SCENARIO_SPEED : 1 };
+    return {
+      title: 'Live cluster',
+      ...(await pollTraces({ fetchTrace, wait, now: Date.now, signal, onError })),
+    };
   }
 
   return (
     <main>
-      <h1>{shown === 'live' || shown === undefined ? 'Live cluster' : (shown.head.title ?? 'Recorded')}</h1>
+      <h1>{value?.title ?? 'Cluster viewer'}</h1>
       {error !== undefined && <ErrorNotice error={asQedError(error)} />}
-      {shown === 'live' ? <LiveCluster fetchTrace={fetchTrace} /> : shown && <Recorded trace={shown} />}
-      <section class="next">
+      {value && <Watch {...value} />}
+      <section>
         <h2>Sample scenarios</h2>
         <ul>
           {scenarios.map((scenario) => (
@@ -79,21 +77,14 @@ function Page() {
         </ul>
         <label>
           Or open and merge files recorded with <code>--trace</code>
-          <input type="file" multiple onChange={({ currentTarget }) => void openFiles(currentTarget.files)} />
+          <input
+            type="file"
+            multiple
+            onChange={({ currentTarget: { files } }) => files?.[0] && choose([...files])}
+          />
         </label>
       </section>
     </main>
-  );
-}
-
-function Recorded({ trace }: { readonly trace: Trace }) {
-  const timeline = useMemo(() => new Timeline(trace), [trace]);
-  return (
-    <Watch
-      key={trace.head.title ?? trace.head.start}
-      timeline={timeline}
-      speed={trace.head.title === undefined ? 1 : SCENARIO_SPEED}
-    />
   );
 }
 

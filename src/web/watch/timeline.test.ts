@@ -3,7 +3,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 import { parseTrace, type MessageEvent, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
-import { emptyView, fold, linkName, type Change } from './cluster-view.ts';
+import { emptyView, fold, linkName } from './cluster-view.ts';
 import { Timeline } from './timeline.ts';
 
 const SCENARIOS = join(import.meta.dirname, 'scenarios');
@@ -13,11 +13,8 @@ const scenarios = readdirSync(SCENARIOS).map((name) =>
 const nodes = ['n1', 'n2'];
 const traceOf = (events: readonly TraceEvent[]): Trace => ({ head: { trace: 1, start: 0, nodes }, events });
 
-/** Repetitions of the scenario, enough to span several cached views. */
+/** Repetitions of the scenario. */
 const ROUNDS = 8;
-
-const isChange = (event: TraceEvent): event is Change =>
-  ['state', 'life', 'link', 'note'].includes(event.kind);
 
 it('shows the same state at a time, however it was reached', () => {
   const seed = testSeed();
@@ -39,7 +36,7 @@ it('shows the same state at a time, however it was reached', () => {
   }
   for (let tries = 0; tries < 20; tries += 1) {
     const time = random.below(ROUNDS * length);
-    const obvious = long.filter((event) => event.at <= time && isChange(event)) as Change[];
+    const obvious = long.filter((event) => event.at <= time);
     expect({ seed, time, view: timeline.viewAt(time) }).toEqual({
       seed,
       time,

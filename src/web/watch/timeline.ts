@@ -2,8 +2,7 @@
 // and does not depend on a clock or the DOM.
 import { MessageSpans, type MessageSpan } from '../../consensus/trace/message-spans.ts';
 import { isMessage, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
-import { emptyView, fold, type Change, type ClusterView } from './cluster-view.ts';
-import { TimeOrderedList } from './time-ordered-list.ts';
+import { emptyView, fold, type ClusterView } from './cluster-view.ts';
 import { describeEvent } from './describe-events.ts';
 
 /** An in-flight message at a point in time. */
@@ -17,144 +16,99 @@ export interface FlightView {
 
 export type AddEvent = Extract<TraceEvent, { kind: 'add' }>;
 
-/** An event with a text description. */
-export interface DescribedEvent {
+interface Moment {
   readonly at: number;
-  readonly text: string;
-  /** True for role and liveness changes, as opposed to messages and adds. */
-  readonly isTransition: boolean;
+  readonly event: TraceEvent;
+  /** Undefined for routine events. */
+  readonly text: string | undefined;
+  /** Set for the first event of a message. */
+  readonly flight: MessageSpan | undefined;
+  /** The cluster after the event. */
+  view: ClusterView;
 }
 
-/** Above this limit, the oldest tenth of the events is evicted. */
+/** Above this limit, the oldest events are evicted. */
 const EVENTS_MAX = 200_000;
-/** A view is cached every STRIDE changes, to make seeking fast. */
-const STRIDE = 256;
 /** A message that takes longer is no longer drawn. */
 const FLIGHT_MS_MAX = 10_000;
 /** More concurrent messages would be illegible and slow to render. */
 const FLIGHTS_MAX = 200;
 
 export class Timeline {
-  readonly #changes = new TimeOrderedList<Change>(({ at }) => at);
-  readonly #adds = new TimeOrderedList<AddEvent>(({ at }) => at);
-  readonly #flights = new TimeOrderedList<MessageSpan>(({ sentAt }) => sentAt);
-  readonly #described = new TimeOrderedList<DescribedEvent>(({ at }) => at);
-  readonly #pairs = new MessageSpans();
-  /** Lazily cached views before change 0, STRIDE, 2 × STRIDE, … */
-  #views: ClusterView[];
-  /** The last view computed, because the next query is usually slightly later. */
-  #recent: { readonly index: number; readonly view: ClusterView };
-  readonly #listeners = new Set<() => void>();
-  #begin = Infinity;
-  #end = 0;
+  /** Sorted by time. */
+  readonly #moments: Moment[] = [];
+  readonly #spans = new MessageSpans();
+  /** The cluster before the first moment. */
+  #initial: ClusterView;
 
   constructor({ head, events }: Trace) {
-    const view = emptyView(head.nodes);
-    this.#views = [view];
-    this.#recent = { index: 0, view };
+    this.#initial = emptyView(head.nodes);
     this.add(events);
   }
 
-  /** Adds events, which must be approximately in time order. */
+  /** Events must be approximately in time order, because a late one updates all that follow it. */
   add(events: readonly TraceEvent[]): void {
-    for (const event of events) this.#insert(event);
-    if (this.#changes.items.length + this.#flights.items.length > EVENTS_MAX) this.#evict();
-    for (const listener of this.#listeners) listener();
+    const moments = this.#moments;
+    for (const event of events) {
+      const index = this.#after(event.at);
+      let view = this.viewAt(event.at);
+      const flight = isMessage(event) ? this.#spans.take(event) : undefined;
+      moments.splice(index, 0, { at: event.at, event, text: describeEvent(event, view), flight, view });
+      for (const moment of moments.slice(index)) moment.view = view = fold(view, moment.event);
+    }
+    this.#initial = moments.splice(0, moments.length - EVENTS_MAX).at(-1)?.view ?? this.#initial;
   }
 
-  #insert(event: TraceEvent): void {
-    const { at } = event;
-    this.#begin = Math.min(this.#begin, at);
-    this.#end = Math.max(this.#end, at);
-    const text = describeEvent(event, this.viewAt(at));
-    const isTransition = event.kind === 'state' || event.kind === 'life';
-    if (text !== undefined) this.#described.add({ at, text, isTransition });
-    if (isMessage(event)) {
-      const flight = this.#pairs.take(event);
-      if (flight) this.#flights.add(flight);
-    } else if (event.kind === 'add') this.#adds.add(event);
-    else this.#change(event);
+  /** The index of the first moment later than `time`. */
+  #after(time: number): number {
+    let [from, to] = [0, this.#moments.length];
+    while (from < to) {
+      const middle = (from + to) >>> 1;
+      if (this.#moments[middle]!.at <= time) from = middle + 1;
+      else to = middle;
+    }
+    return from;
   }
 
-  #change(event: Change): void {
-    const index = this.#changes.add(event);
-    // An out-of-order event invalidates later cached views.
-    this.#views.length = Math.min(this.#views.length, Math.floor(index / STRIDE) + 1);
-    if (this.#recent.index > index) this.#recent = { index: 0, view: this.#views[0]! };
+  #recent(time: number, ms: number): readonly Moment[] {
+    return this.#moments.slice(this.#after(time - ms), this.#after(time));
   }
 
-  #evict(): void {
-    const { items } = this.#flights.items.length > EVENTS_MAX / 2 ? this.#flights : this.#changes;
-    const first = items[EVENTS_MAX / 10]!;
-    const time = 'at' in first ? first.at : first.sentAt;
-    this.viewAt(time);
-    const strides = Math.floor(this.#changes.after(time) / STRIDE);
-    this.#changes.dropOldest(strides * STRIDE);
-    this.#views = this.#views.slice(strides);
-    this.#recent = { index: 0, view: this.#views[0]! };
-    for (const list of [this.#adds, this.#flights, this.#described]) list.dropOldest(list.after(time));
-    this.#begin = time;
-  }
-
-  /** Subscribes to new events. Returns a function that unsubscribes. */
-  onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
-  }
-
-  /** The time of the first event. */
   get begin(): number {
-    return Math.min(this.#begin, this.#end);
+    return this.#moments[0]?.at ?? 0;
   }
 
-  /** The time of the last event. */
   get end(): number {
-    return this.#end;
+    return this.#moments.at(-1)?.at ?? 0;
   }
 
   viewAt(time: number): ClusterView {
-    const until = this.#changes.after(time);
-    const near = Math.min(Math.floor(until / STRIDE), this.#views.length - 1);
-    let { index, view } =
-      this.#recent.index <= until && this.#recent.index >= near * STRIDE
-        ? this.#recent
-        : { index: near * STRIDE, view: this.#views[near]! };
-    while (index < until) {
-      view = fold(view, this.#changes.items[index]!);
-      index += 1;
-      if (index % STRIDE === 0) this.#views[index / STRIDE] = view;
-    }
-    this.#recent = { index, view };
-    return view;
+    return this.#moments[this.#after(time) - 1]?.view ?? this.#initial;
   }
 
   /** In-flight messages. Each is displayed for at least `shownMs`, so fast ones are visible. */
   flightsAt(time: number, shownMs: number): readonly FlightView[] {
-    return this.#flights
-      .between(time - FLIGHT_MS_MAX, time)
-      .flatMap((flight) => viewFlight(flight, time - flight.sentAt, shownMs) ?? [])
+    return this.#recent(time, FLIGHT_MS_MAX)
+      .flatMap(({ at, flight }) => (flight && viewFlight(flight, time - at, shownMs)) ?? [])
       .slice(-FLIGHTS_MAX);
   }
 
   /** The adds that came in the last `shownMs`. */
   addsAt(time: number, shownMs: number): readonly AddEvent[] {
-    return this.#adds.between(time - shownMs, time);
+    return this.#recent(time, shownMs).flatMap(({ event }) => (event.kind === 'add' ? event : []));
   }
 
   /** The last `count` described events up to `time`, oldest first. */
-  eventsUntil(time: number, count: number, onlyTransitions = false): readonly DescribedEvent[] {
-    const found: DescribedEvent[] = [];
-    const { items } = this.#described;
-    for (let index = this.#described.after(time) - 1; index >= 0 && found.length < count; index -= 1)
-      if (!onlyTransitions || items[index]!.isTransition) found.unshift(items[index]!);
-    return found;
+  eventsUntil(time: number, count: number, kinds?: readonly TraceEvent['kind'][]): readonly Moment[] {
+    return this.#moments
+      .filter(({ at, text, event }) => text && at <= time && (kinds?.includes(event.kind) ?? true))
+      .slice(-count);
   }
 
   /** The time of the next or previous described event. */
   stepFrom(time: number, direction: 'back' | 'forth'): number {
-    const { items } = this.#described;
-    if (direction === 'forth') return items[this.#described.after(time)]?.at ?? this.end;
-    return items.findLast(({ at }) => at < time)?.at ?? this.begin;
+    if (direction === 'forth') return this.#moments.find(({ at, text }) => text && at > time)?.at ?? this.end;
+    return this.#moments.findLast(({ at, text }) => text && at < time)?.at ?? this.begin;
   }
 }
 

@@ -7,38 +7,36 @@ import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
 import { type Snapshot } from '../../../protocol/proofs/proof.ts';
 import { type ExplorerQuery } from '../query.ts';
-import { type Search } from '../../../client/search/api.ts';
+import { type Match } from '../../../client/search/api.ts';
 import { KIND, kindName, kindOfChainName } from '../../../protocol/entry-kinds.ts';
 
 export interface EventProof {
   /** The event as it is now. It may have been erased since the row was loaded. */
-  readonly event: LoggedEvent;
+  readonly event: Match;
   readonly snapshot: Snapshot;
   readonly verdict: ClientVerdict;
   /** A saved proof of this event alone. */
   readonly text: string;
 }
 
-/** Ignores the query, unless it selects system events, which are outside the scope's chain. */
-export function searchVersion(
-  client: Client,
-  { text, tenant, time }: ExplorerQuery,
-  version: number,
-): Search {
-  const isSystem = kindOfChainName(text.replace(/^label:/, '')) !== undefined;
-  return client.search(isSystem ? text : '', { tenant, time, from: version, to: version });
-}
-
+/** `kind` is undefined if the event is not among the loaded rows. */
 export async function proveEvent(
   client: Client,
   query: ExplorerQuery,
-  { version, kind }: LoggedEvent,
+  version: number,
+  kind: number = kindOfChainName(query.text.replace(/^label:/, '')) ?? KIND.client,
 ): Promise<EventProof> {
+  // System events are outside the scope's chain.
   const selector = kind === KIND.client ? '' : `label:qed:${kindName(kind) ?? kind}`;
-  const search = searchVersion(client, { ...query, text: selector }, version);
-  let event: LoggedEvent | undefined;
+  const search = client.search(selector, {
+    tenant: query.tenant,
+    time: query.time,
+    from: version,
+    to: version,
+  });
+  let event: Match | undefined;
   for await (event of search);
-  if (!event) throw new QedError('version-unknown', `the query has no event at version ${version}`);
+  if (!event) throw new QedError('version-unknown', `event ${version} is not in this scope`);
   const read = search.status;
   let text = '';
   for await (const part of search.save()) text += part;

@@ -1,17 +1,17 @@
 // Payload formatting must not change what the payload says.
 import { formatJson, revealControls } from './payload-tokens.ts';
 
-const format = (text: string) => formatJson(text)?.reduce((all, token) => all + token.text, '');
-
 it('indents like JSON.stringify', () => {
   const value = { a: [1, { 'b":': null }, [], {}], c: 'x\\", {y}' };
-  expect(format(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
+  expect(formatJson(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
   for (const text of ['', 'alice pays', '{"a":', `"${'x'.repeat(70_000)}"`])
-    expect(format(text)).toBeUndefined();
+    expect(formatJson(text)).toBeUndefined();
 });
 
 it('preserves large numbers and duplicate keys', () => {
-  expect(format('{"a":12345678901234567890,"a":1.0}')).toBe('{\n  "a": 12345678901234567890,\n  "a": 1.0\n}');
+  expect(formatJson('{"a":12345678901234567890,"a":1.0}')).toBe(
+    '{\n  "a": 12345678901234567890,\n  "a": 1.0\n}',
+  );
 });
 
 it('reveals characters that reorder or hide text', () => {

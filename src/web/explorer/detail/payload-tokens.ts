@@ -2,32 +2,26 @@
 // keys. Only whitespace between tokens changes.
 import { decodeJson } from '../../../crypto/encoding.ts';
 
-export interface Token {
-  readonly kind: 'key' | 'string' | 'literal' | 'plain';
-  readonly text: string;
-}
-
-/** Larger payloads are shown as plain text, to bound the number of elements. */
+/** Larger payloads are shown as they are. */
 const FORMATTED_CHARS_MAX = 64 * 1024;
 const INDENT_MAX = 16;
 const TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
 
 /** Undefined unless the text is JSON of a moderate size. */
-export function formatJson(text: string): readonly Token[] | undefined {
+export function formatJson(text: string): string | undefined {
   if (text.length > FORMATTED_CHARS_MAX || decodeJson(text) === undefined) return undefined;
   let depth = 0;
   const newline = (): string => `\n${'  '.repeat(Math.min(depth, INDENT_MAX))}`;
-  return (text.match(TOKEN) ?? []).map((token, i, all): Token => {
-    if (token.startsWith('"')) return { kind: all[i + 1] === ':' ? 'key' : 'string', text: token };
+  const pieces = text.match(TOKEN)?.map((token) => {
     if (token === '{' || token === '[') depth++;
     if (token === '}' || token === ']') {
       depth--;
-      return { kind: 'plain', text: newline() + token };
+      return newline() + token;
     }
-    if (token === ':') return { kind: 'plain', text: ': ' };
-    if (/^[{[,]$/.test(token)) return { kind: 'plain', text: token + newline() };
-    return { kind: 'literal', text: token };
+    if (token === ':') return ': ';
+    return /^[{[,]$/.test(token) ? token + newline() : token;
   });
+  return pieces?.join('');
 }
 
 /**

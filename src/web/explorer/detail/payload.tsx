@@ -1,36 +1,26 @@
 // The payload of an event, or who removed it, when and why.
 import { useMemo } from 'preact/hooks';
-import { type Client } from '../../../client/client.ts';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
-import { ErrorNotice } from '../../console/components.tsx';
+import { ErrorNotice, Facts } from '../../console/components.tsx';
 import { formatCount, formatNumber } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
-import { formatInstant } from '../instant.ts';
+import { formatInstant } from '../time.ts';
 import { findRetention } from './event-proof.ts';
-import { formatJson, revealControls } from './payload-tokens.ts';
+import { formatJson } from './payload-tokens.ts';
 import { Marked } from '../fields/value.tsx';
-import { type Scope } from '../query.ts';
-
-interface Props {
-  readonly client: Client;
-  readonly tenant: Scope;
-  readonly event: LoggedEvent;
-  readonly utc: boolean;
-}
+import { useExplorer } from '../context.tsx';
 
 const HEX_BYTES_MAX = 1_024;
 
-export function Payload(props: Props) {
-  const { event, utc } = props;
+export function Payload({ event }: { readonly event: LoggedEvent }) {
+  const { utc } = useExplorer();
   const { text, event: bytes, erasure, payload } = event;
-  const tokens = useMemo(() => (text === undefined ? undefined : formatJson(text)), [text]);
   const checkedAt = useMemo(Date.now, [event]);
   if (payload === 'erased' && erasure) {
     return (
       <Missing
         status={payload}
-        title="Payload erased"
         who={erasure.writer === '' ? 'An unnamed credential' : erasure.writer}
         when={`${formatInstant(erasure.time, utc)}, at version ${formatNumber(erasure.version)}`}
         why={erasure.reason === '' ? 'No reason was given' : erasure.reason}
@@ -38,12 +28,11 @@ export function Payload(props: Props) {
       />
     );
   }
-  if (payload === 'expired') return <Expired {...props} />;
+  if (payload === 'expired') return <Expired event={event} />;
   if (payload === 'withheld') {
     return (
       <Missing
         status={payload}
-        title="Payload withheld"
         who="The server, or a proxy in front of it"
         when={`Observed ${formatInstant(checkedAt, utc)}`}
         why="Unexplained: it was stored, has not expired, and no erasure was shown"
@@ -51,32 +40,20 @@ export function Payload(props: Props) {
       />
     );
   }
-  if (!bytes) return <p class="detail-small">The payload was not stored. The log has only its digest.</p>;
-  if (text === '') return <p class="detail-small">The payload is empty.</p>;
+  if (!bytes) return <p class="quiet">The payload was not stored. The log has only its digest.</p>;
+  if (text === '') return <p class="quiet">The payload is empty.</p>;
+  const hex = encodeHex(bytes.subarray(0, HEX_BYTES_MAX)) + (bytes.length > HEX_BYTES_MAX ? '…' : '');
   return (
     <>
-      {text === undefined && <p class="detail-small">{formatCount(bytes.length, 'byte')} of binary data</p>}
-      <pre class="detail-payload">
-        {tokens?.map((token, i) => (
-          <span key={i} class={`json-${token.kind}`}>
-            {token.kind === 'string' || token.kind === 'literal' ? (
-              <Marked value={token.text} />
-            ) : (
-              revealControls(token.text)
-            )}
-          </span>
-        )) ??
-          (text === undefined ? (
-            encodeHex(bytes.subarray(0, HEX_BYTES_MAX)) + (bytes.length > HEX_BYTES_MAX ? '…' : '')
-          ) : (
-            <Marked value={text} />
-          ))}
-      </pre>
+      {text === undefined && <p class="quiet">{formatCount(bytes.length, 'byte')} of binary data</p>}
+      <pre>{text === undefined ? hex : <Marked value={formatJson(text) ?? text} />}</pre>
     </>
   );
 }
 
-function Expired({ client, tenant, event, utc }: Props) {
+function Expired({ event }: { readonly event: LoggedEvent }) {
+  const { client, query, utc } = useExplorer();
+  const { tenant } = query;
   const { value, error } = useQuery(
     // The name of an event's tenant expires with its payload.
     async () =>
@@ -95,7 +72,6 @@ function Expired({ client, tenant, event, utc }: Props) {
   return (
     <Missing
       status="expired"
-      title="Payload expired"
       who={
         policy
           ? `${policy.writer}, who set the retention policy on ${formatInstant(policy.time, utc)}, at version ${formatNumber(policy.version)}`
@@ -108,25 +84,13 @@ function Expired({ client, tenant, event, utc }: Props) {
   );
 }
 
-function Missing({
-  status,
-  title,
-  who,
-  when,
-  why,
-  note,
-}: Readonly<Record<'status' | 'title' | 'who' | 'when' | 'why' | 'note', string>>) {
+type MissingProps = Readonly<Record<'status' | 'who' | 'when' | 'why' | 'note', string>>;
+
+function Missing({ status, who, when, why, note }: MissingProps) {
   return (
-    <div class={`detail-missing detail-${status}`} role={status === 'withheld' ? 'alert' : undefined}>
-      <strong>{title}</strong>
-      <dl class="detail-facts">
-        <dt>Who</dt>
-        <dd>{who}</dd>
-        <dt>When</dt>
-        <dd>{when}</dd>
-        <dt>Why</dt>
-        <dd>{revealControls(why)}</dd>
-      </dl>
+    <div class={`note ${status}`} role={status === 'withheld' ? 'alert' : undefined}>
+      <strong>Payload {status}</strong>
+      <Facts facts={{ Who: who, When: when, Why: why }} />
       <p>{note}</p>
     </div>
   );

@@ -41,7 +41,7 @@ export function RootPath({ version, size }: { readonly version: number; readonly
           root
         </text>
       </svg>
-      <p class="detail-small">{summary}. Older subtrees are above the line, newer ones below.</p>
+      <p class="quiet">{summary}. Older subtrees are above the line, newer ones below.</p>
     </>
   );
 }

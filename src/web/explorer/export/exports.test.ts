@@ -5,9 +5,11 @@ import { createClient } from '../../../client/client.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../crypto/encoding.ts';
 import { proveEvent } from '../detail/event-proof.ts';
-import { ALL_EVENTS } from '../query.ts';
+import { parseView } from '../query.ts';
 import { exportCsv, exportVerifiable } from './exports.ts';
 import { readable } from '../../../../testutils/reference/compact.ts';
+
+const ALL_EVENTS = parseView(new URLSearchParams()).query;
 
 let api: TestApi;
 
@@ -60,7 +62,7 @@ it('marks a result with a withheld payload as incomplete', async () => {
     'incomplete',
   );
   const event = await job[0].event(1);
-  expect((await proveEvent(job[0], job[1].query, event)).verdict.status).toBe('incomplete');
+  expect((await proveEvent(job[0], job[1].query, event.version)).verdict.status).toBe('incomplete');
 });
 
 it('yields nothing if an event is dropped', async () => {

@@ -1,32 +1,26 @@
 // The fields of the loaded rows. Each can become a column, and expands to its top values.
-import { useEffect, useMemo, useState } from 'preact/hooks';
-import { type ValueCounts } from '../../../client/search/api.ts';
-import { type ClientVerdict } from '../../../verify/checks.ts';
+import { useState } from 'preact/hooks';
 import { ErrorNotice } from '../../console/components.tsx';
 import { formatCount, formatNumber } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
 import { SAMPLE_ROWS, type FieldSummary } from '../columns.ts';
 import { revealControls } from '../detail/payload-tokens.ts';
-import { COLUMNS_MAX, searchOptionsOf, type ExplorerQuery } from '../query.ts';
+import { COLUMNS_MAX, searchOptionsOf } from '../query.ts';
 import { type Results } from '../results.ts';
-import { type RunJob } from '../worker/jobs.ts';
+import { type Progress } from '../worker/jobs.ts';
 import { Value } from './value.tsx';
+import { useExplorer } from '../context.tsx';
 
 const LISTED_MAX = 40;
 const VALUE_CHARS = 200;
 
 interface Props {
-  readonly runJob: RunJob;
-  readonly query: ExplorerQuery;
   readonly results: Results;
   readonly fields: readonly FieldSummary[];
-  readonly columns: readonly string[];
-  readonly onColumns: (columns: readonly string[]) => void;
-  readonly onVerdict: (verdict: ClientVerdict) => void;
 }
 
-export function FieldList(props: Props) {
-  const { fields, columns, onColumns } = props;
+export function FieldList({ results, fields }: Props) {
+  const { columns, navigate } = useExplorer();
   const [typed, setTyped] = useState('');
   const [open, setOpen] = useState(columns.slice(0, 1));
   const toggled = (names: readonly string[], name: string) =>
@@ -48,7 +42,7 @@ export function FieldList(props: Props) {
             aria-expanded={open.includes(name)}
             onClick={() => setOpen(toggled(open, name))}
           >
-            <span>
+            <span class="ellipsis">
               <bdi>{title}</bdi>
             </span>
           </button>
@@ -58,15 +52,15 @@ export function FieldList(props: Props) {
             aria-label={`Column ${title}`}
             checked={isColumn}
             disabled={!isColumn && columns.length >= COLUMNS_MAX}
-            onChange={() => onColumns(toggled(columns, name))}
+            onChange={() => navigate({ columns: toggled(columns, name) })}
           />
         </div>
-        {open.includes(name) && <TopValues {...props} field={field} />}
+        {open.includes(name) && <TopValues results={results} field={field} />}
       </li>
     );
   }
   return (
-    <section class="field-list" aria-label="Fields">
+    <section class="panel field-list" aria-label="Fields">
       <input
         type="search"
         aria-label="Find a field"
@@ -84,7 +78,7 @@ export function FieldList(props: Props) {
   );
 }
 
-type FieldProps = Props & { readonly field: FieldSummary };
+type FieldProps = Pick<Props, 'results'> & { readonly field: FieldSummary };
 
 function TopValues(props: FieldProps) {
   const { field, results } = props;
@@ -108,20 +102,12 @@ function TopValues(props: FieldProps) {
 }
 
 /** Reads the searched versions again. Collapsing the field cancels that. */
-function AllValues({ runJob, query, results: { from, to }, field: { name }, onVerdict }: FieldProps) {
-  const stop = useMemo(() => new AbortController(), []);
-  useEffect(() => () => stop.abort(), []);
+function AllValues({ results: { from, to }, field: { name } }: FieldProps) {
+  const { runJob, query } = useExplorer();
   const [counted, setCounted] = useState(0);
   const request = { text: query.text, options: { ...searchOptionsOf(query), from, to }, field: name };
-  const { value, error } = useQuery(
-    () =>
-      runJob('countValues', request, {
-        signal: stop.signal,
-        onProgress: ({ matches }) => setCounted(matches),
-      }),
-    [],
-  );
-  useEffect(() => value && onVerdict(value.status.verdict), [value]);
+  const onProgress = ({ matches }: Progress): void => setCounted(matches);
+  const { value, error } = useQuery((signal) => runJob('countValues', request, { signal, onProgress }), []);
   if (error) return <ErrorNotice error={error} />;
   if (!value) return <p>Counting: {formatCount(counted, 'event')} so far</p>;
   return (
@@ -135,11 +121,7 @@ function AllValues({ runJob, query, results: { from, to }, field: { name }, onVe
   );
 }
 
-function Bars({
-  name,
-  values,
-  total,
-}: Pick<ValueCounts, 'values'> & { readonly name: string; readonly total: number }) {
+function Bars({ name, values, total }: Omit<FieldSummary, 'events'> & { readonly total: number }) {
   return (
     <ol class="top-values">
       {values.map(({ value, count }) => (

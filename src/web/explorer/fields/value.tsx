@@ -1,16 +1,8 @@
 // Text with the query's matches marked, and the buttons that include or exclude a value.
-import { createContext } from 'preact';
-import { useContext } from 'preact/hooks';
 import { revealControls } from '../detail/payload-tokens.ts';
-import { excerpt, type Field, type Highlighter } from './message.ts';
-
-interface QueryActions {
-  readonly highlight: Highlighter;
-  /** Undefined if the user cannot change the query. */
-  readonly onFilter?: ((field: Field, isExcluded: boolean) => void) | undefined;
-}
-
-export const QueryContext = createContext<QueryActions>({ highlight: () => [] });
+import { excerpt, type Field } from './message.ts';
+import { useExplorer } from '../context.tsx';
+import { withFilter } from '../query-text.ts';
 
 const TITLE_CHARS = 200;
 
@@ -22,7 +14,7 @@ interface MarkedProps {
 }
 
 export function Marked({ name, value, chars = Infinity }: MarkedProps) {
-  const { highlight } = useContext(QueryContext);
+  const { highlight } = useExplorer();
   return (
     <bdi>
       {excerpt(value, highlight(value, name), chars).map(({ text, isMatch }) =>
@@ -33,7 +25,7 @@ export function Marked({ name, value, chars = Infinity }: MarkedProps) {
 }
 
 export function Value({ tabIndex, ...marked }: MarkedProps & Field & { readonly tabIndex?: number }) {
-  const { onFilter } = useContext(QueryContext);
+  const { query, search, canFilter } = useExplorer();
   const { name, value } = marked;
   const title = revealControls(value.slice(0, TITLE_CHARS));
   const button = (verb: 'Include' | 'Exclude') => (
@@ -45,7 +37,7 @@ export function Value({ tabIndex, ...marked }: MarkedProps & Field & { readonly 
       aria-label={`${verb} ${name}:${title}`}
       onClick={(click) => {
         click.stopPropagation();
-        onFilter?.({ name, value }, verb === 'Exclude');
+        search({ text: withFilter(query.text, marked, verb === 'Exclude') });
       }}
     />
   );
@@ -54,7 +46,7 @@ export function Value({ tabIndex, ...marked }: MarkedProps & Field & { readonly 
       <span class="text">
         <Marked {...marked} />
       </span>
-      {onFilter && (
+      {canFilter && (
         <span class="filters">
           {button('Include')}
           {button('Exclude')}

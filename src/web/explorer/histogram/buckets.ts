@@ -2,6 +2,7 @@
 import { type TimeCounts } from '../../../client/search/api.ts';
 import { bucketWidth, Histogram } from '../../../search/folds.ts';
 import { type ExplorerQuery } from '../query.ts';
+import { UNITS } from '../../console/format.ts';
 
 export interface Bucket {
   /** Inclusive bounds, in Unix milliseconds. */
@@ -13,12 +14,6 @@ export interface Bucket {
 export const BUCKETS_MAX = 96;
 /** An open range is extended to this many, so that one bar does not fill the chart. */
 const BUCKETS_MIN = 30;
-const UNITS = [
-  [86_400_000, 'day'],
-  [3_600_000, 'hour'],
-  [60_000, 'minute'],
-  [1_000, 'second'],
-] as const;
 
 /** For example "hour" or "5 minutes". */
 export function describeStep(step: number): string {

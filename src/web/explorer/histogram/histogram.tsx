@@ -1,22 +1,16 @@
 // The events of a query over time. Dragging, or the arrow keys and Enter, zoom into a range.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatCount, formatNumber } from '../../console/format.ts';
-import { type ExplorerQuery } from '../query.ts';
-import { formatInstant } from '../instant.ts';
+import { formatInstant } from '../time.ts';
 import { barsOf, describeStep } from './buckets.ts';
 import { type Results } from '../results.ts';
-
-interface Props {
-  readonly results: Results;
-  readonly query: ExplorerQuery;
-  readonly utc: boolean;
-  readonly onZoom: (since: number, until: number) => void;
-}
+import { useExplorer } from '../context.tsx';
 
 /** A zoom replaces the chart. After a zoom by keyboard, the next chart takes the focus back. */
 let wantsFocus = false;
 
-export function Histogram({ results: { times, scan, verdict }, query, utc, onZoom }: Props) {
+export function Histogram({ results: { times, scan, verdict } }: { readonly results: Results }) {
+  const { query, utc, search } = useExplorer();
   const { buckets, step } = barsOf(times, query);
   const isPartial = scan.next !== undefined || verdict.status !== 'verified';
   const [selection, setSelection] = useState<readonly [anchor: number, cursor: number]>();
@@ -41,7 +35,7 @@ export function Histogram({ results: { times, scan, verdict }, query, utc, onZoo
 
   function zoom(one: number, other: number): void {
     setSelection(undefined);
-    onZoom(buckets[Math.min(one, other)]!.since, buckets[Math.max(one, other)]!.until);
+    search({ since: buckets[Math.min(one, other)]!.since, until: buckets[Math.max(one, other)]!.until });
   }
   function indexAt({ currentTarget, clientX }: PointerEvent): number {
     const { left, width } = (currentTarget as Element).getBoundingClientRect();
@@ -69,9 +63,9 @@ export function Histogram({ results: { times, scan, verdict }, query, utc, onZoo
   }
 
   return (
-    <div class="histogram">
+    <div class="panel histogram">
       <div class="histogram-caption">
-        <span>
+        <span class="ellipsis">
           {selection
             ? selected
             : `Events per ${describeStep(step)}, peak ${formatNumber(highest)}${isPartial ? ' so far' : ''}`}

@@ -10,6 +10,7 @@ import { type SignedSnapshotJson } from '../../../protocol/proofs/proof.ts';
 import { type Evidence } from '../../../verify/evidence/evidence.ts';
 import { JOBS, type JobControl, type JobName, type Progress, type RunJob } from './jobs.ts';
 import { connectPort } from './rpc.ts';
+import { createWorker } from '../../console/start-worker.tsx';
 
 type PageOptions = ClientOptions & { readonly headStore: HeadStore };
 type PlainOptions = Pick<ClientOptions, 'endpoints' | 'apiKey' | 'trust'>;
@@ -69,16 +70,9 @@ export function serveJobs(): void {
   addEventListener('message', ({ ports }) => serveJob(ports[0]!));
 }
 
-interface TrustedTypes {
-  readonly createPolicy: <Rules>(name: string, rules: Rules) => Rules;
-}
-
 /** The worker runs the page's own script, which the browser has already downloaded. */
 function startWorker() {
-  const { trustedTypes } = globalThis as { readonly trustedTypes?: TrustedTypes };
-  const rules = { createScriptURL: (_: string) => import.meta.url };
-  const policy = trustedTypes?.createPolicy('search-worker', rules) ?? rules;
-  const worker = new Worker(policy.createScriptURL(''), { type: 'module' });
+  const worker = createWorker('search-worker', import.meta.url);
   const crash = new AbortController();
   worker.addEventListener('error', () =>
     crash.abort(new QedError('bug', 'the search worker has stopped', { hint: 'Reload the page.' })),

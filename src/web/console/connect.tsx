@@ -1,0 +1,55 @@
+// Connects to the serving node through the standard client library, so every proof is verified in
+// the browser.
+import { parseTrust } from '../../verify/trust.ts';
+import { type Evidence } from '../../verify/evidence/evidence.ts';
+import { createClient, type ClientOptions } from '../../client/client.ts';
+import { chooseKey, createHeadStore, type BrowserStorage } from './trust.ts';
+import { createJobRunner } from '../explorer/worker/worker.tsx';
+
+/** A reverse proxy may serve the page under a path prefix. */
+const BASE = new URL('.', location.href).href;
+/** The Content Security Policy allows requests to this node only. */
+const THIS_NODE = { endpoints: [BASE], discover: false };
+
+/** In a cross-site iframe, even naming `localStorage` can throw. The callers handle that. */
+export const storage: BrowserStorage = {
+  getItem: (name) => localStorage.getItem(name),
+  setItem: (name, value) => localStorage.setItem(name, value),
+  removeItem: (name) => localStorage.removeItem(name),
+};
+
+/** Signed statements that the user should keep, by file name. */
+export interface Findings {
+  readonly evidence?: Evidence;
+  readonly 'lost-head'?: unknown;
+}
+
+type UpdateFindings = (change: (before: Findings) => Findings) => void;
+
+/** Needs no API key, and index.html preloads it. */
+export const fetchInfo = () => createClient({ ...THIS_NODE, trust: 'none' }).info();
+
+export function openClients(
+  given: Pick<ClientOptions, 'apiKey' | 'transport'> & { readonly trust: string },
+  update: UpdateFindings,
+  headName?: string,
+) {
+  const trust = parseTrust(given.trust);
+  const onLost = (head: unknown) => update((before) => ({ ...before, 'lost-head': head }));
+  const options = {
+    ...THIS_NODE,
+    ...given,
+    allowIncomplete: true,
+    headStore: createHeadStore(storage, trust, onLost, headName),
+    onEvidence: (evidence: Evidence) => update((before) => ({ ...before, evidence })),
+  };
+  return { trust, client: createClient(options), runJob: createJobRunner(options) };
+}
+
+export async function connect(apiKey: string | undefined, update: UpdateFindings) {
+  const info = await fetchInfo();
+  const pinnedKey = chooseKey(storage, info.vkey, Date.now());
+  return { info, pinnedKey, apiKey, ...openClients({ apiKey, trust: pinnedKey.text }, update) };
+}
+
+export type LogConnection = Awaited<ReturnType<typeof connect>>;

@@ -1,0 +1,26 @@
+// What the parts of the explorer share.
+import { useContext } from 'preact/hooks';
+import { createContext } from 'preact';
+import { type View, type ExplorerQuery } from './query.ts';
+import { type Client } from '../../client/client.ts';
+import { type ClientVerdict } from '../../verify/checks.ts';
+import { type Highlighter } from './fields/message.ts';
+import { type RunJob } from './worker/jobs.ts';
+
+export interface ExplorerState extends View {
+  readonly client: Client;
+  /** Passes the job's verdict to `onVerdict`. */
+  readonly runJob: RunJob;
+  readonly columns: readonly string[];
+  readonly highlight: Highlighter;
+  /** False if the user cannot change the text of the query. */
+  readonly canFilter: boolean;
+  readonly navigate: (change: Partial<View>) => void;
+  readonly search: (change: Partial<ExplorerQuery>) => void;
+  /** Receives the verdict of every further read, so that no success stays beside a gap. */
+  readonly onVerdict: (verdict: ClientVerdict) => void;
+}
+
+export const ExplorerContext = createContext<ExplorerState | undefined>(undefined);
+
+export const useExplorer = (): ExplorerState => useContext(ExplorerContext)!;
