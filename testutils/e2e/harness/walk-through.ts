@@ -1,0 +1,40 @@
+// Runs a page of docs/tutorials in one shell. A `bash` block must succeed. In a `console` block,
+// each `$ command` must print what follows it, where `…` is any text, and must exit with 0 unless
+// it ends in `# exits with N`.
+import { readFileSync } from 'node:fs';
+import { runOnFreePorts } from './tutorial.ts';
+
+function patternOf(shown: string): RegExp {
+  const parts = (shown.trim() || '…').split('…').map((part) => part.replace(/[.*+?^${}()|[\]\\]/g, '\\$&'));
+  // A busy machine prints retry notices first.
+  return new RegExp(`(?:^|\n)${parts.join('[^]*?')}\\s*$`);
+}
+
+/** Returns the standard output of the shell, which runs `before` and `after` around the page. */
+export async function runWalkThrough(name: string, { before = '', after = '' } = {}): Promise<string> {
+  const page = readFileSync(new URL(`../../../docs/tutorials/${name}`, import.meta.url), 'utf8');
+  const script: string[] = [];
+  const steps: { command: string; shown: string }[] = [];
+  for (const [, language, block = ''] of page.matchAll(/^```(bash|console)\n(.*?)^```$/gms)) {
+    if (language === 'bash') script.push(block);
+    else
+      for (const step of block.replaceAll('\\\n', '').split(/^\$ /m).slice(1)) {
+        const [command = '', ...shown] = step.split('\n');
+        steps.push({ command, shown: shown.join('\n') });
+        // The file keeps the output of background jobs out of the step.
+        script.push(`code=0; { ${command}\n} > .step 2>&1 || code=$?; echo "<step $code>$(cat .step)</step>"`);
+      }
+  }
+  const stdout = await runOnFreePorts([...script, after].join('\n'), before);
+  const results = [...stdout.matchAll(/<step (\d+)>(.*?)<\/step>/gs)];
+  expect(results).toHaveLength(steps.length);
+  for (const [at, { command, shown }] of steps.entries()) {
+    const [, code, output] = results[at]!;
+    expect({ command, code, output }).toEqual({
+      command,
+      code: /# exits with (\d+)$/.exec(command)?.[1] ?? '0',
+      output: expect.stringMatching(patternOf(shown)) as string,
+    });
+  }
+  return stdout;
+}
