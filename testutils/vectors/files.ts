@@ -5,11 +5,13 @@ import { makeHeaderVectors } from './headers.ts';
 import { makeMembershipVectors } from './memberships.ts';
 import { makePayloadVectors } from './payloads.ts';
 import { makeReceiptVectors } from './receipts.ts';
+import { makeRuleVectors } from './rules.ts';
 import { makeTrustVectors } from './trust.ts';
 import { makeSavedVectors } from './saved.ts';
 
 export const GENERATORS = {
   headers: makeHeaderVectors,
+  rules: makeRuleVectors,
   receipts: makeReceiptVectors,
   payloads: makePayloadVectors,
   chains: makeChainVectors,

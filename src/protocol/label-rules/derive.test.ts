@@ -1,54 +1,20 @@
 import { derivedNames, fuzzLabelRules } from '../../../testutils/chaos/fuzz/label-rules.ts';
 import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
-import { type LabelRule } from './rule.ts';
+import { readVectorFile } from '../../../testutils/vectors/files.ts';
 
 const seed = testSeed();
-const rule = (pointer: string, type: LabelRule['type'] = 'value'): LabelRule => ({
-  name: 'r',
-  pointer,
-  type,
-});
-const nested = (depth: number) => '['.repeat(depth) + ']'.repeat(depth);
 
-it.each<[string, string, string, string[]]>([
-  ['keeps the source text of numbers', '', '[1.50,1e999,true,null,[2],{}]', ['r:1.50', 'r:1e999', 'r:true']],
-  ['follows repeated names', '/a/b', '{"a":{"b":1},"\\u0061":{"b":"","b":1}}', ['r:1', 'r:']],
-  ['expands * only in arrays', '/*/*', '[{"*":1,"a":2},[3]]', ['r:1', 'r:3']],
-  ['replaces lone surrogates', '', '"\\ud800"', ['r:\ufffd']],
-  ['keeps a BOM inside a string', '', '"\ufeffa"', ['r:\ufeffa']],
-  ['rejects a leading BOM', '', '\ufeff1', ['qed:unparsed']],
-  ['rejects an empty payload', '', '', ['qed:unparsed']],
-  ['accepts 64 containers', '', nested(64), []],
-  ['rejects 65 containers', '', nested(65), ['qed:unparsed']],
-  ['survives extreme nesting', '', nested(500_000), ['qed:unparsed']],
-])('%s', (_, pointer, payload, labels) => {
-  expect(derivedNames([rule(pointer)], Buffer.from(payload))).toEqual(labels);
-});
-
-it.each(['c080', 'e09fbf', 'eda080', 'f08fbfbf', 'f4908080', 'e282'])(
-  'rejects the invalid UTF-8 %s',
-  (bytes) => {
-    expect(derivedNames([rule('/a')], Buffer.from(`22${bytes}22`, 'hex'))).toEqual(['qed:unparsed']);
+it.each(readVectorFile('rules').cases)(
+  'vector: $why',
+  ({ rules, eventBase64, given, gatewayRange, derived }) => {
+    const payload = eventBase64 === null ? undefined : Buffer.from(eventBase64, 'base64');
+    expect(derivedNames(rules, payload, given, gatewayRange ?? undefined)).toEqual(derived);
   },
 );
 
-it('derives the UTC month and day', () => {
-  const of = (date: string) => derivedNames([rule('', 'date')], Buffer.from(`"${date}"`));
-  expect(of('2024-03-01T00:30:60+01:00')).toEqual(['r:2024-02', 'r:2024-02-29']);
-  expect(of('2023-02-29T00:00:00Z')).toEqual(['qed:unindexed:r']);
-  expect(of('9999-12-31T23:30:00-01:00')).toEqual(['qed:unindexed:r']);
-});
-
-it('caps the labels of a rule before removing given ones', () => {
-  const of = (length: number) =>
-    derivedNames([rule('')], Buffer.from(JSON.stringify(Array.from({ length }, (_, i) => i))), ['r:0']);
-  expect(of(16)).toHaveLength(15);
-  expect(of(17)).toEqual(['qed:unindexed:r']);
-});
-
-it('puts the gateway label last, and reports a missing payload only under rules', () => {
-  expect(derivedNames([rule('')], undefined, [], 0)).toEqual(['qed:unparsed', 'gateway:0']);
-  expect(derivedNames([], undefined)).toEqual([]);
+it('survives extreme nesting', () => {
+  const payload = Buffer.from('['.repeat(500_000) + ']'.repeat(500_000));
+  expect(derivedNames([{ name: 'r', pointer: '', type: 'value' }], payload)).toEqual(['qed:unparsed']);
 });
 
 it(`agrees with the reference, seed ${seed} (QED_SEED repeats it)`, () => {
