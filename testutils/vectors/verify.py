@@ -488,7 +488,7 @@ def verify_signed_snapshot(parsed, log, cosigners=(), minimum=0):
 
 
 def check_membership(proof, queried, state):
-    """Steps 3 to 5 of the section."""
+    """Steps 1 to 3 of the section."""
     event, version, hyper, entry = (proof[name] for name in ("eventDigest", "version", "hyper", "entry"))
     leaf = hyper["leaf"] and (hyper["leaf"]["eventDigest"], hyper["leaf"]["version"])
     parts = [version, entry, proof["history"]]
@@ -534,7 +534,7 @@ def check_entries(entries, history, state):
 
 
 def check_list(proof, first, limit, state):
-    """Steps 3 and later of the section."""
+    """The versions and inclusion of a list."""
     entries = proof["entries"]
     require([entry["version"] for entry in entries] == list(range(first, first + len(entries))), "query-mismatch")
     require(len(entries) <= limit and (len(entries) > 0 or first > state["version"]), "query-mismatch")
@@ -542,7 +542,7 @@ def check_list(proof, first, limit, state):
 
 
 def check_memberships(proof, queried, state):
-    """Steps 3 to 6 of the section."""
+    """Steps 1 to 4 of the section."""
     ways = [bits_of(key) for key in queried]
     is_queried = lambda bits: any(way.startswith(bits) for way in ways)
     shown = read_pruned(proof["tree"], is_queried, state["hyperDigest"])

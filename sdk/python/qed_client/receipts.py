@@ -171,7 +171,7 @@ def read_append(value: object) -> tuple[dict[str, Any], SignedSnapshot]:
 
 
 def open_append(response: dict[str, Any], request: AppendRequest, state: Snapshot) -> Receipt:
-    """Steps 2 to 4."""
+    """Steps 1 to 3."""
     receipt = open_receipt(response["receipt"], request, state)
     entries = receipt.entries
     if "versions" in response:
@@ -271,7 +271,7 @@ def _check_expectations(request: AppendRequest, headers: list[Header], time: int
 
 
 def check_receipt(receipt: Receipt, request: AppendRequest, now: int) -> None:
-    """Steps 5 to 7, which can only make the result incomplete."""
+    """Steps 4 to 6, which can only make the result incomplete."""
     has_key = request.key != ZERO or request.gateway is not None
     require(has_key, "receipt-keyless", "without an idempotency key, the receipt may be a replay")
     time = max(entry.time for entry in receipt.entries)

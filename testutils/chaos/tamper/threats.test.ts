@@ -1,4 +1,4 @@
-// Every threat in docs/design/security.md needs a test in threat-tests.md, which must exist.
+// Every threat in docs/design/security.md needs a test in threat-tests.tsv, which must exist.
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { join } from 'node:path';
@@ -6,9 +6,7 @@ import { errorTable } from '../../../src/base/errors.ts';
 import { expected } from './detection.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
-const page = ['security.md', 'threat-tests.md']
-  .map((name) => readFileSync(join(root, 'docs/design', name), 'utf8'))
-  .join('\n');
+const page = readFileSync(join(root, 'docs/design/security.md'), 'utf8');
 const cellsOf = (line: string): string[] =>
   line
     .split('|')
@@ -20,9 +18,12 @@ const rows = page
   .map(cellsOf);
 
 const threats = rows.filter((cells) => cells.length === 4 && /^\d+$/.test(cells[0]!));
-const mounted = rows
-  .filter((cells) => cells.length === 3 && /^\d+$/.test(cells[0]!))
-  .map(([threat, file, name]) => ({ threat: Number(threat), file: file!.replaceAll('`', ''), name: name! }));
+const mounted = readFileSync(join(import.meta.dirname, 'threat-tests.tsv'), 'utf8')
+  .trimEnd()
+  .split('\n')
+  .slice(1)
+  .map((line) => line.split('\t'))
+  .map(([threat, file, name]) => ({ threat: Number(threat), file: file!, name: name! }));
 
 it('numbers the threats without a gap', () => {
   expect(threats.map(([number]) => Number(number))).toEqual(threats.map((_, at) => at + 1));
