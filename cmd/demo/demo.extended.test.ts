@@ -1,5 +1,6 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { withProcesses } from '../../testutils/e2e/harness/processes.ts';
+import { findBrowser, withPageAt } from '../../testutils/e2e/browser.ts';
 import { createClient } from '../../src/client/client.ts';
 import { parseViewerLink } from '../../src/client/viewer-token.ts';
 import { readConsole } from '../../src/server/console-routes.ts';
@@ -10,12 +11,12 @@ const test = itUnless(!readConsole() && 'there is no dist; run npm run build');
 test('serves audited events of several tenants, and deletes them on exit', () =>
   withProcesses(async (processes, directory) => {
     const demo = processes.start(['demo'], { env: { TMPDIR: directory } });
-    const [url = '', link = '', apiKey, command = '', trustPath = ''] = await demo.waitForOutput(
-      /console +(\S+)/,
+    const [url = '', link = '', apiKey = '', command = '', trustPath = ''] = await demo.waitForOutput(
+      /QED_ENDPOINT=(\S+)/,
       /(#token=\S+)/,
-      /api key +(\S+)/,
+      /QED_API_KEY=(\S+)/,
       /qed (search .*)\n/,
-      /--trust (\S+)/,
+      /QED_TRUST=(\S+)/,
     );
     const { token, vkey } = parseViewerLink(link)!;
     const clientWith = (key?: string) => createClient({ endpoints: [url], trust: vkey, apiKey: key });
@@ -35,7 +36,8 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
       if (event.time >= checkedAt) break;
     }
 
-    const find = processes.start(command.replaceAll("'", ''), { env: { XDG_CONFIG_HOME: directory } });
+    const env = { XDG_CONFIG_HOME: directory, QED_ENDPOINT: url, QED_API_KEY: apiKey, QED_TRUST: trustPath };
+    const find = processes.start(command, { env });
     expect([await find.ended, find.output()]).toEqual([0, expect.stringContaining('Verify: OK')]);
 
     expect(existsSync(trustPath)).toBe(true);
@@ -49,3 +51,23 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
     );
     expect(errors).toEqual([]);
   }));
+
+const browser = findBrowser();
+const browserTest = itUnless((!browser || !readConsole()) && 'this needs Chromium, and npm run build');
+
+browserTest('both pages reject tampering, and verify again after it is undone', () =>
+  withProcesses(async (processes, directory) => {
+    const demo = processes.start(['demo'], { env: { TMPDIR: directory } });
+    for (const link of await demo.waitForOutput(/(\S+#token=\S+)/, /(\S+#api-key=\S+)/)) {
+      await withPageAt(browser!, link, async (page) => {
+        for (const name of ['Alter an event', 'Hide an event']) {
+          await page.getByRole('button', { name }).click();
+          await page.getByText('Verification failed').waitFor();
+          expect(await page.locator('.open').count()).toBe(0);
+          await page.getByRole('button', { name: 'Undo' }).click();
+          await page.locator('.verdict-line[data-status=verified]').waitFor();
+        }
+      });
+    }
+  }),
+);

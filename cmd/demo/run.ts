@@ -1,4 +1,4 @@
-// Starts the node and the auditor of `qed demo`, and appends events until it is stopped.
+// Starts the node, auditor and proxy of `qed demo`, and appends events until it is stopped.
 import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,6 +22,7 @@ import { readConsole } from '../../src/server/console-routes.ts';
 import { startServer, type ServerOptions } from '../../src/server/server.ts';
 import { DEMO_TENANTS } from './events.ts';
 import { appendHistory, appendLive, historyStart, type SimulatedClock } from './populate.ts';
+import { startProxy } from './proxy.ts';
 import { readListenAddress } from '../cli/daemon.ts';
 import { software } from '../version/version.ts';
 
@@ -68,13 +69,14 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
     const { node, addresses } = keep(
       await startServer({
         ...{ path: join(path, 'log'), origin: 'demo.example/audit', logger, software },
-        ...{ http, management: ANY_PORT, metrics: ANY_PORT, witnesses, console: pages },
+        ...{ http: ANY_PORT, management: ANY_PORT, metrics: ANY_PORT, witnesses, console: pages },
         now,
         monotonic: now,
         access: () => access,
       }),
     );
-    const url = `http://${addresses.httpAddr!.replace(/^:/, '127.0.0.1:')}`;
+    const url = `http://${addresses.httpAddr!}`;
+    const proxy = keep(await startProxy(url, http));
     const { vkey } = node.identity.signer;
     writeFileSync(trustPath, `log ${vkey}\n${witnessLine}\nquorum ${AUDITOR}\n`);
     const statePath = join(path, AUDITOR);
@@ -99,7 +101,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
     setWitnessUrl!(`http://${witness.address}/add-checkpoint`);
     const apiKey = await appendHistory(node, clock, signal);
     signal.throwIfAborted();
-    print(await formatBanner(url, vkey, apiKey, trustPath));
+    print(await formatBanner(proxy.url, vkey, apiKey, trustPath));
     await appendLive(node, signal);
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -120,12 +122,16 @@ async function formatBanner(url: string, vkey: string, apiKey: string, trustPath
 Open the audit trail of ${tenant}, as its customer would (valid for an hour):
   ${link}
 
-Or sign in as the operator, to see all tenants and the administrative events:
-  console  ${url}/
-  api key  ${apiKey}
+Or see all tenants and the administrative events, as the operator:
+  ${url}/#api-key=${apiKey}
 
-An auditor replays the log and cosigns it. To require its cosignature:
-  qed search --endpoint ${url} -k ${apiKey} --trust ${trustPath} --tenant ${tenant} action:role.grant benjamin
+Search from a terminal. The trust file requires the cosignature of the demo's auditor:
+  export QED_ENDPOINT=${url} QED_API_KEY=${apiKey} QED_TRUST=${trustPath}
+  qed search --tenant ${tenant} action:role.grant benjamin
+
+Then make the server tamper with an event, and search again. Use the buttons on the page, or
+post to /tamper/alter or /tamper/hide, and to /tamper/off to undo it:
+  curl -X POST ${url}/tamper/alter
 
 Press Ctrl-C to stop and delete the log.`;
 }

@@ -1,105 +1,119 @@
-// `npm run generate screenshots`: generates the screenshots in docs/pictures from a month of sample
-// events.
+// `npm run generate screenshots -- FILE` writes docs/pictures/*.webp. FILE has the CloudTrail
+// records of github.com/invictus-ir/aws_dataset, one per line. The other events come from qed demo.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Browser, type Page } from 'playwright-core';
-import { createClient } from '../../src/client/client.ts';
-import { singleKey } from '../../src/http/auth.ts';
+import { type Page } from 'playwright-core';
 import { readConsole } from '../../src/server/console-routes.ts';
-import { labelledEvents } from '../fixtures/labelled-events.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
+import { withProcesses, type Processes } from '../e2e/harness/processes.ts';
+import { runQed } from '../fixtures/run-client.ts';
+import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { ROOT } from '../project/sources.ts';
-import { seededRandom } from '../fixtures/random.ts';
-import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
 
-const DAY = 86_400_000;
-const HOURS = 30 * 24;
+const SCALE = 1.5;
 
+const [cloudTrailPath] = process.argv.slice(2);
 const browserPath = findBrowser();
 const pages = readConsole();
+if (cloudTrailPath === undefined) throw new Error('pass a file of CloudTrail records');
 if (browserPath === undefined || !pages) throw new Error('this needs Chromium, and npm run build');
 
-let now = Date.now() - 30 * DAY;
-
-/** Adds sample events: more on weekdays, none at night. */
-async function fill(url: string, vkey: string): Promise<void> {
-  const random = seededRandom(3);
-  const log = createClient({
-    endpoints: [url],
-    trust: vkey,
-    apiKey: API_KEY,
-    discover: false,
-    tenant: 'acme',
-    now: () => now,
-  });
-  const begin = now;
-  const generate = labelledEvents(3);
-  for (let hour = 0; hour < HOURS; hour++) {
-    now = begin + (hour * 30 * DAY) / HOURS + random.below(DAY / 24);
-    const date = new Date(now);
-    if (date.getUTCHours() < 7 || date.getUTCHours() > 18) continue;
-    const count = date.getUTCDay() % 6 === 0 ? 2 : 5 + random.below(12);
-    const events = Array.from({ length: count }, () => generate(now));
-    await log.addBulk(
-      events.map(({ event }) => event),
-      { labels: events.map(({ labels }) => labels) },
-    );
-  }
-  now = Date.now();
+const browser = await startBrowser(browserPath);
+try {
+  const options = { origin: 'example.org/audit', storeEvents: true, console: pages, now: Date.now };
+  await withTestServer(cloudTrailPictures, options);
+  await withProcesses(demoPictures);
+  await watchPicture();
+} finally {
+  await browser.close();
 }
 
-interface Box {
-  readonly y: number;
-  readonly height: number;
+async function cloudTrailPictures({ url }: TestServer): Promise<void> {
+  await qed('rules', 'set', '--preset', 'cloudtrail', '--endpoint', url, '-k', API_KEY);
+  await qed('import', cloudTrailPath!, '--endpoint', url, '-k', API_KEY);
+  const page = await open(`${url}/#api-key=${API_KEY}`);
+  await search(page, 'q=errorCode:* -actor:benjamin');
+  await picture(page, 'console');
+  await openEvent(page);
+  await page.getByText('What was checked').scrollIntoViewIfNeeded();
+  await picture(page, 'proof');
+  await page.close();
 }
 
-/** WebP is a third the size of PNG, and supported by browsers since 2020. */
-async function picture(page: Page, name: string, { y, height }: Box): Promise<void> {
+async function demoPictures(processes: Processes, directory: string): Promise<void> {
+  const demo = processes.start('demo', { script: join(ROOT, 'dist/bin/qed'), env: { TMPDIR: directory } });
+  const [link = '', url = '', key = '', trust = ''] = await demo.waitForOutput(
+    /(\S+#token=\S+)/,
+    /QED_ENDPOINT=(\S+)/,
+    /QED_API_KEY=(\S+)/,
+    /QED_TRUST=(\S+)/,
+  );
+  const removeToolbar = "document.querySelector('#tamper').remove()";
+
+  const viewer = await open(link, 1280, 680);
+  await viewer.evaluate(removeToolbar);
+  await viewer.getByText('Drag to zoom').waitFor();
+  await picture(viewer, 'viewer');
+
+  const operator = await open(`${url}/#api-key=${key}`);
+  await operator.evaluate(removeToolbar);
+  await search(operator, 'tenant=acme&q=actor.id:user_9');
+  await openEvent(operator);
+  await picture(operator, 'erasure');
+
+  const report = join(directory, 'audit.html');
+  await qed('audit', url, '-k', key, '--trust', trust, '--report', report);
+  await picture(await open(`file://${report}`, 1000, 1000), 'report');
+
+  const tampered = await open(link, 1100, 570);
+  await tampered.getByRole('button', { name: 'Alter an event' }).click();
+  await tampered.getByText('Verification failed').waitFor();
+  await picture(tampered, 'tamper');
+}
+
+/** Captures the partition scenario just after the majority elects a leader. */
+async function watchPicture(): Promise<void> {
+  const page = await open(`file://${join(ROOT, 'dist/web/watch.html')}`, 720, 1000);
+  await page.getByRole('button', { name: 'Network partition' }).click();
+  await page.getByRole('button', { name: 'Pause', exact: true }).click();
+  await page.getByRole('slider', { name: 'Time' }).fill('1780');
+  const drawing = (await page.locator('.watch > svg').boundingBox())!;
+  await picture(page, 'watch', { y: drawing.y - 8, height: drawing.height + 16 });
+}
+
+async function qed(...args: string[]): Promise<void> {
+  const { exitCode, out, err } = await runQed(args);
+  if (exitCode !== 0) throw new Error(`qed ${args[0]} failed: ${out}${err}`);
+}
+
+async function open(url: string, width = 1280, height = 800): Promise<Page> {
+  const page = await browser.newPage({ viewport: { width, height }, deviceScaleFactor: SCALE });
+  await page.goto(url);
+  return page;
+}
+
+async function search(page: Page, view: string): Promise<void> {
+  await page.goto(new URL(`#/?${view}`, page.url()).href);
+  await page.getByText(/^[\d,]+ events for/).waitFor();
+  await page.getByText('Drag to zoom').waitFor();
+}
+
+async function openEvent(page: Page): Promise<void> {
+  await page.locator('.open').nth(2).click();
+  await page.locator('.detail-badge').waitFor();
+}
+
+/** WebP is a third the size of PNG. */
+async function picture(page: Page, name: string, part?: { y: number; height: number }): Promise<void> {
+  await page.mouse.move(0, 0);
   const session = await page.context().newCDPSession(page);
   const { data } = await session.send('Page.captureScreenshot', {
     format: 'webp',
     quality: 80,
-    clip: { x: 0, y, width: page.viewportSize()!.width, height, scale: 1 },
-    captureBeyondViewport: true,
+    clip: { x: 0, y: 0, ...page.viewportSize()!, ...part, scale: SCALE },
   });
   const path = join(ROOT, 'docs', 'pictures', `${name}.webp`);
   const bytes = Buffer.from(data, 'base64');
   await writeFile(path, bytes);
   console.log(`${path}: ${Math.round(bytes.length / 1000)} kB`);
 }
-
-/** Captures the partition scenario just after the majority elects a leader. */
-async function watchPicture(browser: Browser): Promise<void> {
-  const page = await browser.newPage({ viewport: { width: 720, height: 1000 }, deviceScaleFactor: 1.5 });
-  await page.goto(`file://${join(ROOT, 'dist/web/watch.html')}`);
-  await page.getByRole('button', { name: 'Network partition' }).click();
-  await page.getByRole('button', { name: 'Pause', exact: true }).click();
-  await page.getByRole('slider', { name: 'Time' }).fill('1780');
-  const drawing = (await page.locator('.watch > svg').boundingBox())!;
-  await picture(page, 'watch', { y: drawing.y - 8, height: drawing.height + 16 });
-  await page.close();
-}
-
-await withTestServer(
-  async ({ url, vkey }) => {
-    await fill(url, vkey);
-    const browser = await startBrowser(browserPath);
-    const page = await browser.newPage({ viewport: { width: 1360, height: 860 } });
-    await page.addInitScript(`sessionStorage.setItem('qed.api-key', '${API_KEY}')`);
-    await page.goto(`${url}/#/?tenant=acme&q=actor:benjamin`);
-    await page.getByText('Drag to zoom').waitFor();
-    await picture(page, 'console', { y: 0, height: 860 });
-    await page.locator('.open').nth(2).click();
-    await page.locator('.detail-badge').waitFor();
-    await picture(page, 'proof', (await page.locator('.results').boundingBox())!);
-    await watchPicture(browser);
-    await browser.close();
-  },
-  {
-    origin: 'example.org/audit',
-    storeEvents: true,
-    access: () => ({ keys: [singleKey(API_KEY)] }),
-    console: pages,
-    now: () => now,
-  },
-);

@@ -14,6 +14,7 @@ const UPWARD = 'not a lower layer';
 
 const valid = {
   'cmd/qed.ts': from('../src/server/serve.ts') + from('../testutils/notifierstore.ts'),
+  'cmd/demo/tamper.ts': '',
   'agents/auditor.ts': from('../src/client/index.ts'),
   'src/index.ts': from('./server/serve.ts'),
   'src/embed/index.ts': '',
@@ -63,6 +64,7 @@ it.each([
   ['an import of src/index.ts', 'src/server/a.ts', from('../index.ts'), UPWARD],
   ['a command import in an agent', 'agents/a.ts', from('../cmd/qed.ts'), UPWARD],
   ['any other folder in base', 'src/base/errors.ts', from('../crypto/hash.ts'), UPWARD],
+  ['tampering code in qed start', 'cmd/start/a.ts', from('../demo/tamper.ts'), 'only for qed demo'],
   ['an unlisted folder', 'src/helpers/all.ts', '', 'is in no layer'],
   ['testutils in src', LEVEL, from('../../testutils/demo.ts'), ': test code'],
   ['testutils in a command', 'cmd/a.ts', from('../testutils/demo.ts'), ': test code'],

@@ -31,6 +31,9 @@ const LAYERS: readonly (readonly string[])[] = [
 /** The only part of testutils that ships, and the only folder that may import it. */
 const NOTIFIER_STORE = { path: /^testutils\/notifierstore/, importer: 'cmd' };
 
+/** The demo can tamper with responses, so no other command may contain its code. */
+const DEMO = /^cmd\/demo\//;
+
 /** Pure code receives time, randomness and I/O as arguments. */
 const PURE =
   /^src\/(trees\/|protocol\/|verify\/|search\/|ingest\/(?!http\/)|consensus\/raft\/|state\/(balloon|record|applied-records|idempotency)[\w-]*\.ts|features\/[^/]+\/table\.ts)/;
@@ -147,6 +150,7 @@ function importError(file: string, target: string, sources: ReadonlyMap<string, 
   if (NOTIFIER_STORE.path.test(target) && from === NOTIFIER_STORE.importer) return undefined;
   if (!isProduct(file)) return undefined;
   if (!isProduct(target)) return 'test code';
+  if (DEMO.test(target) && !DEMO.test(file) && file !== 'cmd/main.ts') return 'only for qed demo';
   if (from === 'gateway' && to === 'server') return 'shared request handling belongs in src/ingest';
   return from === to || layerOf(target) < layerOf(file) ? undefined : 'not a lower layer';
 }

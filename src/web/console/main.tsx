@@ -150,7 +150,7 @@ function renderPage(): void {
   }
 }
 
-/** Signs in with the link that `qed archive serve` prints. */
+/** Signs in with the link that `qed archive serve` or `qed demo` prints. */
 function takeApiKey(): void {
   const key = /^#api-key=([\w-]+)$/.exec(location.hash)?.[1];
   if (key === undefined) return;

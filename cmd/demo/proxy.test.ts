@@ -1,0 +1,67 @@
+import { get } from 'node:http';
+import { createClient } from '../../src/client/client.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
+import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
+import { readListenAddress } from '../cli/daemon.ts';
+import { startProxy } from './proxy.ts';
+
+const EVENTS = ['{"name":"alice"}', 'alice paid', 'alice left'];
+
+function withProxy(work: (url: string, nodeUrl: string) => Promise<void>): Promise<void> {
+  return withTestServer(
+    async ({ url, vkey }) => {
+      const proxy = await startProxy(url, readListenAddress('--http-addr', undefined, 0));
+      try {
+        const client = createClient({ endpoints: [proxy.url], trust: vkey, apiKey: API_KEY });
+        await client.addBulk(EVENTS, { labels: EVENTS.map(() => ['user:alice']) });
+        await work(proxy.url, url);
+      } finally {
+        await proxy.close();
+      }
+    },
+    { storeEvents: true },
+  );
+}
+
+const tamper = async (url: string, mode: string, init?: RequestInit) =>
+  (await fetch(`${url}/tamper/${mode}`, { method: 'POST', ...init })).status;
+const run = (url: string, line: string) => runQed([...line.split(' '), '--endpoint', url, '-k', API_KEY]);
+
+it.each(['alter', 'hide'])('fails verification after "%s", until it is undone', (mode) =>
+  withProxy(async (url) => {
+    for (const line of ['search alice', 'search label:user:alice', 'client get --version 0']) {
+      await tamper(url, mode);
+      const { exitCode, out, err } = await run(url, line);
+      expect([line, exitCode, out + err]).toEqual([line, 1, expect.stringContaining('Verify: FAILED')]);
+      expect(out).not.toContain('Mallory');
+      await tamper(url, 'off');
+      expect(await run(url, line)).toMatchObject({ exitCode: 0, out: expect.stringContaining('alice') as string });
+    }
+  }),
+);
+
+it('serves a well-formed forgery to a client that does not verify', () =>
+  withProxy(async (url) => {
+    await tamper(url, 'alter', { headers: { origin: url } });
+    const response = await fetch(`${url}/events/0`, { headers: { authorization: `Bearer ${API_KEY}` } });
+    expect(await response.json()).toMatchObject({ entries: [{ event: '{"name":"Mallory"}' }] });
+  }));
+
+it('rejects requests from other sites', () =>
+  withProxy(async (url) => {
+    for (const origin of ['https://evil.example', 'http://127.0.0.1:1', 'null'])
+      expect(await tamper(url, 'hide', { headers: { origin } })).toBe(403);
+    expect(await tamper(url, 'hide', { method: 'GET' })).toBe(404);
+    const rebound = { method: 'POST', headers: { host: 'evil.example', origin: 'http://evil.example' } };
+    const status = await new Promise((resolve) =>
+      get(`${url}/tamper/hide`, rebound, (response) => resolve(response.resume().statusCode)),
+    );
+    expect(status).toBeGreaterThanOrEqual(400);
+    expect((await run(url, 'search alice')).exitCode).toBe(0);
+  }));
+
+it('does not advertise the node, which cannot tamper', () =>
+  withProxy(async (url, nodeUrl) => {
+    expect(await (await fetch(`${url}/info/shards`)).json()).toHaveProperty('shards', {});
+    expect(await tamper(nodeUrl, 'hide')).toBe(404);
+  }));

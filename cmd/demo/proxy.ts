@@ -1,0 +1,81 @@
+// The demo's public address: a proxy that tampers with the node's responses after
+// `POST /tamper/alter` or `/tamper/hide`, until `/tamper/off`. The node has no part in it.
+import { once } from 'node:events';
+import { createServer, request as send, type IncomingMessage, type ServerResponse } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+import { errorTable, QedError } from '../../src/base/errors.ts';
+import { fieldsOf } from '../../src/base/json.ts';
+import { rejectCrossOrigin, rejectUnknownHost } from '../../src/http/cors.ts';
+import { errorBody } from '../../src/http/create-server.ts';
+import { formatAddress, reachableHost, reserve, type ListenConfig } from '../../src/http/listen.ts';
+import { TAMPER_MODES, tamperWithPage, type TamperMode } from './tamper.ts';
+import { addToolbar, TOOLBAR_FILES } from './toolbar.ts';
+
+type Edit = (body: string) => string;
+
+const PAGE_ROUTES = /^(GET \/events(\/\d+)?|POST \/proofs\/label)$/;
+
+export async function startProxy(nodeUrl: string, wanted: ListenConfig) {
+  let mode: TamperMode = 'off';
+
+  async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    // The node sees only the proxy, so it cannot detect DNS rebinding.
+    rejectUnknownHost(request, []);
+    const path = request.url!.split('?')[0]!;
+    const route = `${request.method} ${path}`;
+    const chosen = TAMPER_MODES.find((one) => route === `POST /tamper/${one}`);
+    const file = TOOLBAR_FILES.get(path);
+    if (chosen) {
+      // The host is already checked.
+      rejectCrossOrigin(request.headers, ['*']);
+      mode = chosen;
+      response.end(`tampering: ${mode}\n`);
+    } else if (file) response.setHeader('content-type', file.type).end(file.text);
+    else await forward(nodeUrl, request, response, editFor(route, mode));
+  }
+
+  const server = createServer((request, response) => {
+    handle(request, response).catch((error: unknown) => sendError(response, error));
+  });
+  const { config, release } = await reserve(wanted);
+  await release();
+  await once(server.listen(config.address), 'listening');
+  const host = reachableHost(config.address, '127.0.0.1');
+  return {
+    url: `http://${formatAddress({ ...config.address, host })}`,
+    async close(): Promise<void> {
+      server.close().closeAllConnections();
+      await once(server, 'close');
+    },
+  };
+}
+
+function editFor(route: string, mode: TamperMode): Edit | undefined {
+  if (route === 'GET /') return (body) => addToolbar(body, mode);
+  // Clients would otherwise discover the node, and bypass the proxy.
+  if (route === 'GET /info/shards')
+    return (body) => JSON.stringify({ ...fieldsOf(JSON.parse(body)), shards: {} });
+  return mode !== 'off' && PAGE_ROUTES.test(route) ? (body) => tamperWithPage(body, mode) : undefined;
+}
+
+async function forward(url: string, request: IncomingMessage, response: ServerResponse, edit?: Edit) {
+  // An edit needs the whole body, uncompressed.
+  const { host: _host, 'accept-encoding': _encoding, 'if-none-match': _tag, ...headers } = request.headers;
+  const upstream = await new Promise<IncomingMessage>((resolve, reject) => {
+    const outgoing = send(url, { method: request.method, path: request.url, headers }, resolve);
+    request.pipe(outgoing).on('error', reject);
+    response.once('close', () => outgoing.destroy());
+  });
+  if (edit && upstream.statusCode === 200) {
+    const body = Buffer.from(edit(await text(upstream)));
+    response.writeHead(200, { ...upstream.headers, 'content-length': body.length }).end(body);
+  } else await pipeline(upstream, response.writeHead(upstream.statusCode!, upstream.headers));
+}
+
+function sendError(response: ServerResponse, error: unknown): void {
+  if (error instanceof QedError) {
+    response.writeHead(errorTable[error.code].status, { 'content-type': 'application/json' });
+    response.end(JSON.stringify(errorBody(error)));
+  } else response.destroy();
+}
