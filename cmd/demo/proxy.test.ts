@@ -32,10 +32,13 @@ it.each(['alter', 'hide'])('fails verification after "%s", until it is undone', 
     for (const line of ['search alice', 'search label:user:alice', 'client get --version 0']) {
       await tamper(url, mode);
       const { exitCode, out, err } = await run(url, line);
-      expect([line, exitCode, out + err]).toEqual([line, 1, expect.stringContaining('Verify: FAILED')]);
+      expect([line, exitCode, out + err]).toEqual([line, 1, expect.stringContaining('Verify: KO')]);
       expect(out).not.toContain('Mallory');
       await tamper(url, 'off');
-      expect(await run(url, line)).toMatchObject({ exitCode: 0, out: expect.stringContaining('alice') as string });
+      expect(await run(url, line)).toMatchObject({
+        exitCode: 0,
+        out: expect.stringContaining('alice') as string,
+      });
     }
   }),
 );
