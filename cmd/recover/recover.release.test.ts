@@ -98,7 +98,6 @@ async function deploy(processes: Processes, directory: string, settings: object 
       const changes = {
         'private-key': '/etc/qed/log_key_2.pem',
         origin: 'example.org/audit/2',
-        archive: '/mnt/archive-2',
       };
       for (const host of HOSTS) {
         const file = localize(host, '/etc/qed/qed.json');

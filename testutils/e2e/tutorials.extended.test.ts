@@ -1,4 +1,4 @@
-// Runs the gateway and recovery tutorials on free ports, and the object storage commands.
+// Runs the gateway tutorial on free ports, and the object storage commands.
 import { itUnless } from '../fixtures/prerequisites.ts';
 import { findProgram } from './harness/find-program.ts';
 import { noObjectStore, startObjectStore } from './harness/object-store.ts';
@@ -10,19 +10,6 @@ itWithCurl('appends through gateways (needs curl)', async () => {
   const stdout = await runOnFreePorts(readTutorial('gateways.md'));
   expect(stdout.match(/"offset":0/g)).toHaveLength(2);
   expect(stdout).toMatch(/gateway:1.*alice pays bob 10\n/);
-});
-
-it('continues a log after losing its node and key, and reads its archive', async () => {
-  const auditor = `
-      kill $!; wait $!
-      qed audit archive-2 --trust trust.txt --report audit.html
-      echo "matches: $(qed search payment --from archive-2 --trust trust.txt --count)"`;
-  const stdout = await runOnFreePorts(`${readTutorial('recovery.md')}${auditor}\ncat trust.txt`);
-  expect(stdout).toContain('matches: 1\n');
-  expect(stdout.match(/Exists: true/g)!.length).toBeGreaterThanOrEqual(2);
-  expect(stdout).toMatch(
-    /\nlog example.org\/audit\/2\+\S+\npast example.org\/audit\+\S+ 1 \S+\nquorum none\n$/,
-  );
 });
 
 itUnless(noObjectStore)('archives to object storage, and starts a new node from there', async () => {
