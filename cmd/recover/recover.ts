@@ -93,7 +93,7 @@ function formatFindings({ cut, time, term, warnings }: RecoveryReport): string {
 
 function remainingSteps({ acceptsDataLoss, isRevoked }: RecoveryReport, path: string, key: string): string[] {
   return [
-    `Keep the old cluster stopped, and start this node: qed start -p ${path} -y ${key}`,
+    `Keep the old cluster stopped, and start this node with its usual flags: qed start -p ${path} -y ${key}`,
     'Run qed rebuild on the other nodes, and start them with the new key.',
     `Give the trust file (also in ${join(path, 'trust.txt')}) to clients, gateways and agents.`,
     'Configure witnesses, stores and mirrors for the new origin only.',

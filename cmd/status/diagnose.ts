@@ -72,7 +72,7 @@ export function diagnose(responses: Responses): Diagnosis {
       nodeId,
       code: fault.code,
       message: fault.message,
-      next: nextStep(nodeId, fault, isAvailable),
+      next: nextStep(nodeId, fault, isAvailable, node?.role === 'learner'),
     }));
   });
   const all = [...problems, ...(leaderId === null ? [NO_LEADER] : [])];
@@ -131,10 +131,12 @@ function faultsOf(node: NodeSummary | undefined, response: Report | Fault): read
   return [...faults, ...warnings];
 }
 
-function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean): string {
+function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean, isLearner: boolean): string {
   switch (code) {
     case 'unreachable': {
-      const restart = `Run qed start on ${nodeId}, or check the network.`;
+      const restart = isLearner
+        ? `If ${nodeId} is running, wait: it responds once it has copied the log. Otherwise start it.`
+        : `Run qed start on ${nodeId}, or check the network.`;
       return isAvailable ? `${restart} If it is lost, run qed member remove ${nodeId}.` : restart;
     }
     case 'key-unconfirmed':

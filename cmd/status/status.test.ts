@@ -77,6 +77,14 @@ it.each<[Partial<NodeStatus>, string]>([
   });
 });
 
+it('suggests waiting for an unreachable learner, which may still be copying the log', () => {
+  const { problems } = diagnosisOf({
+    a: report('a', {}, { members: [member('a'), member('b', false)] }),
+    b: fault('unreachable'),
+  });
+  expect(problems[0]?.next).toMatch(/^If b is running, wait.*qed member remove b/);
+});
+
 it('does not suggest a removal without a majority', () => {
   const { problems } = diagnosisOf({
     a: report('a', { error: fault('no-leader') }, { leaderId: null }),

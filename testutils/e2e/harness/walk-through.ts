@@ -22,7 +22,9 @@ export async function runWalkThrough(name: string, { before = '', after = '' } =
         const [command = '', ...shown] = step.split('\n');
         steps.push({ command, shown: shown.join('\n') });
         // The file keeps the output of background jobs out of the step.
-        script.push(`code=0; { ${command}\n} > .step 2>&1 || code=$?; echo "<step $code>$(cat .step)</step>"`);
+        script.push(
+          `code=0; { ${command}\n} > .step 2>&1 || code=$?; echo "<step $code>$(cat .step)</step>"`,
+        );
       }
   }
   const stdout = await runOnFreePorts([...script, after].join('\n'), before);
