@@ -8,15 +8,20 @@ class FakeWorker extends EventEmitter {
   readonly postMessage = (input: number) => this.inputs.push(input);
   readonly ref = () => (this.keepsAlive = true);
   readonly unref = () => (this.keepsAlive = false);
+  readonly terminate = () => this.emit('exit');
   readonly respond = () => this.emit('message', -this.inputs.shift()!);
 }
 
-function poolOf(size: number) {
+function poolOf(size: number, silenceMsMax?: number) {
   const workers: FakeWorker[] = [];
-  const negate = createPool<number, number>(size, () => {
-    workers.push(new FakeWorker());
-    return workers.at(-1) as unknown as Worker;
-  });
+  const negate = createPool<number, number>(
+    size,
+    () => {
+      workers.push(new FakeWorker());
+      return workers.at(-1) as unknown as Worker;
+    },
+    silenceMsMax,
+  );
   return { workers, negate };
 }
 
@@ -46,9 +51,10 @@ test.each([
   workers[0]!.respond();
   void negate(3, 1);
   expect(workers[0]!.inputs.at(-1)).toBe(3);
+  for (let i = 0; i < jobs; i++) workers[0]!.respond();
 });
 
-test('returns the jobs of a crashed thread, and replaces it unless it keeps crashing', async () => {
+test('returns the jobs of a crashed or hung thread, and replaces it unless it keeps crashing', async () => {
   const emitWarning = process.emitWarning.bind(process);
   const warnings: unknown[] = [];
   process.emitWarning = (warning) => void warnings.push(warning);
@@ -63,6 +69,11 @@ test('returns the jobs of a crashed thread, and replaces it unless it keeps cras
     expect(await negate(1, 1)).toBeUndefined();
     expect(workers).toHaveLength(CRASHES_MAX);
     expect(warnings[0]).toContain('out of memory');
+
+    const hanging = poolOf(1, 1);
+    expect([await hanging.negate(1, 1), await hanging.negate(2, 1)]).toEqual([undefined, undefined]);
+    expect(hanging.workers).toHaveLength(2);
+    expect(warnings.slice(CRASHES_MAX)).toEqual(Array(2).fill(expect.stringContaining('did not respond')));
   } finally {
     process.emitWarning = emitWarning;
   }

@@ -9,6 +9,8 @@ export const QUEUED_MAX = 256;
 export const QUEUED_BYTES_MAX = 32 * 1024 * 1024;
 /** A pool gives up after this many crashes without a response in between. */
 export const CRASHES_MAX = 3;
+/** A job takes less than a second. A thread that owes a response for this long has crashed. */
+const SILENCE_MS_MAX = 15_000;
 
 /** Uncompiled sources need a loader, and worker threads do not inherit that of the main thread. */
 function typeScriptLoader(): string {
@@ -47,11 +49,16 @@ interface Thread<Output> {
   readonly worker: Worker;
   /** In the order of the responses. */
   readonly jobs: ((output?: Output) => void)[];
+  readonly watchdog: NodeJS.Timeout;
   bytes: number;
 }
 
 /** Threads start on demand. Jobs queue in the threads, which never wait for the event loop. */
-export function createPool<Input, Output>(size: number, start: () => Worker): Pool<Input, Output> {
+export function createPool<Input, Output>(
+  size: number,
+  start: () => Worker,
+  silenceMsMax = SILENCE_MS_MAX,
+): Pool<Input, Output> {
   const threads = new Set<Thread<Output>>();
   let crashes = 0;
 
@@ -61,19 +68,21 @@ export function createPool<Input, Output>(size: number, start: () => Worker): Po
   }
 
   function addThread(worker: Worker): Thread<Output> {
-    const thread: Thread<Output> = { worker, jobs: [], bytes: 0 };
-    let failure: unknown = 'it exited';
+    const watchdog = setTimeout(() => thread.jobs.length > 0 && fail('it did not respond'), silenceMsMax);
+    const thread: Thread<Output> = { worker, jobs: [], watchdog: watchdog.unref(), bytes: 0 };
+    function fail(error: unknown): void {
+      if (!threads.delete(thread)) return;
+      void worker.terminate();
+      reportCrash(error);
+      for (const finish of thread.jobs.splice(0)) finish();
+    }
     worker.on('message', (output?: Output) => {
       crashes = 0;
+      watchdog.refresh();
       thread.jobs.shift()?.(output);
       if (thread.jobs.length === 0) worker.unref();
     });
-    worker.on('error', (error) => (failure = error));
-    worker.on('exit', () => {
-      threads.delete(thread);
-      reportCrash(failure);
-      for (const finish of thread.jobs) finish();
-    });
+    worker.on('error', fail).on('exit', () => fail('it exited'));
     threads.add(thread);
     return thread;
   }
@@ -95,6 +104,7 @@ export function createPool<Input, Output>(size: number, start: () => Worker): Po
       return Promise.resolve(undefined);
     thread.worker.postMessage(input);
     thread.worker.ref();
+    if (thread.jobs.length === 0) thread.watchdog.refresh();
     thread.bytes += bytes;
     return new Promise((resolve) => {
       thread.jobs.push((output) => {
