@@ -124,10 +124,11 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
     truncate: (name, size) => attempt('truncate', name, () => modify(name, (file) => file.truncate(size))),
     remove: (name) =>
       attempt('remove', name, async () => {
-        readers.delete(name);
         await disk.remove(pathOf(name)).catch((error: unknown) => {
           if (fieldOf(error, 'code') !== 'ENOENT') throw error;
         });
+        // Until now a read could open it, and a descriptor keeps erased payloads on the disk.
+        readers.delete(name);
         await disk.syncDirectory(directory);
       }),
     close() {

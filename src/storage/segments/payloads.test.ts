@@ -170,6 +170,21 @@ it('bounds the number of open files', async () => {
   expect(open).toBe(0);
 });
 
+it('closes a file that a read opens during its removal', async () => {
+  const fake = createFakeDisk();
+  let open = 0;
+  const openReader: Disk['openReader'] = (path) => {
+    open += 1;
+    return { ...fake.openReader(path), close: () => void (open -= 1) };
+  };
+  const remove: Disk['remove'] = (path) => files.readShared('erased', 0, 1).then(() => fake.remove(path));
+  const files = diskFiles({ ...fake, openReader, remove }, '/files');
+  await files.list();
+  await files.write('erased', 0, Uint8Array.of(1));
+  await files.remove('erased');
+  expect(open).toBe(0);
+});
+
 it.each([1, 2])('matches a model while flushes, purges and reads overlap, seed %d', async (seed) => {
   const random = seededRandom(seed);
   const { payloads, flush, disk } = await openOnFakeDisk();
