@@ -128,12 +128,13 @@ groups:
           runbook: docs/guides/operations.md#qedarchivetaskfailing
       - alert: QedErasureUnpurged
         expr: qed_unpurged_erasure_seconds > 86400
+        for: 10m
         labels: { severity: warning }
         annotations:
           summary: 'The archive still contains payloads that were erased over a day ago'
           runbook: docs/guides/operations.md#qederasureunpurged
       - alert: QedTreeMemoryLow
-        expr: qed_tree_keys_per_gib > 150e6
+        expr: qed_tree_keys_per_gib > 110e6
         for: 15m
         labels: { severity: warning }
         annotations:

@@ -64,6 +64,17 @@ async function evictedLog(cluster: TestCluster) {
   return { server, store, clock, start, request };
 }
 
+it('reports an erasure as unpurged if the leader has never written the archive', () =>
+  withTestCluster(async (cluster) => {
+    const store = memoryObjectStore();
+    const server = await cluster.start('a', { archive: { store, everyMs: 20 } });
+    await until('the node is ready', () => isReady(server));
+    store.onCall = () => 'lost';
+    await server.node.writer.add(payloadRequest(['personal data']));
+    await eraseEvents(server.node, { ranges: [[0, 0]], reason: 'r' });
+    await until('it is reported', async () => (await metric(server, 'qed_unpurged_erasure_seconds')) > 0);
+  }));
+
 it('erases and expires evicted payloads in the archive, and keeps held ones', () =>
   withTestCluster(async (cluster) => {
     const { server, store, clock } = await evictedLog(cluster);

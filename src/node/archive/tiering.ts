@@ -91,12 +91,12 @@ export function startTiering(options: TieringOptions): BackgroundTask {
 }
 
 function registerProgress({ node, context: { state, metrics, now }, publisher }: TieringOptions): void {
-  /** Remembered, because the writer has no contents during an outage. */
-  let purged: number | undefined;
+  /** Remembered, because the writer has no contents during an outage. Unknown counts as pending. */
+  let purged = 0;
 
   async function unpurgedMs(): Promise<number> {
-    purged = node.cluster.status().isLeader ? (publisher.contents?.purged ?? purged) : undefined;
-    if (purged === undefined || purged >= state.balloon.size) return 0;
+    purged = publisher.contents?.purged ?? purged;
+    if (!node.cluster.status().isLeader || purged >= state.balloon.size) return 0;
     for await (const { kind, time } of state.systemEvents(purged, state.balloon.size))
       if (kind === KIND.erasure) return Math.max(0, now() - time);
     return 0;
