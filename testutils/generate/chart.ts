@@ -10,16 +10,15 @@ const ROW_PADDING = 9;
 // The chart paints its own background, so it stays legible if the page has the other colour scheme.
 const STYLE = `
 svg { --page: #fff; --text: #1f2328; --muted: #59636e; --rule: #d8dee4; --own: #0969da;
-  --other: #98a2ad; --met: #1a7f37; --missed: #cf222e; font: 12px system-ui, sans-serif }
+  --other: #98a2ad; font: 12px system-ui, sans-serif }
 @media (prefers-color-scheme: dark) {
   svg { --page: #0d1117; --text: #f0f6fc; --muted: #9ea7b3; --rule: #30363d; --own: #4493f8;
-    --other: #656c76; --met: #3fb950; --missed: #ff7b72 }
+    --other: #656c76 }
 }
 text { fill: var(--text) } line { stroke: var(--rule) }
 .heading { font-size: 17px; font-weight: 600 } .title { font-size: 13px; font-weight: 600 }
 .end { text-anchor: end } .muted { fill: var(--muted) }
-.page { fill: var(--page) } .own { fill: var(--own) } .other { fill: var(--other) }
-.met { fill: var(--met) } .missed { fill: var(--missed); font-weight: 600 }`;
+.page { fill: var(--page) } .own { fill: var(--own) } .other { fill: var(--other) }`;
 
 const escape = (content: string): string => content.replaceAll('&', '&amp;').replaceAll('<', '&lt;');
 const text = (x: number, y: number, style: string, content: string): string =>
@@ -29,7 +28,7 @@ const heightOf = ({ figures }: Result): number => Math.max(2, figures.length) * 
 
 function drawRow(result: Result, top: number): string[] {
   const { title, unit, figures } = result;
-  const { ratio, target, verdict } = judge(result);
+  const { ratio } = judge(result);
   const largest = Math.max(...figures.map(({ value = 0 }) => value));
   const baselineOf = (line: number): number => top + ROW_PADDING + line * BAR.step + BAR.height;
 
@@ -48,14 +47,18 @@ function drawRow(result: Result, top: number): string[] {
     ];
   }
 
-  const summary = [ratio && `${ratio} × ${figures[1]!.name}`, target && `target ${target}: ${verdict}`];
-  const style = verdict === 'met' || verdict === 'missed' ? verdict : 'muted';
   return [
     `<line x1="${MARGIN}" x2="${WIDTH - MARGIN}" y1="${top}" y2="${top}"/>`,
     text(MARGIN, baselineOf(0), 'title', unit === '/s' ? title : `${title} ↓`),
-    text(MARGIN, baselineOf(1), style, summary.filter(Boolean).join(', ')),
+    text(MARGIN, baselineOf(1), 'muted', `${ratio} × ${figures[1]!.name}`),
     ...figures.flatMap(drawBar),
   ];
+}
+
+/** Omits comparisons of qed with itself. */
+function besidePeers(result: Result): Result[] {
+  const figures = result.figures.filter(({ name }, at) => at === 0 || /^(PostgreSQL|etcd|jq)/.test(name));
+  return figures.length > 1 ? [{ ...result, figures }] : [];
 }
 
 function draw({ machine, settings, results }: Report): string {
@@ -65,7 +68,7 @@ function draw({ machine, settings, results }: Report): string {
     text(MARGIN, 52, 'muted', 'Each row has its own scale. Longer is better, except in rows marked ↓.'),
   ];
   let top = 66;
-  for (const result of results) {
+  for (const result of results.flatMap(besidePeers)) {
     parts.push(...drawRow(result, top));
     top += heightOf(result);
   }
@@ -75,7 +78,12 @@ function draw({ machine, settings, results }: Report): string {
     `<title>${heading}</title><style>${STYLE}</style>`,
     `<rect class="page" width="${WIDTH}" height="${height}" rx="6"/>`,
     ...parts,
-    text(MARGIN, top + 16, 'muted', `${machine}; ${settings}`),
+    text(
+      MARGIN,
+      top + 16,
+      'muted',
+      `${machine.replace(/, commit .*/, '')}; ${settings.replace(/ \(.*/, '')}`,
+    ),
     '</svg>\n',
   ].join('\n');
 }

@@ -1,4 +1,5 @@
-// The rows of `npm run bench compare`, their targets, and the format of its results.
+// The rows of `npm run bench compare`, their targets, and the format of its results. Ratios to the
+// baseline refer to commit 60d89f1b.
 
 export interface Row {
   readonly title: string;
