@@ -30,6 +30,7 @@ const TOOLS = {
   },
   generate: {
     chart: 'generate/chart.ts',
+    fixture: 'compatibility/generate.ts',
     scenarios: 'sim/record-scenarios.ts',
     screenshots: 'generate/screenshots.ts',
     vectors: 'vectors/generate.ts',
@@ -43,7 +44,17 @@ const ON_ETCD = [
 ];
 
 /** These do not use dist/. */
-const NO_BUILD = ['chart', 'crash-balloon', 'fuzz', 'model', 'sim', 'sim-mutants', 'scenarios', 'vectors'];
+const NO_BUILD = [
+  'chart',
+  'fixture',
+  'crash-balloon',
+  'fuzz',
+  'model',
+  'sim',
+  'sim-mutants',
+  'scenarios',
+  'vectors',
+];
 
 function run(program, args) {
   const { status, error } = spawnSync(program, args, {

@@ -2,5 +2,5 @@ apiVersion: v2
 name: qed
 description: A verifiable append-only event log, with the agents that watch it
 type: application
-version: 1.0.0-dev
-appVersion: 1.0.0-dev
+version: 1.0.0
+appVersion: 1.0.0
