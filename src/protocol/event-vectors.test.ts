@@ -14,14 +14,14 @@ import { chainIdOf } from './proofs/chain-query.ts';
 import { type ChainQuery } from './proofs/chain-verify.ts';
 import { verifyList } from './proofs/list-proof.ts';
 import { checkMemberships, parseMemberships } from './proofs/multiproof.ts';
-import { payloadsCheck, type PayloadCounts } from './proofs/payloads.ts';
+import { payloadsCheck, countPayloads, type VerifiedEvent } from './proofs/payloads.ts';
 import { verifyReceipt } from '../../testutils/fixtures/verify-receipt.ts';
 import { encodeReceiptHeaders } from './proofs/receipt.ts';
 import { eventDigestOf, tenantFromSecret } from './tenant.ts';
 import { verifyChain } from '../../testutils/fixtures/run-query.ts';
 
-function requirePayloads(counts: PayloadCounts): void {
-  const { code, message } = payloadsCheck(counts);
+function requirePayloads(events: readonly VerifiedEvent[]): void {
+  const { code, message } = payloadsCheck(countPayloads(events));
   if (code) throw new QedError(code, message);
 }
 
@@ -62,8 +62,8 @@ it.each(readVectorFile('receipts').receipts)('receipt: $why', ({ query, response
 
 it.each(readVectorFile('payloads').lists)('list: $why', ({ query, response, code, statuses }) => {
   function verify(): void {
-    const { entries, counts } = verifyList(response, query, TRUST, NATIVE);
-    requirePayloads(counts);
+    const { entries } = verifyList(response, query, TRUST, NATIVE);
+    requirePayloads(entries);
     if (statuses) expect(entries.map(({ status }) => status ?? null)).toEqual(statuses);
   }
   expect(codeOf(verify)).toBe(code ?? 'accepted');
@@ -74,7 +74,7 @@ it.each(readVectorFile('chains').chains)('chain: $why', ({ query, responses, cod
     let next: ChainQuery | undefined = { ...query, tenant: tenantOf(query.tenant) };
     const pages = responses.map((response) => {
       const page = verifyChain(response, next!, TRUST);
-      requirePayloads(page.counts);
+      requirePayloads(page.events);
       next = page.next;
       return page;
     });

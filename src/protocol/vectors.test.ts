@@ -11,12 +11,7 @@ import { HyperTree } from '../trees/hyper/tree.ts';
 import { memoryBalloon } from '../../testutils/fakes/memory-balloon.ts';
 import { independentVectors, OWN_VECTORS, readVectors } from '../../testutils/vectors/trees.ts';
 import { checkList, parseList } from './proofs/list-proof.ts';
-import {
-  formatMembershipProof,
-  formatSnapshot,
-  parseMembershipProof,
-  parseSnapshot,
-} from './proofs/proof.ts';
+import { formatMembershipProof, formatSnapshot, parseSnapshot, parseMembership } from './proofs/proof.ts';
 import { checkMembership } from './proofs/verify.ts';
 
 const hex = (text: string): Uint8Array => {
@@ -65,9 +60,10 @@ describe.each(implementations)('tree vectors with the %s hash', (_name, hash) =>
   it('accepts valid membership proofs and rejects invalid ones', () => {
     expect(vectors.membership.length).toBeGreaterThan(100);
     const wrong = vectors.membership.filter((one) => {
+      const signedSnapshot = { snapshot: one.snapshot, audit: [], checkpoint: '' };
       const accepted = isAccepted(() => {
         checkMembership(
-          parseMembershipProof(one.proof),
+          parseMembership({ ...one.proof, signedSnapshot }).proof,
           hex(one.eventDigest),
           parseSnapshot(one.snapshot),
           hash,

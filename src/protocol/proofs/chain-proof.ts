@@ -2,29 +2,28 @@
 import { type PrunedTree } from '../../trees/hyper/multiproof.ts';
 import { CHAINS_MAX, PAGE_EVENTS_MAX } from './chain-query.ts';
 import { readListedEntry, type ListedEntry, type ListedEntryJson } from './listed-entry.ts';
-import { parseTree } from './multiproof.ts';
+import { readTree } from './multiproof.ts';
 import { readPageEvents } from './page-events.ts';
 import { readErasures, type ErasuresJson, type ErasuresProof } from './payloads.ts';
 import {
-  guarded,
-  HISTORY_PROOF_MAX,
   malformed,
-  readDigests,
-  readList,
   readNumber,
-  readObject,
-  readSignedSnapshot,
   type SignedSnapshot,
   type SignedSnapshotJson,
+  historyProof,
+  list,
+  nullable,
+  object,
+  signedProof,
 } from './proof.ts';
-
-const BOUNDS = ['before', 'first', 'last', 'after'] as const;
 
 /**
  * `first` and `last` are the oldest and newest events of the chain inside the interval. `before`
  * and `after` are their neighbours outside it. All are null for an absent chain.
  */
-export type ChainBounds<Event = ListedEntry> = Readonly<Record<(typeof BOUNDS)[number], Event | null>>;
+export type ChainBounds<Event = ListedEntry> = Readonly<
+  Record<'before' | 'first' | 'last' | 'after', Event | null>
+>;
 
 export interface ChainProof {
   /** The label index, pruned to the keys of all chains. Null if pinned. */
@@ -78,31 +77,18 @@ export function mapBounds<From, To>(bounds: ChainBounds<From>, map: (event: From
   };
 }
 
-const FIELDS = ['index', 'heads', 'read', 'bounds', 'events', 'erasures', 'history', 'signedSnapshot'];
-const HASHES_MAX = (PAGE_EVENTS_MAX + CHAINS_MAX + BOUNDS.length) * HISTORY_PROOF_MAX;
+const point = nullable(readWithoutPayload);
 
-export function parseChain(json: unknown): SignedChain {
-  return guarded(() => {
-    const fields = readObject(json, 'the response', FIELDS);
-    const proof = {
-      index: fields['index'] === null ? null : parseTree(fields['index']),
-      heads: readList(fields['heads'], 'heads', CHAINS_MAX).map((head) =>
-        head === null ? null : readWithoutPayload(head),
-      ),
-      read: readNumber(fields['read'], 'read'),
-      bounds: fields['bounds'] === null ? null : readBounds(fields['bounds']),
-      events: readPageEvents(fields['events'], 'events', PAGE_EVENTS_MAX),
-      erasures: readErasures(fields['erasures']),
-      history: readDigests(fields['history'], 'history', HASHES_MAX),
-    };
-    return { proof, signedSnapshot: readSignedSnapshot(fields['signedSnapshot'], 'signedSnapshot') };
-  });
-}
-
-function readBounds(json: unknown): ChainBounds {
-  const { before, first, last, after } = readObject(json, 'bounds', BOUNDS);
-  return mapBounds({ before, first, last, after }, readWithoutPayload);
-}
+export const parseChain = signedProof({
+  index: nullable(readTree),
+  heads: list(point, CHAINS_MAX),
+  read: readNumber,
+  bounds: nullable(object('bounds', { before: point, first: point, last: point, after: point })),
+  events: (json, what) => readPageEvents(json, what, PAGE_EVENTS_MAX),
+  erasures: readErasures,
+  // The events, the heads and the four bounds.
+  history: historyProof(PAGE_EVENTS_MAX + CHAINS_MAX + 4),
+});
 
 function readWithoutPayload(json: unknown): ListedEntry {
   const entry = readListedEntry(json);

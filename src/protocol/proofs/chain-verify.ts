@@ -27,7 +27,7 @@ import {
   type ResolvedChainRequest,
 } from './chain-query.ts';
 import { checkListedEntries, headerOf, type ListedEntry, type OpenedEvent } from './listed-entry.ts';
-import { accountPayloads, type Accounting, type PayloadClock, type VerifiedEvent } from './payloads.ts';
+import { accountPayloads, type PayloadClock, type VerifiedEvent } from './payloads.ts';
 import { type Snapshot } from './proof.ts';
 
 /** A proven event of a chain. */
@@ -64,7 +64,7 @@ export interface CheckedChain {
   readonly points: readonly ChainPoint[];
 }
 
-export interface VerifiedChain extends CheckedChain, Accounting {
+export interface VerifiedChain extends CheckedChain {
   /** The whole page, regardless of `match`. */
   readonly events: readonly VerifiedEvent[];
   /** The events of the page that satisfy `match`. */
@@ -135,12 +135,12 @@ export function accountChain(
   const matcher = createMatcher(hash, match, query.tenant);
   const isMatch = (event: OpenedEvent) => matcher(headerOf(event));
   const isRequested = (event: OpenedEvent) => payloads && isMatch(event);
-  const accounted = accountPayloads(
+  const events = accountPayloads(
     { events: page.events, snapshot, erasures: proof.erasures, isRequested },
     query,
     hash,
   );
-  return { matches: accounted.events.filter(isMatch), next: nextQuery(query, page), ...page, ...accounted };
+  return { matches: events.filter(isMatch), next: nextQuery(query, page), ...page, events };
 }
 
 function nextQuery(query: ChainQuery, page: CheckedChain): ChainQuery | undefined {

@@ -1,6 +1,5 @@
 // Parses and verifies proofs for a contiguous range of entries. Browser-safe.
-import { isSize } from '../../crypto/encoding.ts';
-import { portableHash, type Hash } from '../../crypto/hash.ts';
+import { type Hash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { KIND } from '../entry-kinds.ts';
 import {
@@ -14,29 +13,20 @@ import { readPageEvents, type PageEncoding } from './page-events.ts';
 import {
   accountPayloads,
   readErasures,
-  type Accounting,
   type ErasuresJson,
   type ErasuresProof,
   type PayloadClock,
   type VerifiedEvent,
 } from './payloads.ts';
 import {
-  guarded,
-  HISTORY_PROOF_MAX,
-  readDigests,
-  readObject,
-  readSignedSnapshot,
   type SignedSnapshot,
   type SignedSnapshotJson,
   type Snapshot,
+  historyProof,
+  signedProof,
 } from './proof.ts';
-import {
-  checkSignedSnapshot,
-  PORTABLE,
-  type Primitives,
-  type Trust,
-  type VerifiedSnapshot,
-} from './verify.ts';
+import { checkSignedSnapshot, PORTABLE, type Primitives, type Trust } from './verify.ts';
+import { checkVersion } from '../arguments.ts';
 
 /** Maximum entries per page. */
 export const LIST_ENTRIES_MAX = 1_000;
@@ -77,11 +67,6 @@ export interface SignedList {
   readonly signedSnapshot: SignedSnapshot;
 }
 
-export interface VerifiedList extends VerifiedSnapshot, Accounting {
-  /** Contiguous entries, starting at the requested version. */
-  readonly entries: readonly VerifiedEvent[];
-}
-
 export interface ListJson {
   entries: ListedEntryJson[];
   erasures: ErasuresJson | null;
@@ -90,49 +75,27 @@ export interface ListJson {
 }
 
 /** Validates the query and applies defaults. */
-export function resolveListQuery({ from, limit = LIST_ENTRIES_DEFAULT, detail = 'payloads' }: ListQuery): {
-  readonly detail: ListDetail;
-  readonly from: number;
-  readonly limit: number;
-} {
-  if (!isSize(from)) {
-    throw new QedError(
-      'version-malformed',
-      `${String(from)} is not a valid version: expected an integer from 0 to 2^53 - 1`,
-    );
-  }
+export function resolveListQuery({ from, limit = LIST_ENTRIES_DEFAULT, detail = 'payloads' }: ListQuery) {
+  checkVersion(from);
   if (!Number.isInteger(limit) || limit < 1 || limit > LIST_ENTRIES_MAX) {
     throw new QedError('bad-request', `the limit ${limit} is not an integer from 1 to ${LIST_ENTRIES_MAX}`);
   }
   return { from, limit, detail };
 }
 
-export function parseList(json: unknown): SignedList {
-  return guarded(() => {
-    const fields = readObject(json, 'the response', ['entries', 'erasures', 'history', 'signedSnapshot']);
-    const proof = {
-      entries: readPageEvents(fields['entries'], 'entries', LIST_ENTRIES_MAX),
-      erasures: readErasures(fields['erasures']),
-      history: readDigests(fields['history'], 'history', LIST_HASHES_MAX),
-    };
-    return { proof, signedSnapshot: readSignedSnapshot(fields['signedSnapshot'], 'signedSnapshot') };
-  });
-}
+export const parseList = signedProof({
+  entries: (json, what) => readPageEvents(json, what, LIST_ENTRIES_MAX),
+  erasures: readErasures,
+  // A range proof has one path for each boundary.
+  history: historyProof(2),
+});
 
-/** A range proof has one path for each boundary. */
-export const LIST_HASHES_MAX = 2 * HISTORY_PROOF_MAX;
-
-export function verifyList(
-  json: unknown,
-  query: ListQuery,
-  trust: Trust,
-  primitives: Primitives = PORTABLE,
-): VerifiedList {
+export function verifyList(json: unknown, query: ListQuery, trust: Trust, primitives: Primitives = PORTABLE) {
   resolveListQuery(query);
   const { proof, signedSnapshot } = parseList(json);
   const verified = checkSignedSnapshot(signedSnapshot, trust, primitives);
   if (proof.erasures) checkSignedSnapshot(proof.erasures.signedSnapshot, trust, primitives);
-  return { ...verified, ...accountList(proof, query, verified.snapshot, primitives.hash) };
+  return { ...verified, entries: accountList(proof, query, verified.snapshot, primitives.hash) };
 }
 
 /** Like `verifyList`, for a caller that has verified the snapshots of the page and its erasures. */
@@ -141,7 +104,7 @@ export function accountList(
   query: ListQuery,
   snapshot: Snapshot,
   hash: Hash,
-): Omit<VerifiedList, keyof VerifiedSnapshot> {
+): readonly VerifiedEvent[] {
   const { detail } = resolveListQuery(query);
   const page = {
     events: checkList(proof, query, snapshot, hash),
@@ -149,8 +112,7 @@ export function accountList(
     snapshot,
     isRequested: ({ kind }: OpenedEvent) => detail === 'payloads' && listsPayload(kind),
   };
-  const { events, ...accounting } = accountPayloads(page, query, hash);
-  return { ...accounting, entries: events };
+  return accountPayloads(page, query, hash);
 }
 
 /**
@@ -161,7 +123,7 @@ export function checkList(
   { entries, history }: Omit<ListProof, 'erasures'>,
   query: ListQuery,
   snapshot: Snapshot,
-  hash: Hash = portableHash,
+  hash: Hash,
 ): readonly OpenedEvent[] {
   const { from, limit, detail } = resolveListQuery(query);
   const step = query.order === 'desc' ? -1 : 1;

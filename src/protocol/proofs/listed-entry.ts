@@ -21,20 +21,20 @@ import {
   type TenantKey,
 } from '../tenant.ts';
 import {
-  ENTRY_REST_FIELDS,
   formatEntryRest,
   malformed,
   readBase64,
   readDigest,
-  readEntryRest,
   readFields,
-  readHex,
-  readList,
   readNumber,
   readObject,
   readText,
-  type EntryRestJson,
   type Snapshot,
+  ENTRY_REST,
+  hex,
+  list,
+  object,
+  type Json,
 } from './proof.ts';
 
 export interface ListedEntry extends Entry {
@@ -55,15 +55,9 @@ export interface OpenedEvent extends ListedEntry {
   readonly decodedHeader?: Header | undefined;
 }
 
-export interface ListedEntryJson extends EntryRestJson {
-  version: number;
-  eventDigest: string;
-  header?: string;
+export interface ListedEntryJson extends Json<Omit<ListedEntry, 'payload'>> {
   event?: string;
   eventBase64?: string;
-  labels?: string[];
-  tenant?: { name: string; key: string };
-  erasedBy?: number;
 }
 
 export function formatListedEntry(entry: ListedEntry): ListedEntryJson {
@@ -90,39 +84,28 @@ export function formatPayload(payload: Uint8Array): Pick<ListedEntryJson, 'event
     : { event: text };
 }
 
-const REQUIRED_FIELDS = ['version', 'eventDigest', ...ENTRY_REST_FIELDS];
-const OPTIONAL_FIELDS = ['header', 'event', 'eventBase64', 'labels', 'tenant', 'erasedBy'];
+const readEntry = object('an event', { version: readNumber, eventDigest: readDigest, ...ENTRY_REST });
+const readLabels = list(readText, LABELS_MAX + DERIVED_LABELS_MAX);
 
 export function readListedEntry(json: unknown): ListedEntry {
-  const fields = readFields(json, 'an event');
-  readObject(fields, 'an event', [
-    ...REQUIRED_FIELDS,
-    ...OPTIONAL_FIELDS.filter((name) => fields[name] !== undefined),
-  ]);
-  const { header, event, eventBase64, labels, tenant, erasedBy } = fields;
+  const { header, event, eventBase64, labels, tenant, erasedBy, ...entry } = readFields(json, 'an event');
   if ([event, eventBase64, erasedBy].filter((field) => field !== undefined).length > 1)
     throw malformed('an event', 'has more than one of event, eventBase64 and erasedBy');
   return {
-    version: readNumber(fields['version'], 'version'),
-    eventDigest: readDigest(fields['eventDigest'], 'eventDigest'),
-    ...readEntryRest(fields, 'event'),
+    ...readEntry(entry),
     ...(header !== undefined && { header: readBase64(header, 'header') }),
     ...(event !== undefined && { payload: encodeUtf8(readText(event, 'event')) }),
     ...(eventBase64 !== undefined && { payload: readBase64(eventBase64, 'eventBase64') }),
-    ...(labels !== undefined && { labels: readLabels(labels) }),
+    ...(labels !== undefined && { labels: readLabels(labels, 'labels') }),
     ...(tenant !== undefined && { tenant: readTenantKey(tenant) }),
     ...(erasedBy !== undefined && { erasedBy: readNumber(erasedBy, 'erasedBy') }),
   };
 }
 
-function readLabels(json: unknown): readonly string[] {
-  return readList(json, 'labels', LABELS_MAX + DERIVED_LABELS_MAX).map((label) => readText(label, 'a label'));
-}
-
 export function readTenantKey(json: unknown): TenantKey {
   const { name, key } = readObject(json, 'tenant', ['name', 'key']);
   if (!isTenantName(name)) throw malformed('tenant.name', 'is not a valid tenant name');
-  return { name, key: readHex(key, 'tenant.key', TENANT_KEY_BYTES) };
+  return { name, key: hex(TENANT_KEY_BYTES)(key, 'tenant.key') };
 }
 
 /**
@@ -135,18 +118,6 @@ export function checkListedEntries(
   history: readonly Uint8Array[],
   snapshot: Pick<Snapshot, 'version' | 'historyDigest'>,
 ): readonly OpenedEvent[] {
-  checkEntries(hash, entries, history, snapshot);
-  const names = new VerifiedNames(hash);
-  return entries.map((entry) => openEvent(hash, entry, names));
-}
-
-/** The part of `checkListedEntries` that proves inclusion. */
-function checkEntries(
-  hash: Hash,
-  entries: readonly ListedEntry[],
-  history: readonly Uint8Array[],
-  snapshot: Pick<Snapshot, 'version' | 'historyDigest'>,
-): void {
   const sorted = entries.toSorted((a, b) => a.version - b.version);
   const bytes = new Uint8Array(sorted.length * ENTRY_BYTES);
   sorted.forEach((entry, i) => writeEntry(bytes, entry, i * ENTRY_BYTES));
@@ -163,6 +134,8 @@ function checkEntries(
   const size = snapshot.version + 1;
   if (!checkInclusions(hash, leaves, size, history, snapshot.historyDigest))
     throw new QedError('history-mismatch', `the entries do not match the signed root of size ${size}`);
+  const names = new VerifiedNames(hash);
+  return entries.map((entry) => openEvent(hash, entry, names));
 }
 
 interface VerifiedLabel {
@@ -244,11 +217,7 @@ function scratchDigest(hash: Hash, bytes: Uint8Array): Uint8Array {
   return scratch;
 }
 
-function openHeader(
-  hash: Hash,
-  { version, kind, headerDigest }: Pick<ListedEntry, 'version' | 'kind' | 'headerDigest'>,
-  bytes: Uint8Array,
-): Header {
+function openHeader(hash: Hash, { version, kind, headerDigest }: ListedEntry, bytes: Uint8Array): Header {
   if (!equalBytes(scratchDigest(hash, bytes), headerDigest))
     throw new QedError('header-mismatch', `the header of version ${version} does not match its entry`);
   const header = decodeHeader(bytes);
@@ -257,12 +226,7 @@ function openHeader(
 }
 
 /** Throws unless the payload, if any, and its names match the entry and the verified header. */
-function checkPayload(
-  hash: Hash,
-  event: Pick<ListedEntry, 'version' | 'kind' | 'eventDigest' | 'payload' | 'labels' | 'tenant'>,
-  header: Header,
-  names: VerifiedNames,
-): void {
+function checkPayload(hash: Hash, event: ListedEntry, header: Header, names: VerifiedNames): void {
   const { version, payload, labels } = event;
   if (!payload) return;
   const tenant = event.tenant && names.tenantOf(event.tenant);

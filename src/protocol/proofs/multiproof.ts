@@ -19,18 +19,14 @@ import {
   type ListedEntryJson,
 } from './listed-entry.ts';
 import {
-  type Fields,
-  guarded,
-  HISTORY_PROOF_MAX,
   malformed,
   readDigest,
-  readDigests,
-  readList,
-  readObject,
-  readSignedSnapshot,
   type SignedSnapshot,
   type SignedSnapshotJson,
   type Snapshot,
+  historyProof,
+  list,
+  signedProof,
 } from './proof.ts';
 import { checkDigest } from '../arguments.ts';
 
@@ -39,7 +35,6 @@ export const MEMBERSHIPS_MAX = 1_000;
 
 /** The path to each key has at most 256 levels, with one node and one sibling at each. */
 const TREE_ITEMS_MAX = MEMBERSHIPS_MAX * 2 * DEPTH_MAX + 1;
-const HISTORY_HASHES_MAX = MEMBERSHIPS_MAX * HISTORY_PROOF_MAX;
 
 export interface MembershipsProof {
   readonly tree: PrunedTree;
@@ -88,36 +83,23 @@ export function formatTree(tree: PrunedTree): string[] {
 
 // --- JSON to bytes
 
-export function parseMemberships(json: unknown): SignedMemberships {
-  return guarded(() => readMemberships(readObject(json, 'the response', MEMBERSHIPS)));
-}
+export const readTree = list(readTreeItem, TREE_ITEMS_MAX);
 
-const MEMBERSHIPS = ['tree', 'events', 'history', 'signedSnapshot'];
+export const parseMemberships = signedProof({
+  tree: readTree,
+  events: list(readListedEntry, MEMBERSHIPS_MAX),
+  history: historyProof(MEMBERSHIPS_MAX),
+});
 
-function readMemberships(fields: Fields): SignedMemberships {
-  const proof = {
-    tree: readTree(fields['tree']),
-    events: readList(fields['events'], 'events', MEMBERSHIPS_MAX).map(readListedEntry),
-    history: readDigests(fields['history'], 'history', HISTORY_HASHES_MAX),
-  };
-  return { proof, signedSnapshot: readSignedSnapshot(fields['signedSnapshot'], 'signedSnapshot') };
-}
-
-export function parseTree(json: unknown, itemsMax?: number): PrunedTree {
-  return guarded(() => readTree(json, itemsMax));
-}
-
-function readTree(json: unknown, itemsMax = TREE_ITEMS_MAX): PrunedTree {
-  return readList(json, 'tree', itemsMax).map((item): PrunedItem => {
-    if (item === 'node' || item === 'empty') return item;
-    if (typeof item !== 'string' || item.length <= 2 * DIGEST_BYTES) return readDigest(item, 'tree');
-    const key = decodeHex(item.slice(0, 2 * DIGEST_BYTES), DIGEST_BYTES);
-    const version = decodeDecimal(item.slice(2 * DIGEST_BYTES + 1));
-    if (key === undefined || version === undefined || item[2 * DIGEST_BYTES] !== ':') {
-      throw malformed('tree', 'contains an invalid leaf');
-    }
-    return { key, version };
-  });
+export function readTreeItem(item: unknown): PrunedItem {
+  if (item === 'node' || item === 'empty') return item;
+  if (typeof item !== 'string' || item.length <= 2 * DIGEST_BYTES) return readDigest(item, 'tree');
+  const key = decodeHex(item.slice(0, 2 * DIGEST_BYTES), DIGEST_BYTES);
+  const version = decodeDecimal(item.slice(2 * DIGEST_BYTES + 1));
+  if (key === undefined || version === undefined || item[2 * DIGEST_BYTES] !== ':') {
+    throw malformed('tree', 'contains an invalid leaf');
+  }
+  return { key, version };
 }
 
 // --- verifying
@@ -142,11 +124,13 @@ export function checkMemberships(
     throw new QedError('hyper-mismatch', 'the pruned tree does not prove every requested event');
   }
   const logged = loggedAmong(eventDigests, leavesOf(proof.tree));
-  const versions = logged.map(({ version }) => version);
-  checkEvents(proof, versions, snapshot, hash);
-  if (proof.events.some(({ eventDigest }, i) => !equalBytes(eventDigest, logged[i]!.key))) {
-    throw new QedError('query-mismatch', 'the events do not match the leaves of the pruned tree');
-  }
+  const { events, history } = proof;
+  const mismatch = () =>
+    new QedError('query-mismatch', 'the events do not match the leaves of the pruned tree');
+  if (events.length !== logged.length || events.some(({ version }, i) => version !== logged[i]!.version))
+    throw mismatch();
+  checkListedEntries(hash, events, history, snapshot);
+  if (events.some(({ eventDigest }, i) => !equalBytes(eventDigest, logged[i]!.key))) throw mismatch();
 }
 
 /**
@@ -164,17 +148,4 @@ export function loggedAmong(
     return next < requested.length && compareKeys(requested[next]!, key) === 0;
   });
   return logged.sort((a, b) => b.version - a.version);
-}
-
-/** Throws unless `events` are the entries at these versions of the signed log, newest first. */
-function checkEvents(
-  { events, history }: MembershipsProof,
-  versions: readonly number[],
-  snapshot: Snapshot,
-  hash: Hash,
-): void {
-  if (events.length !== versions.length || events.some(({ version }, i) => version !== versions[i])) {
-    throw new QedError('query-mismatch', 'the events do not match the leaves of the pruned tree');
-  }
-  checkListedEntries(hash, events, history, snapshot);
 }

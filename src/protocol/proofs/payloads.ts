@@ -16,19 +16,18 @@ import {
   openedCopy,
   readListedEntry,
   type ListedEntry,
-  type ListedEntryJson,
   type OpenedEvent,
 } from './listed-entry.ts';
 import {
   formatSignedSnapshot,
-  HISTORY_PROOF_MAX,
   readDigests,
-  readList,
-  readObject,
-  readSignedSnapshot,
   type SignedSnapshot,
-  type SignedSnapshotJson,
   type Snapshot,
+  historyProof,
+  list,
+  nullable,
+  object,
+  parseSignedSnapshot,
 } from './proof.ts';
 
 export type PayloadStatus = 'not-stored' | 'present' | 'erased' | 'expired' | 'withheld';
@@ -132,15 +131,9 @@ export interface ErasuresProof {
   readonly consistency: readonly Uint8Array[];
 }
 
-export interface ErasuresJson {
-  events: ListedEntryJson[];
-  history: string[];
-  signedSnapshot: SignedSnapshotJson;
-  consistency: string[];
-}
+export type ErasuresJson = ReturnType<typeof formatErasures>;
 
-export function formatErasures(proof: ErasuresProof | null): ErasuresJson | null {
-  if (!proof) return null;
+export function formatErasures(proof: ErasuresProof) {
   return {
     events: proof.events.map(formatListedEntry),
     history: proof.history.map(encodeHex),
@@ -149,16 +142,14 @@ export function formatErasures(proof: ErasuresProof | null): ErasuresJson | null
   };
 }
 
-export function readErasures(json: unknown): ErasuresProof | null {
-  if (json === null) return null;
-  const fields = readObject(json, 'erasures', ['events', 'history', 'signedSnapshot', 'consistency']);
-  return {
-    events: readList(fields['events'], 'erasures.events', ERASURES_MAX).map(readListedEntry),
-    history: readDigests(fields['history'], 'erasures.history', ERASURES_MAX * HISTORY_PROOF_MAX),
-    signedSnapshot: readSignedSnapshot(fields['signedSnapshot'], 'erasures.signedSnapshot'),
-    consistency: readDigests(fields['consistency'], 'erasures.consistency'),
-  };
-}
+export const readErasures = nullable(
+  object('erasures', {
+    events: list(readListedEntry, ERASURES_MAX),
+    history: historyProof(ERASURES_MAX),
+    signedSnapshot: parseSignedSnapshot,
+    consistency: readDigests,
+  }),
+);
 
 export interface ProvenErasure extends LoggedErasure {
   readonly writer: string;
@@ -204,11 +195,6 @@ export interface VerifiedEvent extends OpenedEvent {
   readonly erasure?: ProvenErasure | undefined;
 }
 
-export interface Accounting {
-  /** Withheld payloads do not throw: pass the counts to `payloadsCheck`. */
-  readonly counts: PayloadCounts;
-}
-
 export interface AccountedPage {
   readonly events: readonly OpenedEvent[];
   readonly erasures: ErasuresProof | null;
@@ -219,24 +205,20 @@ export interface AccountedPage {
 
 /**
  * The caller must verify the signed snapshot of the erasures. Without a clock, no payload counts as
- * expired and no erasure as past.
+ * expired and no erasure as past. A withheld payload does not throw: see `payloadsCheck`.
  */
 export function accountPayloads(
   { events, erasures, snapshot, isRequested }: AccountedPage,
   { now = 0, asOf }: Partial<PayloadClock>,
   hash: Hash,
-): Accounting & { readonly events: readonly VerifiedEvent[] } {
+): readonly VerifiedEvent[] {
   const proven = erasures ? checkErasures(hash, erasures, snapshot) : [];
   const byVersion = new Map<number | undefined, ProvenErasure>(proven.map((one) => [one.version, one]));
-  const accounted = events.map((event): VerifiedEvent => {
+  return events.map((event): VerifiedEvent => {
     if (!isRequested(event) && event.erasedBy === undefined) return event;
     const erasure = byVersion.get(event.erasedBy);
     const status = payloadStatus(event, headerOf(event), erasure, { now, asOf });
     if (!isRequested(event)) return event;
     return erasure ? { ...event, status, erasure } : openedCopy(event, headerOf(event), status);
   });
-  return {
-    events: accounted,
-    counts: countPayloads(accounted),
-  };
 }

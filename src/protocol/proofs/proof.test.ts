@@ -8,12 +8,10 @@ import { QedError } from '../../base/errors.ts';
 import {
   formatIncremental,
   formatMembership,
-  formatMembershipProof,
   formatSignedSnapshot,
   formatSnapshot,
   parseIncremental,
   parseMembership,
-  parseMembershipProof,
   parseSignedSnapshot,
   parseSnapshot,
 } from './proof.ts';
@@ -49,12 +47,11 @@ describe('parsing', () => {
   const log = signedLog(batches);
   const present = log.membership(batches[0]![0]!);
   const absent = log.membership(new Uint8Array(32));
-  const { signedSnapshot: signed, ...proof } = present;
+  const { signedSnapshot: signed } = present;
   const incremental = log.incremental(2, 11);
 
   it('round-trips', () => {
     for (const json of [present, absent]) expect(formatMembership(parseMembership(json))).toEqual(json);
-    expect(formatMembershipProof(parseMembershipProof(proof))).toEqual(proof);
     expect(formatSignedSnapshot(parseSignedSnapshot(signed))).toEqual(signed);
     expect(formatSnapshot(parseSnapshot(signed.snapshot))).toEqual(signed.snapshot);
     expect(formatIncremental(parseIncremental(incremental))).toEqual(incremental);
@@ -68,7 +65,6 @@ describe('parsing', () => {
 
   const parsers: [string, (json: unknown) => unknown, unknown][] = [
     ['parseMembership', parseMembership, present],
-    ['parseMembershipProof', parseMembershipProof, proof],
     ['parseSignedSnapshot', parseSignedSnapshot, signed],
     ['parseSnapshot', parseSnapshot, signed.snapshot],
     ['parseIncremental', parseIncremental, incremental],
@@ -96,9 +92,9 @@ describe('parsing', () => {
   it('enforces size limits', () => {
     const digest = encodeHex(new Uint8Array(32).fill(1));
     const long = (count: number): string[] => new Array<string>(count).fill(digest);
-    const withPath = (path: unknown): unknown => ({ ...proof, hyper: { path, leaf: null } });
-    expect(codeOf(() => parseMembershipProof(withPath(long(256))))).toBe('accepted');
-    expect(codeOf(() => parseMembershipProof(withPath(long(257))))).toBe('proof-malformed');
+    const withPath = (path: unknown): unknown => ({ ...present, hyper: { path, leaf: null } });
+    expect(codeOf(() => parseMembership(withPath(long(256))))).toBe('accepted');
+    expect(codeOf(() => parseMembership(withPath(long(257))))).toBe('proof-malformed');
     expect(codeOf(() => parseIncremental({ ...incremental, hashes: long(64) }))).toBe('accepted');
     expect(codeOf(() => parseIncremental({ ...incremental, hashes: long(65) }))).toBe('proof-malformed');
     expect(codeOf(() => parseSignedSnapshot({ ...signed, audit: long(65) }))).toBe('proof-malformed');

@@ -63,46 +63,18 @@ export const HISTORY_PROOF_MAX = 64;
 
 // --- bytes to JSON
 
-export interface EntryRestJson {
-  hyperDigest: string;
-  indexDigest: string;
-  headerDigest: string;
-  kind: number;
-  time: number;
-}
+/** The JSON form of a value, in which bytes are strings. */
+export type Json<Value> = Value extends Uint8Array
+  ? string
+  : { -readonly [Name in keyof Value]: Json<Value[Name]> };
 
-export interface SnapshotJson extends EntryRestJson {
-  version: number;
-  eventDigest: string;
-  historyDigest: string;
-}
+export type SnapshotJson = Json<Snapshot>;
+export type SignedSnapshotJson = Json<SignedSnapshot>;
+export type MembershipProofJson = Json<MembershipProof>;
+export type MembershipJson = MembershipProofJson & { signedSnapshot: SignedSnapshotJson };
+export type IncrementalJson = Json<IncrementalProof>;
 
-export interface SignedSnapshotJson {
-  snapshot: SnapshotJson;
-  audit: string[];
-  checkpoint: string;
-}
-
-export interface MembershipProofJson {
-  eventDigest: string;
-  exists: boolean;
-  version: number | null;
-  hyper: { path: (string | null)[]; leaf: { eventDigest: string; version: number } | null };
-  entry: EntryRestJson | null;
-  history: string[] | null;
-}
-
-export interface MembershipJson extends MembershipProofJson {
-  signedSnapshot: SignedSnapshotJson;
-}
-
-export interface IncrementalJson {
-  start: number;
-  end: number;
-  hashes: string[];
-}
-
-export function formatEntryRest(entry: EntryRest): EntryRestJson {
+export function formatEntryRest(entry: EntryRest): Json<EntryRest> {
   return {
     hyperDigest: encodeHex(entry.hyperDigest),
     indexDigest: encodeHex(entry.indexDigest),
@@ -126,20 +98,17 @@ export function formatSignedSnapshot({ snapshot, audit, checkpoint }: SignedSnap
 }
 
 export function formatMembershipProof(proof: MembershipProof): MembershipProofJson {
+  const { path, leaf } = proof.hyper;
   return {
     eventDigest: encodeHex(proof.eventDigest),
     exists: proof.exists,
     version: proof.version,
-    hyper: formatHyper(proof.hyper),
+    hyper: {
+      path: path.map((hash) => hash && encodeHex(hash)),
+      leaf: leaf && { eventDigest: encodeHex(leaf.eventDigest), version: leaf.version },
+    },
     entry: proof.entry && formatEntryRest(proof.entry),
     history: proof.history && proof.history.map(encodeHex),
-  };
-}
-
-export function formatHyper({ path, leaf }: MembershipProof['hyper']): MembershipProofJson['hyper'] {
-  return {
-    path: path.map((hash) => hash && encodeHex(hash)),
-    leaf: leaf && { eventDigest: encodeHex(leaf.eventDigest), version: leaf.version },
   };
 }
 
@@ -153,67 +122,48 @@ export function formatIncremental({ start, end, hashes }: IncrementalProof): Inc
 
 // --- JSON to bytes
 
-export function parseSnapshot(json: unknown): Snapshot {
-  return guarded(() => readSnapshot(json, 'snapshot'));
-}
+export const { readFields, readObject, readList, readDigest, readNumber } = createJsonReader(malformed);
 
-export function parseSignedSnapshot(json: unknown): SignedSnapshot {
-  return guarded(() => readSignedSnapshot(json, 'signed snapshot'));
-}
+export const readDigests = historyProof(1);
 
-export function parseMembershipProof(json: unknown): MembershipProof {
-  return guarded(() => readMembershipProof(readObject(json, 'membership', MEMBERSHIP_FIELDS)));
-}
+export const ENTRY_REST = {
+  hyperDigest: readDigest,
+  indexDigest: readDigest,
+  headerDigest: readDigest,
+  kind: readKind,
+  time: readNumber,
+};
 
-export function parseMembership(json: unknown): SignedMembership {
-  return guarded(() => readMembership(json));
-}
+export const parseSnapshot = object('snapshot', {
+  version: readNumber,
+  eventDigest: readDigest,
+  historyDigest: readDigest,
+  ...ENTRY_REST,
+});
 
-function readMembership(json: unknown): SignedMembership {
-  const fields = readObject(json, 'membership', [...MEMBERSHIP_FIELDS, 'signedSnapshot']);
-  const signedSnapshot = readSignedSnapshot(fields['signedSnapshot'], 'signedSnapshot');
-  return { proof: readMembershipProof(fields), signedSnapshot };
-}
+export const parseSignedSnapshot = object('signedSnapshot', {
+  snapshot: parseSnapshot,
+  audit: readDigests,
+  checkpoint: text(NOTE_BYTES_MAX),
+});
 
-export function parseIncremental(json: unknown): IncrementalProof {
-  return guarded(() => {
-    const fields = readObject(json, 'incremental', ['start', 'end', 'hashes']);
-    return {
-      start: readNumber(fields['start'], 'start'),
-      end: readNumber(fields['end'], 'end'),
-      hashes: readDigests(fields['hashes'], 'hashes'),
-    };
-  });
-}
+export const parseMembership = signedProof({
+  eventDigest: readDigest,
+  exists: oneOf(true, false),
+  version: nullable(readNumber),
+  hyper: object('hyper', {
+    path: list(readSibling, DEPTH_MAX),
+    leaf: nullable(object('leaf', { eventDigest: readDigest, version: readNumber })),
+  }),
+  entry: nullable(object('entry', ENTRY_REST)),
+  history: nullable(readDigests),
+});
 
-const MEMBERSHIP_FIELDS = ['eventDigest', 'exists', 'version', 'hyper', 'entry', 'history'];
-
-// The readers below are shared between formats, and must be called within `guarded`.
-
-export type Fields = Readonly<Record<string, unknown>>;
-
-function readMembershipProof(fields: Fields): MembershipProof {
-  if (typeof fields['exists'] !== 'boolean') throw malformed('exists', 'is not true or false');
-  return {
-    eventDigest: readDigest(fields['eventDigest'], 'eventDigest'),
-    exists: fields['exists'],
-    version: fields['version'] === null ? null : readNumber(fields['version'], 'version'),
-    hyper: readHyper(fields['hyper']),
-    entry:
-      fields['entry'] === null
-        ? null
-        : readEntryRest(readObject(fields['entry'], 'entry', ENTRY_REST_FIELDS), 'entry'),
-    history: fields['history'] === null ? null : readDigests(fields['history'], 'history'),
-  };
-}
-
-export function readHyper(json: unknown): MembershipProof['hyper'] {
-  const fields = readObject(json, 'hyper', ['path', 'leaf']);
-  return {
-    path: readList(fields['path'], 'hyper.path', DEPTH_MAX).map(readSibling),
-    leaf: fields['leaf'] === null ? null : readLeaf(fields['leaf']),
-  };
-}
+export const parseIncremental = object('incremental', {
+  start: readNumber,
+  end: readNumber,
+  hashes: readDigests,
+});
 
 /**
  * Null encodes an empty subtree. 32 zero bytes would yield the same root, but are rejected to keep
@@ -227,76 +177,91 @@ function readSibling(json: unknown): Uint8Array | null {
   return hash;
 }
 
-function readLeaf(json: unknown): { eventDigest: Uint8Array; version: number } {
-  const fields = readObject(json, 'hyper.leaf', ['eventDigest', 'version']);
-  return {
-    eventDigest: readDigest(fields['eventDigest'], 'hyper.leaf.eventDigest'),
-    version: readNumber(fields['version'], 'hyper.leaf.version'),
+function readKind(json: unknown, what: string): number {
+  const kind = readNumber(json, what);
+  if (kind > 0xff) throw malformed(what, 'is greater than 255');
+  return kind;
+}
+
+// --- readers that all formats share
+
+type Reader<Value> = (json: unknown, what: string) => Value;
+export type Shape = Readonly<Record<string, Reader<unknown>>>;
+export type Parsed<Of extends Shape> = { readonly [Name in keyof Of]: ReturnType<Of[Name]> };
+
+/** Requires exactly these fields. */
+export function object<Of extends Shape>(what: string, shape: Of): (json: unknown) => Parsed<Of> {
+  const names = Object.keys(shape);
+  return (json) =>
+    guarded(() => {
+      const fields: Record<string, unknown> = readObject(json, what, names);
+      for (const name of names) fields[name] = shape[name]!(fields[name], name);
+      // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- has the keys of `shape`
+      return fields as Parsed<Of>;
+    });
+}
+
+/** A response with the fields of a proof and its `signedSnapshot`. */
+export function signedProof<Of extends Shape>(shape: Of) {
+  const readProof = object('the response', shape);
+  return (json: unknown) => {
+    const { signedSnapshot, ...proof } = readFields(json, 'the response');
+    return { proof: readProof(proof), signedSnapshot: parseSignedSnapshot(signedSnapshot) };
   };
 }
 
-export const ENTRY_REST_FIELDS = ['hyperDigest', 'indexDigest', 'headerDigest', 'kind', 'time'];
+/** The hashes of up to this many paths in the history tree. */
+export function historyProof(pathsMax: number): Reader<readonly Uint8Array[]> {
+  return list(readDigest, pathsMax * HISTORY_PROOF_MAX);
+}
 
-export function readEntryRest(fields: Fields, what: string): EntryRest {
-  const kind = readNumber(fields['kind'], `${what}.kind`);
-  if (kind > 0xff) throw malformed(`${what}.kind`, 'is greater than 255');
-  return {
-    hyperDigest: readDigest(fields['hyperDigest'], `${what}.hyperDigest`),
-    indexDigest: readDigest(fields['indexDigest'], `${what}.indexDigest`),
-    headerDigest: readDigest(fields['headerDigest'], `${what}.headerDigest`),
-    kind,
-    time: readNumber(fields['time'], `${what}.time`),
+export function oneOf<const Value extends string | boolean>(...values: Value[]): Reader<Value> {
+  return (json, what) => {
+    const value = values.find((one) => one === json);
+    if (value === undefined) throw malformed(what, `is not ${values.join(' or ')}`);
+    return value;
   };
 }
 
-export function readSignedSnapshot(json: unknown, what: string): SignedSnapshot {
-  const fields = readObject(json, what, ['snapshot', 'audit', 'checkpoint']);
-  const checkpoint = fields['checkpoint'];
-  if (typeof checkpoint !== 'string' || checkpoint.length > NOTE_BYTES_MAX) {
-    throw malformed('checkpoint', `is not a string of at most ${NOTE_BYTES_MAX} bytes`);
-  }
-  return {
-    snapshot: readSnapshot(fields['snapshot'], 'snapshot'),
-    audit: readDigests(fields['audit'], 'audit'),
-    checkpoint,
+export function list<Item>(read: Reader<Item>, lengthMax: number): Reader<readonly Item[]> {
+  return (json, what) => readList(json, what, lengthMax).map((item) => read(item, what));
+}
+
+export function pair<Item>(read: Reader<Item>): Reader<readonly [Item, Item]> {
+  return (json, what) => {
+    const [one, other] = readList(json, what, 2);
+    return [read(one, what), read(other, what)];
   };
 }
 
-function readSnapshot(json: unknown, what: string): Snapshot {
-  const fields = readObject(json, what, ['version', 'eventDigest', 'historyDigest', ...ENTRY_REST_FIELDS]);
-  return {
-    version: readNumber(fields['version'], 'snapshot.version'),
-    eventDigest: readDigest(fields['eventDigest'], 'snapshot.eventDigest'),
-    historyDigest: readDigest(fields['historyDigest'], 'snapshot.historyDigest'),
-    ...readEntryRest(fields, 'snapshot'),
-  };
+export function nullable<Value>(read: Reader<Value>): Reader<Value | null> {
+  return (json, what) => (json === null ? null : read(json, what));
 }
 
-export const { readFields, readObject, readList, readDigest, readNumber } = createJsonReader(malformed);
+export function text(lengthMax: number): Reader<string> {
+  return (json, what) => {
+    if (typeof json === 'string' && json.length <= lengthMax) return json;
+    throw malformed(what, `is not a string of at most ${lengthMax} characters`);
+  };
+}
 
 export function readText(json: unknown, what: string): string {
   if (typeof json === 'string' && isUnicode(json)) return json;
   throw malformed(what, 'is not a Unicode string');
 }
 
-export function readHex(json: unknown, what: string, length: number): Uint8Array {
-  const bytes = typeof json === 'string' ? decodeHex(json, length) : undefined;
-  if (!bytes) throw malformed(what, `is not ${2 * length} lower-case hex digits`);
-  return bytes;
+export function hex(length: number): Reader<Uint8Array> {
+  return (json, what) => {
+    const bytes = typeof json === 'string' ? decodeHex(json, length) : undefined;
+    if (!bytes) throw malformed(what, `is not ${2 * length} lower-case hex digits`);
+    return bytes;
+  };
 }
 
 export function readBase64(json: unknown, what: string): Uint8Array {
   const bytes = typeof json === 'string' ? decodeBase64(json) : undefined;
   if (!bytes) throw malformed(what, 'is not canonical base64');
   return bytes;
-}
-
-export function readDigests(
-  json: unknown,
-  what: string,
-  lengthMax = HISTORY_PROOF_MAX,
-): readonly Uint8Array[] {
-  return readList(json, what, lengthMax).map((item) => readDigest(item, what));
 }
 
 export function malformed(what: string, reason: string): QedError {

@@ -15,15 +15,13 @@ import { gatewaySaltKey, requestSaltKey, saltsOf } from '../salt.ts';
 import { blindAll, tenantIdOf, type Tenant } from '../tenant.ts';
 import { parseWriter } from '../writer-identity.ts';
 import {
-  guarded,
   readDigest,
   readFields,
-  readList,
   readNumber,
-  readObject,
-  readSignedSnapshot,
   type SignedSnapshot,
-  type Snapshot,
+  object,
+  pair,
+  parseSignedSnapshot,
 } from './proof.ts';
 import { readReceipt, readReceiptHeader, type Receipt } from './receipt.ts';
 
@@ -80,52 +78,25 @@ export interface SignedReceipt {
 
 export interface AppendResponse extends SignedReceipt {
   readonly versions: readonly [number, number];
-  readonly eventDigest: Uint8Array | undefined;
+  readonly eventDigest?: Uint8Array;
 }
 
-/** Checks the response to a single or bulk append. The caller verifies its signed snapshot. */
-export function checkAppendResponse(
-  { receipt, signedSnapshot, versions, eventDigest }: AppendResponse,
-  query: ReceiptQuery,
-  hash: Hash,
-): CheckedReceipt {
-  const checked = checkReceipt(receipt, query, signedSnapshot.snapshot, hash);
-  const last = checked.events.at(-1)!;
-  if (versions[0] !== receipt.version || versions[1] !== last.version)
-    throw mismatch('the response names other versions');
-  if (eventDigest && !equalBytes(eventDigest, last.eventDigest))
-    throw mismatch('the response names another event digest');
-  return checked;
-}
+const SIGNED = { receipt: readReceipt, signedSnapshot: parseSignedSnapshot };
+const readSingle = object('the response', { eventDigest: readDigest, version: readNumber, ...SIGNED });
+const readBulk = object('the response', { versions: pair(readNumber), ...SIGNED });
 
 export function parseAppendResponse(json: unknown): AppendResponse {
-  return guarded(() => {
-    const fields = readFields(json, 'the response');
-    const isBulk = 'versions' in fields;
-    readObject(fields, 'the response', [
-      ...(isBulk ? ['versions'] : ['eventDigest', 'version']),
-      'receipt',
-      'signedSnapshot',
-    ]);
-    const [first, last] = isBulk
-      ? readList(fields['versions'], 'versions', 2)
-      : [fields['version'], fields['version']];
-    return {
-      versions: [readNumber(first, 'version'), readNumber(last, 'version')],
-      eventDigest: isBulk ? undefined : readDigest(fields['eventDigest'], 'eventDigest'),
-      receipt: readReceipt(fields['receipt']),
-      signedSnapshot: readSignedSnapshot(fields['signedSnapshot'], 'signedSnapshot'),
-    };
-  });
+  if ('versions' in readFields(json, 'the response')) return readBulk(json);
+  const { version, ...response } = readSingle(json);
+  return { versions: [version, version], ...response };
 }
 
 const headerBuffer = new Uint8Array(HEADER_BYTES_MAX);
 
-/** Throws unless exactly the events of the query are in the verified snapshot. */
-export function checkReceipt(
-  receipt: Receipt,
+/** Throws unless exactly the events of the query are in the snapshot, which the caller verifies. */
+export function checkAppendResponse(
+  { receipt, signedSnapshot: { snapshot }, versions, eventDigest }: AppendResponse,
   query: ReceiptQuery,
-  snapshot: Snapshot,
   hash: Hash,
 ): CheckedReceipt {
   const sent = query.events;
@@ -159,6 +130,11 @@ export function checkReceipt(
   if (!checkInclusions(hash, leaves, snapshot.version + 1, receipt.history, snapshot.historyDigest))
     throw mismatch('the events, as sent, are not under the signed root');
   checkExpectations(receipt, query, headers, hash);
+  const last = sent.length - 1;
+  if (versions[0] !== receipt.version || versions[1] !== receipt.version + last)
+    throw mismatch('the response names other versions');
+  if (eventDigest && !equalBytes(eventDigest, digestAt(eventDigests, last)))
+    throw mismatch('the response names another event digest');
   return {
     events: headers.map((header, i) => ({
       version: receipt.version + i,

@@ -21,15 +21,15 @@ import { LABEL_DIGEST_BYTES } from '../labels.ts';
 import { SEED_BYTES } from '../salt.ts';
 import { parseWriter } from '../writer-identity.ts';
 import {
-  HISTORY_PROOF_MAX,
   malformed,
   readBase64,
   readDigest,
-  readDigests,
-  readHex,
   readNumber,
-  readObject,
-  readText,
+  hex,
+  historyProof,
+  nullable,
+  object,
+  type Json,
 } from './proof.ts';
 
 export interface Receipt {
@@ -47,18 +47,7 @@ export interface Receipt {
   readonly history: readonly Uint8Array[];
 }
 
-export interface ReceiptJson {
-  version: number;
-  seed: string | null;
-  writer: string;
-  time: number;
-  hyperDigest: string;
-  indexDigest: string;
-  headers: string;
-  history: string[];
-}
-
-export function formatReceipt(receipt: Receipt): ReceiptJson {
+export function formatReceipt(receipt: Receipt): Json<Receipt> {
   return {
     version: receipt.version,
     seed: receipt.seed && encodeHex(receipt.seed),
@@ -71,22 +60,20 @@ export function formatReceipt(receipt: Receipt): ReceiptJson {
   };
 }
 
-const FIELDS = ['version', 'seed', 'writer', 'time', 'hyperDigest', 'indexDigest', 'headers', 'history'];
+export const readReceipt = object('receipt', {
+  version: readNumber,
+  seed: nullable(hex(SEED_BYTES)),
+  writer: readWriter,
+  time: readNumber,
+  hyperDigest: readDigest,
+  indexDigest: readDigest,
+  headers: readBase64,
+  history: historyProof(2),
+});
 
-export function readReceipt(json: unknown): Receipt {
-  const fields = readObject(json, 'receipt', FIELDS);
-  const writer = readText(fields['writer'], 'receipt.writer');
-  if (!parseWriter(writer)) throw malformed('receipt.writer', 'is not a valid writer');
-  return {
-    version: readNumber(fields['version'], 'receipt.version'),
-    seed: fields['seed'] === null ? null : readHex(fields['seed'], 'receipt.seed', SEED_BYTES),
-    writer,
-    time: readNumber(fields['time'], 'receipt.time'),
-    hyperDigest: readDigest(fields['hyperDigest'], 'receipt.hyperDigest'),
-    indexDigest: readDigest(fields['indexDigest'], 'receipt.indexDigest'),
-    headers: readBase64(fields['headers'], 'receipt.headers'),
-    history: readDigests(fields['history'], 'receipt.history', 2 * HISTORY_PROOF_MAX),
-  };
+function readWriter(json: unknown, what: string): string {
+  if (typeof json === 'string' && parseWriter(json)) return json;
+  throw malformed(what, 'is not a valid writer');
 }
 
 /** Compacts the concatenated, encoded headers of consecutive events of one batch. */

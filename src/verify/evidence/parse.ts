@@ -9,17 +9,18 @@ import {
   malformed,
   readDigest,
   readDigests,
-  readList,
   readNumber,
-  readObject,
+  object,
+  list,
+  nullable,
+  text,
+  type Parsed,
+  type Shape,
+  pair,
 } from '../../protocol/proofs/proof.ts';
 import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
-import { parseTree } from '../../protocol/proofs/multiproof.ts';
+import { readTreeItem } from '../../protocol/proofs/multiproof.ts';
 import { fieldsOf } from '../../base/json.ts';
-
-type Reader<Value> = (json: unknown, what: string) => Value;
-type Shape = Readonly<Record<string, Reader<unknown>>>;
-type Parsed<Of extends Shape> = { readonly [Name in keyof Of]: ReturnType<Of[Name]> };
 
 const TEXT_MAX = 1_024;
 const note = text(NOTE_BYTES_MAX);
@@ -28,23 +29,23 @@ const RAW_ENTRY = {
   entry: (json: unknown) => readEntries(json, 1),
   history: readDigests,
 };
-const rawEvent = object({ ...RAW_ENTRY, header: readBase64 });
+const rawEvent = object('an event', { ...RAW_ENTRY, header: readBase64 });
 
 const FIELDS = {
-  'split-view': { notes: readNotes },
-  inconsistent: { notes: readNotes, startRoot: nullable(readDigest), hashes: readDigests },
+  'split-view': { notes: pair(note) },
+  inconsistent: { notes: pair(note), startRoot: nullable(readDigest), hashes: readDigests },
   'false-batch': {
     note,
-    later: nullable(object({ size: readNumber, hashes: readDigests })),
+    later: nullable(object('later', { size: readNumber, hashes: readDigests })),
     peaks: readDigests,
-    before: nullable(object(RAW_ENTRY)),
+    before: nullable(object('an entry', RAW_ENTRY)),
     // A batch, and possibly the next entry.
     entries: (json) => readEntries(json, BATCH_EVENTS_MAX + 1),
-    tree: (json) => parseTree(json, PRUNED_ITEMS_MAX),
+    tree: list(readTreeItem, PRUNED_ITEMS_MAX),
     headers: nullable(list(readBase64, BATCH_EVENTS_MAX)),
   },
   'false-link': { note, key: readDigest, event: rawEvent, other: nullable(rawEvent) },
-  'false-time': { note, entries: list(object(RAW_ENTRY), 2) },
+  'false-time': { note, entries: list(object('an entry', RAW_ENTRY), 2) },
   'refused-proof': { eventDigest: readDigest, response: (json) => json, code: text(TEXT_MAX) },
 } satisfies Record<EvidenceKind, Shape>;
 
@@ -60,42 +61,12 @@ export function parseEvidence(json: unknown): ParsedEvidence {
     if (format !== EVIDENCE_FORMAT) throw malformed('format', `is not ${EVIDENCE_FORMAT}`);
     const shape: Shape = { format: () => format, kind: () => kind, vkey: text(TEXT_MAX), ...FIELDS[kind] };
     // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- has the fields of its kind
-    return object(shape)(json, 'the evidence') as ParsedEvidence;
+    return object('the evidence', shape)(json) as ParsedEvidence;
   });
 }
 
 function isKind(json: unknown): json is EvidenceKind {
   return typeof json === 'string' && Object.hasOwn(FIELDS, json);
-}
-
-/** Requires exactly these fields. */
-function object<Of extends Shape>(shape: Of): Reader<Parsed<Of>> {
-  return (json, what) => {
-    const fields = readObject(json, what, Object.keys(shape));
-    const parsed = Object.entries(shape).map(([name, read]) => [name, read(fields[name], name)]);
-    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- has the keys of `shape`
-    return Object.fromEntries(parsed) as Parsed<Of>;
-  };
-}
-
-function list<Item>(read: Reader<Item>, lengthMax: number): Reader<readonly Item[]> {
-  return (json, what) => readList(json, what, lengthMax).map((item) => read(item, what));
-}
-
-function nullable<Value>(read: Reader<Value>): Reader<Value | null> {
-  return (json, what) => (json === null ? null : read(json, what));
-}
-
-function text(lengthMax: number): Reader<string> {
-  return (json, what) => {
-    if (typeof json === 'string' && json.length <= lengthMax) return json;
-    throw malformed(what, `is not a string of at most ${lengthMax} characters`);
-  };
-}
-
-function readNotes(json: unknown): readonly [string, string] {
-  const [one, other] = readList(json, 'notes', 2);
-  return [note(one, 'a note'), note(other, 'a note')];
 }
 
 function readEntries(json: unknown, countMax: number): Uint8Array {

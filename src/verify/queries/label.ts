@@ -5,10 +5,11 @@ import { CHAINS_MAX } from '../../protocol/proofs/chain-query.ts';
 import {
   guarded,
   malformed,
-  readList,
   readNumber,
-  readObject,
   readText,
+  list,
+  object,
+  oneOf,
 } from '../../protocol/proofs/proof.ts';
 import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
@@ -110,32 +111,22 @@ export function formatLabelRequest(query: LabelRequest): object {
   };
 }
 
+const bound = (json: unknown, what: string) => (json === null ? undefined : readNumber(json, what));
+const parseRequest = object('request', {
+  labels: list(list(readText, CHAINS_MAX), CHAINS_MAX),
+  tenant: (json) => json,
+  from: bound,
+  to: bound,
+  since: bound,
+  until: bound,
+  order: oneOf('asc', 'desc'),
+  limit: bound,
+});
+
 /** Always requests payloads, so that a file cannot remove that check. */
 function readRequest(hash: Hash, json: unknown, { label }: Expected): LabelRequest {
-  const fields = readObject(json, 'request', [
-    'labels',
-    'tenant',
-    'from',
-    'to',
-    'since',
-    'until',
-    'order',
-    'limit',
-  ]);
-  const optional = (name: string) => (fields[name] === null ? undefined : readNumber(fields[name], name));
-  const { order } = fields;
-  if (order !== 'asc' && order !== 'desc') throw malformed('order', 'is neither asc nor desc');
-  const saved = readList(fields['labels'], 'labels', CHAINS_MAX).map((clause) =>
-    readList(clause, 'a clause', CHAINS_MAX).map((one) => readText(one, 'a label')),
-  );
-  const [clauses, tenant] = [clausesOf(label ?? saved), readTenant(hash, fields['tenant'])];
+  const { labels, tenant: key, order, limit = Infinity, ...interval } = parseRequest(json);
+  const [clauses, tenant] = [clausesOf(label ?? labels), readTenant(hash, key)];
   if (tenant && !hasTenant(clauses)) throw malformed('tenant', 'does not apply to this chain');
-  const interval = {
-    from: optional('from'),
-    to: optional('to'),
-    since: optional('since'),
-    until: optional('until'),
-  };
-  const limit = optional('limit') ?? Infinity;
   return { clauses, tenant, interval, order, limit, payloads: true };
 }

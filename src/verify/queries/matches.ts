@@ -10,12 +10,13 @@ import {
   type ListedEntry,
 } from '../../protocol/proofs/listed-entry.ts';
 import {
-  HISTORY_PROOF_MAX,
   malformed,
-  readDigests,
   readList,
   readObject,
   readText,
+  historyProof,
+  object,
+  oneOf,
 } from '../../protocol/proofs/proof.ts';
 import { narrowInclusions } from '../../trees/history/derive.ts';
 import { encodeEntry } from '../../trees/history/entry.ts';
@@ -57,7 +58,7 @@ export function formatMatches(
   matches: readonly ListedEntry[],
   pages: readonly PageProof[],
   size: number,
-): object {
+) {
   const proofs = pages.map(({ entries, history }) => ({
     leaves: entries.map((entry) => ({ version: entry.version, leaf: leafHash(hash, encodeEntry(entry)) })),
     proof: history,
@@ -70,13 +71,12 @@ export function formatMatches(
 }
 
 export function* savedMatches(json: unknown, context: SavedContext): SavedQuery<SavedMatches> {
-  const { query, order } = readObject(json, 'request', ['query', 'order']);
-  if (order !== 'asc' && order !== 'desc') throw malformed('order', 'is neither asc nor desc');
+  const { query, order } = object('request', { query: readText, order: oneOf('asc', 'desc') })(json);
   yield* includedPages(order, context);
   const tally = context.tally();
   const message = `the log contains the events of this file: ${tally.eventCount}, of which ${tally.payloads.present} with a payload`;
   return {
-    content: { kind: 'matches', query: readText(query, 'query'), ...tally },
+    content: { kind: 'matches', query, ...tally },
     checks: [passed('inclusion', message)],
   };
 }
@@ -104,7 +104,7 @@ export function* includedPages(
 function openMatches(json: unknown, { hash, snapshot }: SavedContext) {
   const { matches, history } = readObject(json, 'the response', ['matches', 'history', 'signedSnapshot']);
   const entries = readList(matches, 'matches', LIST_ENTRIES_MAX).map(readListedEntry);
-  const hashes = readDigests(history, 'history', entries.length * HISTORY_PROOF_MAX);
+  const hashes = historyProof(entries.length)(history, 'history');
   if (entries.length === 0) return [];
   if (entries.some(({ erasedBy }) => erasedBy !== undefined)) throw malformed('a match', 'has an erasure');
   return checkListedEntries(hash, entries, hashes, snapshot).map((event) => ({

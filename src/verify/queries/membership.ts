@@ -13,8 +13,8 @@ import {
   parseMembership,
   readDigest,
   readNumber,
-  readObject,
   type SignedMembership,
+  object,
 } from '../../protocol/proofs/proof.ts';
 import { checkMembership } from '../../protocol/proofs/verify.ts';
 import { membershipCheck, unprovenTenant } from '../checks.ts';
@@ -74,9 +74,10 @@ export function* savedMembership(
   json: unknown,
   { expected, hash }: SavedContext,
 ): SavedQuery<SavedMembership> {
-  const fields = readObject(json, 'request', ['eventDigest', 'version']);
-  const digest = readDigest(fields['eventDigest'], 'request.eventDigest');
-  const version = readNumber(fields['version'], 'request.version');
+  const { eventDigest: digest, version } = object('request', {
+    eventDigest: readDigest,
+    version: readNumber,
+  })(json);
   if (expected.tenant !== undefined && expected.eventDigest && equalBytes(digest, expected.eventDigest))
     throw alreadyBlinded();
   const found = yield* membershipQuery(

@@ -8,7 +8,7 @@ import {
   type ListDetail,
 } from '../../protocol/proofs/list-proof.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { malformed, readNumber, readObject, type Snapshot } from '../../protocol/proofs/proof.ts';
+import { malformed, readNumber, type Snapshot, object } from '../../protocol/proofs/proof.ts';
 import { rangeCheck } from '../checks.ts';
 import { countsCheck } from '../logged-event.ts';
 import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
@@ -44,7 +44,7 @@ export function* pageQuery(
   const { proof, signedSnapshot } = parseList(yield { request: { path } });
   if (predict) yield { ahead: predict(proof.entries.length) };
   if (proof.erasures) yield { further: proof.erasures.signedSnapshot };
-  return accountList(proof, { ...request, ...clock() }, signedSnapshot.snapshot, hash).entries;
+  return accountList(proof, { ...request, ...clock() }, signedSnapshot.snapshot, hash);
 }
 
 const pinnedPath = (request: PageRequest, { snapshot }: PinnedContext): string =>
@@ -111,8 +111,7 @@ export interface SavedRange extends Range, SavedEvents {
 }
 
 export function* savedRange(json: unknown, context: SavedContext): SavedQuery<SavedRange> {
-  const { from, to } = readObject(json, 'request', ['from', 'to']);
-  const range = { from: readNumber(from, 'from'), to: readNumber(to, 'to') };
+  const range = object('request', { from: readNumber, to: readNumber })(json);
   if (range.from > range.to) throw malformed('the range', 'is empty');
   yield* rangeQuery(range, 'payloads', context);
   const tally = context.tally();

@@ -7,10 +7,8 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { encodeHeader } from '../../protocol/header.ts';
 import { labelDigest, LABELS_MAX } from '../../protocol/labels.ts';
 import { BATCH_EVENTS_MAX, SKEW_MS } from '../../protocol/limits.ts';
-import { LIST_HASHES_MAX } from '../../protocol/proofs/list-proof.ts';
 import {
   checkListedEntries,
-  formatListedEntry,
   headerOf,
   readListedEntry,
   type OpenedEvent,
@@ -18,11 +16,13 @@ import {
 import {
   malformed,
   readDigest,
-  readDigests,
   readList,
   readNumber,
   readObject,
   readText,
+  historyProof,
+  list,
+  object,
 } from '../../protocol/proofs/proof.ts';
 import {
   type ReceiptEvent,
@@ -30,9 +30,6 @@ import {
   type SignedReceipt,
 } from '../../protocol/proofs/receipt-verify.ts';
 import { blind, tenantIdOf } from '../../protocol/tenant.ts';
-import { encodeEntry } from '../../trees/history/entry.ts';
-import { leafHash } from '../../trees/history/merkle.ts';
-import { narrowInclusions } from '../../trees/history/derive.ts';
 import { appendCheck, passed, type Check } from '../checks.ts';
 import {
   formatTenant,
@@ -46,6 +43,7 @@ import {
 } from '../saved/kind.ts';
 import { clausesOf, describeQuery } from './label-run.ts';
 import { listPath, type Range } from './range.ts';
+import { formatMatches } from './matches.ts';
 
 type Sent = Omit<SentEvent, 'isPayloadSent'>;
 
@@ -69,24 +67,30 @@ export function formatSavedReceipt(
     const header = encodeHeader(decoded);
     return { ...receipt, version, eventDigest, header, headerDigest: hash.digest(header), kind: KIND.client };
   });
-  const leaves = entries.map((entry) => ({
-    version: entry.version,
-    leaf: leafHash(hash, encodeEntry(entry)),
-  }));
-  const versions = entries.slice(start, end).map(({ version }) => version);
   const size = signedSnapshot.snapshot.version + 1;
-  const history = narrowInclusions(hash, [{ leaves, proof: receipt.history }], size, versions);
+  const { matches, history } = formatMatches(
+    hash,
+    entries.slice(start, end),
+    [{ entries, history: receipt.history }],
+    size,
+  );
   return {
-    request: { from: versions[0], events: events.slice(start, end).map(formatSent) },
-    response: { entries: entries.slice(start, end).map(formatListedEntry), history: history.map(encodeHex) },
+    request: { from: receipt.version + start, events: events.slice(start, end).map(formatSent) },
+    response: { entries: matches, history },
   };
 }
 
 export function* savedReceipt(json: unknown, context: SavedContext): SavedQuery<SavedReceipt> {
   const { expected, hash, snapshot } = context;
-  const request = readObject(json, 'request', ['from', 'events']);
-  const from = readNumber(request['from'], 'from');
-  const sent = readList(request['events'], 'events', BATCH_EVENTS_MAX).map((one) => readSent(hash, one));
+  const readSent = object('an event', {
+    payloadDigest: readDigest,
+    labels: list(readText, LABELS_MAX),
+    tenant: (key) => readTenant(hash, key),
+  });
+  const { from, events: sent } = object('request', {
+    from: readNumber,
+    events: list(readSent, BATCH_EVENTS_MAX),
+  })(json);
   const path = listPath({ from, limit: sent.length, detail: 'headers' });
   const entries = openEntries(yield { request: { path } }, context);
   if (
@@ -125,7 +129,7 @@ function openEntries(json: unknown, { hash, snapshot }: SavedContext): readonly 
   const listed = readList(entries, 'entries', BATCH_EVENTS_MAX).map(readListedEntry);
   if (listed.some(({ payload, erasedBy }) => (payload ?? erasedBy) !== undefined))
     throw malformed('a receipt', 'has a payload or an erasure');
-  return checkListedEntries(hash, listed, readDigests(history, 'history', LIST_HASHES_MAX), snapshot);
+  return checkListedEntries(hash, listed, historyProof(2)(history, 'history'), snapshot);
 }
 
 function isEntryOf(hash: Hash, entry: OpenedEvent, { payloadDigest, labels = [], tenant }: Sent): boolean {
@@ -157,17 +161,4 @@ function givenLabelChecks(events: SavedReceipt['events'], { eventDigest, label }
 
 function formatSent({ payloadDigest, labels = [], tenant }: Sent): object {
   return { payloadDigest: encodeHex(payloadDigest), labels, tenant: formatTenant(tenant) };
-}
-
-function readSent(hash: Hash, json: unknown): Sent {
-  const { payloadDigest, labels, tenant } = readObject(json, 'an event', [
-    'payloadDigest',
-    'labels',
-    'tenant',
-  ]);
-  return {
-    payloadDigest: readDigest(payloadDigest, 'payloadDigest'),
-    labels: readList(labels, 'labels', LABELS_MAX).map((label) => readText(label, 'a label')),
-    tenant: readTenant(hash, tenant),
-  };
 }

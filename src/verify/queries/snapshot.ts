@@ -1,7 +1,13 @@
 // Saved statements about the head alone, and about an earlier snapshot that it extends.
 import { QedError } from '../../base/errors.ts';
 import { fieldsOf } from '../../base/json.ts';
-import { parseSignedSnapshot, readNumber, readObject, type Snapshot } from '../../protocol/proofs/proof.ts';
+import {
+  parseSignedSnapshot,
+  readNumber,
+  readObject,
+  type Snapshot,
+  object,
+} from '../../protocol/proofs/proof.ts';
 import { consistencyCheck } from '../checks.ts';
 import { type SavedContext, type SavedQuery } from '../saved/kind.ts';
 
@@ -17,7 +23,7 @@ export interface SavedIncremental {
 }
 
 export function* savedIncremental(json: unknown, { snapshot }: SavedContext): SavedQuery<SavedIncremental> {
-  const start = readNumber(readObject(json, 'request', ['start'])['start'], 'request.start');
+  const { start } = object('request', { start: readNumber })(json);
   const { signedSnapshot: _head, ...response } = fieldsOf(yield { request: { path: `/snapshots/${start}` } });
   const further = parseSignedSnapshot(response);
   if (further.snapshot.version !== start || start > snapshot.version)

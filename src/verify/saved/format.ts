@@ -1,7 +1,7 @@
 // The lines of a saved proof: docs/reference/spec.md, section 9.
-import { fieldOf } from '../../base/json.ts';
+import { fieldOf, type Fields } from '../../base/json.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
-import { guarded, malformed, readObject, type Fields } from '../../protocol/proofs/proof.ts';
+import { guarded, malformed, readObject } from '../../protocol/proofs/proof.ts';
 
 export const PROOF_FORMAT = 'qed-proof/v3';
 export const ANCHORS_MAX = 16;

@@ -1,6 +1,6 @@
 // Fuzz targets for bulk membership proofs.
 import { isDeepStrictEqual, types } from 'node:util';
-import { formatTree, parseMemberships, parseTree } from '../../../src/protocol/proofs/multiproof.ts';
+import { formatTree, parseMemberships, readTree } from '../../../src/protocol/proofs/multiproof.ts';
 import { labelledLog } from '../../fixtures/labelled-log.ts';
 import { type Random } from '../../fixtures/random.ts';
 import { digestNear, NATIVE, signedLog } from '../../fixtures/signed-log.ts';
@@ -8,6 +8,7 @@ import { input, parserTarget, assertSound, withoutSignatures, type Target } from
 import { membershipsQuery } from '../../../src/verify/queries/membership.ts';
 import { runOnResponse } from '../../fixtures/run-query.ts';
 import { formatMemberships } from '../../fixtures/responses.ts';
+import { guarded } from '../../../src/protocol/proofs/proof.ts';
 
 /**
  * Uses two sizes of one log, so that mutations can splice stale
@@ -60,7 +61,7 @@ export function treeTargets(source: Random): Target[] {
       },
     },
     parserTarget(
-      parseTree,
+      (json) => guarded(() => readTree(json, 'tree')),
       formatTree,
       responses.map(({ tree }) => tree),
       responses,

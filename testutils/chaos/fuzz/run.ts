@@ -3,12 +3,10 @@
 import {
   formatIncremental,
   formatMembership,
-  formatMembershipProof,
   formatSignedSnapshot,
   formatSnapshot,
   parseIncremental,
   parseMembership,
-  parseMembershipProof,
   parseSignedSnapshot,
   parseSnapshot,
 } from '../../../src/protocol/proofs/proof.ts';
@@ -82,11 +80,6 @@ function makeTargets(random: Random): Target[] {
       fixture.signed.map(({ snapshot }) => snapshot),
     ),
     parser(parseSignedSnapshot, formatSignedSnapshot, fixture.signed),
-    parser(
-      parseMembershipProof,
-      formatMembershipProof,
-      memberships.map(({ signedSnapshot: _, ...proof }) => proof),
-    ),
     parser(parseMembership, formatMembership, memberships),
     parser(
       parseIncremental,
