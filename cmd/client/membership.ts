@@ -1,7 +1,7 @@
 // qed client membership: proves whether an event is in the log, and since which version.
 import { formatMembership } from '../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
-import { type Membership } from '../../src/client/proof-requests.ts';
+import { type Membership } from '../../src/client/membership.ts';
 import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions, tenantOptions } from './connect.ts';
 import { verboseOption, printResult } from './print.ts';

@@ -2,7 +2,7 @@
 // tlog-proof.
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { type Options } from 'yargs';
-import { type Membership } from '../../src/client/proof-requests.ts';
+import { type Membership } from '../../src/client/membership.ts';
 import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
 import { PROOF_FORMAT } from '../../src/verify/saved/format.ts';
 import { TLOG_PROOF_MARK } from '../../src/verify/saved/tlog-proof.ts';

@@ -9,9 +9,7 @@
 import { startTimer } from '../base/timer.ts';
 import { sleep as defaultSleep } from '../base/sleep.ts';
 import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
-import { type Primitives } from '../protocol/proofs/verify.ts';
-import { portableVerify } from '../crypto/ed25519.ts';
-import { portableHash } from '../crypto/hash.ts';
+import { type Primitives, PORTABLE } from '../protocol/proofs/verify.ts';
 import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 import { QedError } from '../base/errors.ts';
 import { copyArgument, rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
@@ -26,26 +24,27 @@ import {
   info,
   snapshot,
   type Incremental,
-  type Membership,
-  type MembershipQuery,
   type SnapshotFound,
-  type EventsQuery,
-  type Memberships,
   type TenantReadOptions,
 } from './proof-requests.ts';
-import { membership, memberships } from './membership.ts';
+import {
+  membership,
+  memberships,
+  type EventsQuery,
+  type Membership,
+  type MembershipQuery,
+  type Memberships,
+} from './membership.ts';
 import { createCaller } from './transport/request-retry.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
 import { tokenScope } from './bound-credential.ts';
 import { type ProofFile } from '../verify/saved/format.ts';
 import { refresh, type FileRequest } from './verify-file.ts';
-import { isSelective, listSelected, selectedEvent } from './query-stream.ts';
 import { type Search, type SearchOptions } from './search/api.ts';
 import { search } from './search/search.ts';
 import { find, type FindOptions, type Found } from './find.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
 import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
-import * as NAMES from './option-names.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
 import { tenantName, type Content, type Session, type TenantOption } from './session.ts';
 import {
@@ -61,6 +60,7 @@ import { type LoggedEvent } from '../verify/logged-event.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { createTenantResolver, detectMissingSuffix, readCredential } from './tenants.ts';
 import { type TenantKey } from '../protocol/tenant.ts';
+import { LIST_DETAILS } from '../protocol/proofs/list-proof.ts';
 
 export interface ClientOptions {
   /**
@@ -196,6 +196,57 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   sleep: true,
 };
 
+// The options of each method.
+const ORDERS = ['asc', 'desc'];
+const ADD: OptionNames<AddOptions> = {
+  idempotencyKey: true,
+  labels: true,
+  tenant: true,
+  keyCreatedAt: true,
+};
+const BULK: OptionNames<BulkOptions> = { ...ADD, tenants: true };
+const TENANT_READ: OptionNames<TenantReadOptions> = { tenant: true };
+const EVENT: OptionNames<Selection> = { ...TENANT_READ, label: true };
+const FIND: OptionNames<FindOptions> = {
+  ...TENANT_READ,
+  since: true,
+  until: true,
+  order: ORDERS,
+  limit: true,
+  digestsOnly: SWITCH,
+  keepProof: SWITCH,
+};
+const SEARCH: OptionNames<SearchOptions> = {
+  mentions: SWITCH,
+  tenant: true,
+  system: SWITCH,
+  from: true,
+  to: true,
+  since: true,
+  until: true,
+  time: ['event', 'log'],
+  order: ORDERS,
+  limit: true,
+  budget: true,
+  signal: true,
+  onProgress: true,
+};
+const LIST: OptionNames<ListOptions> = {
+  ...EVENT,
+  onVerdict: true,
+  from: true,
+  to: true,
+  detail: LIST_DETAILS,
+};
+const SUGGEST: OptionNames<SuggestOptions> = { limit: true };
+const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: true };
+const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {
+  tenant: true,
+  label: true,
+  ttlSeconds: true,
+  consoleUrl: true,
+};
+
 const APPEND_HINT = 'The events may be logged. Request a membership proof before you add them again.';
 const RECORD_HINT = 'The event may be logged. Search for it before you record it again.';
 
@@ -225,44 +276,34 @@ export function createClient(options: ClientOptions): Client {
       return complete(await added.catch(throwWithRecordHint), RECORD_HINT);
     },
     add: async (one, given) =>
-      complete(await add(interactive, coalesce, one, known('add', given, NAMES.ADD)), APPEND_HINT),
+      complete(await add(interactive, coalesce, one, known('add', given, ADD)), APPEND_HINT),
     addBulk: async (events, given) =>
-      complete(await addBulk(session, events, known('addBulk', given, NAMES.BULK)), APPEND_HINT),
+      complete(await addBulk(session, events, known('addBulk', given, BULK)), APPEND_HINT),
     addDigests: async (digests, given) =>
-      complete(await addDigests(session, digests, known('addDigests', given, NAMES.BULK)), APPEND_HINT),
+      complete(await addDigests(session, digests, known('addDigests', given, BULK)), APPEND_HINT),
     membership: async (query, given) =>
-      membership(session, query, known('membership', given, NAMES.TENANT_READ)).then(complete),
+      membership(session, query, known('membership', given, TENANT_READ)).then(complete),
     memberships: async (events, given) =>
-      memberships(session, events, known('memberships', given, NAMES.TENANT_READ)).then(complete),
-    search: (query, given = {}) => search(session, query, known('search', given, NAMES.SEARCH)),
-    find: (query, given) => find(session, copyArgument(query), known('find', given, NAMES.FIND)),
-    list: (given = {}) =>
-      (isSelective(session, given) ? listSelected : list)(session, known('list', given, NAMES.LIST)),
+      memberships(session, events, known('memberships', given, TENANT_READ)).then(complete),
+    search: (query, given = {}) => search(session, query, known('search', given, SEARCH)),
+    find: (query, given) => find(session, copyArgument(query), known('find', given, FIND)),
+    list: (given) => list(session, known('list', given, LIST)),
     refresh: (file, request) => refresh(session, file, request),
     incremental: async (start, end) => incremental(session, start, end).then(complete),
     snapshot: async (version) => snapshot(session, version).then(complete),
-    event: async (version, given = {}) =>
-      (isSelective(session, given) ? selectedEvent : event)(
-        session,
-        version,
-        known('event', given, NAMES.EVENT),
-      ).then(complete),
+    event: async (version, given) => event(session, version, known('event', given, EVENT)).then(complete),
     tenantKey: async (name) => ({
       name,
       key: copyArgument((await session.resolveTenant(name, { refetch: true }))!.key),
     }),
     tenant: tenantName(session.tenant),
     suggestLabels: async (text, given) =>
-      suggestLabels(session, text, known('suggestLabels', given, NAMES.SUGGEST_LABELS)),
+      suggestLabels(session, text, known('suggestLabels', given, SUGGEST_LABELS)),
     suggestTenants: async (text, given) =>
-      suggestTenants(session, text, known('suggestTenants', given, NAMES.SUGGEST)),
+      suggestTenants(session, text, known('suggestTenants', given, SUGGEST)),
     info: () => info(session),
     createViewerToken: async (given) =>
-      createViewerToken(
-        interactive,
-        options.endpoints[0]!,
-        known('createViewerToken', given, NAMES.VIEWER_TOKEN),
-      ),
+      createViewerToken(interactive, options.endpoints[0]!, known('createViewerToken', given, VIEWER_TOKEN)),
     trust: session.trust,
     head: async () => session.head?.signedSnapshot(),
   };
@@ -276,7 +317,7 @@ function throwWithRecordHint(error: unknown): never {
 
 export function openSession(options: ClientOptions): Session {
   const { now = Date.now, random = randomBytes, sleep = defaultSleep, maxAgeMs, onEvidence } = options;
-  const primitives = options.primitives ?? { hash: portableHash, verify: portableVerify };
+  const primitives = options.primitives ?? PORTABLE;
   const trust = readTrust(options.trust);
   if (!trust && maxAgeMs !== undefined)
     throw new QedError('bad-request', "cannot check maxAgeMs with trust: 'none'");
@@ -302,7 +343,6 @@ export function openSession(options: ClientOptions): Session {
     trust,
     quorumTracker: trust?.policy && createQuorumTracker({ trust, primitives, sleep, now }),
     maxAgeMs,
-    onEvidence,
     primitives,
     now,
     random,

@@ -1,8 +1,8 @@
 // The events that carry a label, with a proof that none is missing. Payloads are not searched.
 import { QedError } from '../base/errors.ts';
-import { countPayloads } from '../protocol/proofs/payloads.ts';
+import { countPayloads, countPayload } from '../protocol/proofs/payloads.ts';
 import { conclude, requireComplete, type Check, type ClientVerdict } from '../verify/checks.ts';
-import { asLogged, countsCheck, PayloadTally, type LoggedEvent } from '../verify/logged-event.ts';
+import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, wantsPayloads, type QueryOptions, type QueryPage } from './query-pages.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { saveProof } from './save.ts';
@@ -78,14 +78,14 @@ async function* readEvents(
   options: FindOptions,
   progress: Progress,
 ): AsyncGenerator<LoggedEvent, void> {
-  const tally = new PayloadTally();
+  const counts = countPayloads();
   const pages: QueryPage[] = [];
   const isTrusted = session.trust !== undefined;
   let events = 0;
   function report({ run }: QueryPage, reached?: number): void {
     const { from, to } = run.span(reached);
     progress.proven =
-      from > to ? undefined : { from, to, events, verified: isTrusted && tally.counts.withheld === 0 };
+      from > to ? undefined : { from, to, events, verified: isTrusted && counts.withheld === 0 };
     progress.count = run.count;
   }
   for await (const page of queryPages(session, labels, options)) {
@@ -94,7 +94,7 @@ async function* readEvents(
     requireComplete(session, [countsCheck(countPayloads(page.events))]);
     for (const one of page.events) {
       const event = asLogged(one, isTrusted);
-      tally.add(event);
+      if (one.status) countPayload(counts, one.status, event.labels);
       events++;
       report(page, event.version);
       yield event;
@@ -104,7 +104,7 @@ async function* readEvents(
     progress.checks = [
       ...page.pinned.checks,
       page.run.check(),
-      ...(wantsPayloads(options) ? [tally.check()] : []),
+      ...(wantsPayloads(options) ? [countsCheck(counts)] : []),
     ];
   }
   requireComplete(session, verdictOf(session, options, progress).checks);

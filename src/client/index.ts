@@ -34,15 +34,8 @@ export { type Added, type AddedBulk } from './append/send.ts';
 export { type AddOptions, type BulkOptions } from './append/append.ts';
 export { type SuggestLabelsOptions, type SuggestOptions } from './suggestions.ts';
 export { type Info } from './responses.ts';
-export {
-  type EventsQuery,
-  type Memberships,
-  type TenantReadOptions,
-  type Incremental,
-  type Membership,
-  type MembershipQuery,
-  type SnapshotFound,
-} from './proof-requests.ts';
+export { type TenantReadOptions, type Incremental, type SnapshotFound } from './proof-requests.ts';
+export { type EventsQuery, type Membership, type MembershipQuery, type Memberships } from './membership.ts';
 export { createClient, type Client, type ClientOptions } from './client.ts';
 export { type Evidence } from '../verify/evidence/evidence.ts';
 export { verifyEvidence, type CheckedEvidence } from '../verify/evidence/verify.ts';
@@ -50,7 +43,8 @@ export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
 export { type FindOptions, type Found, type Proven } from './find.ts';
 export { parseTrust, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 export { HistoryLostError, type HeadStore } from './verified-head.ts';
-export { type ListOptions, type EventFound, type RangeBound, type Selection } from './list.ts';
+export { type ListOptions, type EventFound, type Selection } from './list.ts';
+export { type RangeBound } from './query-pages.ts';
 export { type ReadFrom } from './transport/node-pool.ts';
 export { type Content, type Event, type TenantOption } from './session.ts';
 export { fetchTransport, type Transport, type TransportResponse } from './transport/transport.ts';

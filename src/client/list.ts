@@ -1,37 +1,26 @@
-// Lists the log in order. Each page is proven as a contiguous range, so no event can be omitted.
+// Lists events in log order, with a proof that none is omitted. The whole log is read as a range.
+// A tenant or label is read from its chain, because a range also has the events of other tenants.
 import { type ListDetail } from '../protocol/proofs/list-proof.ts';
-import { isSize } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { latest } from './proof-requests.ts';
 import {
-  conclude,
   requireComplete,
   rangeCheck,
   type ClientVerdict,
   inclusionCheck,
-  type Check,
   type Checked,
+  conclude,
+  type Check,
+  type CheckName,
 } from '../verify/checks.ts';
 import { type Session, type TenantOption } from './session.ts';
-import { countPayloads, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
+import { countPayloads, type PayloadCounts } from '../protocol/proofs/payloads.ts';
 import { queryContext, runPages, runQuery } from './run-query.ts';
-import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
+import { asLogged, type LoggedEvent, countsCheck } from '../verify/logged-event.ts';
 import { pageQuery, rangeQuery } from '../verify/queries/range.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
-import { parseTime } from '../search/time.ts';
-
-/** A version, or a time: a date, an age such as `1h`, a UTC day or an RFC 3339 timestamp. */
-export type RangeBound = Bound | string;
-type Bound = number | Date;
-
-export function readBound(
-  { now }: Session,
-  bound: RangeBound | undefined,
-  side: 'since' | 'until',
-): Bound | undefined {
-  return typeof bound === 'string' ? new Date(parseTime(bound, side, now())) : bound;
-}
+import { checkInterval, queryPages } from './query-pages.ts';
 
 /** Without a tenant and a label, a read covers the whole log, including system events. */
 export interface Selection {
@@ -54,71 +43,88 @@ export interface ListOptions extends Selection {
 
 export interface EventFound extends LoggedEvent, Checked {}
 
-export async function event(session: Session, version: number): Promise<EventFound> {
-  checkVersion(version);
-  const request = { from: version, limit: 1, detail: 'payloads' } as const;
-  const query = pageQuery(`/events/${version}`, request, queryContext(session));
-  const { result: events, pinned } = await runQuery(session, query);
-  const [found] = events;
-  if (!found) throw new QedError('version-unknown', `the log has no version ${version}`);
-  return concludeEvent(session, found, pinned.checks);
+function isSelective(session: Session, { tenant = session.tenant, label }: Selection): boolean {
+  return tenant !== undefined || label !== undefined;
 }
 
-export function concludeEvent(session: Session, found: VerifiedEvent, checks: readonly Check[]): EventFound {
-  const results = [
-    ...checks,
-    inclusionCheck(found.eventDigest, found.version),
-    countsCheck(countPayloads([found])),
-  ];
-  return Object.assign(asLogged(found, true), conclude(session, ['event', 'payloads'], results));
-}
-
-/** Returns a function that reports the verdict on all the consecutive events passed to it. */
-export function createReporter(
+export async function event(
   session: Session,
-  name: 'range' | 'label',
-  { detail = 'payloads', onVerdict }: ListOptions,
-) {
-  let counts = countPayloads();
-  return (checks: readonly Check[], events: readonly VerifiedEvent[]): void => {
-    counts = countPayloads(events, counts);
-    const { verdict } =
-      detail === 'payloads'
-        ? conclude(session, [name, 'payloads'], [...checks, countsCheck(counts)])
-        : conclude(session, [name], checks, ['payloads']);
-    onVerdict?.(verdict);
-    requireComplete(session, verdict.checks);
-  };
+  version: number,
+  selection: Selection = {},
+): Promise<EventFound> {
+  checkVersion(version);
+  const isChain = isSelective(session, selection);
+  const pages = isChain
+    ? chainPages(session, { ...selection, from: version, to: version })
+    : [await eventPage(session, version)];
+  for await (const { events, pinned } of pages) {
+    const [found] = events;
+    if (!found) continue;
+    const checks = [...pinned.checks, inclusionCheck(found.eventDigest, found.version)];
+    return Object.assign(
+      asLogged(found, true),
+      concludeEvents(session, 'event', checks, countPayloads([found])),
+    );
+  }
+  const absence = isChain ? 'the tenant or label has no event at' : 'the log has no';
+  throw new QedError('version-unknown', `${absence} version ${version}`);
+}
+
+async function eventPage(session: Session, from: number) {
+  const query = pageQuery(`/events/${from}`, { from, limit: 1, detail: 'payloads' }, queryContext(session));
+  const { result: events, pinned } = await runQuery(session, query);
+  return { events, pinned };
 }
 
 /** All events are proven in the latest snapshot at the time of the call. */
-export async function* list(session: Session, options: ListOptions): AsyncGenerator<LoggedEvent, void> {
-  const { from = 0, to, detail = 'payloads' } = options;
+export async function* list(session: Session, options: ListOptions = {}): AsyncGenerator<LoggedEvent, void> {
+  const { detail = 'payloads', onVerdict } = options;
+  const pages = isSelective(session, options) ? chainPages : rangePages;
+  let counts: PayloadCounts | undefined;
+  for await (const { events, pinned, check } of pages(session, options)) {
+    if (detail === 'payloads') counts = countPayloads(events, counts);
+    const { verdict } = concludeEvents(session, check.name, [...pinned.checks, check], counts);
+    onVerdict?.(verdict);
+    requireComplete(session, verdict.checks);
+    for (const one of events) yield asLogged(one, session.trust !== undefined);
+  }
+}
+
+async function* rangePages(session: Session, { from = 0, to, detail = 'payloads' }: ListOptions) {
   for (const version of [from, to]) checkVersion(version ?? 0);
   checkInterval(from, to);
   const pinned = await latest(session);
   const { snapshot } = pinned.signedSnapshot;
   const range = { from, to: Math.min(snapshot.version, to ?? Infinity) };
-  const report = createReporter(session, 'range', options);
-  if (range.from > range.to) report([...pinned.checks, rangeCheck(range)], []);
+  if (range.from > range.to) yield { events: [], pinned, check: rangeCheck(range) };
   const query = rangeQuery(range, detail, { ...queryContext(session), snapshot });
-  let reached = from - 1;
-  for await (const page of runPages(session, query, { pinned })) {
-    reached += page.events.length;
-    report([...pinned.checks, rangeCheck({ from, to: reached })], page.events);
-    for (const one of page.events) yield asLogged(one, session.trust !== undefined);
-  }
+  for await (const { events } of runPages(session, query, { pinned }))
+    yield { events, pinned, check: rangeCheck({ from, to: events.at(-1)!.version }) };
 }
 
-export function timeOf(date: Date): number {
-  const time = date.getTime();
-  if (isSize(time)) return time;
-  throw new QedError('bad-request', 'the date is invalid or before 1970');
+async function* chainPages(
+  session: Session,
+  { label = [], tenant, from, to, detail = 'payloads' }: ListOptions,
+) {
+  const options = {
+    tenant,
+    since: from,
+    until: to,
+    order: 'asc',
+    digestsOnly: detail !== 'payloads',
+  } as const;
+  for await (const { events, pinned, run } of queryPages(session, label, options))
+    if (events.length > 0 || !run.next) yield { events, pinned, check: run.check() };
 }
 
-/** Rejects a reversed interval, which would otherwise look like an empty result. */
-export function checkInterval(from: Bound, to: Bound | undefined): void {
-  if (to === undefined || typeof from !== typeof to || !(from > to)) return;
-  const name = (bound: Bound): string => (bound instanceof Date ? bound.toISOString() : `version ${bound}`);
-  throw new QedError('range-reversed', `invalid interval: ${name(from)} is after ${name(to)}`);
+/** The verdict on a read of events. `counts` is undefined if payloads were not requested. */
+function concludeEvents(
+  session: Session,
+  name: CheckName,
+  checks: readonly Check[],
+  counts: PayloadCounts | undefined,
+) {
+  return counts
+    ? conclude(session, [name, 'payloads'], [...checks, countsCheck(counts)])
+    : conclude(session, [name], checks, ['payloads']);
 }

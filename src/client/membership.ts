@@ -2,21 +2,51 @@
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, SWITCH } from '../base/options.ts';
 import { decideVerdict } from '../base/verdict.ts';
-import { equalBytes } from '../crypto/encoding.ts';
+import { equalBytes, encodeHex } from '../crypto/encoding.ts';
 import { checkDigest } from '../protocol/arguments.ts';
 import { blind, checkLookupPayload, type Tenant } from '../protocol/tenant.ts';
-import { passed, type Checked } from '../verify/checks.ts';
-import {
-  fetchMembership,
-  fetchMemberships,
-  type EventsQuery,
-  type Membership,
-  type Memberships,
-  type MembershipQuery,
-  type TenantReadOptions,
-} from './proof-requests.ts';
+import { passed, type Checked, conclude, membershipCheck, unprovenTenant } from '../verify/checks.ts';
+import { type TenantReadOptions } from './proof-requests.ts';
 import { queryPages } from './query-pages.ts';
-import { bytesOf, type Session } from './session.ts';
+import { bytesOf, type Session, type Content, type Event } from './session.ts';
+import {
+  membershipQuery,
+  membershipsQuery,
+  type ProvenMembership,
+  type ProvenMemberships,
+} from '../verify/queries/membership.ts';
+import { tlogProofOf } from '../verify/saved/tlog-proof.ts';
+import { runQuery } from './run-query.ts';
+import { anchorTlogProof, saveProof, treeOf, type Savable } from './save.ts';
+import { checkEventsQuery } from '../protocol/proofs/multiproof.ts';
+
+type EventQuery =
+  | { readonly event: Content }
+  | {
+      readonly eventDigest: Uint8Array;
+      /** Also matches the blinded digest shown for a tenant's event. Default: false. */
+      readonly orBlinded?: boolean | undefined;
+    };
+
+/**
+ * A string or bytes, or an object with the event or its digest and an optional version. An object
+ * that was passed to `add` must be wrapped: `{ event: object }`.
+ */
+export type MembershipQuery =
+  | Event
+  | (EventQuery & {
+      /** Queries the log as of this version. Default: the latest. */
+      readonly version?: number | undefined;
+    });
+
+export interface Membership extends ProvenMembership, Checked, Savable {
+  /** The proof in the C2SP tlog-proof format. Throws for an absence. */
+  readonly saveTlogProof: () => Promise<string>;
+}
+
+export type EventsQuery = readonly Content[] | { readonly eventDigests: readonly Uint8Array[] };
+
+export interface Memberships extends ProvenMemberships, Checked {}
 
 export async function membership(
   session: Session,
@@ -55,14 +85,48 @@ export async function membership(
   return found;
 }
 
+async function fetchMembership(
+  session: Session,
+  eventDigest: Uint8Array,
+  version: number | undefined,
+  tenant: Tenant | undefined,
+): Promise<Membership> {
+  const query = membershipQuery(eventDigest, version, session.trust ? session.primitives.hash : 'unverified');
+  const { result, pinned, inputs } = await runQuery(session, query);
+  const { signedSnapshot, cosigned = signedSnapshot } = pinned;
+  const request = { eventDigest: encodeHex(eventDigest), version: result.queryVersion };
+  const checks = [...pinned.checks, membershipCheck(result), ...unprovenTenant(result.exists, tenant)];
+  return {
+    ...result,
+    ...conclude(session, ['event'], checks),
+    save: () => saveProof(session, [{ kind: 'membership', request, pinned, inputs }]),
+    saveTlogProof: async () =>
+      anchorTlogProof(session, tlogProofOf(result), treeOf(signedSnapshot), cosigned),
+  };
+}
+
+/** Proves membership of up to 1,000 events or digests in one request. */
 export async function memberships(
   session: Session,
   requested: EventsQuery,
   options: TenantReadOptions = {},
 ): Promise<Memberships> {
-  const found = await fetchMemberships(session, requested, options);
+  const { hash } = session.primitives;
+  if ('eventDigests' in requested) rejectUnknownOptions('memberships', requested, { eventDigests: true });
+  const digests =
+    'eventDigests' in requested
+      ? requested.eventDigests
+      : requested.map((event) => hash.digest(checkLookupPayload(bytesOf(event))));
+  checkEventsQuery(digests);
+  const copies = digests.map((digest) => new Uint8Array(digest));
   const tenant = await session.resolveTenant(options.tenant);
-  const versions = found.events.flatMap((event) => (event ? [event.version] : []));
+  const eventDigests = copies.map((digest) => blind(hash, digest, tenant));
+  const query = membershipsQuery(eventDigests, session.trust ? hash : 'unverified');
+  const { result, pinned } = await runQuery(session, query);
+  const versions = result.events.flatMap((event) => event?.version ?? []);
+  const check = passed('event', `${versions.length} of ${digests.length} events are in the log`);
+  const checks = [...pinned.checks, check, ...unprovenTenant(versions.length > 0, tenant)];
+  const found = { ...result, ...conclude(session, ['event'], checks) };
   return tenant && versions.length > 0 ? checkTenant(session, found, versions, tenant) : found;
 }
 

@@ -10,11 +10,12 @@ import {
   type LabelRequest,
 } from '../verify/queries/label-run.ts';
 import { formatLabelRequest, labelQuery, type LabelPage } from '../verify/queries/label.ts';
-import { checkInterval, readBound, timeOf, type RangeBound } from './list.ts';
 import { type TenantReadOptions } from './proof-requests.ts';
 import { queryContext, runPages } from './run-query.ts';
 import { type SavedPart } from './save.ts';
 import { type AcceptedSnapshot, type Session } from './session.ts';
+import { isSize } from '../crypto/encoding.ts';
+import { parseTime } from '../search/time.ts';
 
 export interface QueryOptions extends TenantReadOptions {
   /** Inclusive lower bound: a version or time. Default: the start of the log. */
@@ -55,14 +56,17 @@ export async function* queryPages(
   const unresolved = queryOf(session, labels, options);
   try {
     const tenant = hasTenant(unresolved.clauses) ? await session.resolveTenant(options.tenant) : undefined;
-    const query = { ...unresolved, tenant };
-    const request = formatLabelRequest(query);
-    for await (const page of runPages(session, labelQuery(query, queryContext(session))))
-      yield { ...page, kind: 'label', request };
+    yield* labelPages(session, { ...unresolved, tenant });
   } catch (error) {
     if (!(error instanceof NoTenantsError)) throw error;
     yield emptyPage(unresolved, error);
   }
+}
+
+export async function* labelPages(session: Session, query: LabelRequest, signal?: AbortSignal) {
+  const request = formatLabelRequest(query);
+  for await (const page of runPages(session, labelQuery(query, queryContext(session)), { signal }))
+    yield { ...page, kind: 'label' as const, request };
 }
 
 function emptyPage(query: LabelRequest, error: NoTenantsError): QueryPage {
@@ -89,8 +93,10 @@ function emptyPage(query: LabelRequest, error: NoTenantsError): QueryPage {
 
 function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): LabelRequest {
   const { order = 'desc', limit = Infinity } = options;
-  const since = readBound(session, options.since, 'since');
-  const until = readBound(session, options.until, 'until');
+  const [since, until] = (['since', 'until'] as const).map((side) => {
+    const bound = options[side];
+    return typeof bound === 'string' ? new Date(parseTime(bound, side, session.now())) : bound;
+  });
   const clauses = clausesOf(labels);
   checkInterval(since ?? 0, until);
   const interval: Interval = {
@@ -105,4 +111,21 @@ function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): L
     limit,
     payloads: wantsPayloads(options),
   };
+}
+
+/** A version, or a time: a date, an age such as `1h`, a UTC day or an RFC 3339 timestamp. */
+export type RangeBound = Bound | string;
+type Bound = number | Date;
+
+export function timeOf(date: Date): number {
+  const time = date.getTime();
+  if (isSize(time)) return time;
+  throw new QedError('bad-request', 'the date is invalid or before 1970');
+}
+
+/** Rejects a reversed interval, which would otherwise look like an empty result. */
+export function checkInterval(from: Bound, to: Bound | undefined): void {
+  if (to === undefined || typeof from !== typeof to || !(from > to)) return;
+  const name = (bound: Bound): string => (bound instanceof Date ? bound.toISOString() : `version ${bound}`);
+  throw new QedError('range-reversed', `invalid interval: ${name(from)} is after ${name(to)}`);
 }

@@ -12,7 +12,6 @@ import {
   type Session,
 } from './session.ts';
 import { createPrefetcher } from './transport/prefetch.ts';
-import { type ApiRequest } from './transport/request-retry.ts';
 
 /** What a query has consumed, which is what a saved proof must supply. */
 export type Input = { readonly response: object } | { readonly further: AcceptedSnapshot };
@@ -23,7 +22,8 @@ export interface Recorded {
   readonly inputs: readonly Input[];
 }
 
-interface RunOptions extends Pick<ApiRequest, 'waitMs' | 'signal'> {
+interface RunOptions {
+  readonly signal?: AbortSignal | undefined;
   readonly pinned?: AcceptedSnapshot | undefined;
 }
 
@@ -34,20 +34,32 @@ export function queryContext({ primitives, now, payloadsAsOf }: Session): QueryC
 export async function* runPages<Result, Page>(
   session: Session,
   query: Query<Result, Page>,
-  options: RunOptions = {},
+  { pinned, signal }: RunOptions = {},
 ): AsyncGenerator<Page & Recorded, { readonly result: Result } & Recorded> {
-  let { pinned } = options;
   const inputs: Input[] = [];
   const prefetcher = createPrefetcher(
-    (request: QueryRequest, signal) => call(session, request, { signal }, deadline(session)),
-    options.signal,
+    (request: QueryRequest, cancel) => call(session, request, cancel, deadline(session)),
+    signal,
   );
 
   async function receive(request: QueryRequest): Promise<object> {
-    const { response, accepted } = await send(session, request, { ...options, pinned }, prefetcher.take);
-    pinned = accepted;
+    const until = deadline(session);
+    if (pinned) {
+      const { response, signed } =
+        (await prefetcher.take(request)) ?? (await call(session, request, signal, until));
+      await checkPinned(session, signed, pinned.signedSnapshot);
+      return record(response);
+    }
+    return notRolledBack(session, async (attempt, since) => {
+      const { response, signed } = await call(attempt, request, signal, until);
+      pinned = await acceptSnapshot(attempt, signed, since, until);
+      return record(response);
+    });
+  }
+
+  function record(response: object): object {
     inputs.push({ response });
-    return { ...response, signedSnapshot: formatSignedSnapshot(pinned.signedSnapshot) };
+    return { ...response, signedSnapshot: formatSignedSnapshot(pinned!.signedSnapshot) };
   }
 
   try {
@@ -75,27 +87,13 @@ export async function runQuery<Result>(session: Session, query: Query<Result>, o
   return (await runPages(session, query, options).next()).value;
 }
 
-async function call({ caller }: Session, { path, body }: QueryRequest, options: RunOptions, until: number) {
-  const request = { ...(body ? postJson(path, body) : get(path)), ...options };
+async function call(
+  { caller }: Session,
+  { path, body }: QueryRequest,
+  signal: AbortSignal | undefined,
+  until: number,
+) {
+  const request = { ...(body ? postJson(path, body) : get(path)), signal };
   const { signedSnapshot, ...response } = readFields(await caller.callJson(request, until), 'the response');
   return { response, signed: parseSignedSnapshot(signedSnapshot) };
-}
-
-async function send(
-  session: Session,
-  request: QueryRequest,
-  { pinned, ...options }: RunOptions,
-  prefetched: (request: QueryRequest) => Promise<Awaited<ReturnType<typeof call>> | undefined>,
-) {
-  const until = deadline(session) + (options.waitMs ?? 0);
-  if (pinned) {
-    const { response, signed } =
-      (await prefetched(request)) ?? (await call(session, request, options, until));
-    await checkPinned(session, signed, pinned.signedSnapshot);
-    return { response, accepted: pinned };
-  }
-  return notRolledBack(session, async (attempt, since) => {
-    const { response, signed } = await call(attempt, request, options, until);
-    return { response, accepted: await acceptSnapshot(attempt, signed, since, until) };
-  });
 }

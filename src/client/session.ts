@@ -2,7 +2,6 @@
 import { fieldOf } from '../base/json.ts';
 import { backoffMs } from '../base/retry.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
-import { type Evidence } from '../verify/evidence/evidence.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { type Primitives } from '../protocol/proofs/verify.ts';
 import { canonicalJson } from '../crypto/canonical.ts';
@@ -26,7 +25,6 @@ export interface Session {
   readonly quorumTracker: QuorumTracker | undefined;
   /** Maximum age of the latest snapshot: by quorum time with a policy, else by the log's clock. */
   readonly maxAgeMs: number | undefined;
-  readonly onEvidence: ((evidence: Evidence) => void) | undefined;
   readonly primitives: Primitives;
   readonly now: () => number;
   readonly random: (length: number) => Uint8Array;

@@ -17,7 +17,6 @@ import {
 import { checkSnapshot, incrementalHashes, notExtended, type Primitives } from '../protocol/proofs/verify.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
-import { type Verifier } from '../crypto/vkey.ts';
 import { contradiction, type Evidence } from '../verify/evidence/evidence.ts';
 import { checkConsistency } from '../trees/history/verify.ts';
 import { continuity, historyLost, pastOf, type RequiredPrefix } from '../verify/head.ts';
@@ -80,25 +79,7 @@ export function isSameState(one: Prefix, other: Prefix): boolean {
   return one.version === other.version && equalBytes(one.historyDigest, other.historyDigest);
 }
 
-export interface VerifiedHead {
-  /** The last surviving version of the head, or -1 if there is none yet. */
-  readonly version: () => Promise<number>;
-  /** The key that responses are expected to have: `log`, until the head has moved to `next`. */
-  readonly key: () => Promise<Verifier>;
-  /** True until a head of a `past` origin has been compared with the current log. */
-  readonly isPast: () => Promise<boolean>;
-  readonly signedSnapshot: () => Promise<SignedSnapshotJson | undefined>;
-  /**
-   * Verifies a snapshot and its consistency with the head. Throws if it ends before version
-   * `since`, which is -1 for historical queries.
-   */
-  readonly accept: (
-    signed: SignedSnapshot,
-    since: number,
-    source: HeadSource,
-    prefix?: Prefix,
-  ) => Promise<OpenedSnapshot>;
-}
+export type VerifiedHead = ReturnType<typeof createVerifiedHead>;
 
 interface Saved {
   readonly head: OpenedSnapshot;
@@ -108,7 +89,7 @@ interface Saved {
 /** Cache size for verified snapshots, which need no further consistency proof. */
 const ACCEPTED_MAX = 1_024;
 
-export function createVerifiedHead({ trust, primitives, store, onEvidence }: HeadOptions): VerifiedHead {
+export function createVerifiedHead({ trust, primitives, store, onEvidence }: HeadOptions) {
   let state = initialState<OpenedSnapshot>(ACCEPTED_MAX);
   /** The last value of the store that the head is known to cover. */
   let stored: unknown;
@@ -243,15 +224,18 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
   }
 
   return {
+    /** The last surviving version of the head, or -1 if there is none yet. */
     async version() {
       await open();
       const { verified } = state;
       return verified ? Math.min(verified.size, pastOf(trust, verified)?.size ?? Infinity) - 1 : -1;
     },
+    /** The key that responses are expected to have: `log`, until the head has moved to `next`. */
     async key() {
       await open();
       return trust.next && state.verified?.origin === trust.next.name ? trust.next : trust.log;
     },
+    /** True until a head of a `past` origin has been compared with the current log. */
     async isPast() {
       await open();
       return state.verified !== undefined && pastOf(trust, state.verified) !== undefined;
@@ -260,7 +244,11 @@ export function createVerifiedHead({ trust, primitives, store, onEvidence }: Hea
       await open();
       return state.verified && formatSignedSnapshot(state.verified.signed);
     },
-    async accept(signed, since, source, prefix) {
+    /**
+     * Verifies a snapshot and its consistency with the head. Throws if it ends before version
+     * `since`, which is -1 for historical queries.
+     */
+    async accept(signed: SignedSnapshot, since: number, source: HeadSource, prefix?: Prefix) {
       await open();
       const head = openLive(signed);
       await mutex.run(async () => {

@@ -41,10 +41,7 @@ export interface Quorum {
   readonly earlier: SignedSnapshot | undefined;
 }
 
-export interface QuorumTracker {
-  /** Waits for a quorum for the checked snapshot. Null if the policy requires none. */
-  readonly waitForQuorum: (signed: SignedSnapshot, source: QuorumSource) => Promise<Quorum | null>;
-}
+export type QuorumTracker = ReturnType<typeof createQuorumTracker>;
 
 /** Published snapshots to fetch per request. The first usually has a quorum. */
 export const PUBLISHED_MAX = 8;
@@ -52,7 +49,7 @@ const WAIT_MS = 50;
 /** Concurrent responses arrive out of order, so the newest quorum time alone is not enough. */
 const TIMES_MAX = 64;
 
-export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTrackerOptions): QuorumTracker {
+export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTrackerOptions) {
   let newest: SignedSnapshot | undefined;
   const times = new Map<number, { readonly time: number; readonly signed: SignedSnapshot }>();
 
@@ -108,7 +105,8 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
   }
 
   return {
-    async waitForQuorum(signed, source) {
+    /** Waits for a quorum for the checked snapshot. Null if the policy requires none. */
+    async waitForQuorum(signed: SignedSnapshot, source: QuorumSource) {
       const { version } = signed.snapshot;
       const time = quorumTimeOf(signed);
       if (time !== undefined) return time === null ? null : quorumFor(version, record(signed, time));

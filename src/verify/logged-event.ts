@@ -1,8 +1,6 @@
 // Events as the SDK returns them, and the payload counts of a verdict.
 import { decodeUtf8, encodeBase64, encodeHex } from '../crypto/encoding.ts';
 import {
-  countPayload,
-  countPayloads,
   labelsOf,
   lacksLabels,
   payloadsCheck,
@@ -104,18 +102,6 @@ export function eventJson({
     tenant,
     writer,
   };
-}
-
-export class PayloadTally {
-  readonly counts = countPayloads();
-
-  add(event: Pick<LoggedEvent, 'payload' | 'labels'>): void {
-    if (event.payload !== 'not-requested') countPayload(this.counts, event.payload, event.labels);
-  }
-
-  check(): Check {
-    return countsCheck(this.counts);
-  }
 }
 
 export function countsCheck(counts: PayloadCounts): Check {

@@ -15,9 +15,7 @@ import { labelClauses, plan, requiredLabels, usefulLabels, type Step } from '../
 import { effectiveHistory } from '../../search/rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
 import { hasTenant, type Clauses } from '../../verify/queries/label-run.ts';
-import { formatLabelRequest, labelQuery } from '../../verify/queries/label.ts';
-import { NoTenantsError } from '../query-pages.ts';
-import { queryContext, runPages } from '../run-query.ts';
+import { NoTenantsError, labelPages } from '../query-pages.ts';
 import { type Session } from '../session.ts';
 import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, type ChainPage } from './heads.ts';
 import { mapConcurrently, mergePages } from './merge.ts';
@@ -209,11 +207,10 @@ function createCounter(heads: Heads, { bounds }: SearchRequest, label: string | 
  * Its snapshot can be later than the plan's. A file is whole only with the matches in between, but
  * they must not use up a limit.
  */
-async function* labelProof(session: Session, request: SearchRequest, clauses: Clauses, heads: Heads) {
+function labelProof(session: Session, request: SearchRequest, clauses: Clauses, heads: Heads) {
   const { bounds, order, limit, signal } = request;
   const to = limit === Infinity ? bounds.to : Math.min(bounds.to ?? Infinity, heads.first.snapshot.version);
   const tenant = hasTenant(clauses) ? heads.query.tenant : undefined;
   const query = { clauses, tenant, interval: { ...bounds, to }, order, limit, payloads: true };
-  for await (const page of runPages(session, labelQuery(query, queryContext(session)), { signal }))
-    yield { ...page, kind: 'label' as const, request: formatLabelRequest(query) };
+  return labelPages(session, query, signal);
 }

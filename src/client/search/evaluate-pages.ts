@@ -21,13 +21,9 @@ export interface HitPage extends Pick<SourcePage, 'proofs'> {
 
 const LABELS_CACHED_MAX = 1_024;
 
-export async function* evaluatePages(
-  source: Source,
-  progress: Progress,
-  hash: Hash,
-): AsyncGenerator<HitPage, void> {
+export async function* evaluatePages(source: Source, progress: Progress): AsyncGenerator<HitPage, void> {
   const matches = matcher(progress.request);
-  const open = createOpener(hash);
+  const open = createOpener(progress.session.primitives.hash);
 
   function* hitsOf({ events, ownerOf }: SourcePage): Generator<Hit, void> {
     for (const event of events) {

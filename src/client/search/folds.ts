@@ -1,5 +1,4 @@
 // Counts and histograms. Chain positions give them without reading events, where that is exact.
-import { type Hash } from '../../crypto/hash.ts';
 import { hasDateRule } from '../../search/event.ts';
 import { bucketWidth, type Histogram } from '../../search/folds.ts';
 import { evaluatePages, type Hit } from './evaluate-pages.ts';
@@ -16,14 +15,13 @@ export const timeOfHit = ({ event, searched }: Hit, { time }: SearchRequest): nu
 export async function forEachHit(
   source: Source,
   progress: Progress,
-  hash: Hash,
   visit?: (hit: Hit) => void,
 ): Promise<void> {
-  for await (const { hits } of evaluatePages(source, progress, hash)) for (const hit of hits) visit?.(hit);
+  for await (const { hits } of evaluatePages(source, progress)) for (const hit of hits) visit?.(hit);
 }
 
-export async function countMatches(source: Source, progress: Progress, hash: Hash): Promise<void> {
-  if (!source.count || progress.request.limit !== Infinity) return forEachHit(source, progress, hash);
+export async function countMatches(source: Source, progress: Progress): Promise<void> {
+  if (!source.count || progress.request.limit !== Infinity) return forEachHit(source, progress);
   progress.matches = (await source.count()).count;
   progress.finish();
 }
@@ -31,7 +29,6 @@ export async function countMatches(source: Source, progress: Progress, hash: Has
 export async function fillHistogram(
   source: Source,
   progress: Progress,
-  hash: Hash,
   histogram: Histogram,
   bucketsMax: number,
 ): Promise<void> {
@@ -40,7 +37,7 @@ export async function fillHistogram(
   const count = isDated || request.limit !== Infinity ? undefined : source.count;
   const all = await count?.();
   if (!count || !all || all.count <= Math.min(request.budget, bucketsMax * EVENTS_PER_REQUEST))
-    return forEachHit(source, progress, hash, (hit) => histogram.add(timeOfHit(hit, request)));
+    return forEachHit(source, progress, (hit) => histogram.add(timeOfHit(hit, request)));
   const [first = 0, last = 0] = all.times;
   const width = bucketWidth(first, last, bucketsMax);
   const ranges = [];

@@ -19,8 +19,6 @@ const UNKNOWN_CAUSES = [
   ['present', 'truncated or invalid'],
 ] as const;
 
-type Requirements = Pick<Session, 'trust' | 'maxAgeMs' | 'allowIncomplete'>;
-
 export class Progress {
   matches = 0;
   read = 0;
@@ -33,13 +31,13 @@ export class Progress {
   readonly payloads = countPayloads();
   readonly unknown = countPayloads();
   readonly request: SearchRequest;
-  readonly #requirements: Requirements;
+  readonly session: Session;
   #source: Source | undefined;
   #total = 0;
   #failure: Check | undefined;
 
-  constructor(requirements: Requirements, request: SearchRequest) {
-    this.#requirements = requirements;
+  constructor(session: Session, request: SearchRequest) {
+    this.session = session;
     this.request = request;
     this.from = request.bounds.from ?? 0;
   }
@@ -54,7 +52,7 @@ export class Progress {
   /** Throws for a withheld payload, before the search passes it. */
   countPayload(event: VerifiedEvent): void {
     if (event.status) countPayload(this.payloads, event.status, labelsOf(event));
-    if (event.status === 'withheld') requireComplete(this.#requirements, [countsCheck(this.payloads)]);
+    if (event.status === 'withheld') requireComplete(this.session, [countsCheck(this.payloads)]);
   }
 
   advance(version: number): void {
@@ -94,7 +92,7 @@ export class Progress {
       ? [...source.pinned.checks, passed('search', summary), ...source.checks, countsCheck(this.payloads)]
       : [];
     return {
-      ...conclude(this.#requirements, ['search'], checks.concat(this.#failure ?? [])),
+      ...conclude(this.session, ['search'], checks.concat(this.#failure ?? [])),
       matches,
       unknown: UNKNOWN_CAUSES.reduce((sum, [status]) => sum + this.unknown[status], 0),
       read,

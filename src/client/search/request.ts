@@ -6,7 +6,7 @@ import { KIND, kindOfChainName } from '../../protocol/entry-kinds.ts';
 import { parseQuery, termsOf, withMentions } from '../../search/parse.ts';
 import { parseTime } from '../../search/time.ts';
 import { clausesOf } from '../../verify/queries/label-run.ts';
-import { checkInterval, timeOf } from '../list.ts';
+import { checkInterval, timeOf } from '../query-pages.ts';
 import { type SearchOptions } from './api.ts';
 import { type SearchRequest } from './source.ts';
 

@@ -25,7 +25,6 @@ const POLL_MS = 1_000;
 const WAIT_S = 20;
 
 export function search(session: Session, text: string, options: SearchOptions): Search {
-  const { hash } = session.primitives;
   const request = readRequest(text, options, session.now());
   if (options.tenant === null && session.tenant !== undefined)
     throw new QedError('bad-request', 'cannot search the default tenant: the client has a named tenant');
@@ -36,43 +35,37 @@ export function search(session: Session, text: string, options: SearchOptions): 
       changed ? readRequest(text, { ...options, ...changed }, session.now()) : request,
     ));
   return {
-    [Symbol.asyncIterator]: () => streamMatches(session, start()),
+    [Symbol.asyncIterator]: () => streamMatches(start()),
     get status() {
       return latest.status;
     },
-    async count() {
-      const progress = start();
-      await fold(session, progress, (source) => countMatches(source, progress, hash));
-      return progress.matches;
-    },
+    count: async () => (await fold(start(), countMatches)).matches,
     async countBy(field) {
-      const [progress, counter] = [start(), new ValueCounter()];
-      await fold(session, progress, (source) =>
-        forEachHit(source, progress, hash, ({ searched }) => counter.add(searched.values(field))),
+      const counter = new ValueCounter();
+      await fold(start(), (source, progress) =>
+        forEachHit(source, progress, ({ searched }) => counter.add(searched.values(field))),
       );
       return counter.result();
     },
     async histogram(bucketsMax = BUCKETS_DEFAULT) {
       if (!isSize(bucketsMax - 2) || bucketsMax > BUCKETS_MAX)
         throw new QedError('bad-request', `a histogram needs 2 to ${BUCKETS_MAX} buckets`);
-      const [progress, histogram] = [start(), new Histogram(bucketsMax)];
-      await fold(session, progress, (source) => fillHistogram(source, progress, hash, histogram, bucketsMax));
+      const histogram = new Histogram(bucketsMax);
+      await fold(start(), (source, progress) => fillHistogram(source, progress, histogram, bucketsMax));
       return histogram.result();
     },
     save() {
       // Only a range, with its system events, proves that it has the events of all tenants.
       const isRange = isWholeLog(session, request) && selectsRange(request) && options.system !== false;
-      return proofLines(
-        session,
-        savedParts(session, start(isRange ? { system: true, order: 'asc' } : undefined)),
-      );
+      return proofLines(session, savedParts(start(isRange ? { system: true, order: 'asc' } : undefined)));
     },
-    follow: (onError) => follow(session, start({ order: 'asc' }), onError),
+    follow: (onError) => follow(start({ order: 'asc' }), onError),
   };
 }
 
-async function open(session: Session, progress: Progress, wantsEvents: boolean): Promise<Source> {
-  const source = await openSource(session, progress.request, wantsEvents);
+async function open(progress: Progress, wantsEvents: boolean): Promise<Source> {
+  const { session, request } = progress;
+  const source = await openSource(session, request, wantsEvents);
   progress.begin(source);
   requireComplete(session, source.checks);
   return source;
@@ -87,44 +80,40 @@ function rethrow(progress: Progress, error: unknown): void {
 }
 
 async function fold(
-  session: Session,
   progress: Progress,
-  work: (source: Source) => Promise<void>,
-): Promise<void> {
+  work: (source: Source, progress: Progress) => Promise<void>,
+): Promise<Progress> {
   try {
-    await work(await open(session, progress, false));
+    await work(await open(progress, false), progress);
+  } catch (error) {
+    rethrow(progress, error);
+  }
+  return progress;
+}
+
+async function* streamMatches(progress: Progress): AsyncGenerator<Match, void> {
+  try {
+    yield* matchesOf(await open(progress, true), progress);
   } catch (error) {
     rethrow(progress, error);
   }
 }
 
-async function* streamMatches(session: Session, progress: Progress): AsyncGenerator<Match, void> {
-  try {
-    yield* matchesOf(session, await open(session, progress, true), progress);
-  } catch (error) {
-    rethrow(progress, error);
-  }
-}
-
-async function* matchesOf(
-  { trust, primitives }: Session,
-  source: Source,
-  progress: Progress,
-): AsyncGenerator<Match, void> {
-  for await (const { hits } of evaluatePages(source, progress, primitives.hash))
+async function* matchesOf(source: Source, progress: Progress): AsyncGenerator<Match, void> {
+  for await (const { hits } of evaluatePages(source, progress))
     for (const hit of hits)
-      yield Object.assign(asLogged(hit.event, trust !== undefined), {
+      yield Object.assign(asLogged(hit.event, progress.session.trust !== undefined), {
         eventTime: timeOfHit(hit, progress.request),
       });
 }
 
 /** Cancellation throws, because it leaves the file unusable. */
-async function* savedParts(session: Session, progress: Progress): AsyncGenerator<SavedPart, void> {
+async function* savedParts(progress: Progress): AsyncGenerator<SavedPart, void> {
   try {
-    const source = await open(session, progress, false);
+    const source = await open(progress, false);
     const { budget, limit } = progress.request;
     const proof = source.total <= budget && limit > 0 && source.equivalent?.();
-    if (!proof) return yield* inclusionParts(session, source, progress);
+    if (!proof) return yield* inclusionParts(source, progress);
     for await (const page of proof) {
       for (const event of page.events) {
         progress.countPayload(event);
@@ -143,8 +132,9 @@ async function* savedParts(session: Session, progress: Progress): AsyncGenerator
   }
 }
 
-async function* inclusionParts({ primitives: { hash } }: Session, source: Source, progress: Progress) {
+async function* inclusionParts(source: Source, progress: Progress) {
   const { pinned } = source;
+  const { hash } = progress.session.primitives;
   const size = pinned.signedSnapshot.snapshot.version + 1;
   const request = { query: progress.request.text, order: progress.request.order };
   const part = (response: object): SavedPart => ({
@@ -153,7 +143,7 @@ async function* inclusionParts({ primitives: { hash } }: Session, source: Source
     pinned,
     inputs: [{ response }],
   });
-  for await (const { hits, proofs } of evaluatePages(source, progress, hash)) {
+  for await (const { hits, proofs } of evaluatePages(source, progress)) {
     const events = Array.from(hits, ({ event }) => event);
     for (const group of splitMatches(events)) yield part(formatMatches(hash, group, proofs(), size));
   }
@@ -162,11 +152,10 @@ async function* inclusionParts({ primitives: { hash } }: Session, source: Source
 }
 
 async function* follow(
-  session: Session,
   progress: Progress,
   onError: ((error: QedError) => void) | undefined,
 ): AsyncGenerator<Match, void> {
-  const { request } = progress;
+  const { session, request } = progress;
   const { bounds, signal } = request;
   let isPlaced = (bounds.from ?? bounds.since) !== undefined;
   const isOver = () => progress.mustStop() || progress.searched.to >= (bounds.to ?? Infinity);
@@ -180,8 +169,8 @@ async function* follow(
       const source = await openSource(session, rest, true);
       progress.begin(source);
       // Without a confirmed tenant key, nothing counts as searched.
-      if (source.checks.length === 0) yield* matchesOf(session, source, progress);
-      if (!isOver()) await waitForEvents(session, progress);
+      if (source.checks.length === 0) yield* matchesOf(source, progress);
+      if (!isOver()) await waitForEvents(progress);
     } catch (error) {
       reportRetryable(error, signal?.aborted ? undefined : onError);
       await session.sleep(POLL_MS, signal);
@@ -213,7 +202,7 @@ function reportRetryable(error: unknown, onError: ((error: QedError) => void) | 
 }
 
 /** The response is only a signal. For one tenant, it would also come for the events of others. */
-async function waitForEvents(session: Session, { request, searched }: Progress): Promise<void> {
+async function waitForEvents({ session, request, searched }: Progress): Promise<void> {
   const { signal } = request;
   if (!isWholeLog(session, request)) return session.sleep(POLL_MS, signal);
   const path = `${listPath({ from: searched.to + 1, limit: 1, detail: 'entries' })}&wait=${WAIT_S}`;

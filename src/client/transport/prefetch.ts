@@ -1,12 +1,5 @@
 // Sends reads before they are needed, so that a node builds a page while the client verifies one.
 
-export interface Prefetcher<Request, Response> {
-  /** Starts these requests and cancels all others. */
-  readonly expect: (requests: readonly Request[]) => void;
-  /** Undefined if it was not expected or has failed, perhaps long ago: the caller then sends it. */
-  readonly take: (request: Request) => Promise<Response | undefined>;
-}
-
 interface Pending<Response> {
   readonly response: Promise<Response | undefined>;
   readonly abort: () => void;
@@ -15,7 +8,7 @@ interface Pending<Response> {
 export function createPrefetcher<Request, Response>(
   send: (request: Request, signal: AbortSignal) => Promise<Response>,
   signal: AbortSignal | undefined,
-): Prefetcher<Request, Response> {
+) {
   const pending = new Map<string, Pending<Response>>();
 
   function start(request: Request): Pending<Response> {
@@ -29,7 +22,8 @@ export function createPrefetcher<Request, Response>(
   }
 
   return {
-    expect(requests) {
+    /** Starts these requests and cancels all others. */
+    expect(requests: readonly Request[]) {
       const wanted = new Map(signal?.aborted ? [] : requests.map((one) => [JSON.stringify(one), one]));
       for (const [key, { abort }] of pending) {
         if (wanted.has(key)) continue;
@@ -38,7 +32,8 @@ export function createPrefetcher<Request, Response>(
       }
       for (const [key, request] of wanted) if (!pending.has(key)) pending.set(key, start(request));
     },
-    async take(request) {
+    /** Undefined if it was not expected or failed, perhaps long ago: the caller then sends it. */
+    async take(request: Request) {
       if (pending.size === 0 || signal?.aborted) return undefined;
       const key = JSON.stringify(request);
       const found = pending.get(key);

@@ -1,6 +1,6 @@
 // Looks up an exact event, document, digest or version, and shows the verified result.
 import { useState } from 'preact/hooks';
-import { type Membership, type MembershipQuery } from '../../client/proof-requests.ts';
+import { type Membership, type MembershipQuery } from '../../client/membership.ts';
 import { type EventFound } from '../../client/list.ts';
 import { decodeDecimal, decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, portableHash } from '../../crypto/hash.ts';
