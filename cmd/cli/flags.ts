@@ -94,6 +94,10 @@ export function readSeconds(seconds: number, flag: string, min = 0, max = 86_400
   throw usage(`${flag}: not a number of seconds from ${min} to ${max}`);
 }
 
-export function readCa(path: string | undefined): string | undefined {
-  return path === undefined ? undefined : readText(path, '--tls-ca');
+export function readCa(path: string | undefined, flag = '--tls-ca'): string | undefined {
+  const hint = 'Pass the certificate of the CA in PEM format, such as ca.pem from qed generate certs.';
+  const text = path === undefined ? undefined : readText(path, flag, hint);
+  // Node.js would ignore other content, and then trust no server.
+  if (text === undefined || text.includes('CERTIFICATE-----')) return text;
+  throw usage(`${flag}: ${path} contains no certificate`, { hint });
 }

@@ -132,7 +132,7 @@ function explain(message: string, args: readonly string[], command: Command): Pr
 function explainUnknown(
   unknown: readonly string[],
   args: readonly string[],
-  { name, flags, commands }: Command,
+  { name, positionals, flags, commands }: Command,
 ): Problem {
   const nameOf = (arg: string): string => /^(?:--?(?:no-)?)?([^=]*)/.exec(arg)![1]!;
   // yargs reports names without dashes and also in camel case. A name that is not in `args` came
@@ -140,7 +140,7 @@ function explainUnknown(
   const typed = args.find((arg) => unknown.includes(arg) || unknown.includes(nameOf(arg)));
   if (typed === undefined || typed.startsWith('-')) {
     const wrong = typed === undefined ? unknown[0]! : nameOf(typed);
-    const suggestion = nearest(wrong, flags);
+    const suggestion = wrong === 'port' && flags.includes('http-addr') ? 'http-addr' : nearest(wrong, flags);
     const what = `unknown flag ${dashed(wrong)}`;
     return { what, hint: suggestion === undefined ? '' : `Did you mean ${dashed(suggestion)}? ` };
   }
@@ -150,7 +150,8 @@ function explainUnknown(
     return { what, hint: suggestion === undefined ? '' : `Did you mean ${name} ${suggestion}? ` };
   }
   const what = `unexpected argument ${JSON.stringify(typed)}`;
-  return { what, hint: 'Put quotes around a value that has spaces. ' };
+  const hint = positionals === '' ? 'This command takes only flags. ' : '';
+  return { what, hint: `${hint}Put quotes around a value that has spaces. ` };
 }
 
 /**

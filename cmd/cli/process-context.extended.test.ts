@@ -1,5 +1,6 @@
 // A command whose output is lost must report neither success nor a failed verification.
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { programArgs } from '../../testutils/e2e/harness/programs.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 
@@ -17,3 +18,9 @@ it.each([
     return Promise.resolve();
   }),
 );
+
+it('exits like other filters if the reader closes the pipe', async () => {
+  const child = spawn(process.execPath, [...programArgs('qed'), 'completion', 'bash']);
+  child.stdout.destroy();
+  expect(await once(child, 'close')).toEqual([141, null]);
+});

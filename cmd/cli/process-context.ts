@@ -5,7 +5,7 @@ import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import type { ClientOptions } from '../../src/client/client.ts';
 import { reasonOf } from '../../src/base/errors.ts';
-import { EXIT_INCOMPLETE } from './exit-codes.ts';
+import { EXIT_CLOSED_PIPE, EXIT_INCOMPLETE } from './exit-codes.ts';
 
 /** What one run of a command can use. */
 export interface ProcessContext extends Host {
@@ -75,7 +75,7 @@ function print(stream: NodeJS.WriteStream & { readonly fd: number }, text: strin
 
 /** Lost output is "incomplete". EPIPE, as after `| head`, keeps any exit code that is set. */
 function exitOnWriteError(error: NodeJS.ErrnoException): void {
-  if (error.code === 'EPIPE') process.exit(process.exitCode ?? EXIT_INCOMPLETE);
+  if (error.code === 'EPIPE') process.exit(process.exitCode ?? EXIT_CLOSED_PIPE);
   process.stderr.write(`qed: error: cannot write the output: ${reasonOf(error)}\n`);
   process.exit(process.exitCode || EXIT_INCOMPLETE);
 }

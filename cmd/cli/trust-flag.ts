@@ -17,6 +17,8 @@ export function readTrustText(given: string): string {
   // File names may contain plus signs too; the vkey interpretation takes precedence.
   if (/^[^+\s]+\+[0-9a-f]{8}\+/.test(given)) return given;
   const text = readText(given, '--trust', TRUST_HINT);
+  if (text.startsWith('-----BEGIN'))
+    throw usage(`--trust: ${given} is a PEM key or certificate, not a vkey`, { hint: TRUST_HINT });
   if (text.trim() !== '') return text;
   throw usage(`--trust: ${given} is empty`, {
     hint: 'Do not redirect output to this file. A recovered node has a copy: trust.txt in its data directory.',

@@ -2,7 +2,7 @@
 // starts or a leader is elected. A change has no idempotency key, so it is never repeated once it
 // may have taken effect.
 import { type InferredOptionTypes } from 'yargs';
-import { QedError } from '../../src/base/errors.ts';
+import { QedError, tlsHint } from '../../src/base/errors.ts';
 import { openSession } from '../../src/client/client.ts';
 import { get } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
@@ -16,7 +16,7 @@ import { withRetryNotice } from './retry-notice.ts';
 type AdminFlags = InferredOptionTypes<typeof adminOptions> & Pick<ConnectionFlags, 'tenant'>;
 
 export const MGMT_HINT =
-  'Check that the node is running and that this is its management address (--mgmt-addr, port 8700 by default).';
+  'Check that the node is running and that this is its management address (--mgmt-addr, port 8700 by default). With TLS, use https://.';
 
 interface Target {
   readonly endpoints: readonly string[];
@@ -69,7 +69,7 @@ export function apiRequest(
   request: ApiRequest,
 ): Promise<unknown> {
   const hint =
-    'Check that the node is running and that this is its API address (--http-addr, port 8800 by default).';
+    'Check that the node is running and that this is its API address (--http-addr, port 8800 by default). With TLS, use https://.';
   return sendAdminRequest({ endpoints: readEndpoints(flags.endpoint), hint }, flags, context, request);
 }
 
@@ -77,7 +77,8 @@ export function apiRequest(
 function explain(error: QedError, hint: string): QedError {
   const { code, message, cause } = error;
   // Without a cause, the node itself reports that it cannot reach another.
-  if (code === 'unreachable' && cause !== undefined) return new QedError(code, message, { cause, hint });
+  if (code === 'unreachable' && cause !== undefined)
+    return new QedError(code, message, { cause, hint: tlsHint(cause) ?? hint });
   if (code !== 'outcome-unknown' || !(cause instanceof QedError)) return error;
   return new QedError(code, `${cause.message}; the request may or may not have taken effect`, {
     cause,

@@ -37,8 +37,9 @@ export function withRetryNotice(
       if (verdict.kind === 'unavailable') fail(url, verdict.error.message);
       return response;
     } catch (error) {
+      const failure = classifyFailure(error, url, false);
       // Aborts are not failures. A slow request was already reported by the timer.
-      if (!signal.aborted) fail(url, classifyFailure(error, url, false).error.message);
+      if (!signal.aborted && failure.kind === 'lost') fail(url, failure.error.message);
       throw error;
     } finally {
       clearTimeout(timer);

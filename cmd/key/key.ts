@@ -153,7 +153,7 @@ async function findCreation(
     const logged = event && credentialEvent.decode(event);
     if (logged?.action === 'create' && logged.name === flags.name) return logged;
   }
-  throw new QedError('not-found', `there is no logged key ${flags.name}`);
+  throw new QedError('not-found', `there is no logged key ${flags.name}`, { hint: 'See qed key list.' });
 }
 
 async function setStatus(

@@ -1,4 +1,5 @@
 // The flags of qed start. They are checked before anything is opened.
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, join as joinPath, relative, resolve, sep } from 'node:path';
 import { createSecureContext } from 'node:tls';
@@ -32,6 +33,7 @@ import {
   readUrls,
   splitList,
   usage,
+  readCa,
   readMemory,
   inGroup,
 } from '../cli/flags.ts';
@@ -317,7 +319,7 @@ export function readJoin(flags: StartFlags, isTls: boolean): ServerOptions['join
   if (text === undefined) return undefined;
   const addresses = splitList(text);
   for (const address of addresses) urlOf(address, { flag: '--join-addr', isTls });
-  const ca = flags['tls-ca'] === undefined ? undefined : readPem(flags['tls-ca'], '--tls-ca');
+  const ca = readCa(flags['tls-ca']);
   const isBootstrapNode =
     flags['bootstrap-node'] !== undefined && flags['bootstrap-node'] === flags['node-id'];
   return { addresses, apiKey, isTls, ca, foundsAfterMs: isBootstrapNode ? BOOTSTRAP_WAIT_MS : undefined };
@@ -342,7 +344,7 @@ function readEtcd(flags: StartFlags): ServerOptions['etcd'] {
   const read = (path: string | undefined, flag: string) =>
     path === undefined ? undefined : readText(path, flag, 'Expected a PEM file.');
   const tls = {
-    ca: read(flags['etcd-ca'], '--etcd-ca'),
+    ca: readCa(flags['etcd-ca'], '--etcd-ca'),
     cert: read(cert, '--etcd-cert'),
     key: read(key, '--etcd-key'),
   };
@@ -452,10 +454,16 @@ export function readTls(flags: StartFlags): Tls | undefined {
     });
   }
   const tls = { cert: readPem(certPath, '--tls-cert'), key: readPem(keyPath, '--tls-key') };
+  const hint = 'Pass a PEM certificate and its unencrypted key, such as server.pem and server_key.pem.';
   try {
+    // A secure context accepts a key of another algorithm, and then fails every handshake.
+    const isPair = new X509Certificate(tls.cert).checkPrivateKey(
+      createPrivateKey({ key: tls.key, passphrase: '' }),
+    );
+    if (!isPair) throw new Error(`${keyPath} does not match ${certPath}`);
     createSecureContext(tls);
   } catch (cause) {
-    throw usage(`--tls-cert and --tls-key: not a certificate and its key: ${reasonOf(cause)}`, { cause });
+    throw usage(`--tls-cert and --tls-key: not a certificate and its key: ${reasonOf(cause)}`, { hint });
   }
   return tls;
 }

@@ -83,6 +83,9 @@ export async function runHere(
   const before = { ...process.env };
   Object.assign(process.env, env);
   const [title, umask] = [process.title, process.umask(0o022)];
+  const signals = (['SIGHUP', 'SIGINT', 'SIGTERM'] as const).map(
+    (name) => [name, process.listenerCount(name)] as const,
+  );
   let code: number | undefined;
   const printError = (...parts: unknown[]): void => void lines.push(parts.map(String).join(' '));
   try {
@@ -92,6 +95,8 @@ export async function runHere(
     // Undoes the process-wide settings of qed start, because test files share a worker.
     process.title = title;
     process.umask(umask);
+    for (const [name, count] of signals)
+      for (const listener of process.listeners(name).slice(count)) process.off(name, listener);
     setFlagsFromString('--no-always-sparkplug --lazy-feedback-allocation --heap-growing-percent=0');
     for (const name of Object.keys(env)) {
       if (before[name] === undefined) Reflect.deleteProperty(process.env, name);

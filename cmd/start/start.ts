@@ -2,6 +2,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { type Logger } from 'pino';
 import { createLogger, restrictNewFiles, waitForShutdown } from '../cli/daemon.ts';
+import { usage } from '../cli/flags.ts';
 import {
   readAccess,
   readAllowedHosts,
@@ -71,6 +72,10 @@ function reduceGcFrequency(): void {
 }
 
 async function runServer(flags: StartFlags): Promise<void> {
+  if (flags['etcd-endpoints'] && flags.engine !== 'etcd')
+    throw usage('--etcd-endpoints is set, but the engine is embedded', {
+      hint: 'Add --engine etcd, or remove the endpoints.',
+    });
   restrictNewFiles();
   const logger = createLogger(flags.log);
   let access = readAccess(flags, logger);

@@ -35,9 +35,8 @@ export function openHttpFiles({ urls, apiKey, fetch, sleep = wait, close }: Http
         { hint },
       );
     } catch (cause) {
-      return new QedError('unreachable', cause instanceof QedError ? cause.message : reasonOf(cause), {
-        cause,
-      });
+      const { message, hint } = cause instanceof QedError ? cause : { message: reasonOf(cause) };
+      return new QedError('unreachable', message, { cause, hint });
     }
   }
 
@@ -50,7 +49,8 @@ export function openHttpFiles({ urls, apiKey, fetch, sleep = wait, close }: Http
         if (!(response instanceof QedError)) return response;
         last = response;
         first += 1;
-        if (response.hint !== undefined) break;
+        // A hint marks a wrong configuration, which another round would not correct.
+        if (response.hint !== undefined && tries + 1 >= urls.length) break;
         if ((tries + 1) % urls.length === 0) await sleep(backoffMs(tries / urls.length, BACKOFF));
       }
       throw last ?? new QedError('unreachable', 'no URL of the log is known');

@@ -21,7 +21,7 @@ export async function readHead(files: Files, trust: TrustRoot, use: HeadUse): Pr
   const note = await readNote(files);
   if (note === undefined)
     throw new QedError('unreachable', `no checkpoint found at ${files.name}`, {
-      hint: 'Specify a directory, s3://bucket/prefix, or a URL that serves /checkpoint.',
+      hint: 'Specify the --archive of a node, not its data directory. Write the address of a server with http:// or https://.',
     });
   try {
     return openHead(trust, note, use, nativeVerify);

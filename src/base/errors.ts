@@ -203,17 +203,32 @@ const REASONS: Readonly<Record<string, string>> = {
   ECONNRESET: 'connection reset',
   ENOTFOUND: 'no such host',
   EAI_AGAIN: 'DNS lookup failed',
-  ERR_SSL_WRONG_VERSION_NUMBER: 'the server does not use TLS; try http://',
 };
+
+/** What OpenSSL makes of a plain HTTP response, depending on its version. */
+const PLAIN_HTTP = /SSL routines.*(?:wrong version number|packet length too long)/;
 
 /** The cause of a system or network error, for a message that already names the file or address. */
 export function reasonOf(thrown: unknown): string {
   if (!isError(thrown)) return String(thrown);
   // `fetch` throws an error without a code. The reason is in its cause.
   const { code, message } = thrown.code === undefined && isError(thrown.cause) ? thrown.cause : thrown;
+  if (PLAIN_HTTP.test(message)) return 'the server does not use TLS';
   const reason = REASONS[String(code)];
   if (reason !== undefined) return `${reason} (${String(code)})`;
   return /^E[A-Z]+: (.*?), [a-z]+(?: '.*')?$/s.exec(message)?.[1] ?? message;
+}
+
+/** The remedy for a failed TLS handshake. The request was not sent, and a retry would not help. */
+export function tlsHint(thrown: unknown): string | undefined {
+  if (!isError(thrown)) return undefined;
+  const { code, message, cause } = thrown;
+  if (typeof code !== 'string') return tlsHint(cause);
+  if (code === 'EPROTO' && PLAIN_HTTP.test(message)) return 'Use http://, or give the server a certificate.';
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return 'Use a host name that the certificate lists.';
+  if (/^CERT_(?:HAS_EXPIRED|NOT_YET_VALID)/.test(code)) return 'Renew the certificate, or correct the clock.';
+  if (!/SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)/.test(code)) return undefined;
+  return "Pass the certificate of the server's CA with --tls-ca or NODE_EXTRA_CA_CERTS.";
 }
 
 interface ErrorLike {

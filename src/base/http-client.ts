@@ -3,7 +3,7 @@
 import http from 'node:http';
 import https from 'node:https';
 import { withTimeout } from './clock.ts';
-import { QedError, reasonOf } from './errors.ts';
+import { QedError, reasonOf, tlsHint } from './errors.ts';
 import { readLimited } from './read-limited.ts';
 
 export interface HttpResponse {
@@ -39,7 +39,7 @@ const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Resolves for every status. Rejects with `unreachable` if no complete response arrives. */
 export function httpRequest(url: string, options: HttpOptions = {}): Promise<HttpResponse> {
-  const { apiKey, timeoutMs = 10_000, signal, hint, transport = directTransport() } = options;
+  const { apiKey, timeoutMs = 10_000, signal, transport = directTransport() } = options;
   const body = typeof options.body === 'string' ? Buffer.from(options.body) : options.body;
   const headers = {
     ...(body && { 'content-type': 'application/json' }),
@@ -52,6 +52,7 @@ export function httpRequest(url: string, options: HttpOptions = {}): Promise<Htt
       if (cause instanceof QedError) throw cause;
       const isTimeout = timeout.aborted && signal?.aborted !== true;
       const reason = isTimeout ? `no response within ${timeoutMs / 1000} s` : reasonOf(cause);
+      const hint = tlsHint(cause) ?? options.hint;
       throw new QedError('unreachable', `cannot reach ${new URL(url).origin}: ${reason}`, { cause, hint });
     }
   });

@@ -314,9 +314,9 @@ describe('node selection', () => {
   it('reports the earlier failure if the deadline cuts the last attempt short', async () => {
     const cluster = stubCluster();
     const client = clientOf(cluster, { endpoints: [A], discover: false, deadlineMs: 1_000 });
-    const expired: Fate = () => Promise.reject(networkError('CERT_HAS_EXPIRED'));
-    cluster.fate = () => (cluster.requests.length === 1 ? expired : silence);
-    await expect(client.info()).rejects.toThrow('CERT_HAS_EXPIRED');
+    const unknown: Fate = () => Promise.reject(networkError('ENOTFOUND'));
+    cluster.fate = () => (cluster.requests.length === 1 ? unknown : silence);
+    await expect(client.info()).rejects.toThrow('ENOTFOUND');
     await expect(client.info()).rejects.toThrow('timed out');
   });
 });

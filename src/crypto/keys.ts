@@ -34,6 +34,8 @@ export interface NewKey {
  * encrypted PKCS#8.
  */
 export function readPrivateKey(path: string, passphrase?: string): KeyObject {
+  if (path.endsWith('.pub'))
+    throw new QedError('key-malformed', `${path} is a public key`, { hint: 'Pass the file without .pub.' });
   const bytes = readKeyFile(path);
   const text = decodeUtf8(bytes);
   if (text === undefined) throw new QedError('key-malformed', `the private key ${path} is not a text file`);

@@ -294,6 +294,7 @@ export function checkAccess(access: Access, permission: Permission, credential: 
   throw new QedError(
     'forbidden',
     `the API key does not have the scope ${SCOPES_FOR[permission].join(' or ')}`,
+    { hint: 'Use another key, or create one with qed key create --scope.' },
   );
 }
 

@@ -68,10 +68,7 @@ export async function* readEvents(
     if (cause === INTERRUPTION) throw cause;
     const { code, hint } =
       cause instanceof QedError ? cause : { code: 'bad-request' as const, hint: undefined };
-    throw new QedError(code, `cannot read ${name}: ${reasonOf(cause)}`, {
-      cause,
-      ...(hint !== undefined && { hint }),
-    });
+    throw new QedError(code, `cannot read ${name}: ${reasonOf(cause)}`, { cause, hint });
   }
 }
 

@@ -3,7 +3,7 @@
 // A server-reported error never has kind `verification`, which is reserved for local verification.
 import { fieldOf } from '../../base/json.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
-import { errorTable, isErrorCode, QedError, reasonOf, type ErrorCode } from '../../base/errors.ts';
+import { errorTable, isErrorCode, QedError, reasonOf, tlsHint, type ErrorCode } from '../../base/errors.ts';
 import { decodeResponse } from '../../protocol/proofs/page-events.ts';
 import { type TransportResponse } from './transport.ts';
 
@@ -150,13 +150,6 @@ const NEVER_SENT = new Set([
   'EHOSTUNREACH',
   'ERR_SOCKET_CONNECTION_TIMEOUT',
   'UND_ERR_CONNECT_TIMEOUT',
-  'CERT_HAS_EXPIRED',
-  'CERT_NOT_YET_VALID',
-  'DEPTH_ZERO_SELF_SIGNED_CERT',
-  'ERR_TLS_CERT_ALTNAME_INVALID',
-  'SELF_SIGNED_CERT_IN_CHAIN',
-  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
-  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ]);
 
 /** Classifies a transport error. A QedError means an unusable response, any other means none. */
@@ -164,6 +157,11 @@ export function classifyFailure(cause: unknown, url: string, timedOut: boolean):
   if (cause instanceof QedError) return { kind: 'broken', error: cause, maybeDone: true };
   const code = timedOut ? 'timed out' : (codeOf(cause) ?? codeOf(fieldOf(cause, 'cause')));
   const { origin } = new URL(url);
+  const tls = tlsHint(cause);
+  const hint =
+    code === 'ECONNREFUSED'
+      ? 'Check that the server is running, or add other nodes as endpoints.'
+      : 'Check the host and port, that the server is running, and whether it needs https://.';
   const error = timedOut
     ? new QedError('unreachable', `request to ${origin} ${code}`, {
         cause,
@@ -172,8 +170,9 @@ export function classifyFailure(cause: unknown, url: string, timedOut: boolean):
       })
     : new QedError('unreachable', `${origin} could not be reached: ${reasonOf(cause)}`, {
         cause,
-        hint: corsHint(url) ?? 'Check that the server is running, or add other nodes as endpoints.',
+        hint: tls ?? corsHint(url) ?? hint,
       });
+  if (tls !== undefined) return { kind: 'broken', error, maybeDone: false };
   return { kind: 'lost', error, maybeDone: code === undefined || !NEVER_SENT.has(code), isTimeout: timedOut };
 }
 

@@ -58,7 +58,7 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
     const { name } = validate(params, request.params);
     await reader.linearize(AbortSignal.timeout(10_000));
     if (reader.view.credentials.get(name)) return name;
-    throw new QedError('not-found', `there is no logged key ${name}`);
+    throw new QedError('not-found', `there is no logged key ${name}`, { hint: 'See qed key list.' });
   }
 
   app.post(
@@ -67,14 +67,15 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
     async (request, reply) => {
       const { tenant = null, ...key } = jsonBody(createBody, request);
       if (!hasKeys(access()) && !key.scopes.includes('admin')) {
-        throw new QedError(
-          'bad-request',
-          'the first key must have the admin scope: it ends access without a key',
-          {
-            hint: 'Create a key with --scope admin first, or start the node with QED_API_KEY.',
-          },
-        );
+        const message = 'the first key must have the admin scope: it ends access without a key';
+        throw new QedError('bad-request', message, {
+          hint: 'Create a key with --scope admin first, or start the node with QED_API_KEY.',
+        });
       }
+      if (reader.view.credentials.get(key.name))
+        throw new QedError('system-event-rejected', `the key name ${key.name} is taken`, {
+          hint: 'Choose another name, or replace the secret with qed key rotate.',
+        });
       const created = await issueKey(
         node,
         { action: 'create', ...key, tenant, salt: saltFor(request) },

@@ -11,7 +11,7 @@ import { hasGaps } from '../repair/archive-repair.ts';
 import { startSnapshots } from '../snapshot/publish.ts';
 import { startPublishLoop, type PublishLoop } from './publish-loop.ts';
 import { publishedLog } from './published-log.ts';
-import { archivedCheckpoint, checkLocation } from './startup-checks.ts';
+import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
 import { startTiering } from './tiering.ts';
 import { gauge } from '../../base/metrics.ts';
 import { hasCode } from '../../base/errors.ts';
@@ -32,7 +32,6 @@ export type NodeArchive = ReturnType<typeof createNodeArchive>;
 type Progress = Pick<Contents, 'size' | 'purged'>;
 
 const NO_PROGRESS: Progress = { size: 0, purged: 0 };
-const STARTUP_CHECK_MS = 5_000;
 
 export function createNodeArchive(options: NodeArchiveOptions) {
   const { store, everyMs, node, context } = options;

@@ -6,12 +6,14 @@ import { decodeUtf8 } from '../../crypto/encoding.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { hasCode } from '../../base/errors.ts';
 
+export const STARTUP_CHECK_MS = 5_000;
+
 /** Rejects only for a wrong configuration. The publisher reports outages and damage. */
-export async function checkLocation(store: ObjectStore, key: Verifier, isWriter: boolean): Promise<void> {
+export async function checkLocation(store: ObjectStore, key?: Verifier, isWriter = false): Promise<void> {
   try {
     const stored = await store.get(MANIFEST);
     if (isWriter && (await store.get(COPY_MARK))) throw copyError(store.name);
-    if (stored) openOwnManifest(stored.bytes, [key], store.name);
+    if (stored && key) openOwnManifest(stored.bytes, [key], store.name);
     if (isWriter) await store.checkWritable();
   } catch (error) {
     if (hasCode(error, 'archive-foreign', 'store-failed')) throw error;

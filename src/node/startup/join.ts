@@ -150,7 +150,8 @@ async function retryUntilResponse<Found>(
       signal.throwIfAborted();
       if (error instanceof QedError && error.kind !== 'unavailable') throw error;
       const reason = error instanceof Error ? error.message : String(error);
-      logger.warn(`could not join (attempt ${tries}): ${url}: ${reason}; retrying`);
+      const hint = error instanceof QedError && error.hint !== undefined ? `. ${error.hint}` : '';
+      logger.warn(`could not join (attempt ${tries}): ${url}: ${reason}; retrying${hint}`);
     }
     const rounds = Math.floor((tries - 1) / urls.length);
     await wait(backoffMs(rounds, BACKOFF), undefined, { signal });

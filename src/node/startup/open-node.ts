@@ -17,6 +17,7 @@ import { openLevelStore } from '../../storage/level.ts';
 import { makeDirectory } from '../../base/make-directory.ts';
 import {
   changeLogKey,
+  hasIdentity,
   openIdentity,
   readIdentity,
   saveIdentity,
@@ -62,6 +63,8 @@ import {
 } from './data-directory.ts';
 import { prepareEmbedded } from './open-embedded.ts';
 import { checkStopped, REQUEST_FILE, setAside, startCleanup } from './rebuild.ts';
+import { checkLocation, STARTUP_CHECK_MS } from '../archive/startup-checks.ts';
+import { waitAtMost } from '../../base/clock.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { type Store } from '../../storage/store.ts';
 import { openRepairing } from '../repair/startup-repair.ts';
@@ -114,6 +117,9 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     return part;
   }
   try {
+    // A first start with wrong credentials must not fix the origin and the keys.
+    if (options.archive && !hasIdentity(path))
+      await waitAtMost(STARTUP_CHECK_MS, checkLocation(options.archive.store));
     await makeDataDirectory(path);
     checkRestoreFinished(path);
     const rejoined = options.isRebuilt ? await discardData(raftPath, options) : undefined;

@@ -32,7 +32,7 @@ export const erasureEvent: SystemEvent<Salted<Erasure>> = {
   references: highestVersion,
   validate(erasure, { version, time, tenantId, referencedTime }, before) {
     const highest = highestVersion(erasure);
-    if (highest >= version) return `names version ${highest}, which does not precede it`;
+    if (highest >= version) return `names version ${highest}, which is not in the log yet`;
     const hold = holdOn(before, tenantId);
     if (hold) return `violates the legal hold of version ${hold.version}`;
     const minimum = minimumAgeAt(effectivePolicy(before, tenantId), time);

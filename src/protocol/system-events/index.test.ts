@@ -162,7 +162,7 @@ it('keeps a superseded minimum age for seven days, also an inherited one', () =>
 
 it('rejects an erasure of future versions, before the minimum age, or under a hold', () => {
   const log = withSecret();
-  expect(log.add(erasureEvent, erasure([0, 1]))).toContain('does not precede');
+  expect(log.add(erasureEvent, erasure([0, 1]))).toContain('not in the log yet');
   log.time = 50;
   log.setPolicy({ minimumAgeMs: 100 });
   log.setPolicy({});

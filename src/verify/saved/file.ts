@@ -75,8 +75,10 @@ function* readFile(context: FileContext): LineReader<OpenedFile> {
     const clock = () => ({ now, asOf: expected.payloadsAsOf?.getTime() });
     return { history, ...(yield* replay(header, { expected, history, hash, clock })) };
   }
-  if (/^"?version"?,/i.test(text))
-    throw new QedError('bad-request', 'a CSV file has no proof', { hint: 'Export NDJSON instead.' });
+  if (/^(?:"?version"?,|\{"version":)/i.test(text))
+    throw new QedError('bad-request', 'the file has events, but no proof', {
+      hint: 'Use qed search --save.',
+    });
   for (let line = yield; line !== undefined; line = yield) {
     text += line;
     if (text.length > EVIDENCE_BYTES_MAX) throw unknownFormat();
