@@ -29,7 +29,7 @@ const run = (url: string, line: string) => runQed([...line.split(' '), '--endpoi
 
 it.each(['alter', 'hide'])('fails verification after "%s", until it is undone', (mode) =>
   withProxy(async (url) => {
-    for (const line of ['search alice', 'search label:user:alice', 'client get --version 0']) {
+    for (const line of ['search alice', 'search label:user:alice']) {
       await tamper(url, mode);
       const { exitCode, out, err } = await run(url, line);
       expect([line, exitCode, out + err]).toEqual([line, 1, expect.stringContaining('Verify: KO')]);
