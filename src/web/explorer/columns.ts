@@ -27,10 +27,11 @@ const STANDARD = new Map([
   ['action', 'Action'],
   ['targets.name', 'Target'],
 ]);
+const TITLES = new Map([...STANDARD, ['actor', 'Actor']]);
 
 /** Writers choose field names, so a name must not pass as a built-in column. */
 export const titleOf = (column: string): string =>
-  STANDARD.get(column) ?? revealControls(BUILT_IN.test(column) ? `${column} (field)` : column);
+  TITLES.get(column) ?? revealControls(BUILT_IN.test(column) ? `${column} (field)` : column);
 
 /** The name `label` stands for whole labels, so a member of that name is written as a path. */
 export function payloadFields({ event }: LoggedEvent): readonly Field[] {
