@@ -93,6 +93,8 @@ function reportError(thrown: unknown, { _: words, json, forget }: Invocation, co
 /** CLI hints for errors that carry none. Only commands that store heads have --forget. */
 function hintFor(code: ErrorCode, hasForget: boolean): string | undefined {
   if (code === 'note-unsigned') return 'The vkey does not match this log. Contact the log operator.';
+  if (code === 'payload-mismatch' || code === 'chain-broken')
+    return 'Verification failed: do not trust this result. Report it to the log operator and your auditor.';
   if (code !== 'head-rollback') return undefined;
   const forget = ' If the log was recreated on purpose, clear the saved head with --forget.';
   return `Contact the log operator.${hasForget ? forget : ''}`;

@@ -1,6 +1,6 @@
 // Runs every `$ command` in the README's console blocks, in order, in one directory, and
 // compares the output. `…` is a multi-line wildcard. A free port replaces 8800.
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort, withTempDir } from '../fixtures/temp.ts';
@@ -37,18 +37,9 @@ function pattern(shown: string): RegExp {
   return new RegExp(`^\\s*${source}\\s*`);
 }
 
-const curl = ((): boolean => {
-  try {
-    execFileSync('curl', ['--version'], { stdio: 'ignore' });
-    return true;
-  } catch {
-    return false;
-  }
-})();
+const ready = existsSync(QED) && spawnSync('curl', ['--version']).status === 0;
 
-const ready = existsSync(QED);
-
-describeUnless(!ready && 'there is no dist; run npm run build')('the tour', () => {
+describeUnless(!ready && 'this needs curl, and npm run build')('the tour', () => {
   it('works as written', async () => {
     await withTempDir(async (folder) => {
       const port = String(await freePort());
@@ -56,29 +47,31 @@ describeUnless(!ready && 'there is no dist; run npm run build')('the tour', () =
       const steps = stepsOf(text.replaceAll('8800', port));
       expect(steps.length).toBeGreaterThanOrEqual(9);
       const env = environment(folder, port);
+      symlinkSync(join(ROOT, 'examples'), join(folder, 'examples'));
       const servers: ChildProcess[] = [];
+      let output = '';
       try {
         for (const { command, shown } of steps) {
-          if (command.startsWith('curl') && !curl) continue;
+          if (command.startsWith('export ')) {
+            // The reader pastes this line from the previous output.
+            const line = /export .*/.exec(output)![0];
+            expect(line).toMatch(pattern(command));
+            for (const [, name, value] of line.matchAll(/(\w+)=(\S+)/g)) env[name!] = value;
+            continue;
+          }
           if (command.endsWith(' &')) {
             const started = await startServer(command.slice(0, -2), folder, env);
             servers.push(started.child);
-            expect({ command, output: started.output }).toEqual({
-              command,
-              output: expect.stringMatching(pattern(shown)) as string,
-            });
+            output = started.output;
+            // Only the first server uses the default address.
+            delete env['QED_HTTP_ADDR'];
           } else {
-            const output = execFileSync('sh', ['-c', `exec 2>&1; ${command}`], {
-              cwd: folder,
-              env,
-              encoding: 'utf8',
-            });
+            const { status, stdout } = spawnSync('sh', ['-c', `exec 2>&1; ${command}`], { cwd: folder, env });
             // A busy machine causes this notice.
-            expect({ command, output: output.replace(/^\S+ has not responded for .*\n/, '') }).toEqual({
-              command,
-              output: expect.stringMatching(pattern(shown)) as string,
-            });
+            output = stdout.toString().replace(/^\S+ has not responded for .*\n/, '');
+            expect([output, status]).toEqual([output, shown.includes('Verify: KO') ? 1 : 0]);
           }
+          expect([command, output]).toEqual([command, expect.stringMatching(pattern(shown))]);
         }
       } finally {
         await Promise.all(servers.map(stop));
@@ -116,7 +109,7 @@ function startServer(
     child.stderr.on('data', (chunk: Buffer) => (errors += chunk.toString()));
     child.stdout.on('data', (chunk: Buffer) => {
       output += chunk.toString();
-      if (output.includes('Try next')) resolve({ child, output });
+      if (/Try next|Press Ctrl-C/.test(output)) resolve({ child, output });
     });
     child.on('exit', (code) => {
       reject(new Error(`the server ended with ${String(code)}: ${errors}`));

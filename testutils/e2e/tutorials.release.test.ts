@@ -1,5 +1,6 @@
 // Runs the cluster tutorials as written, apart from the ports. The faster tiers run the same steps
 // with fewer processes.
+import { readFileSync } from 'node:fs';
 import { readTutorial, runOnFreePorts } from './harness/tutorial.ts';
 
 it('runs a cluster with agents', async () => {
@@ -16,4 +17,13 @@ it('runs a failure drill on a local cluster', async () => {
   const stdout = await runOnFreePorts(readTutorial('local-cluster.md').replace('8081', port), setup);
   expect(stdout).toContain('{"key":"super","value":"test"}');
   expect(stdout).toMatch(/^0 acknowledged events lost$/m);
+});
+
+it("runs the README's cluster and agents", async () => {
+  const readme = readFileSync(new URL('../../README.md', import.meta.url), 'utf8');
+  const section = readme.split(/^## /m).find((text) => text.startsWith('Cluster and agents'))!;
+  const [nodes, agents, queries] = section.match(/(?<=^```bash\n).*?(?=^```$)/gms)!;
+  const ready = 'for port in 8801 8802; do until curl -sf 127.0.0.1:$port/readyz; do sleep 1; done; done';
+  const script = [nodes, agents, ready, queries, 'echo running: $(jobs -rp | wc -l)'].join('\n');
+  expect(await runOnFreePorts(script)).toMatch(/Exists: true.*running: 7/s);
 });

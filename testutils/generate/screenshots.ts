@@ -11,6 +11,8 @@ import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-serve
 import { ROOT } from '../project/sources.ts';
 
 const SCALE = 1.5;
+/** The footer names the software version. */
+const WITHOUT_FOOTER = { y: 0, height: 768 };
 
 const [cloudTrailPath] = process.argv.slice(2);
 const browserPath = findBrowser();
@@ -33,10 +35,10 @@ async function cloudTrailPictures({ url }: TestServer): Promise<void> {
   await qed('import', cloudTrailPath!, '--endpoint', url, '-k', API_KEY);
   const page = await open(`${url}/#api-key=${API_KEY}`);
   await search(page, 'q=errorCode:* -actor:benjamin');
-  await picture(page, 'console');
+  await picture(page, 'console', WITHOUT_FOOTER);
   await openEvent(page);
   await page.getByText('What was checked').scrollIntoViewIfNeeded();
-  await picture(page, 'proof');
+  await picture(page, 'proof', WITHOUT_FOOTER);
   await page.close();
 }
 
@@ -52,23 +54,26 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
 
   const viewer = await open(link, 1280, 680);
   await viewer.evaluate(removeToolbar);
-  await viewer.getByText('Drag to zoom').waitFor();
+  await viewer.getByText(/^[\d,]+ events$/).waitFor();
   await picture(viewer, 'viewer');
+  await viewer.close();
 
-  const operator = await open(`${url}/#api-key=${key}`);
+  const operator = await open(`${url}/#api-key=${key}`, 1280, 850);
   await operator.evaluate(removeToolbar);
   await search(operator, 'tenant=acme&q=actor.id:user_9');
   await openEvent(operator);
-  await picture(operator, 'erasure');
+  await picture(operator, 'erasure', { y: 0, height: 818 });
+  await operator.close();
 
   const report = join(directory, 'audit.html');
   await qed('audit', url, '-k', key, '--trust', trust, '--report', report);
-  await picture(await open(`file://${report}`, 1000, 1000), 'report');
+  await picture(await open(`file://${report}`, 860, 890), 'report');
 
   const tampered = await open(link, 1100, 570);
   await tampered.getByRole('button', { name: 'Alter an event' }).click();
   await tampered.getByText('Verification failed').waitFor();
   await picture(tampered, 'tamper');
+  await tampered.close();
 }
 
 /** Captures the partition scenario just after the majority elects a leader. */
@@ -88,6 +93,7 @@ async function qed(...args: string[]): Promise<void> {
 
 async function open(url: string, width = 1280, height = 800): Promise<Page> {
   const page = await browser.newPage({ viewport: { width, height }, deviceScaleFactor: SCALE });
+  page.setDefaultTimeout(120_000);
   await page.goto(url);
   return page;
 }
