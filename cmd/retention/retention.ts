@@ -82,10 +82,9 @@ const set: Command<typeof setOptions> = {
       },
     });
     const { version, policy, unaffectedTenants } = response;
-    const lines = [
-      `Logged as event ${version}: ${formatPolicy(policy)}.`,
-      'Earlier events keep their expiry, and a lower minimum age applies after seven days.',
-    ];
+    const lines = [`Logged as event ${version}: ${formatPolicy(policy)}.`];
+    if (flags.lifetime !== undefined) lines.push('Earlier events keep their expiry.');
+    if (flags['minimum-age'] !== undefined) lines.push('A lower minimum age applies after seven days.');
     if (flags.hold === false) lines.push('Log-wide holds and holds on a tenant are lifted separately.');
     if (unaffectedTenants.length > 0)
       lines.push(
