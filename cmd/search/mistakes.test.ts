@@ -72,6 +72,14 @@ it.each(['"limit":100', '"limit":0', '"to":99'])(
     }),
 );
 
+it('explains why a file cannot prove the field query that saved it', () =>
+  withLog(async (log) => {
+    await qed(log, 'search --default-tenant actor:alice --save FILE');
+    const { err, exitCode } = await qed(log, 'verify FILE --query actor:alice');
+    expect(err).toContain('such as label:actor:alice');
+    expect(exitCode).toBe(2);
+  }));
+
 it('saves the whole result of a label that grows meanwhile', () =>
   withLog(async (log) => {
     const busy: Transport = async (...request) => {

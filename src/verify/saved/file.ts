@@ -111,6 +111,8 @@ function openEvidence(json: unknown, { trust, primitives }: FileContext): Opened
   };
 }
 
+const SEARCH_HINT = '; save and verify a query of labels in one tenant, such as label:actor:alice';
+
 export function concludeFile(
   { content, checks, assumed, history }: OpenedFile,
   { expected, trust }: FileContext,
@@ -127,7 +129,7 @@ export function concludeFile(
     ...missing.map((name): Check => ({
       name,
       status: 'incomplete',
-      message: `a file of kind ${content.kind} has no proof for the requested ${name}`,
+      message: `a file of kind ${content.kind} has no proof for the requested ${name}${name === 'search' ? SEARCH_HINT : ''}`,
     })),
   ];
   const caveats = assumed ? [`that this is your ${assumed} (none was specified)`] : [];
