@@ -147,7 +147,9 @@ it('does not confirm a secret that a delayed attempt has replaced', () =>
 it('mentions only the consequences of the retention settings that it changes', () =>
   withLog(async (api) => {
     expect((await qed(api, 'retention set --hold')).out).not.toMatch(/expiry|seven days/);
-    expect((await qed(api, 'retention set --lifetime 1d --minimum-age 0')).out).toMatch(/expiry.*seven days/s);
+    expect((await qed(api, 'retention set --lifetime 1d --minimum-age 0')).out).toMatch(
+      /expiry.*seven days/s,
+    );
   }));
 
 it.each(['retention set --hold', 'rules set a=/a', 'erase --version 0 --reason r'])(

@@ -1,4 +1,4 @@
-// Erases a person with the commands of docs/guides/erasure.md, and looks for what remains.
+// Erases a person with the commands of docs/tutorials/privacy-officer.md, and looks for traces.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pino from 'pino';
@@ -16,10 +16,10 @@ const TENANTS = ['acme', 'globex'];
 const TRACE = /alice|usr_81/i;
 
 function documented(command: string, values: Readonly<Record<string, string>>): string[] {
-  const guide = readFileSync(new URL('../../docs/guides/erasure.md', import.meta.url), 'utf8');
-  const line = guide.split('\n').find((one) => one.startsWith(`qed ${command} `))!;
+  const guide = readFileSync(new URL('../../docs/tutorials/privacy-officer.md', import.meta.url), 'utf8');
+  const line = guide.split('\n').findLast((one) => one.startsWith(`$ qed ${command} `))!;
   const words = Array.from(line.matchAll(/(['"])(.*?)\1|\S+/g), ([word, , quoted]) => quoted ?? word);
-  return words.slice(1).map((word) => values[word] ?? word);
+  return words.slice(2).map((word) => values[word] ?? word);
 }
 
 async function succeed(...args: string[]) {
@@ -60,8 +60,8 @@ it('leaves no trace of a person or of the query, and passes the audit', () =>
       await until(`${place} has her`, () => filesWith(ALICE.email).some((file) => file.includes(place)));
     expect(await suggestions()).toMatch(TRACE);
 
-    const values = { 'erased.json': proof, $VKEY: trust };
-    const { out, err } = await qed(...documented('erase', values), '--yes');
+    const values = { 'erased.json': proof, $QED_TRUST: trust };
+    const { out, err } = await qed(...documented('erase', values));
     expect(err).toMatch(/4 payloads in 2 tenants.*: action, actor.id, date, targets.id\./s);
     expect(out).toContain('Erased 4 payloads');
     // Unlike words, field terms are sent to the node.

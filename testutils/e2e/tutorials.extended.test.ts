@@ -7,7 +7,7 @@ import { readTutorial, runOnFreePorts } from './harness/tutorial.ts';
 const itWithCurl = findProgram('curl') === undefined ? it.skip : it;
 
 itWithCurl('appends through gateways (needs curl)', async () => {
-  const stdout = await runOnFreePorts(readTutorial('gateways.md'));
+  const stdout = await runOnFreePorts(readTutorial('../guides/gateway.md'));
   expect(stdout.match(/"offset":0/g)).toHaveLength(2);
   expect(stdout).toMatch(/gateway:1.*alice pays bob 10\n/);
 });

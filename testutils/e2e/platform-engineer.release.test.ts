@@ -1,28 +1,21 @@
-// Runs docs/tutorials/import.md as written, apart from the ports.
-import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+// Runs docs/tutorials/platform-engineer.md as written, apart from the ports.
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePort, withTempDir } from '../fixtures/temp.ts';
 import { findProgram } from './harness/find-program.ts';
-import { readTutorial, runTutorial } from './harness/tutorial.ts';
+import { runWalkThrough } from './harness/walk-through.ts';
 import { itUnless, optional } from '../fixtures/prerequisites.ts';
 
 const SAMPLE = fileURLToPath(new URL('../../../shared/data/cloudtrail.ndjson', import.meta.url));
-/** The last command never ends, so it runs in the background until it has delivered. */
-const AWAIT_FEED = ' &\nuntil [ -e delivered ] && [ -s siem.cursor ]; do kill -0 $!; sleep 0.2; done';
 
 const itWithSample = itUnless(
   existsSync(SAMPLE) ? !findProgram('curl') && 'there is no curl' : optional('there is no CloudTrail sample'),
 );
 
-itWithSample('runs the ingestion tutorial as written', () =>
+itWithSample('runs the walk-through for platform engineers as written', () =>
   withTempDir(async (cwd) => {
-    symlinkSync(SAMPLE, join(cwd, 'cloudtrail.ndjson'));
-    writeFileSync(
-      join(cwd, 'more.ndjson'),
-      '{"eventID":"more-1","errorCode":"AccessDenied"}\n{"eventID":"more-2","errorCode":"AccessDenied"}\n',
-    );
     const port = await freePort();
     let received = '';
     const siem = createServer((request, response) => {
@@ -33,13 +26,19 @@ itWithSample('runs the ingestion tutorial as written', () =>
       });
     }).listen(port, '127.0.0.1');
 
-    const commands = readTutorial('import.md').replace(':9999', `:${port}`) + AWAIT_FEED;
-    const { stdout } = await runTutorial(cwd, commands).finally(() => siem.close());
+    // The variations that the page describes in prose.
+    const after = `
+      qed search actor:benjamin --format csv > '${cwd}/benjamin.csv'
+      printf '{"eventID":"more-%s","errorCode":"AccessDenied"}\\n' 1 2 | gzip |
+        curl -fs http://127.0.0.1:8800/ingest --data-binary @- -H 'Content-Encoding: gzip'
+      qed search errorCode:AccessDenied --cursor siem.cursor --follow --post http://127.0.0.1:${port} &
+      until [ -e '${cwd}/delivered' ]; do kill -0 $!; sleep 0.2; done`;
+    const before = `ln -s '${SAMPLE}' cloudtrail.ndjson`;
+    await runWalkThrough('platform-engineer.md', { before, after }).finally(() => siem.close());
 
-    expect(stdout).toMatch(/^58\n105\n286\n892 +ec2\.amazonaws\.com$.*^6\n1112$/ms);
     expect(
       readFileSync(join(cwd, 'benjamin.csv'), 'utf8').match(/^.*""userName"":""benjamin"".*$/gm),
     ).toHaveLength(105);
-    expect(received).toMatch(/more-1.*\n.*more-2/);
+    expect(received).toMatch(/^.*more-1.*\n.*more-2/);
   }),
 );
