@@ -77,7 +77,7 @@ type Reported = readonly {
   readonly evidence?: unknown;
 }[];
 
-const openState = () => openStateMachine({ tables: TABLES, store: openMemoryStore(), hash, durable: false });
+const openState = () => openStateMachine({ tables: TABLES, store: openMemoryStore(), hash });
 
 export const auditOf = ({ log, files, readers }: Forged, options: Partial<AuditOptions> = {}) =>
   audit({

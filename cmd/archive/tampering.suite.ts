@@ -98,7 +98,6 @@ const operations = {
         files: diskFiles(nodeDisk, join(directory, 'data', 'segments')),
         hash,
         openHyper: hyperInMemory,
-        durable: false,
       });
       const payloads = emptyCounts();
       for (const [version, row] of (await state.payloads.read(versionsFrom(0, size))).entries()) {

@@ -71,7 +71,6 @@ async function openLog(bundles: number, segmentLength: number) {
     remote,
     hash,
     segmentLength,
-    durable: false,
   });
   for (let bundle = 0; bundle < bundles; bundle++) {
     const events = versionsFrom(256 * bundle, 256).map((version) => `event ${version}`);

@@ -17,7 +17,7 @@ import { createCosigning } from './publish/cosigning.ts';
 import { createReader } from './read/reader.ts';
 import { startLeaderTasks, type LeaderTasks } from './leader-tasks.ts';
 import { createForkGuard, type ForkGuard } from './safety/fork-guard.ts';
-import { createAppendNotifier } from './read/append-notifier.ts';
+import { createNotifier } from './read/notifier.ts';
 import { watchHealth, type HealthWatch } from './health.ts';
 import { type Identity } from './startup/identity.ts';
 import { readOnlyError } from './startup/directory-state.ts';
@@ -115,7 +115,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   };
 
   // All services register in this turn of the event loop, so peers never see only some of them.
-  const appends = createAppendNotifier();
+  const appends = createNotifier();
   const reader = createReader(context, appends.next);
   const cutoff = createExpiryCutoff(context);
   runtime.disk = parts.reserve && createDiskGuard(parts.reserve, context);

@@ -19,7 +19,6 @@ import { seededRandom } from '../../testutils/fixtures/random.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openTestApi, openTestNode, testDisks, type TestDisks } from '../../testutils/fixtures/test-node.ts';
-import { digestOf } from '../ingest/http/append-bodies.ts';
 import { reserve } from '../http/listen.ts';
 import { createMetrics } from '../http/metrics.ts';
 import { type Node } from './node.ts';
@@ -27,11 +26,12 @@ import { openNode, type OpenNodeOptions } from './startup/open-node.ts';
 import { TABLES } from '../features/tables.ts';
 import { purgeService } from '../features/retention/purge.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
+import { nativeDigest } from '../crypto/hash-node.ts';
 
 const trustIn = (node: Node) => ({ log: parseVkey(node.identity.signer.vkey) });
 
 function add(node: Node, ...events: string[]) {
-  const eventDigests = Buffer.concat(events.map((event) => digestOf(event)));
+  const eventDigests = Buffer.concat(events.map((event) => nativeDigest(event)));
   return node.writer.add({ key: undefined, eventDigests, events: events.map((event) => Buffer.from(event)) });
 }
 
@@ -60,7 +60,7 @@ function checkReceipts(node: Node, receipts: readonly Receipt[]): void {
     NATIVE,
   ).snapshot;
   for (const { event, version, signed } of receipts) {
-    const eventDigest = digestOf(event);
+    const eventDigest = nativeDigest(event);
     const { proof, signed: now } = node.reader.membership(eventDigest);
     const json = formatMembership({ proof, signedSnapshot: now.signedSnapshot });
     expect(verifyMembership(json, { eventDigest }, trust, NATIVE)).toMatchObject({ exists: true, version });
@@ -218,11 +218,11 @@ it('does not expose a speculative record when the fsync fails', async () => {
   expect(planned).toMatchObject({ snapshot: { version: 1 } });
   expect(await view()).toEqual(before);
   expect((await app.inject({ url: '/tile/0/000.p/2' })).statusCode).toBe(404);
-  expect(node.reader.membership(digestOf('lost')).proof.exists).toBe(false);
+  expect(node.reader.membership(nativeDigest('lost')).proof.exists).toBe(false);
   refuse!(new Error('the disk is gone'));
   expect(await adding).toBe('outcome-unknown');
   expect(await view()).toEqual(before);
-  expect(node.reader.membership(digestOf('lost')).proof.exists).toBe(false);
+  expect(node.reader.membership(nativeDigest('lost')).proof.exists).toBe(false);
   checkReceipts(node, receipts);
   await close();
 });
@@ -254,8 +254,8 @@ it('rejects appends after a database write fails, and recovers acknowledged even
   await node.close();
   isFull = false;
   const { node: again } = await openTestNode({ disks });
-  expect(again.reader.membership(digestOf('not written')).proof.version).toBe(1);
-  expect(again.reader.membership(digestOf('more')).proof.exists).toBe(false);
+  expect(again.reader.membership(nativeDigest('not written')).proof.version).toBe(1);
+  expect(again.reader.membership(nativeDigest('more')).proof.exists).toBe(false);
   checkReceipts(again, receipts);
   await again.close();
 });
@@ -291,7 +291,7 @@ it('stops serving permanently and reports divergence when a state comparison fai
   // The node starts, to allow inspection, but still rejects requests.
   const { node: again } = await openTestNode({ disks });
   expect(again.health.status().error?.code).toBe('diverged');
-  expect(codeOf(() => again.reader.membership(digestOf('a')))).toBe('diverged');
+  expect(codeOf(() => again.reader.membership(nativeDigest('a')))).toBe('diverged');
   await again.close();
 });
 

@@ -18,7 +18,7 @@ import { type StateMachine } from '../state/state-machine.ts';
 import { type Added, type AddRequest, type ProposerLimits } from './write/proposer.ts';
 import { type Cosigning } from './publish/cosigning.ts';
 import { type ForkGuard } from './safety/fork-guard.ts';
-import { type AppendNotifier } from './read/append-notifier.ts';
+import { type Notifier } from './read/notifier.ts';
 import { type HealthWatch } from './health.ts';
 import { type Identity } from './startup/identity.ts';
 import { type Metrics } from '../http/metrics.ts';
@@ -178,7 +178,7 @@ export interface Reader {
   /** Entries in order, proven against the latest snapshot or that of the batch ending at `at`. */
   readonly list: (query: ListRequest, at?: number) => Promise<Proven<ListProof>>;
   /** Resolves when the log grows or the signal is aborted. */
-  readonly nextAppend: AppendNotifier['next'];
+  readonly nextAppend: Notifier['next'];
   readonly incremental: (start: number, end: number) => IncrementalProof;
   /** Whether payloads sent to this node are stored. */
   readonly keepsEvents: boolean;

@@ -11,7 +11,7 @@ import { type Access } from '../http/auth.ts';
 import { type App } from '../http/create-server.ts';
 import { createMetrics } from '../http/metrics.ts';
 import { watchHealth } from '../node/health.ts';
-import { createAppendNotifier } from '../node/read/append-notifier.ts';
+import { createNotifier } from '../node/read/notifier.ts';
 import { createReader } from '../node/read/reader.ts';
 import { signedOf, type Signed } from '../node/read/snapshot-signer.ts';
 import { labelRoutes } from '../server/label-routes.ts';
@@ -58,7 +58,7 @@ export async function openArchivedLog(options: Options) {
       metrics: createMetrics(),
       pipeline: () => ({ applier: { linearize: () => Promise.resolve() } }),
     },
-    createAppendNotifier().next,
+    createNotifier().next,
   );
   const info = { origin: log.name, vkey: formatVkey(log), role: 'archive', version: snapshot.version };
   return {

@@ -66,7 +66,6 @@ async function rootsIn(path: string): Promise<unknown> {
     files: diskFiles(nodeDisk, join(path, 'segments')),
     hash,
     openHyper,
-    durable: false,
   });
   const { snapshot } = state.balloon;
   expect(state.isImporting).toBe(false);

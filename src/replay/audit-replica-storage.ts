@@ -4,11 +4,10 @@ import { concat, encodeU64, equalBytes, readU64, U64_BYTES } from '../crypto/enc
 import { type Hash } from '../crypto/hash.ts';
 import { QedError } from '../base/errors.ts';
 import { type History } from '../trees/history/append.ts';
-import { HistoryCache } from '../trees/history/cache.ts';
 import { HISTORY_PREFIX } from '../trees/history/store-layout.ts';
 import { openHistory } from '../trees/history/open.ts';
 import { TILE_LEVELS } from '../trees/history/position.ts';
-import { type HistoryView } from '../trees/history/reader.ts';
+import { type HistoryView, historyCache } from '../trees/history/reader.ts';
 import { makeDirectory } from '../base/make-directory.ts';
 import { storeError } from '../storage/level-errors.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -16,9 +15,8 @@ import { openMemoryStore } from '../storage/memory.ts';
 import { type Store, type Write } from '../storage/store.ts';
 import { type ReadHeaders } from '../state/rebuild-hyper.ts';
 import { headerRunOf } from '../state/chains/label-index.ts';
-import { openSegments } from '../storage/segments/open.ts';
+import { openSegments, type Segments } from '../storage/segments/open.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
-import { type Segments } from '../storage/segments/types.ts';
 import { nodeDisk } from '../storage/disk.ts';
 
 /** u64 size ‖ root. */
@@ -105,7 +103,7 @@ export function openView(hash: Hash, { store, reader }: ReplicaStorage): History
   const history = openHistory(hash, reader, size);
   if (size > 0 && !equalBytes(state.subarray(U64_BYTES), history.root))
     throw corruptReplica('its tiles do not match its root');
-  return { hash, history, reader, cache: new HistoryCache(CACHE_BYTES) };
+  return { hash, history, reader, cache: historyCache(CACHE_BYTES) };
 }
 
 export function corruptReplica(reason: string): QedError {

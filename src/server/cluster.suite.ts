@@ -2,7 +2,6 @@
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { digestOf } from '../ingest/http/append-bodies.ts';
 import { type Server, type ServerOptions } from './server.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import {
@@ -14,6 +13,7 @@ import {
 } from '../../testutils/fixtures/servers.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { versionsFrom } from '../state/payloads.ts';
+import { nativeDigest } from '../crypto/hash-node.ts';
 
 /** Nodes compare their state often, and get a new address on each start. */
 export function withNodes(work: (cluster: TestCluster) => Promise<void>): Promise<void> {
@@ -93,7 +93,7 @@ export async function expectAgreement(servers: readonly Server[], events: readon
   const digests = servers.map(({ node }) => node.reader.latest().signedSnapshot.snapshot);
   for (const digest of digests) expect(digest).toEqual(digests[0]);
   for (const { node } of servers) {
-    for (const event of events) expect(node.reader.membership(digestOf(event)).proof.exists).toBe(true);
+    for (const event of events) expect(node.reader.membership(nativeDigest(event)).proof.exists).toBe(true);
     const kinds = versionsFrom(0, node.reader.version! + 1).map((version) => node.reader.entry(version).kind);
     expect(kinds.filter((kind) => kind !== KIND.membership)).toHaveLength(events.length);
   }

@@ -4,7 +4,7 @@ import type { z } from 'zod';
 import { formatIncremental } from '../protocol/proofs/proof.ts';
 import { decodeHex } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { base64Bytes, checkText, digestOf } from '../ingest/http/append-bodies.ts';
+import { base64Bytes, checkText } from '../ingest/http/append-bodies.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { sendBatched } from '../http/response-batcher.ts';
@@ -21,6 +21,7 @@ import {
 import { jsonBody } from '../http/request-body.ts';
 import { checkUnusableBinding } from '../http/tenant-access.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
+import { nativeDigest } from '../crypto/hash-node.ts';
 
 const config = { scope: 'membership' } as const;
 
@@ -106,6 +107,6 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
 
 function queriedDigest(body: z.output<typeof membershipBody>): Uint8Array {
   if ('eventDigest' in body) return decodeHex(body.eventDigest, DIGEST_BYTES)!;
-  if ('event' in body) return digestOf(checkText(body.event, '"event"'));
-  return digestOf(base64Bytes(body.eventBase64, '"eventBase64"'));
+  if ('event' in body) return nativeDigest(checkText(body.event, '"event"'));
+  return nativeDigest(base64Bytes(body.eventBase64, '"eventBase64"'));
 }

@@ -25,9 +25,9 @@ import {
   writeU64,
 } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
-import { QedError } from '../base/errors.ts';
-import { type HistoryWrite } from '../trees/history/store-layout.ts';
+import { type Write } from '../trees/history/store-layout.ts';
 import { type Snapshot } from '../protocol/proofs/proof.ts';
+import { corrupt, del, put } from '../storage/store.ts';
 
 /** What a record did to the log. */
 export interface Effect {
@@ -110,12 +110,7 @@ export class AppliedRecords {
    * Returns the row of the next record without changing anything. `keyWrites` are the writes of
    * this record to the idempotency table.
    */
-  plan(
-    id: string,
-    effect: Effect,
-    snapshot: Snapshot | undefined,
-    keyWrites: readonly HistoryWrite[],
-  ): Uint8Array {
+  plan(id: string, effect: Effect, snapshot: Snapshot | undefined, keyWrites: readonly Write[]): Uint8Array {
     const row = new Uint8Array(RECORD_ROW_BYTES);
     row.set(decodeHex(id, ID_BYTES)!);
     writeU64(row, VERSION_AT, effect.versionFirst);
@@ -132,10 +127,10 @@ export class AppliedRecords {
   }
 
   /** The writes that store the next row and delete the one that drops out of the window. */
-  writes(row: Uint8Array): HistoryWrite[] {
+  writes(row: Uint8Array): Write[] {
     const number = this.#count + 1;
-    const put: HistoryWrite = { type: 'put', key: keyOf(number), value: row };
-    return number > this.window ? [put, { type: 'del', key: keyOf(number - this.window) }] : [put];
+    const added = put(keyOf(number), row);
+    return number > this.window ? [added, del(keyOf(number - this.window))] : [added];
   }
 
   add(row: Uint8Array): void {
@@ -152,10 +147,7 @@ export class AppliedRecords {
     const number = readU64(key, PREFIX.length);
     const isNext = this.#numbers.size === 0 || number === this.#count + 1;
     if (!number || !isNext || row.length !== RECORD_ROW_BYTES)
-      throw new QedError(
-        'store-corrupt',
-        'the stored log is corrupt: invalid row in the applied records table',
-      );
+      throw corrupt('invalid row in the applied records table');
     this.#count = number - 1;
     this.add(row);
   }
@@ -184,16 +176,16 @@ export function tableWrites(
   { count, rows }: RecordTable,
   size: number,
   window = RECORD_WINDOW,
-): HistoryWrite[] | undefined {
+): Write[] | undefined {
   const retained = Math.min(count, window);
   if (rows.length !== retained * RECORD_ROW_BYTES) return undefined;
-  const writes: HistoryWrite[] = [];
+  const writes: Write[] = [];
   let versionMin = 0;
   for (let at = 0, number = count - retained + 1; at < rows.length; at += RECORD_ROW_BYTES, number++) {
     const [versionFirst, events] = [readU64(rows, at + VERSION_AT), readU64(rows, at + COUNT_AT)];
     if (versionFirst === undefined || events === undefined || versionFirst < versionMin) return undefined;
     versionMin = versionFirst + events;
-    writes.push({ type: 'put', key: keyOf(number), value: rows.slice(at, at + RECORD_ROW_BYTES) });
+    writes.push(put(keyOf(number), rows.slice(at, at + RECORD_ROW_BYTES)));
   }
   return versionMin <= size ? writes : undefined;
 }

@@ -2,10 +2,10 @@
 // and 's' key[32] u64 position for the version of every 64th event of a chain.
 import { concat, encodeU64, equalBytes, readU64, U64_BYTES } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
-import { QedError } from '../base/errors.ts';
 import { type HistoryReader } from '../trees/history/store-layout.ts';
 import { openHistory } from '../trees/history/open.ts';
 import { type HistoryView } from '../trees/history/reader.ts';
+import { corrupt } from '../storage/store.ts';
 
 export const STATE_KEY = Uint8Array.of(0x62, 0x73);
 const SEEK_PREFIX = Uint8Array.of(0x73);
@@ -43,11 +43,4 @@ export function readState(reader: HistoryReader): StoredState {
   if (appliedIndex === undefined || !size || readU64(bytes, STATE_BYTES - U64_BYTES) !== appliedIndex)
     throw corrupt('invalid applied index');
   return { appliedIndex, size, root: bytes.slice(2 * U64_BYTES, -U64_BYTES) };
-}
-
-export function corrupt(why: string, cause?: unknown): QedError {
-  return new QedError('store-corrupt', `the stored log is corrupt: ${why}`, {
-    hint: 'Do not use this copy. Rebuild it from a peer or the archive.',
-    ...(cause === undefined ? {} : { cause }),
-  });
 }

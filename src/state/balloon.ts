@@ -8,13 +8,12 @@
 //
 // Each proof is verified before it is returned, so the server detects modified data
 // (`store-corrupt`) before a client does.
-import { concatAll, encodeU64, equalBytes, isSize, readU64 } from '../crypto/encoding.ts';
+import { concatAll, equalBytes } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { appendEntries, type History, type Appended } from '../trees/history/append.ts';
-import { HistoryCache } from '../trees/history/cache.ts';
 import { decodeEntry, encodeEntries, encodeEntry, ENTRY_BYTES, type Entry } from '../trees/history/entry.ts';
-import { isTileWrite, type HistoryReader, type HistoryWrite } from '../trees/history/store-layout.ts';
+import { isTileWrite, type HistoryReader, type Write } from '../trees/history/store-layout.ts';
 import {
   consistencyProof,
   entryAt,
@@ -22,10 +21,11 @@ import {
   inclusionsProof,
   rootAt,
   type HistoryView,
+  historyCache,
 } from '../trees/history/reader.ts';
 import { checkConsistency, checkInclusion } from '../trees/history/verify.ts';
 import { leafHash } from '../trees/history/merkle.ts';
-import { TILE_WIDTH } from '../trees/history/position.ts';
+import { TILE_WIDTH, checkPosition } from '../trees/history/position.ts';
 import type { HyperTree } from '../trees/hyper/tree.ts';
 import { keysQuery, leavesOf } from '../trees/hyper/multiproof.ts';
 import { type IncrementalProof, type MembershipProof, type Snapshot } from '../protocol/proofs/proof.ts';
@@ -36,7 +36,7 @@ import {
   type MembershipsProof,
 } from '../protocol/proofs/multiproof.ts';
 import { checkMembership } from '../protocol/proofs/verify.ts';
-import { corrupt, encodeState, readState, seekKey, STATE_KEY } from './balloon-rows.ts';
+import { encodeState, readState, seekKey, STATE_KEY } from './balloon-rows.ts';
 import {
   checkBatch,
   checkEncoded,
@@ -48,6 +48,7 @@ import {
 import { hashHeaders } from './concatenated-headers.ts';
 import { headerRunOf, type LabelIndex, type HeaderRun, type SeekRow } from './chains/label-index.ts';
 import { checkDigest } from '../protocol/arguments.ts';
+import { corrupt, put, putNumber, readNumber } from '../storage/store.ts';
 
 export interface Plan {
   readonly snapshot: Snapshot;
@@ -55,7 +56,7 @@ export interface Plan {
   /** Entries, headers and writes must be stored in one atomic step before `commit`. */
   readonly entries: Uint8Array;
   readonly headers: HeaderRun;
-  readonly writes: readonly HistoryWrite[];
+  readonly writes: readonly Write[];
   readonly state: State;
 }
 
@@ -79,30 +80,23 @@ export class Balloon {
   readonly #reader: HistoryReader;
   readonly #hyper: HyperTree;
   readonly #index: LabelIndex;
-  readonly #cache = new HistoryCache(HISTORY_CACHE_BYTES);
+  readonly #cache = historyCache(HISTORY_CACHE_BYTES);
   #state: State;
   #planned: State | undefined;
 
-  private constructor(hash: Hash, reader: HistoryReader, hyper: HyperTree, index: LabelIndex, state: State) {
+  /** Opens the log in a view, with the hyper tree and label index of its entries. */
+  constructor(view: HistoryView, hyper: HyperTree, index: LabelIndex) {
+    const { hash, history, reader } = view;
     this.#hash = hash;
     this.#reader = reader;
     this.#hyper = hyper;
     this.#index = index;
-    this.#state = state;
-  }
-
-  /** Opens the log in a view, with the hyper tree and label index of its entries. */
-  static open({ hash, history, reader }: HistoryView, hyper: HyperTree, index: LabelIndex): Balloon {
     const version = history.size - 1;
     const snapshot =
-      version < 0
-        ? undefined
-        : { version, historyDigest: history.root, ...readEntry({ hash, history, reader }, version) };
-    const state = { history, snapshot, appliedIndex: readState(reader).appliedIndex };
-    const balloon = new Balloon(hash, reader, hyper, index, state);
+      version < 0 ? undefined : { version, historyDigest: history.root, ...readEntry(view, version) };
+    this.#state = { history, snapshot, appliedIndex: readState(reader).appliedIndex };
     // If the last entry completes a bundle, nothing has verified it yet. `snapshotAt` does.
-    if (snapshot !== undefined) balloon.snapshotAt(snapshot.version);
-    return balloon;
+    if (snapshot) this.snapshotAt(version);
   }
 
   get size(): number {
@@ -123,14 +117,13 @@ export class Balloon {
     return this.#hyper;
   }
 
-  get index(): Pick<HyperTree, 'size' | 'latest' | 'prove' | 'prune'> {
+  get index(): Pick<HyperTree, 'size' | 'latest' | 'prune'> {
     return this.#index.tree;
   }
 
   /** The version at a position of a chain, which must be a multiple of SEEK_INTERVAL. */
   seek(key: Uint8Array, position: number): number {
-    const row = this.#reader.get(seekKey(key, position));
-    const version = row && readU64(row);
+    const version = readNumber(this.#reader, seekKey(key, position));
     if (version === undefined || version >= this.size)
       throw corrupt(`position ${position} of a chain is missing`);
     return version;
@@ -208,8 +201,7 @@ export class Balloon {
     const snapshot: Snapshot = { version: history.size - 1, historyDigest: history.root, ...last };
     const state = { history, snapshot, appliedIndex };
     const rows = this.#reader.entries ? writes.filter(isTileWrite) : [...writes];
-    for (const { key, position, version } of seeks)
-      rows.push({ type: 'put', key: seekKey(key, position), value: encodeU64(version) });
+    for (const { key, position, version } of seeks) rows.push(putNumber(seekKey(key, position), version));
     rows.push(stateRow(state));
     this.#planned = state;
     return { snapshot, versionFirst, entries, headers, writes: rows, state };
@@ -234,7 +226,7 @@ export class Balloon {
   }
 
   /** Sets the index of the last batch, and returns the writes that store it. */
-  renumber(appliedIndex: number): readonly HistoryWrite[] {
+  renumber(appliedIndex: number): readonly Write[] {
     if (this.size === 0) return [];
     this.#state = { ...this.#state, appliedIndex };
     return [stateRow(this.#state)];
@@ -286,13 +278,11 @@ export class Balloon {
     this.checkVersion(end);
     if (start > end)
       throw new QedError('range-reversed', `start version ${start} is greater than end version ${end}`);
-    const { view } = this;
-    const hashes = consistencyProof(view, start + 1, end + 1);
-    const [startRoot, endRoot] = [this.#rootAfter(start), this.#rootAfter(end)];
-    if (!checkConsistency(this.#hash, start + 1, startRoot, end + 1, endRoot, hashes)) {
-      throw corrupt(`tiles are inconsistent between versions ${start} and ${end}`);
-    }
-    return { start, end, hashes };
+    return {
+      start,
+      end,
+      hashes: this.#consistency(start, this.#rootAfter(start), end, this.#rootAfter(end)),
+    };
   }
 
   /**
@@ -304,12 +294,7 @@ export class Balloon {
     this.checkVersion(version);
     const current = this.current();
     const snapshot = version === current.version ? current : this.#readSnapshot(version);
-    const audit = inclusionProof(this.view, version, version + 1);
-    const leaf = leafHash(this.#hash, encodeEntry(snapshot));
-    if (!checkInclusion(this.#hash, leaf, version, version + 1, audit, snapshot.historyDigest)) {
-      throw corrupt(`entry ${version} does not match the history digest of size ${version + 1}`);
-    }
-    return { snapshot, audit };
+    return { snapshot, audit: this.#inclusion(snapshot, version, snapshot) };
   }
 
   #readSnapshot(version: number): Snapshot {
@@ -322,36 +307,38 @@ export class Balloon {
    * create a second history. So the digest must also be consistent with the current one.
    */
   #rootAfter(version: number): Uint8Array {
-    const { view, size } = this;
-    const root = rootAt(view, version + 1);
-    const hashes = consistencyProof(view, version + 1, size);
-    if (!checkConsistency(this.#hash, version + 1, root, size, view.history.root, hashes)) {
-      throw corrupt(`tiles are inconsistent between version ${version} and the current root`);
-    }
+    const root = rootAt(this.view, version + 1);
+    this.#consistency(version, root, this.size - 1, this.#state.history.root);
     return root;
+  }
+
+  /** A verified consistency proof. */
+  #consistency(start: number, startRoot: Uint8Array, end: number, endRoot: Uint8Array): Uint8Array[] {
+    const hashes = consistencyProof(this.view, start + 1, end + 1);
+    if (checkConsistency(this.#hash, start + 1, startRoot, end + 1, endRoot, hashes)) return hashes;
+    throw corrupt(`tiles are inconsistent between versions ${start} and ${end}`);
+  }
+
+  /** A verified inclusion proof. */
+  #inclusion(entry: Entry, version: number, within: Snapshot): Uint8Array[] {
+    const size = within.version + 1;
+    const proof = inclusionProof(this.view, version, size);
+    const leaf = leafHash(this.#hash, encodeEntry(entry));
+    if (checkInclusion(this.#hash, leaf, version, size, proof, within.historyDigest)) return proof;
+    throw corrupt(`entry ${version} does not match the history digest of size ${size}`);
   }
 
   /** Returns the entry at a version after checking that it is in the history tree. */
   entry(version: number): Entry {
     this.checkVersion(version);
-    const { view, size } = this;
-    const entry = readEntry(view, version);
-    const proof = inclusionProof(view, version, size);
-    const leaf = leafHash(this.#hash, encodeEntry(entry));
-    if (!checkInclusion(this.#hash, leaf, version, size, proof, view.history.root)) {
-      throw corrupt(`entry ${version} does not match the current history digest`);
-    }
+    const entry = readEntry(this.view, version);
+    this.#inclusion(entry, version, this.current());
     return entry;
   }
 
   /** Throws if the log has not reached this version. */
   checkVersion(version: number): void {
-    if (!isSize(version)) {
-      throw new QedError(
-        'version-malformed',
-        `${String(version)} is not a valid version: expected an integer from 0 to 2^53 - 1`,
-      );
-    }
+    checkPosition('version', version);
     const last = this.current().version;
     if (version > last)
       throw new QedError('version-unknown', `the log ends at version ${last}, before ${version}`);
@@ -360,7 +347,8 @@ export class Balloon {
   /** Throws while the log is empty. */
   current(): Snapshot {
     const { snapshot } = this.#state;
-    if (snapshot === undefined) throw new QedError('log-empty', 'the log is empty');
+    if (snapshot === undefined)
+      throw new QedError('log-empty', 'the log holds no event yet', { hint: 'Add one first.' });
     return snapshot;
   }
 
@@ -379,8 +367,8 @@ export class Balloon {
   }
 }
 
-function stateRow({ appliedIndex, history: { size, root } }: State): HistoryWrite {
-  return { type: 'put', key: STATE_KEY, value: encodeState({ appliedIndex, size, root }) };
+function stateRow({ appliedIndex, history: { size, root } }: State): Write {
+  return put(STATE_KEY, encodeState({ appliedIndex, size, root }));
 }
 
 /** The event digests of entries, concatenated. */

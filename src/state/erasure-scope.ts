@@ -4,9 +4,9 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { HEADER_STORED_AT } from '../protocol/header.ts';
 import { erasureEvent } from '../protocol/system-events/erasure.ts';
-import { type EntrySegments } from '../storage/segments/types.ts';
 import { tenantIdIn, versionsFrom } from './payloads.ts';
 import { type ErasureScope } from './request.ts';
+import { type Entries } from '../storage/segments/entries.ts';
 
 /** The headers that are held in memory at a time. */
 const LOAD_VERSIONS = 512;
@@ -19,7 +19,7 @@ export function namedVersions(kind: number | undefined, payload: Uint8Array | nu
 
 /** An erasure covers the named versions that are stored client events of its own tenant. */
 export function scopeOf(
-  entries: Pick<EntrySegments, 'header' | 'kind' | 'time'>,
+  entries: Pick<Entries, 'header' | 'kind' | 'time'>,
   named: readonly number[],
   tenantId: Uint8Array,
 ): ErasureScope {
@@ -33,7 +33,7 @@ export function scopeOf(
 
 /** Like `scopeOf`, for versions that may be evicted. */
 export async function loadScope(
-  entries: Pick<EntrySegments, 'header' | 'kind' | 'time' | 'loadHeaders'>,
+  entries: Pick<Entries, 'header' | 'kind' | 'time' | 'loadHeaders'>,
   named: readonly number[],
   tenantId: Uint8Array,
 ): Promise<ErasureScope> {

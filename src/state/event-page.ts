@@ -11,10 +11,10 @@ import { type SignedSnapshot, type Snapshot } from '../protocol/proofs/proof.ts'
 import { type StoredPayload } from '../storage/segments/types.ts';
 import { viewEntry, type Entry } from '../trees/history/entry.ts';
 import { entryAt, inclusionsProof } from '../trees/history/reader.ts';
-import { corrupt } from './balloon-rows.ts';
 import { readEntry } from './balloon.ts';
 import { type ChainSource } from './chains/chain.ts';
 import { type StateMachine } from './state-machine.ts';
+import { corrupt } from '../storage/store.ts';
 
 export interface ProofSource extends Pick<StateMachine, 'balloon' | 'systemPayload' | 'tenantOf'> {
   readonly entries: ChainSource['entries'] & Pick<StateMachine['entries'], 'headerBytes' | 'versionsAround'>;

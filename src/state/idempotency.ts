@@ -14,23 +14,16 @@
 //                        ‖ seed[16]
 //   key                  hash of the idempotency key and the name of the credential
 //   content              hash of the content that the key is bound to (request-codec.ts)
-import {
-  concat,
-  encodeU64,
-  encodeUtf8,
-  equalBytes,
-  readU64,
-  U64_BYTES,
-  writeU64,
-} from '../crypto/encoding.ts';
+import { concat, encodeU64, encodeUtf8, equalBytes, readU64, U64_BYTES } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
-import { QedError } from '../base/errors.ts';
-import { type HistoryReader, type HistoryWrite } from '../trees/history/store-layout.ts';
+import { type HistoryReader, type Write } from '../trees/history/store-layout.ts';
 import { IdempotencyIndex } from './idempotency-index.ts';
 import { type Effect } from './applied-records.ts';
 import { SEED_BYTES } from '../protocol/salt.ts';
 import { encodeContent, entryCountOf } from './request-codec.ts';
 import { REQUEST_KEY_BYTES, type AppendRequest, type Outcome } from './request.ts';
+import { ByteReader, ByteWriter } from '../base/bytes.ts';
+import { corrupt, del, put } from '../storage/store.ts';
 
 export type { Outcome };
 
@@ -53,7 +46,7 @@ export interface Deduplicated {
   readonly outcomes: readonly Outcome[];
   /** Number of events to append. */
   readonly count: number;
-  readonly writes: readonly HistoryWrite[];
+  readonly writes: readonly Write[];
   /** The table after the record, and the hashes of the keys in its new rows. */
   readonly table: RowSpan;
   readonly keyHashes: readonly number[];
@@ -87,9 +80,7 @@ const KEY_TAG = encodeUtf8('qed scoped key v2\0');
 const HEAD_BYTES = 2 * U64_BYTES;
 const KEY_AT = U64_BYTES;
 const COUNT_AT = KEY_AT + REQUEST_KEY_BYTES;
-const CONTENT_AT = COUNT_AT + U64_BYTES;
-const SEED_AT = CONTENT_AT + DIGEST_BYTES;
-const REQUEST_BYTES = SEED_AT + SEED_BYTES;
+const REQUEST_BYTES = COUNT_AT + U64_BYTES + DIGEST_BYTES + SEED_BYTES;
 export const REQUEST_ROW_BYTES_MAX = HEAD_BYTES + ROW_REQUESTS * REQUEST_BYTES;
 
 export const requestsFrom: Uint8Array = PREFIX;
@@ -190,7 +181,8 @@ export class IdempotencyTable {
         const content = this.#hash.digest(encodeContent(request));
         const keyHash = this.#index.hashOf(key);
         const before =
-          (seen.has(keyHash) ? withKey(fresh, key) : undefined) ?? this.#find(key, keyHash, versionNext);
+          (seen.has(keyHash) ? fresh.find((one) => equalBytes(one.key, key)) : undefined) ??
+          this.#find(key, keyHash, versionNext);
         if (before) {
           const range = { versionFirst: before.versionFirst, count: before.count };
           const isSame = equalBytes(before.content, content);
@@ -245,19 +237,19 @@ export class IdempotencyTable {
     const before = this.#table;
     if (fresh.length === 0) return { table: before, writes: [] };
     const clock = before.clock + Math.min(Math.max(time - before.time, 0), STEP_MS_MAX);
-    const writes: HistoryWrite[] = [];
+    const writes: Write[] = [];
     let { first, next } = before;
     let keys = before.keys + fresh.length;
     for (let at = 0; at < fresh.length; at += ROW_REQUESTS) {
       const value = encodeRow(clock, time, fresh.slice(at, at + ROW_REQUESTS));
-      writes.push({ type: 'put', key: rowKey(next++), value });
+      writes.push(put(rowKey(next++), value));
     }
     const firstMax = Math.min(before.next, first + EXPIRED_ROWS_MAX);
     for (; first < firstMax; first++) {
       const oldest = this.#headOf(first);
       if (clock - oldest.clock <= RETENTION_MS && keys <= this.#keysMax) break;
       keys -= oldest.keys;
-      writes.push({ type: 'del', key: rowKey(first) });
+      writes.push(del(rowKey(first)));
     }
     return { table: { first, next, keys, clock, time }, writes };
   }
@@ -275,29 +267,16 @@ function scopedKey(hash: Hash, key: Uint8Array, writer: string): Uint8Array {
   return hash.digest(concat(KEY_TAG, key, encodeUtf8(writer))).slice(0, REQUEST_KEY_BYTES);
 }
 
-function withKey(known: readonly KeyEntry[], key: Uint8Array): KeyEntry | undefined {
-  return known.find((one) => equalBytes(one.key, key));
-}
-
 function isAt(bytes: Uint8Array, at: number, key: Uint8Array): boolean {
   for (let i = 0; i < REQUEST_KEY_BYTES; i++) if (bytes[at + i] !== key[i]) return false;
   return true;
 }
 
 function encodeRow(clock: number, time: number, requests: readonly KeyEntry[]): Uint8Array {
-  const value = new Uint8Array(HEAD_BYTES + requests.length * REQUEST_BYTES);
-  writeU64(value, 0, clock);
-  writeU64(value, U64_BYTES, time);
-  let at = HEAD_BYTES;
-  for (const { key, versionFirst, count, content, seed } of requests) {
-    writeU64(value, at, versionFirst);
-    value.set(key, at + KEY_AT);
-    writeU64(value, at + COUNT_AT, count);
-    value.set(content, at + CONTENT_AT);
-    value.set(seed, at + SEED_AT);
-    at += REQUEST_BYTES;
-  }
-  return value;
+  const row = new ByteWriter(HEAD_BYTES + requests.length * REQUEST_BYTES).u64(clock).u64(time);
+  for (const { key, versionFirst, count, content, seed } of requests)
+    row.u64(versionFirst).bytes(key).u64(count).bytes(content).bytes(seed);
+  return row.finish();
 }
 
 function readHeader(value: Uint8Array): Pick<RowSpan, 'clock' | 'time' | 'keys'> | undefined {
@@ -308,20 +287,18 @@ function readHeader(value: Uint8Array): Pick<RowSpan, 'clock' | 'time' | 'keys'>
 }
 
 function readRequest(value: Uint8Array, at: number): KeyEntry {
-  const [versionFirst, count] = [readU64(value, at), readU64(value, at + COUNT_AT)];
-  if (versionFirst === undefined || !count || value.length < at + REQUEST_BYTES)
-    throw corrupt('invalid row in the idempotency table');
-  const key = value.slice(at + KEY_AT, at + COUNT_AT);
-  const content = value.slice(at + CONTENT_AT, at + SEED_AT);
-  return { key, versionFirst, count, content, seed: value.slice(at + SEED_AT, at + REQUEST_BYTES) };
+  const row = new ByteReader(value.slice(at, at + REQUEST_BYTES), corrupt);
+  return {
+    versionFirst: row.u64(),
+    key: row.bytes(REQUEST_KEY_BYTES),
+    count: row.u64(),
+    content: row.bytes(DIGEST_BYTES),
+    seed: row.bytes(SEED_BYTES),
+  };
 }
 
 export function rowKey(row: number): Uint8Array {
   return concat(PREFIX, encodeU64(row));
-}
-
-function corrupt(why: string): QedError {
-  return new QedError('store-corrupt', `the stored log is corrupt: ${why}`);
 }
 
 // --- State transfer

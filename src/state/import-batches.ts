@@ -4,27 +4,20 @@ import { QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { decodeHeader, fitsKind } from '../protocol/header.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
-import { type LogView } from '../protocol/system-events/index.ts';
-import { type EntrySegments } from '../storage/segments/types.ts';
 import { type Write } from '../storage/store.ts';
 import { type Appended } from '../trees/history/append.ts';
 import { ENTRY_KIND_AT, type Entry } from '../trees/history/entry.ts';
-import { type Balloon, type Plan } from './balloon.ts';
+import { type Plan } from './balloon.ts';
 import { lastEntryOf, type EncodedBatch } from './batch.ts';
 import { loadScope, namedVersions, scopeOf } from './erasure-scope.ts';
-import { tenantIdIn, type PayloadWriter } from './payloads.ts';
+import { tenantIdIn } from './payloads.ts';
 import { type ErasureScope } from './request.ts';
 import { planSystemEvent, type ValidSystemEvent } from './system-rows.ts';
-import { addRun, planTables, type Table, type WriterRun } from './table.ts';
+import { addRun, planTables, type WriterRun } from './table.ts';
+import { type Entries } from '../storage/segments/entries.ts';
+import { type openStorage } from './open-storage.ts';
 
-export interface ImportTarget {
-  readonly balloon: Balloon;
-  readonly entries: EntrySegments;
-  readonly tables: readonly Table[];
-  readonly payloads: PayloadWriter;
-  readonly view: () => LogView;
-  readonly setView: (view: LogView) => void;
-  readonly atomically: (change: () => void) => void;
+interface ImportTarget extends Awaited<ReturnType<typeof openStorage>> {
   readonly write: (writes: readonly Write[]) => void;
 }
 
@@ -53,7 +46,7 @@ interface ParsedBatch {
 
 /** Reads everything that `importInto` needs from events that may be evicted. */
 export async function loadEarlierScopes(
-  entries: EntrySegments,
+  entries: Entries,
   { batches, systemPayloads }: Pick<ImportInput, 'batches' | 'systemPayloads'>,
 ): Promise<EarlierScopes> {
   const { size } = entries;

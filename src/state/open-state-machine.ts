@@ -24,7 +24,7 @@ import {
   type AppendRequest,
 } from './record.ts';
 import { IdempotencyTable, requestsFrom, requestsTo, rowKey } from './idempotency.ts';
-import { encodeHex, encodeUtf8, equalBytes, readU64 } from '../crypto/encoding.ts';
+import { encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { checkClusterVersion, PEER_VERSION_MIN } from '../base/versions.ts';
 import { importInto, loadEarlierScopes } from './import-batches.ts';
@@ -33,10 +33,9 @@ import {
   type Applied,
   type StateMachine,
   type StateMachineOptions,
-  type PeerBatch,
   type NextRecord,
 } from './state-machine.ts';
-import { type Write } from '../storage/store.ts';
+import { type Write, del, put, putNumber, readNumber } from '../storage/store.ts';
 import { planTables } from './table.ts';
 import { admit, type Admitted } from './admission.ts';
 import { type Appended } from '../trees/history/append.ts';
@@ -51,9 +50,9 @@ import {
   storedPosition,
   VERSION_KEY,
   diverged,
-  putNumber,
   readDivergence,
 } from './state-rows.ts';
+import { type EncodedBatch } from './batch.ts';
 
 /**
  * Approximate number of events per write. Preparing a write blocks the event loop for tens of
@@ -68,14 +67,9 @@ interface Step {
   readonly applied?: Applied;
   /** Undefined if nothing is appended. */
   readonly plan?: Plan | undefined;
-  /** Buffers the record's writes. */
-  readonly write: () => void;
-  readonly commit: () => void;
-  readonly discard: () => void;
+  /** Buffers the record's writes and makes them visible. Undefined if it changes nothing. */
+  readonly commit?: () => void;
 }
-
-/** The step of a record that changes nothing. */
-const noop: Step = { write: () => undefined, commit: () => undefined, discard: () => undefined };
 
 /** A speculatively planned record. */
 interface Prepared extends NextRecord {
@@ -84,15 +78,14 @@ interface Prepared extends NextRecord {
 
 export async function openStateMachine(options: StateMachineOptions): Promise<StateMachine> {
   const { store, hash, recordWindow = RECORD_WINDOW } = options;
-  let clusterVersion = readU64(store.get(VERSION_KEY) ?? new Uint8Array(0)) ?? PEER_VERSION_MIN;
+  let clusterVersion = readNumber(store, VERSION_KEY) ?? PEER_VERSION_MIN;
   checkClusterVersion(clusterVersion);
   if (store.get(INSTALLING_KEY))
     throw new QedError('node-mismatch', 'cannot open the database: a state snapshot is partly installed', {
       hint: 'Repeat the interrupted command, with --join-addr if the node was joining.',
     });
   const storage = await openStorage(options);
-  const { writeBuffer, entries, balloon, hyperStore, tables, payloads, tenantOf, flush, range, durable } =
-    storage;
+  const { writeBuffer, entries, balloon, hyperStore, tables, payloads, tenantOf, flush, range } = storage;
   let isImporting = store.get(IMPORTING_KEY) !== undefined;
   let { requests, records } = isImporting ? emptyTables() : await loadTables();
   let divergence = readDivergence(store.get(DIVERGED_KEY));
@@ -102,7 +95,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   sizes.add(balloon.appliedIndex, balloon.size);
   let last: readonly Step[] = [];
   let expiryCutoff = 0;
-  let archiveFloor = readU64(store.get(FLOOR_KEY) ?? new Uint8Array(0)) ?? 0;
+  let archiveFloor = readNumber(store, FLOOR_KEY) ?? 0;
   let prepared: Prepared | undefined;
   let reportMalformed = (_error: QedError): void => undefined;
 
@@ -133,9 +126,10 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     const sizeBefore = balloon.size;
     for (const record of next) {
       if (balloon.size - sizeBefore >= GROUP_EVENTS) break;
-      steps.at(-1)?.commit();
       try {
-        steps.push(take(record));
+        const step = takePrepared(record) ?? stepOf(record);
+        if (step.commit) storage.atomically(step.commit);
+        steps.push(step);
       } catch (error) {
         // The record is tried again, alone, after those before it are written.
         if (steps.length > 0 && !storage.hasFailed()) break;
@@ -143,40 +137,20 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
         throw error;
       }
     }
-    const final = steps.at(-1);
     position = next[steps.length - 1]?.index ?? position;
     writeBuffer.add([putNumber(POSITION_KEY, position)]);
-    let backpressure: Promise<void> | undefined;
-    /** Runs maintenance immediately: leaves can only be evicted before the next `prepare`. */
-    function commit(): void {
-      final?.commit();
-      backpressure = hyperStore.maintain();
-    }
-    if (!durable) commit();
-    if (durable || divergence || storage.flushInBackground() === 'full')
-      await flush({ durable: durable || divergence !== undefined }).catch((error: unknown) => {
-        final?.discard();
-        throw error;
-      });
-    if (durable) commit();
+    // Immediately, because leaves can only be evicted before the next `prepare`.
+    const backpressure = hyperStore.maintain();
+    if (divergence || storage.flushInBackground() === 'full')
+      await flush({ durable: divergence !== undefined });
     last = steps;
     await backpressure;
     return steps.length;
   }
 
-  /**
-   * Buffers a record's writes. They become visible on `commit`, which must precede the next record.
-   */
-  function take(next: NextRecord): Step {
-    const step = takePrepared(next) ?? stepOf(next);
-    storage.atomically(step.write);
-    return step;
-  }
-
   function prepare(payload: Uint8Array): AuditedSnapshot | undefined {
     discardPrepared();
-    const isReady = !durable && !isImporting && !divergence && !storage.hasFailed();
-    if (!isReady) return undefined;
+    if (isImporting || divergence || storage.hasFailed()) return undefined;
     const next = { index: position + 1, payload };
     try {
       const step = stepOf(next);
@@ -202,48 +176,42 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   }
 
   function discardPrepared(): void {
-    prepared?.step.discard();
+    if (prepared?.step.plan) balloon.discard();
     prepared = undefined;
   }
 
-  /** Plans a record. It has no effect until `write` and `commit`. */
+  /** Plans a record. It has no effect until `commit`. */
   function stepOf({ index, payload }: NextRecord): Step {
     const item = read(index, payload);
-    if (item === undefined) return noop;
-    if ('clusterVersion' in item) return planVersion(item.clusterVersion);
-    if ('archiveFloor' in item) return planFloor(item.archiveFloor);
+    if (item === undefined) return {};
+    if ('clusterVersion' in item) {
+      checkClusterVersion(item.clusterVersion);
+      return { commit: () => raiseVersion(item.clusterVersion) };
+    }
+    if ('archiveFloor' in item) return { commit: () => raiseFloor(item.archiveFloor) };
     if ('stateDigest' in item) {
       checkState(item);
-      return noop;
+      return {};
     }
-    if ('cutoff' in item) return { ...noop, commit: () => void (expiryCutoff = item.cutoff) };
+    if ('cutoff' in item) return { commit: () => void (expiryCutoff = item.cutoff) };
     const id = recordId(hash, item.front);
     if (records.isNew(id, item.since)) return planNew(index, item, id);
     // A duplicate's payloads may have been erased since the original was applied.
-    return { ...noop, write: () => payloads.noteDuplicates(item.requests, records.find(id)) };
+    return { commit: () => payloads.noteDuplicates(item.requests, records.find(id)) };
   }
 
-  function planVersion(version: number): Step {
-    checkClusterVersion(version);
-    if (version <= clusterVersion) return noop;
-    return {
-      ...noop,
-      write: () => writeBuffer.add([putNumber(VERSION_KEY, version)]),
-      commit: () => void (clusterVersion = version),
-    };
+  function raiseVersion(version: number): void {
+    if (version <= clusterVersion) return;
+    clusterVersion = version;
+    writeBuffer.add([putNumber(VERSION_KEY, version)]);
   }
 
-  function planFloor(sequence: number): Step {
-    if (sequence <= archiveFloor) return noop;
-    return {
-      ...noop,
-      write: () => writeBuffer.add([putNumber(FLOOR_KEY, sequence)]),
-      commit() {
-        archiveFloor = sequence;
-        // The floor rises whenever sealed objects are replaced.
-        options.remote?.invalidate();
-      },
-    };
+  function raiseFloor(sequence: number): void {
+    if (sequence <= archiveFloor) return;
+    archiveFloor = sequence;
+    writeBuffer.add([putNumber(FLOOR_KEY, sequence)]);
+    // The floor rises whenever sealed objects are replaced.
+    options.remote?.invalidate();
   }
 
   /** Returns undefined for an item that changes nothing on any node. */
@@ -288,12 +256,11 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     const plan = count > 0 ? balloon.plan({ index, time, ...batch }) : undefined;
     const effect = { versionFirst, count };
     const row = records.plan(id, effect, plan?.snapshot ?? balloon.snapshot, writes);
-    let isCommitted = false;
     return {
       id,
       applied: { snapshot: { version: lastVersionOf(effect) }, outcomes },
       plan,
-      write() {
+      commit() {
         if (plan) writeBuffer.add(plan.writes);
         if (plan) entries.append(plan.entries, plan.headers);
         writeBuffer.add(writes);
@@ -302,19 +269,12 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
         for (const [i, outcome] of outcomes.entries())
           if (outcome.kind !== 'logged') payloads.noteDuplicates([record.requests[i]!], outcome);
         writeBuffer.add(records.writes(row));
-      },
-      commit() {
-        if (isCommitted) return;
-        isCommitted = true;
         if (plan) balloon.commit(plan);
         sizes.add(index, balloon.size);
         requests.commit(deduplicated);
         update.commit();
         if (systemEvent) storage.setView(systemEvent.view);
         records.add(row);
-      },
-      discard() {
-        if (!isCommitted && plan) balloon.discard();
       },
     };
   }
@@ -343,7 +303,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     const ours = own ? encodeHex(own) : `only ${records.count} records`;
     const text = `after ${number} records it has ${ours}, but the cluster has ${encodeHex(stateDigest)}`;
     divergence = diverged(text);
-    writeBuffer.add([{ type: 'put', key: DIVERGED_KEY, value: encodeUtf8(text) }]);
+    writeBuffer.add([put(DIVERGED_KEY, encodeUtf8(text))]);
     throw divergence;
   }
 
@@ -357,12 +317,12 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   }
 
   function writeImported(writes: readonly Write[]): void {
-    writeBuffer.add([...writes, { type: 'put', key: IMPORTING_KEY, value: Uint8Array.of(1) }]);
+    writeBuffer.add([...writes, put(IMPORTING_KEY, Uint8Array.of(1))]);
     isImporting = true;
   }
 
   async function importBatches(
-    batches: readonly PeerBatch[],
+    batches: readonly EncodedBatch[],
     systemPayloads: ReadonlyMap<number, Uint8Array> = new Map(),
     appended?: Appended,
   ): Promise<void> {
@@ -388,12 +348,12 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     discardPrepared();
     writeImported([]);
     for await (const [key] of range({ from: requestsFrom, to: requestsTo })) {
-      writeBuffer.add([{ type: 'del', key }]);
+      writeBuffer.add([del(key)]);
       if (writeBuffer.bytes > FLUSH_BYTES) await flush();
     }
     let row = first;
     for await (const values of pieces) {
-      writeBuffer.add(values.map((value) => ({ type: 'put', key: rowKey(row++), value })));
+      writeBuffer.add(values.map((value) => put(rowKey(row++), value)));
       await flush();
     }
   }
@@ -405,16 +365,15 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     floor = archiveFloor,
   ): Promise<void> {
     checkUsable();
-    const steps = [planVersion(version), planFloor(floor)];
-    for await (const [key] of range({ from: recordsFrom, to: recordsTo }))
-      writeBuffer.add([{ type: 'del', key }]);
+    checkClusterVersion(version);
+    for await (const [key] of range({ from: recordsFrom, to: recordsTo })) writeBuffer.add([del(key)]);
     writeBuffer.add(rows);
-    for (const step of steps) step.write();
-    writeBuffer.add([putNumber(POSITION_KEY, upTo), { type: 'del', key: IMPORTING_KEY }]);
+    raiseVersion(version);
+    raiseFloor(floor);
+    writeBuffer.add([putNumber(POSITION_KEY, upTo), del(IMPORTING_KEY)]);
     await flush({ durable: true });
     ({ requests, records } = await loadTables());
     position = upTo;
-    for (const step of steps) step.commit();
     last = [];
     isImporting = false;
   }

@@ -7,12 +7,10 @@ import { QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
-import { openSegments } from '../storage/segments/open.ts';
-import { readLocal } from '../storage/segments/read-local.ts';
-import { type Segments } from '../storage/segments/types.ts';
-import { type Range, type Store } from '../storage/store.ts';
+import { openSegments, type Segments } from '../storage/segments/open.ts';
+import { type Range, type Store, corrupt } from '../storage/store.ts';
 import { type WriteBuffer } from '../storage/write-buffer.ts';
-import { corrupt, openView, readState } from './balloon-rows.ts';
+import { openView, readState } from './balloon-rows.ts';
 import { Balloon } from './balloon.ts';
 import { hyperInMemory } from './hyper-disk/in-memory.ts';
 import { headerRunOf } from './chains/label-index.ts';
@@ -28,7 +26,7 @@ export const FLUSH_BYTES = 1024 * 1024;
 const BUFFER_BYTES_MAX = 8 * FLUSH_BYTES;
 
 export async function openStorage(options: StateMachineOptions) {
-  const { store, hash, files, segmentLength } = options;
+  const { store } = options;
   let torn: { readonly cause: unknown } | undefined;
   /** Segments also flush on their own, so a partial change must be stopped at the store. */
   const guarded: Store = {
@@ -38,15 +36,12 @@ export async function openStorage(options: StateMachineOptions) {
   const systemPayload = (version: number) => readSystemEvent(segments.writeBuffer, version)?.payload;
   let content: Awaited<ReturnType<typeof openContent>> | undefined;
   const segments: Segments = await openSegments({
+    ...options,
     store: guarded,
-    hash,
-    files,
-    segmentLength,
     systemPayload,
-    remote: options.remote,
     tenantOf: (name) => content?.tenantOf(name),
   });
-  const flusher = createFlusher(segments.writeBuffer, options.durable ?? true);
+  const flusher = createFlusher(segments.writeBuffer);
 
   /** If `change` throws, its buffered writes never reach the store. */
   function atomically(change: () => void): void {
@@ -78,7 +73,7 @@ async function openContent(
   const { size } = readState(writeBuffer);
   if (size !== entries.size) throw corrupt(`the segments hold ${entries.size} of ${size} entries`);
   const history = openView(hash, segments.history);
-  let view = await loadView(hash, store, (event) => readLocal(entries, event.version, () => isLogged(event)));
+  let view = await loadView(hash, store, (event) => entries.readLocal(event.version, () => isLogged(event)));
   const tables = await openTables(options.tables, { get: writeBuffer.get, range }, hash);
   const hyperStore = await openHyper(history, {
     persist: () => flush({ durable: true }),
@@ -86,20 +81,20 @@ async function openContent(
     entries,
     onEvent,
   });
-  const balloon = Balloon.open(history, hyperStore.hyper, hyperStore.index);
+  const balloon = new Balloon(history, hyperStore.hyper, hyperStore.index);
   const tenantOf = createTenantCache(hash, () => view.tenantSecret);
   const payloads = openPayloadStore({ segments, balloon, tenantOf, view: () => view });
 
   /** Ranges are read from the store itself, so the buffered writes are flushed first. */
   async function* range(keys: Range): ReturnType<Store['range']> {
-    await flush({ durable: false });
+    await flush();
     yield* store.range(keys);
   }
 
   function isLogged({ version, kind, time, payload }: SystemRow): boolean {
     if (version >= entries.size || entries.kind(version) !== kind || entries.time(version) !== time)
       return false;
-    return equalBytes(hash.digest(payload), entries.eventDigests(version, version + 1));
+    return equalBytes(hash.digest(payload), entries.eventDigest(version));
   }
 
   function systemPayload(version: number): Uint8Array | undefined {
@@ -112,7 +107,7 @@ async function openContent(
   async function close(): Promise<void> {
     await hyperStore.close();
     // If this fails, the records are applied again from the replicated log.
-    await flush({ durable: false }).catch(() => undefined);
+    await flush().catch(() => undefined);
     await segments.close();
     await store.close();
   }
@@ -125,7 +120,7 @@ async function openContent(
   return { ...parts, tenantOf, range, systemPayload, close, setView, view: () => view };
 }
 
-function createFlusher(writeBuffer: WriteBuffer, durable: boolean) {
+function createFlusher(writeBuffer: WriteBuffer) {
   let failure: { readonly cause: unknown; isReported: boolean } | undefined;
   let isFlushing = false;
 
@@ -133,7 +128,7 @@ function createFlusher(writeBuffer: WriteBuffer, durable: boolean) {
     failure = { cause, isReported: true };
   }
 
-  async function flush(options = { durable }): Promise<void> {
+  async function flush(options = { durable: false }): Promise<void> {
     try {
       await writeBuffer.flush(options);
     } catch (error) {
@@ -161,7 +156,7 @@ function createFlusher(writeBuffer: WriteBuffer, durable: boolean) {
     throw failure.cause;
   }
 
-  return { durable, flush, flushInBackground, fail, checkWritable, hasFailed: () => failure !== undefined };
+  return { flush, flushInBackground, fail, checkWritable, hasFailed: () => failure !== undefined };
 }
 
 function writeFailed(cause: unknown): QedError {

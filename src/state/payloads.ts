@@ -2,66 +2,23 @@
 // may still contain a payload that was erased or has expired.
 //
 //   'b' 'l' → u64 purge generation: set while the replicated log needs purging
-import { encodeU64, readU64 } from '../crypto/encoding.ts';
+import { readU64 } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { HEADER_EXPIRES_AT, HEADER_TENANT_AT } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { holdOn } from '../protocol/system-events/retention.ts';
 import { blindAll, TENANT_ID_BYTES } from '../protocol/tenant.ts';
-import {
-  type Holds,
-  type PayloadSegments,
-  type Segments,
-  type StoredPayload,
-} from '../storage/segments/types.ts';
-import { readLocal } from '../storage/segments/read-local.ts';
+import { type Holds } from '../storage/segments/types.ts';
 import { type Effect } from './applied-records.ts';
 import { type Balloon } from './balloon.ts';
 import { type AppendRequest } from './request.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
+import { type Segments } from '../storage/segments/open.ts';
+import { del, putNumber, readNumber } from '../storage/store.ts';
 
-/** The payloads of client events. */
-export interface PayloadStore extends Readonly<
-  Pick<
-    PayloadSegments,
-    'add' | 'has' | 'read' | 'erasedBy' | 'withheld' | 'markWithheld' | 'clearWithheld' | 'discardDamaged'
-  >
-> {
-  /** Returns about `bytesMax` of the payloads in [from, to). The next page starts at `next`. */
-  readonly page: (
-    from: number,
-    to: number,
-    bytesMax: number,
-  ) => Promise<{ readonly rows: readonly StoredPayload[]; readonly next: number }>;
-  readonly isExpiryDue: (before: number) => boolean;
-  /**
-   * Deletes payloads that expired by `before` and are not held, until the signal aborts. Returns
-   * their number.
-   */
-  readonly expire: (before: number, signal?: AbortSignal) => Promise<number>;
-  /** True if the segments or the replicated log still need purging. */
-  readonly needsPurge: boolean;
-  /** Purges erased payloads from all segments. */
-  readonly removeErased: () => Promise<void>;
-  /**
-   * Read before purging the replicated log, then pass to `markPurged`. Undefined if no purge is
-   * due.
-   */
-  readonly purgeGeneration: number | undefined;
-  readonly markPurged: (purgeGeneration: number) => void;
-}
+export type PayloadStore = ReturnType<typeof openPayloadStore>;
 
-export interface PayloadWriter extends PayloadStore {
-  readonly erase: PayloadSegments['erase'];
-  /**
-   * Call this for requests that took no effect, with the versions of the original if known. The
-   * replicated log is purged only if one of their payloads is gone: a lagging node resubmits its
-   * records, so a purge for every duplicate would keep removing the entries that it needs.
-   */
-  readonly noteDuplicates: (requests: readonly AppendRequest[], original: Effect | undefined) => void;
-}
-
-export interface PayloadStoreOptions {
+interface PayloadStoreOptions {
   readonly segments: Segments;
   readonly balloon: Pick<Balloon, 'firstVersion' | 'view'>;
   readonly view: () => LogView;
@@ -71,14 +28,18 @@ export interface PayloadStoreOptions {
 const PURGE_GENERATION_KEY = Uint8Array.of(0x62, 0x6c);
 const PAGE_VERSIONS_MAX = 8_192;
 
-export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadStoreOptions): PayloadWriter {
+/** The payloads of client events. */
+export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadStoreOptions) {
   const { writeBuffer, entries, payloads } = segments;
-  const stored = writeBuffer.get(PURGE_GENERATION_KEY);
-  let purgeGeneration = stored && readU64(stored);
+  let purgeGeneration = readNumber(writeBuffer, PURGE_GENERATION_KEY);
 
   function requestPurge(): void {
+    /**
+     * Read before purging the replicated log, then pass to `markPurged`. Undefined if no purge is
+     * due.
+     */
     purgeGeneration = (purgeGeneration ?? 0) + 1;
-    writeBuffer.add([{ type: 'put', key: PURGE_GENERATION_KEY, value: encodeU64(purgeGeneration) }]);
+    writeBuffer.add([putNumber(PURGE_GENERATION_KEY, purgeGeneration)]);
   }
 
   /** True if in doubt, which costs only a purge. */
@@ -87,7 +48,7 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     if (payloads.erasedBy(version) !== undefined) return true;
     const hasExpired = () =>
       !payloads.has(version) && readU64(entries.header(version), HEADER_EXPIRES_AT) !== 0;
-    return view().policies.size > 0 && (readLocal(entries, version, hasExpired) ?? true);
+    return view().policies.size > 0 && (entries.readLocal(version, hasExpired) ?? true);
   }
 
   function repeatsGone({ eventDigests, events, tenants = [] }: AppendRequest): boolean {
@@ -112,48 +73,60 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
   }
 
   return {
-    add: (rows) => payloads.add(rows),
-    has: (version) => payloads.has(version),
-    read: (versions, bytesMax) => payloads.read(versions, bytesMax),
-    erasedBy: (version) => payloads.erasedBy(version),
-    withheld: (from, limit) => payloads.withheld(from, limit),
-    markWithheld: (versions) => payloads.markWithheld(versions),
-    discardDamaged: (version) => payloads.discardDamaged(version),
-    clearWithheld: (versions) => payloads.clearWithheld(versions),
-    erase(versions, by) {
+    add: payloads.add.bind(payloads),
+    has: payloads.has.bind(payloads),
+    read: payloads.read.bind(payloads),
+    erasedBy: payloads.erasedBy.bind(payloads),
+    withheld: payloads.withheld.bind(payloads),
+    markWithheld: payloads.markWithheld.bind(payloads),
+    discardDamaged: payloads.discardDamaged.bind(payloads),
+    clearWithheld: payloads.clearWithheld.bind(payloads),
+    erase(versions: readonly number[], by: number) {
       if (versions.length === 0) return;
       payloads.erase(versions, by);
       requestPurge();
     },
-    noteDuplicates(requests, original) {
+    /**
+     * Call this for requests that took no effect, with the versions of the original if known. The
+     * replicated log is purged only if one of their payloads is gone: a lagging node resubmits its
+     * records, so a purge for every duplicate would keep removing the entries that it needs.
+     */
+    noteDuplicates(requests: readonly AppendRequest[], original: Effect | undefined) {
       const withPayloads = requests.filter(({ events }) => events?.some(Boolean));
       if (withPayloads.length === 0) return;
       const known = original ? versionsFrom(original.versionFirst, original.count) : [];
       if (known.some(isGone) || withPayloads.some(repeatsGone)) requestPurge();
     },
-    async page(from, to, bytesMax) {
+    /** Returns about `bytesMax` of the payloads in [from, to). The next page starts at `next`. */
+    async page(from: number, to: number, bytesMax: number) {
       const found = await payloads.read(versionsFrom(from, Math.min(to - from, PAGE_VERSIONS_MAX)), bytesMax);
       return { rows: found.filter((row) => row !== undefined), next: from + found.length };
     },
-    isExpiryDue: (before) => payloads.isExpiryDue(before, holds()),
-    expire(before, signal) {
+    isExpiryDue: (before: number) => payloads.isExpiryDue(before, holds()),
+    /**
+     * Deletes payloads that expired by `before` and are not held, until the signal aborts. Returns
+     * their number.
+     */
+    expire(before: number, signal?: AbortSignal) {
       const held = holds();
       if (!payloads.isExpiryDue(before, held)) return Promise.resolve(0);
       // First, so that the request survives a crash after the deletion.
       requestPurge();
       return payloads.expire(before, held, signal);
     },
+    /** True if the segments or the replicated log still need purging. */
     get needsPurge() {
       return payloads.needsPurge || purgeGeneration !== undefined;
     },
+    /** Purges erased payloads from all segments. */
     removeErased: () => payloads.purge(),
     get purgeGeneration() {
       return purgeGeneration;
     },
-    markPurged(cleared) {
+    markPurged(cleared: number) {
       if (purgeGeneration !== cleared) return;
       purgeGeneration = undefined;
-      writeBuffer.add([{ type: 'del', key: PURGE_GENERATION_KEY }]);
+      writeBuffer.add([del(PURGE_GENERATION_KEY)]);
     },
   };
 }

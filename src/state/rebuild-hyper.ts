@@ -1,12 +1,13 @@
 // Computes the hyper tree from a log's entries and the label index from its headers, starting with
 // an empty or older tree. Each root must match the last entry, which the history digest covers.
-import { equalBytes } from '../crypto/encoding.ts';
+import { equalBytes, concatAll } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { QedError } from '../base/errors.ts';
 import { ENTRY_BYTES, ENTRY_HYPER_AT, ENTRY_INDEX_AT, sharedEntries } from '../trees/history/entry.ts';
 import { entryAt, entryRuns, type HistoryView } from '../trees/history/reader.ts';
 import { HyperTree } from '../trees/hyper/tree.ts';
 import { type HeaderRun, LabelIndex } from './chains/label-index.ts';
+import { digestsOf } from './balloon.ts';
 
 /**
  * Entries staged at a time. Larger than a batch so that shared nodes are hashed only once; there
@@ -32,7 +33,8 @@ export interface TreeReplay {
 export function hyperReplay(view: HistoryView, tree: HyperTree): TreeReplay {
   function step(events = REPLAY_EVENTS): void {
     const from = tree.version;
-    tree.stage(eventDigests(view, from, batchBoundary(view, from + events)), from);
+    const runs = entryRuns(view, from, batchBoundary(view, from + events));
+    tree.stage(concatAll(Array.from(runs, ({ entries }) => digestsOf(entries))), from);
     tree.commit();
   }
   return { name: 'hyper tree', tree, rootAt: ENTRY_HYPER_AT, step };
@@ -89,18 +91,6 @@ function replayAll(view: HistoryView, replay: TreeReplay, onProgress?: (versions
     onProgress?.(replay.tree.version);
   }
   checkRoot(view, replay);
-}
-
-/** The concatenated event digests from version `from` up to `to`. */
-function eventDigests(view: HistoryView, from: number, to: number): Uint8Array {
-  const digests = new Uint8Array((to - from) * DIGEST_BYTES);
-  for (const { first, entries } of entryRuns(view, from, to)) {
-    for (let at = 0; at < entries.length; at += ENTRY_BYTES) {
-      const version = first + at / ENTRY_BYTES;
-      digests.set(entries.subarray(at, at + DIGEST_BYTES), (version - from) * DIGEST_BYTES);
-    }
-  }
-  return digests;
 }
 
 /** Throws unless the tree's root is the one in the entry of its last version. */

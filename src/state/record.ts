@@ -20,7 +20,7 @@
 // and stops the node, because a newer release may have applied it. To add one, see PEER_VERSION.
 import { upgradeRequired } from '../base/versions.ts';
 import { ByteReader, ByteWriter } from '../base/bytes.ts';
-import { concat, encodeU64, equalBytes, readU64, U64_BYTES } from '../crypto/encoding.ts';
+import { concat, encodeU64, equalBytes, U64_BYTES } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
@@ -63,15 +63,12 @@ export interface VersionChange {
   readonly clusterVersion: number;
 }
 
-export interface ExpiryCutoff {
-  readonly cutoff: number;
-}
-
-interface FloorChange {
-  readonly archiveFloor: number;
-}
-
-export type LogItem = DecodedRecord | Comparison | ExpiryCutoff | VersionChange | FloorChange;
+export type LogItem =
+  | DecodedRecord
+  | Comparison
+  | VersionChange
+  | { readonly cutoff: number }
+  | { readonly archiveFloor: number };
 
 const RECORD = 5;
 const COMPARISON = 4;
@@ -79,7 +76,6 @@ const CUTOFF = 6;
 const VERSION_CHANGE = 7;
 const ARCHIVE_FLOOR = 8;
 export const NONCE_BYTES = 16;
-const COMPARISON_BYTES = 1 + U64_BYTES + DIGEST_BYTES;
 /** Size of the fixed header. */
 export const RECORD_HEADER_BYTES = 1 + U64_BYTES + NONCE_BYTES + U64_BYTES + 2;
 
@@ -159,21 +155,16 @@ export function encodeArchiveFloor(sequence: number): Uint8Array {
 }
 
 export function decodeLogItem(bytes: Uint8Array): LogItem {
-  if (bytes[0] === COMPARISON) return decodeComparison(bytes);
-  if (bytes[0] === CUTOFF) return { cutoff: decodeNumber(bytes, 'expiry cutoff') };
-  if (bytes[0] === VERSION_CHANGE) return { clusterVersion: decodeNumber(bytes, 'cluster version') };
-  if (bytes[0] === ARCHIVE_FLOOR) return { archiveFloor: decodeNumber(bytes, 'archive floor') };
-  return decodeRecord(bytes);
+  const reader = new ByteReader(bytes, malformed);
+  const item = CONTROL_ITEMS[reader.u8()]?.(reader);
+  if (!item) return decodeRecord(bytes);
+  reader.end();
+  return item;
 }
 
-function decodeNumber(bytes: Uint8Array, what: string): number {
-  const value = readU64(bytes, 1);
-  check(value !== undefined && bytes.length === 1 + U64_BYTES, `invalid ${what}`);
-  return value;
-}
-
-function decodeComparison(bytes: Uint8Array): Comparison {
-  const number = readU64(bytes, 1);
-  check(number !== undefined && bytes.length === COMPARISON_BYTES, 'invalid state comparison');
-  return { number, stateDigest: bytes.slice(1 + U64_BYTES) };
-}
+const CONTROL_ITEMS: Record<number, (reader: ByteReader) => LogItem> = {
+  [COMPARISON]: (reader) => ({ number: reader.u64(), stateDigest: reader.bytes(DIGEST_BYTES) }),
+  [CUTOFF]: (reader) => ({ cutoff: reader.u64() }),
+  [VERSION_CHANGE]: (reader) => ({ clusterVersion: reader.u64() }),
+  [ARCHIVE_FLOOR]: (reader) => ({ archiveFloor: reader.u64() }),
+};

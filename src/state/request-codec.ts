@@ -43,6 +43,10 @@ export function entryCountOf({ eventDigests }: Pick<AppendRequest, 'eventDigests
   return eventDigests.length / DIGEST_BYTES;
 }
 
+export function labelCountOf({ labels = [] }: Pick<AppendRequest, 'labels'>): number {
+  return labels.reduce((sum, { length }) => sum + length, 0);
+}
+
 /** The encoded size, including payloads. */
 export function requestBytes({
   kind,
@@ -241,7 +245,7 @@ function isSystemRequest(kind: number, { key, gateway, events, tenants, labels }
 }
 
 function namesViolation({ tenants, labels = [] }: AppendRequest): string | undefined {
-  if (labels.reduce((sum, { length }) => sum + length, 0) > REQUEST_LABELS_MAX)
+  if (labelCountOf({ labels }) > REQUEST_LABELS_MAX)
     return `a request has more than ${REQUEST_LABELS_MAX} labels`;
   try {
     if (tenants) for (const name of new Set(tenants)) if (name !== undefined) checkTenantName(name);

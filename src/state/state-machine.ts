@@ -1,15 +1,11 @@
 // The state of a node on its store: the balloon, and the tables of records and of request keys.
 // `openStateMachine` opens it (open-state-machine.ts).
 //
-// When `applyAll` resolves, the records are durable and visible. No part of the last one is visible
-// before that; earlier ones may be, since they are already committed. After a failed write the
-// outcome is unknown: it stays invisible, and later writes are rejected until the log is reopened.
-//
-// With `durable: false`, the records must also be in a replicated log, from which they can be
-// applied again. Then `applyAll` resolves when they are visible, and its writes are collected until
-// `flush`. This saves many writes, because most rows at the end of the history tree are replaced a
-// few records later. A crash may lose the latest writes, but never a part in the middle: each flush
-// is atomic and includes the position.
+// Records must already be durable in a replicated log. `applyAll` resolves when they are visible,
+// and its writes are collected until `flush`. This saves many writes, because most rows at the end
+// of the history tree are replaced a few records later. A crash may lose the latest writes, but
+// never a part in the middle: each flush is atomic and includes the position. After a failed flush,
+// later writes are rejected until the log is reopened.
 import { type AuditedSnapshot, type Balloon } from './balloon.ts';
 import { type AppliedRecords } from './applied-records.ts';
 import { type Comparison, type AppendRequest } from './record.ts';
@@ -24,10 +20,12 @@ import { type Store, type Write } from '../storage/store.ts';
 import { type Table, type TableType } from './table.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { type Appended } from '../trees/history/append.ts';
-import { type EntrySegments, type SealedSegments, type SegmentFiles } from '../storage/segments/types.ts';
+import { type SegmentFiles } from '../storage/segments/types.ts';
 import { type EncodedBatch } from './batch.ts';
 import { type SystemRow } from './system-rows.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
+import { type Entries } from '../storage/segments/entries.ts';
+import { type Sealer } from '../storage/segments/sealer.ts';
 
 export type { BalloonEvent } from './hyper-disk/open-hyper.ts';
 
@@ -50,11 +48,6 @@ export interface StateMachineOptions {
    */
   readonly openHyper?: OpenHyper | undefined;
   /**
-   * False if the records can be applied again from a replicated log. They are then written by
-   * `flush`, without waiting for the disk.
-   */
-  readonly durable?: boolean;
-  /**
    * How many records are retained (applied-records.ts). Must be the same on all nodes of a cluster.
    */
   readonly recordWindow?: number;
@@ -75,12 +68,9 @@ export interface NextRecord {
   readonly payload: Uint8Array;
 }
 
-/** A batch from a peer. */
-export type PeerBatch = EncodedBatch;
-
 export interface StateMachine extends Pick<
   OpenedHyper,
-  'imagedSize' | 'imageTrees' | 'pinTreeFiles' | 'keysPerGib'
+  'imagedSize' | 'imageTrees' | 'pinTreeFiles' | 'keysPerGib' | 'prefetch'
 > {
   /** Read-only. Modified only through `applyAll` and `importBatches`. */
   readonly balloon: Omit<
@@ -96,8 +86,8 @@ export interface StateMachine extends Pick<
   /** A manifest of the archive with a lower sequence is a rollback. */
   readonly archiveFloor: number;
   /** Not verified against the history tree. Read only versions below `balloon.size`. */
-  readonly entries: Omit<EntrySegments, 'append'>;
-  readonly sealed: SealedSegments;
+  readonly entries: Entries;
+  readonly sealed: Sealer;
   readonly payloads: PayloadStore;
   /** Matches the entry's digest. Undefined unless the version is a system event. */
   readonly systemPayload: (version: number) => Uint8Array | undefined;
@@ -124,11 +114,6 @@ export interface StateMachine extends Pick<
    * signing in advance, if available.
    */
   readonly prepare: (payload: Uint8Array) => AuditedSnapshot | undefined;
-  /**
-   * Prefetches the data for events that are likely to be appended soon. Undefined if everything is
-   * in memory.
-   */
-  readonly prefetch: ((eventDigests: Uint8Array) => void) | undefined;
   /** Registers a listener for malformed records. It must not throw. */
   readonly onMalformed: (listener: (error: QedError) => void) => void;
   /**
@@ -154,7 +139,7 @@ export interface StateMachine extends Pick<
    * The caller must have verified the entries. `appended` avoids hashing them again.
    */
   readonly importBatches: (
-    batches: readonly PeerBatch[],
+    batches: readonly EncodedBatch[],
     systemPayloads?: ReadonlyMap<number, Uint8Array>,
     appended?: Appended,
   ) => Promise<void>;

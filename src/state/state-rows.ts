@@ -1,7 +1,7 @@
 // The state machine's own keys in the store.
 import { QedError } from '../base/errors.ts';
-import { decodeUtf8, encodeU64, readU64 } from '../crypto/encoding.ts';
-import { type Store, type Write } from '../storage/store.ts';
+import { decodeUtf8 } from '../crypto/encoding.ts';
+import { type Store, readNumber } from '../storage/store.ts';
 
 // 'b' 'p': applied position. 'b' 'a': set during an import. 'b' 'd': reason for a divergence.
 // 'b' 'v': cluster version. 'b' 'f': archive floor.
@@ -13,11 +13,7 @@ export const INSTALLING_KEY = Uint8Array.of(0x62, 0x6e);
 export const IMPORTING_KEY = Uint8Array.of(0x62, 0x61);
 export const DIVERGED_KEY = Uint8Array.of(0x62, 0x64);
 
-export const storedPosition = (store: Store): number => readU64(store.get(POSITION_KEY) ?? encodeU64(0)) ?? 0;
-
-export function putNumber(key: Uint8Array, value: number): Write {
-  return { type: 'put', key, value: encodeU64(value) };
-}
+export const storedPosition = (store: Store): number => readNumber(store, POSITION_KEY) ?? 0;
 
 export function readDivergence(text: Uint8Array | undefined): QedError | undefined {
   return text && diverged(decodeUtf8(text) ?? 'the stored reason is unreadable');

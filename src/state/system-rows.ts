@@ -13,8 +13,7 @@ import {
 } from '../protocol/system-events/index.ts';
 import { TENANT_ID_BYTES } from '../protocol/tenant.ts';
 import { rowKey, rowsOf } from '../storage/numbered-rows.ts';
-import { type Store, type Write } from '../storage/store.ts';
-import { corrupt } from './balloon-rows.ts';
+import { type Store, type Write, corrupt, put } from '../storage/store.ts';
 import { type SystemPayload, type TableRows } from './table.ts';
 
 const EVENT = 0x79;
@@ -48,9 +47,8 @@ export function planSystemEvent(
   const view = applySystemEvent(hash, { type, version, time, tenantId, payload, referencedTime }, before);
   if (typeof view === 'string') return view;
   const value = new ByteWriter().u8(kind).u64(time).bytes(tenantId).bytes(payload).finish();
-  const writes: Write[] = [{ type: 'put', key: rowKey(EVENT, version), value }];
-  if (view !== before)
-    writes.push({ type: 'put', key: rowKey(CONFIGURATION, version), value: new Uint8Array(0) });
+  const writes: Write[] = [put(rowKey(EVENT, version), value)];
+  if (view !== before) writes.push(put(rowKey(CONFIGURATION, version), new Uint8Array(0)));
   return { ...event, view, writes };
 }
 

@@ -26,7 +26,7 @@ import { createLifecycle } from './store-lifecycle.ts';
 import { CORRUPT_HINT, storeError } from './level-errors.ts';
 import { openLevel } from './level-open.ts';
 import { makeDirectory } from '../base/make-directory.ts';
-import { checkRange, checkWrites, type Range, type Span, type Store, type Write } from './store.ts';
+import { checkRange, checkWrites, type Range, type Span, type Store, type Write, del, put } from './store.ts';
 import { checkTables } from './sstable-checksums.ts';
 import { checkFormat, formatTag } from '../base/versions.ts';
 import { rowKey } from './numbered-rows.ts';
@@ -285,7 +285,7 @@ async function recover(db: Level, path: string, floor: number | undefined): Prom
 async function initialize(db: Level, path: string, floor: number | undefined): Promise<void> {
   if (floor !== undefined) throw corruption(path, 'its first write is missing');
   if ((await db.keys({ limit: 1 }).all()).length > 0) throw foreign(path);
-  const format: Write = { type: 'put', key: FORMAT_KEY, value: addChecksum(FORMAT_KEY, Buffer.from(FORMAT)) };
+  const format: Write = put(FORMAT_KEY, addChecksum(FORMAT_KEY, Buffer.from(FORMAT)));
   await db.batch([format, ...marks(0)], { sync: true });
 }
 
@@ -367,12 +367,9 @@ function ignoreMissing(error: unknown): undefined {
 // --- Key and value encoding
 
 function marks(number: number): Write[] {
-  const put: Write = {
-    type: 'put',
-    key: rowKey(MARK, number),
-    value: addChecksum(rowKey(MARK, number), new Uint8Array()),
-  };
-  return number === 0 ? [put] : [put, { type: 'del', key: rowKey(MARK, number - 1) }];
+  const key = rowKey(MARK, number);
+  const mark = put(key, addChecksum(key, new Uint8Array()));
+  return number === 0 ? [mark] : [mark, del(rowKey(MARK, number - 1))];
 }
 
 function innerKey(key: Uint8Array): Uint8Array {
@@ -384,9 +381,7 @@ function innerKey(key: Uint8Array): Uint8Array {
 
 function innerWrite(write: Write): Write {
   const key = innerKey(write.key);
-  return write.type === 'del'
-    ? { type: 'del', key }
-    : { type: 'put', key, value: addChecksum(key, write.value) };
+  return write.type === 'del' ? del(key) : put(key, addChecksum(key, write.value));
 }
 
 function innerRange({ from, to, reverse = false, limit = -1 }: Range) {

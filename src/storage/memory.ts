@@ -6,7 +6,8 @@
 // sorted for the first range and kept until a key is added or deleted.
 import { QedError } from '../base/errors.ts';
 import { createLifecycle } from './store-lifecycle.ts';
-import { checkRange, checkWrites, type Range, type Store, type Write } from './store.ts';
+import { checkRange, checkWrites, type Range, type Store, type Write, del, keyText } from './store.ts';
+import { bisect } from '../base/bisect.ts';
 
 /**
  * The part of a in-memory store that survives a crash. Keys are strings with one character for each
@@ -74,18 +75,29 @@ export function openMemoryStore(disk?: MemoryDisk): Store {
    * do not affect the result.
    */
   function select({ from, to, reverse = false, limit = Infinity }: Range): (readonly [string, Uint8Array])[] {
-    sorted ??= [...values.keys()].sort();
-    const start = from === undefined ? 0 : position(sorted, stringOf(from));
-    const end = to === undefined ? sorted.length : position(sorted, stringOf(to));
+    const all = (sorted ??= [...values.keys()].sort());
+    const position = (key: string) => bisect(0, all.length, (at) => all[at]! >= key);
+    const start = from ? position(keyText(from)) : 0;
+    const end = to ? position(keyText(to)) : all.length;
     const size = Math.min(Math.max(end - start, 0), limit);
     const keys = reverse ? sorted.slice(end - size, end).reverse() : sorted.slice(start, start + size);
     return keys.map((key) => [key, values.get(key)!] as const);
   }
 
+  async function write(writes: readonly Write[], { durable = true } = {}): Promise<void> {
+    checkWrites(writes);
+    const copies = writes.map(copyOf);
+    await lifecycle.write(async () => {
+      await Promise.resolve();
+      checkHolder();
+      apply(copies, durable);
+    });
+  }
+
   return {
     get(key) {
       check();
-      return values.get(stringOf(key))?.slice();
+      return values.get(keyText(key))?.slice();
     },
     async *range(range) {
       check();
@@ -97,26 +109,10 @@ export function openMemoryStore(disk?: MemoryDisk): Store {
         yield [bytesOf(key), value.slice()];
       }
     },
-    async write(writes, { durable = true } = {}) {
-      checkWrites(writes);
-      const copies = writes.map(copyOf);
-      await lifecycle.write(async () => {
-        await Promise.resolve();
-        checkHolder();
-        apply(copies, durable);
-      });
-    },
+    write,
     async erase(spans) {
       check();
-      const rows = spans.flatMap(([from, to]) => select({ from, to }));
-      await lifecycle.write(async () => {
-        await Promise.resolve();
-        checkHolder();
-        apply(
-          rows.map(([key]) => [key, undefined] as const),
-          true,
-        );
-      });
+      await write(spans.flatMap(([from, to]) => select({ from, to })).map(([key]) => del(bytesOf(key))));
     },
     close() {
       return lifecycle.close(async () => {
@@ -130,27 +126,11 @@ export function openMemoryStore(disk?: MemoryDisk): Store {
 }
 
 function copyOf(write: Write): readonly [string, Uint8Array | undefined] {
-  return [stringOf(write.key), write.type === 'put' ? new Uint8Array(write.value) : undefined];
-}
-
-function stringOf(bytes: Uint8Array): string {
-  return String.fromCharCode.apply(null, bytes as unknown as number[]);
+  return [keyText(write.key), write.type === 'put' ? new Uint8Array(write.value) : undefined];
 }
 
 function bytesOf(key: string): Uint8Array {
   const bytes = new Uint8Array(key.length);
   for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
   return bytes;
-}
-
-/** Index of the first key that is not less than `key`. */
-function position(sorted: readonly string[], key: string): number {
-  let low = 0;
-  let high = sorted.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (sorted[middle]! < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -15,16 +15,12 @@ import { close, openSync, readFile } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { QedError } from '../base/errors.ts';
-import { viewOf } from '../base/bytes.ts';
-
-interface Handle {
-  readonly offset: number;
-  readonly size: number;
-}
+import { viewOf, ByteReader } from '../base/bytes.ts';
+import { equalBytes } from '../crypto/encoding.ts';
 
 const FOOTER_BYTES = 48;
 const TRAILER_BYTES = 5;
-const MAGIC = [0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb];
+const MAGIC = Uint8Array.of(0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb);
 const CRC_MASK_DELTA = 0xa282ead8;
 
 /**
@@ -55,77 +51,41 @@ export async function checkTables(
 
 /** `file` is the path that the error names. */
 export function checkTable(file: string, table: Uint8Array): void {
-  const corruption = findCorruption(table);
-  if (corruption !== undefined) throw new QedError('store-corrupt', `${file} is corrupt: ${corruption}`);
-}
-
-function findCorruption(table: Uint8Array): string | undefined {
+  const corrupt = (why: string) => new QedError('store-corrupt', `${file} is corrupt: ${why}`);
   const end = table.length - FOOTER_BYTES;
-  if (end < 0 || MAGIC.some((byte, i) => table[table.length - MAGIC.length + i] !== byte)) {
-    return 'invalid table footer';
-  }
-  const footer = cursor(table.subarray(end));
-  const metaindex = footer.handle();
-  const index = footer.handle();
-  if (!isValidBlock(table, metaindex) || !isValidBlock(table, index)) return 'checksum mismatch in the index';
+  if (end < 0 || !equalBytes(table.subarray(-MAGIC.length), MAGIC)) throw corrupt('invalid table footer');
   let covered = 0;
-  for (const handle of [...handlesIn(table, metaindex), ...handlesIn(table, index), metaindex, index]) {
-    if (!isValidBlock(table, handle)) return `checksum mismatch in the block at byte ${handle.offset}`;
-    covered += handle.size + TRAILER_BYTES;
+
+  /** Reads a handle, and returns its verified block. */
+  function follow(reader: ByteReader): Uint8Array {
+    const [offset, size] = [reader.varint(), reader.varint()];
+    if (!isValidBlock(table, offset, size)) throw corrupt(`checksum mismatch in the block at byte ${offset}`);
+    covered += size + TRAILER_BYTES;
+    return table.subarray(offset, offset + size);
   }
-  return covered === end ? undefined : `its blocks cover ${covered} bytes of ${end}`;
+
+  const footer = new ByteReader(table.subarray(end), corrupt);
+  for (const index of [follow(footer), follow(footer)]) {
+    // The rows are followed by u32 restart offsets and their number.
+    const restarts = viewOf(index).getUint32(index.length - 4, true);
+    const rows = new ByteReader(index.subarray(0, -4 - 4 * restarts), corrupt);
+    while (rows.remaining > 0) {
+      // The lengths of the shared key prefix, of the rest of the key, and of the handle.
+      const [, keyBytes] = [rows.varint(), rows.varint(), rows.varint()];
+      rows.skip(keyBytes);
+      follow(rows);
+    }
+  }
+  if (covered !== end) throw corrupt(`its blocks cover ${covered} bytes of ${end}`);
 }
 
 /** True if the handle points to an uncompressed block with a correct checksum. */
-function isValidBlock(table: Uint8Array, { offset, size }: Handle): boolean {
+function isValidBlock(table: Uint8Array, offset: number, size: number): boolean {
   const type = offset + size;
   if (type + TRAILER_BYTES > table.length) return false;
   const crc = crc32c(table.subarray(offset, type + 1));
   const masked = (((crc >>> 15) | (crc << 17)) + CRC_MASK_DELTA) >>> 0;
   return table[type] === 0 && masked === viewOf(table).getUint32(type + 1, true);
-}
-
-/**
- * Returns the handles that an index or metaindex block holds as values. A row consists of: length
- * of the prefix shared with the key before, length of the rest of the key, length of the value,
- * rest of the key, value. After the rows follow u32 restart offsets and their number.
- */
-function handlesIn(table: Uint8Array, { offset, size }: Handle): Handle[] {
-  const content = table.subarray(offset, offset + size);
-  const rows = size < 4 ? 0 : size - 4 - 4 * viewOf(content).getUint32(size - 4, true);
-  const handles: Handle[] = [];
-  const from = cursor(content);
-  while (from.at() < rows) {
-    from.number();
-    const rest = from.number();
-    from.number();
-    from.skip(rest);
-    handles.push(from.handle());
-  }
-  return handles;
-}
-
-/**
- * Reads varints one after another. A varint that runs past the end gives NaN, which fails every
- * check.
- */
-function cursor(bytes: Uint8Array) {
-  let at = 0;
-  function number(): number {
-    let value = 0;
-    for (let unit = 1; at < bytes.length && unit < 2 ** 49; unit *= 128) {
-      const byte = bytes[at++]!;
-      value += (byte & 127) * unit;
-      if (byte < 128) return value;
-    }
-    return NaN;
-  }
-  return {
-    number,
-    handle: (): Handle => ({ offset: number(), size: number() }),
-    at: () => at,
-    skip: (count: number) => void (at += count),
-  };
 }
 
 /**

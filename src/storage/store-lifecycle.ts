@@ -3,20 +3,8 @@
 import { Mutex } from '../base/mutex.ts';
 import { QedError } from '../base/errors.ts';
 
-export interface StoreLifecycle {
-  /** Throws `store-closed` after `close` was called. */
-  check(): void;
-  /** Runs the work after all earlier writes. If it fails, all later writes are rejected. */
-  write(work: () => Promise<void>): Promise<void>;
-  /**
-   * Rejects everything from now on, waits for the writes in flight, and then runs the work once.
-   * `failed` is true if a write has failed.
-   */
-  close(work: (failed: boolean) => Promise<void>): Promise<void>;
-}
-
 /** `name` identifies the store in error messages. */
-export function createLifecycle(name: string): StoreLifecycle {
+export function createLifecycle(name: string) {
   let failure: { readonly cause: unknown } | undefined;
   let closing: Promise<void> | undefined;
   const mutex = new Mutex();
@@ -45,13 +33,19 @@ export function createLifecycle(name: string): StoreLifecycle {
   }
 
   return {
+    /** Throws `store-closed` after `close` was called. */
     check,
-    async write(work) {
+    /** Runs the work after all earlier writes. If it fails, all later writes are rejected. */
+    async write(work: () => Promise<void>): Promise<void> {
       checkUsable();
       check();
       return mutex.run(() => runWrite(work));
     },
-    close(work) {
+    /**
+     * Rejects everything from now on, waits for the writes in flight, and then runs the work once.
+     * `failed` is true if a write has failed.
+     */
+    close(work: (failed: boolean) => Promise<void>): Promise<void> {
       closing ??= mutex.run(() => work(failure !== undefined));
       return closing;
     },

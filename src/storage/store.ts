@@ -8,16 +8,37 @@
 //
 // Arrays are never shared. The store copies its arguments before the call returns, and the caller
 // owns all results.
-import { assert } from '../base/errors.ts';
+import { assert, QedError } from '../base/errors.ts';
+import { ByteReader } from '../base/bytes.ts';
+import { encodeU64 } from '../crypto/encoding.ts';
+import { type Write } from '../trees/history/store-layout.ts';
 
 /** Keys and values may be empty. */
 export const KEY_BYTES_MAX = 1024;
 export const VALUE_BYTES_MAX = 64 * 1024 * 1024;
 const RANGE_LIMIT_MAX = 2 ** 31 - 1;
 
-export type Write =
-  | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
-  | { readonly type: 'del'; readonly key: Uint8Array };
+export type { Write };
+
+export const put = (key: Uint8Array, value: Uint8Array = new Uint8Array(0)): Write => ({
+  type: 'put',
+  key,
+  value,
+});
+export const del = (key: Uint8Array): Write => ({ type: 'del', key });
+export const putNumber = (key: Uint8Array, value: number): Write => put(key, encodeU64(value));
+
+export function readNumber(rows: Pick<Store, 'get'>, key: Uint8Array): number | undefined {
+  const value = rows.get(key);
+  return value && new ByteReader(value, corrupt).u64();
+}
+
+export function corrupt(why: string, cause?: unknown): QedError {
+  return new QedError('store-corrupt', `the stored log is corrupt: ${why}`, {
+    hint: 'Do not use this copy. Rebuild it from a peer or the archive.',
+    cause,
+  });
+}
 
 export interface Range {
   /** First key, inclusive. By default the range starts at the first key of the store. */
@@ -62,6 +83,11 @@ export interface Store {
    * now on. A second close does nothing.
    */
   close(): Promise<void>;
+}
+
+/** One character for each byte, so that the strings sort like the keys. */
+export function keyText(key: Uint8Array): string {
+  return String.fromCharCode.apply(null, key as unknown as number[]);
 }
 
 /** Checks the arguments of `write` for every implementation. */

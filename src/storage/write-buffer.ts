@@ -1,6 +1,6 @@
 // Buffers writes and flushes them as one batch. Reads see buffered writes immediately. Use only for
 // recoverable data, such as records that are also in the replicated log.
-import { type Store, type Write } from './store.ts';
+import { type Store, type Write, keyText } from './store.ts';
 
 export interface WriteBuffer {
   /** Reads the store as if the buffered writes were already in it. */
@@ -40,7 +40,7 @@ export function createWriteBuffer(
   return {
     get(key) {
       if (buffered.size === 0 && writing.size === 0) return store.get(key);
-      const name = nameOf(key);
+      const name = keyText(key);
       const found = buffered.get(name) ?? writing.get(name);
       if (found === undefined) return store.get(key);
       return found.type === 'put' ? found.value.slice() : undefined;
@@ -50,7 +50,7 @@ export function createWriteBuffer(
     },
     add(writes) {
       for (const one of writes) {
-        buffered.set(nameOf(one.key), one);
+        buffered.set(keyText(one.key), one);
         bytes += one.key.length + (one.type === 'put' ? one.value.length : 0);
       }
     },
@@ -61,8 +61,4 @@ export function createWriteBuffer(
       return result;
     },
   };
-}
-
-function nameOf(key: Uint8Array): string {
-  return String.fromCharCode.apply(null, key as unknown as number[]);
 }

@@ -34,7 +34,6 @@ async function readDataDirectory({ directory }: Context) {
     tables: TABLES,
     store,
     hash,
-    durable: false,
     files: diskFiles(nodeDisk, join(directory, 'segments')),
   });
   try {

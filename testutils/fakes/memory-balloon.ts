@@ -62,7 +62,7 @@ export function memoryBalloon(hash: Hash, values = memoryValues(), tree?: HyperT
     const versions = versionsFrom(from, to - from);
     return headerRunOf(versions.map(header), concatAll(versions.map((version) => entryAt(history, version))));
   });
-  const balloon = Balloon.open(history, tree ?? rebuildHyper(history), labelIndex);
+  const balloon = new Balloon(history, tree ?? rebuildHyper(history), labelIndex);
   const entries = {
     header,
     headerBytes: (from: number, to: number) => concatAll(versionsFrom(from, to - from).map(header)),

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { eraseCommand } from '../../cmd/erase/erase.ts';
 import { retentionCommand } from '../../cmd/retention/retention.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
-import { digestOf } from '../../src/ingest/http/append-bodies.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { runCommand } from '../fixtures/run-client.ts';
 import { until } from '../fixtures/wait-until.ts';
@@ -12,6 +11,7 @@ import { EVICTING, NODES, SEGMENT_LENGTH, TIMEOUT_MS } from './deployment.ts';
 import { changeKeys, checkKeys } from './key-operations.ts';
 import { type ClientEvent, type Policy, type Tenant } from './model.ts';
 import { type CommandNode } from '../../cmd/cli/command.ts';
+import { nativeDigest } from '../../src/crypto/hash-node.ts';
 
 export interface Operation {
   readonly run: (context: Context) => Promise<void> | void;
@@ -78,7 +78,7 @@ export async function append(context: Context, count?: number): Promise<void> {
     const { versions, verified } = await (isStored
       ? client.addBulk(texts, options)
       : client.addDigests(
-          texts.map((text) => digestOf(text)),
+          texts.map((text) => nativeDigest(text)),
           options,
         ));
     assert.deepEqual({ versions, verified }, expected);

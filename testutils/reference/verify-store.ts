@@ -5,8 +5,8 @@ import { hash } from 'node:crypto';
 import { ReferenceHyper } from './hyper.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { type RemoteSegments } from '../../src/storage/cold/fetch-blocks.ts';
-import { openSegments } from '../../src/storage/segments/open.ts';
-import { type SegmentFiles, type Segments } from '../../src/storage/segments/types.ts';
+import { openSegments, type Segments } from '../../src/storage/segments/open.ts';
+import { type SegmentFiles } from '../../src/storage/segments/types.ts';
 import { type Store } from '../../src/storage/store.ts';
 
 export interface StoreReport {

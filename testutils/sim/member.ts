@@ -155,7 +155,6 @@ export class Member {
       tables: TABLES,
       store,
       hash: nativeHash,
-      durable: false,
       recordWindow,
     });
     const state = hooks.state?.(opened) ?? opened;

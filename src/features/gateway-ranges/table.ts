@@ -11,7 +11,6 @@ import { concat, encodeU64, equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { gatewayClaimEvent, OWNER_BYTES } from '../../protocol/system-events/gateway-claim.ts';
 import { parseWriter } from '../../protocol/writer-identity.ts';
-import { corrupt } from '../../state/balloon-rows.ts';
 import { entryCountOf, type AppendRequest } from '../../state/record.ts';
 import {
   type Admission,
@@ -20,7 +19,7 @@ import {
   type TableRows,
   type TableUpdate,
 } from '../../state/table.ts';
-import { type Store, type Write } from '../../storage/store.ts';
+import { type Store, type Write, corrupt } from '../../storage/store.ts';
 
 export interface RangeRow {
   readonly range: number;

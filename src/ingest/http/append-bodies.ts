@@ -9,7 +9,7 @@ import { type Events } from '../../state/request.ts';
 import { CANONICAL_DEPTH_MAX, canonicalJson } from '../../crypto/canonical.ts';
 import { isUnicode } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
-import { nativeDigest, nativeHash } from '../../crypto/hash-node.ts';
+import { nativeHash } from '../../crypto/hash-node.ts';
 import { QedError } from '../../base/errors.ts';
 import { validate } from '../../http/validation.ts';
 import { EVENT_BYTES_MAX, BATCH_EVENTS_MAX, REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
@@ -103,11 +103,10 @@ export function readBulk(json: unknown, options: ReadOptions): Events {
 }
 
 function bulkItems(json: unknown): readonly unknown[] {
-  const isValid =
-    typeof json === 'object' && json !== null && 'events' in json && Object.keys(json).length === 1;
-  if (!isValid || !Array.isArray(json.events))
+  const isValid = isObject(json) && 'events' in json && Object.keys(json).length === 1;
+  if (!isValid || !Array.isArray(json['events']))
     throw badRequest('the body must be {"events":[…]} with no other fields');
-  return json.events;
+  return json['events'];
 }
 
 /** Reads one event from each line, in the same form as for POST /events. */
@@ -196,11 +195,6 @@ function checkCount(count: number): void {
   if (count > BATCH_EVENTS_MAX) {
     throw new QedError('batch-too-large', `the batch has more than ${BATCH_EVENTS_MAX} events`);
   }
-}
-
-/** The digest of the bytes, or of a text's UTF-8 bytes. */
-export function digestOf(event: string | Uint8Array): Uint8Array {
-  return nativeDigest(event);
 }
 
 export function checkText(text: string, where: string): string {

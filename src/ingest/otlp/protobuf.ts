@@ -1,6 +1,6 @@
 // Decodes protobuf messages and encodes OTLP responses. Rejects truncated input, excessive nesting
 // and invalid UTF-8.
-import { concat, concatAll, decodeUtf8, encodeBase64, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
+import { decodeUtf8, encodeBase64, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import {
   DEPTH_MAX,
@@ -13,7 +13,7 @@ import {
   type Message,
   type MessageName,
 } from './messages.ts';
-import { viewOf } from '../../base/bytes.ts';
+import { viewOf, ByteWriter } from '../../base/bytes.ts';
 
 interface Field {
   readonly name: string;
@@ -131,17 +131,16 @@ function malformed(why: string): QedError {
 
 /** Field number to value. Texts are written in UTF-8, and numbers must not be negative. */
 export function writeProtobuf(fields: Readonly<Record<number, string | number | Uint8Array>>): Uint8Array {
-  const parts = Object.entries(fields).map(([number, value]) => {
-    if (typeof value === 'number') return concat(varintOf(Number(number) * 8), varintOf(value));
-    const bytes = typeof value === 'string' ? encodeUtf8(value) : value;
-    return concat(varintOf(Number(number) * 8 + 2), varintOf(bytes.length), bytes);
-  });
-  return concatAll(parts);
-}
-
-function varintOf(value: number): Uint8Array {
-  const bytes: number[] = [];
-  let rest = value;
-  for (; rest > 127; rest = Math.floor(rest / 128)) bytes.push((rest % 128) + 128);
-  return Uint8Array.from([...bytes, rest]);
+  const out = new ByteWriter();
+  for (const [number, value] of Object.entries(fields)) {
+    const encoded = typeof value === 'string' ? encodeUtf8(value) : value;
+    const tag = Number(number) * 8;
+    if (typeof encoded === 'number') out.varint(tag).varint(encoded);
+    else
+      out
+        .varint(tag + 2)
+        .varint(encoded.length)
+        .bytes(encoded);
+  }
+  return out.finish();
 }

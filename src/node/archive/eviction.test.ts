@@ -39,7 +39,6 @@ async function openPair(path: string, alter: Alter) {
       remote: remoteSegments(store),
       tables: [],
       segmentLength: 256,
-      durable: false,
       hash,
     });
   const [state, leader] = [await open(hyperOnDisk(path)), await open()];

@@ -42,7 +42,7 @@ const blankMember = {
 const label = 'user:alice';
 
 function open(disk: MemoryDisk = memoryDisk()): Promise<StateMachine> {
-  return openStateMachine({ tables: TABLES, store: openMemoryStore(disk), hash: nativeHash, durable: false });
+  return openStateMachine({ tables: TABLES, store: openMemoryStore(disk), hash: nativeHash });
 }
 
 const OWNER = new Uint8Array(16).fill(4);

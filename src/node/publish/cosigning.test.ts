@@ -16,7 +16,7 @@ import { createCosigner, createLogSigner } from '../../crypto/signer.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { createCosigning, knownLines, verifierOf, withLines, type Cosigning } from './cosigning.ts';
-import { createAppendNotifier } from '../read/append-notifier.ts';
+import { createNotifier } from '../read/notifier.ts';
 
 const origin = 'example.org/log';
 const signer = createLogSigner(origin, keyOfSeed(1));
@@ -52,7 +52,7 @@ function cluster(
     const ends = new Set<number>();
     const disagreements: (string | undefined)[] = [];
     let applied = 0;
-    const growth = createAppendNotifier();
+    const growth = createNotifier();
     const cosigning = createCosigning({
       origin,
       cosigner: createCosigner(nodeId, keyOfSeed(100 + at)),

@@ -35,7 +35,7 @@ import { QedError, hasCode } from '../../base/errors.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
-import { type AppendNotifier } from '../read/append-notifier.ts';
+import { type Notifier } from '../read/notifier.ts';
 import { type Metrics } from '../../http/metrics.ts';
 
 export interface CosigningOptions {
@@ -58,7 +58,7 @@ export interface CosigningOptions {
   /** Milliseconds since 1970. */
   readonly now: () => number;
   /** Resolves when the log grows or the signal is aborted. */
-  readonly grown: AppendNotifier['next'];
+  readonly grown: Notifier['next'];
   /** How long a publication waits for its cosignatures. */
   readonly waitMs?: number | undefined;
 }

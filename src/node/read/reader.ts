@@ -1,5 +1,4 @@
 // Serves signed snapshots, proofs, entries and payloads.
-import { type Balloon } from '../../state/balloon.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { QedError } from '../../base/errors.ts';
 import { tileBytes } from '../../trees/history/tlog-tiles.ts';
@@ -56,7 +55,6 @@ export function createReader(context: ReaderContext, nextAppend: Reader['nextApp
   }
 
   function membership(eventDigest: Uint8Array, version: number | undefined) {
-    currentVersion(balloon);
     if (version !== undefined) balloon.checkVersion(version);
     const found = balloon.membership(eventDigest);
     return proven(found.proof.exists ? 'presence' : 'absence', found);
@@ -107,7 +105,7 @@ export function createReader(context: ReaderContext, nextAppend: Reader['nextApp
     firstVersion: (eventDigest) => guardedRead(() => balloon.firstVersion(eventDigest)),
     signed: (version) => guardedRead(() => signed.at(version)),
     snapshot: (version) => guardedRead(() => balloon.snapshotAt(version).snapshot),
-    latest: () => guardedRead(() => signed.at(currentVersion(balloon))),
+    latest: () => guardedRead(() => signed.at(balloon.current().version)),
     covering: (version) => guardedAsync(() => covering(version)),
     membership: (eventDigest, version) => guardedRead(() => membership(eventDigest, version)),
     memberships: (eventDigests) =>
@@ -133,10 +131,4 @@ export function createReader(context: ReaderContext, nextAppend: Reader['nextApp
     erasedBy: (version) => guardedRead(() => state.payloads.erasedBy(version)),
     tile: (name) => guardedRead(() => tileBytes(balloon.view, name)),
   };
-}
-
-function currentVersion({ snapshot }: Pick<Balloon, 'snapshot'>): number {
-  if (snapshot === undefined)
-    throw new QedError('log-empty', 'the log holds no event yet', { hint: 'Add one first.' });
-  return snapshot.version;
 }

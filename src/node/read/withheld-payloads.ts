@@ -7,7 +7,7 @@ import { heldSince, outlivesExpiry } from '../../protocol/system-events/retentio
 import { type NewPayload } from '../../storage/segments/types.ts';
 import { type Node, type NodeContext, type Reader, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
-import { payloadMatches } from './payload-matches.ts';
+import { verifiedPayloads } from './payload-matches.ts';
 import { logThrottled } from '../../base/logger.ts';
 
 const RETRY_MS = 10_000;
@@ -107,9 +107,8 @@ async function fetchSpan(
   const covered = versions.filter((version) => version < page.next);
   const rows = await entries.loadHeaders(covered, () =>
     covered.flatMap((version) => {
-      const { expiresAt } = decodeHeader(entries.header(version))!;
-      const row = page.rows.find((one) => one.version === version && payloadMatches(context, one));
-      return row ? [{ ...row, time: entries.time(version), expiresAt }] : [];
+      const copies = page.rows.filter((row) => row.version === version);
+      return verifiedPayloads(context, copies).slice(0, 1);
     }),
   );
   return { rows, next: page.next };

@@ -14,8 +14,7 @@ import {
 } from '../../storage/sealed/entries-object.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { pageOf, split } from '../../storage/segments/layout.ts';
-import { openSegments } from '../../storage/segments/open.ts';
-import { type Segments } from '../../storage/segments/types.ts';
+import { openSegments, type Segments } from '../../storage/segments/open.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { perfectRoot } from '../../trees/history/merkle.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';

@@ -261,6 +261,5 @@ export function stateOnDisk(store: Store, options: StateOptions, archive?: Objec
     openFiles: () => diskFiles(disk, join(path, 'segments')),
     segmentLength,
     remote: archive && remoteSegments(archive),
-    durable: false,
   };
 }

@@ -9,24 +9,15 @@ import { sleep } from '../../base/sleep.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type CommittedRecord, type Engine } from '../../consensus/engine.ts';
 import { QedError } from '../../base/errors.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { createNotifier } from '../read/notifier.ts';
 
-export interface ApplierState {
-  /** Everything up to this index is applied. */
-  readonly position: number;
-  /** True during a partial import from a peer, which must finish before any record is applied. */
-  readonly isImporting: boolean;
-  /** Set if this state has diverged from the cluster. */
-  readonly divergence: QedError | undefined;
-  /**
-   * Applies one or more records from the front, as many as fit in one write. Resolves with their
-   * number.
-   */
-  readonly applyAll: (records: readonly CommittedRecord[]) => Promise<number>;
-  /** Advances the applied index over a range without records. */
-  readonly skipTo: (index: number) => void;
-  /** Writes everything that is applied. With `durable`, it survives a crash of the machine. */
-  readonly flush: (options?: { readonly durable: boolean }) => Promise<void>;
-}
+export type ApplierState = Pick<
+  StateMachine,
+  'position' | 'isImporting' | 'divergence' | 'applyAll' | 'skipTo' | 'flush'
+>;
+
+export type Applier = Awaited<ReturnType<typeof openApplier>>;
 
 export interface ApplierOptions {
   readonly engine: Pick<
@@ -52,24 +43,6 @@ export interface ApplierOptions {
   readonly writeMs?: number;
 }
 
-export interface Applier {
-  /** Everything up to this index is applied. */
-  readonly position: number;
-  /** Resolves when everything up to the index is applied. */
-  readonly reach: (index: number, signal?: AbortSignal) => Promise<void>;
-  /** Resolves when everything is applied here that any node had acknowledged before the call. */
-  readonly linearize: (signal?: AbortSignal) => Promise<void>;
-  /** Resolves when the engine's current records are purged from this disk. */
-  readonly clearLog: () => Promise<void>;
-  /** An error if reads may be very stale. */
-  readonly lagError: () => QedError | undefined;
-  /** An error if this node must not propose records now. */
-  readonly proposalError: () => QedError | undefined;
-  readonly failure: QedError | undefined;
-  /** Closes the engine, and resolves when the records being applied are done. */
-  readonly close: () => Promise<void>;
-}
-
 const SYNC_BYTES = 64 * 1024 * 1024;
 /** An engine need not keep more records than this, however small they are. */
 const SYNC_RECORDS = 16_384;
@@ -82,20 +55,14 @@ const RETRY_MS = 1_000;
  */
 const BEHIND_MAX = 10_000;
 
-interface Reader {
-  readonly index: number;
-  readonly resolve: () => void;
-  readonly reject: (error: QedError) => void;
-}
-
 /**
  * Resolves when everything known to be committed is applied, or when the node starts to fetch from
  * others.
  */
-export async function openApplier(options: ApplierOptions): Promise<Applier> {
+export async function openApplier(options: ApplierOptions) {
   const { engine, state, clock, syncBytes = SYNC_BYTES, writeMs = WRITE_MS } = options;
   const stop = new AbortController();
-  const readers = new Set<Reader>();
+  const progress = createNotifier();
   let { position } = state;
   /** The last compacted index. The node is catching up while `position` is lower. */
   let missing = 0;
@@ -163,8 +130,9 @@ export async function openApplier(options: ApplierOptions): Promise<Applier> {
 
   function moveTo(index: number): void {
     if (index <= position) return;
+    /** Everything up to this index is applied. */
     position = index;
-    for (const reader of readers) if (reader.index <= position) reader.resolve();
+    progress.notify();
     options.onApplied();
   }
 
@@ -192,30 +160,12 @@ export async function openApplier(options: ApplierOptions): Promise<Applier> {
     await engine.compact(upTo, isErased);
   }
 
-  function reach(index: number, signal?: AbortSignal): Promise<void> {
-    if (index <= position) return Promise.resolve();
-    return new Promise((resolve, reject) => {
-      const leave = (): void => {
-        readers.delete(reader);
-        signal?.removeEventListener('abort', giveUp);
-      };
-      const reader: Reader = {
-        index,
-        resolve() {
-          leave();
-          resolve();
-        },
-        reject(error) {
-          leave();
-          reject(error);
-        },
-      };
-      const giveUp = (): void => reader.reject(applyTimeoutError());
-      readers.add(reader);
-      signal?.addEventListener('abort', giveUp);
-      if (stop.signal.aborted) reader.reject(ended());
-      else if (signal?.aborted) giveUp();
-    });
+  async function reach(index: number, signal?: AbortSignal): Promise<void> {
+    while (position < index) {
+      if (stop.signal.aborted) throw ended();
+      if (signal?.aborted) throw applyTimeoutError();
+      await progress.next(signal);
+    }
   }
 
   async function linearize(signal?: AbortSignal): Promise<void> {
@@ -227,7 +177,7 @@ export async function openApplier(options: ApplierOptions): Promise<Applier> {
   function end(): void {
     stop.abort();
     stopWriting?.();
-    for (const reader of readers) reader.reject(ended());
+    progress.notify();
   }
 
   function fail(error: unknown): void {
@@ -260,17 +210,23 @@ export async function openApplier(options: ApplierOptions): Promise<Applier> {
     get position() {
       return position;
     },
+    /** Resolves when everything up to the index is applied. */
     reach,
+    /** Resolves when everything is applied here that any node had acknowledged before the call. */
     linearize,
+    /** Resolves when the engine's current records are purged from this disk. */
     clearLog,
+    /** An error if reads may be very stale. */
     lagError: () => (isCaughtUp ? undefined : catchingUpError()),
-    proposalError() {
+    /** An error if this node must not propose records now. */
+    proposalError: () => {
       const isBehind = engine.status().behind > BEHIND_MAX;
       return isBehind || position < missing || state.isImporting ? catchingUpError() : undefined;
     },
     get failure() {
       return failure;
     },
+    /** Closes the engine, and resolves when the records being applied are done. */
     close,
   };
 }

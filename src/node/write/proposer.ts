@@ -11,12 +11,12 @@
 import { entryCountOf, requestBytes, type AppendRequest } from '../../state/record.ts';
 import { type Outcome } from '../../state/idempotency.ts';
 import type { Clock } from '../../base/clock.ts';
-import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { type Engine } from '../../consensus/engine.ts';
 import { QedError } from '../../base/errors.ts';
 import { dueAt, initialRetryState, afterRejected, afterAccepted, type RetryState } from './proposal-retry.ts';
-import { createQueue, type QueueLimits, type Weight } from './request-queue.ts';
-import { labelCountOf } from './validate-request.ts';
+import { type QueueLimits, type Weight, RequestQueue, shiftWhile } from './request-queue.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { labelCountOf } from '../../state/request-codec.ts';
 
 export type AddRequest = AppendRequest;
 
@@ -42,12 +42,7 @@ export interface ProposerOptions {
   readonly engine: Pick<Engine, 'status' | 'onChange' | 'submit'>;
   readonly state: {
     /** A record's result, or undefined until it is applied. */
-    readonly find: (
-      id: string,
-      requests: readonly AppendRequest[],
-    ) =>
-      | { readonly outcomes: readonly Outcome[]; readonly snapshot: { readonly version: number } }
-      | undefined;
+    readonly find: StateMachine['find'];
     /** True if a record made at `since` that is not applied yet can never be applied. */
     readonly isLate: (since: number) => boolean;
     /** Number of applied records. */
@@ -70,17 +65,7 @@ export interface ProposerOptions {
   readonly onRecord: (record: { readonly events: number; readonly seconds: number }) => void;
 }
 
-export interface Proposer {
-  readonly add: (request: AddRequest) => Promise<Added>;
-  /** Total size of the queued requests. */
-  readonly waiting: Weight;
-  /** Call this after the state has changed. */
-  readonly applied: () => void;
-  /** Call when the state machine has failed. Rejects all further requests. */
-  readonly fail: (failure: QedError) => void;
-  /** Rejects new requests, and resolves when the pending ones have settled. */
-  readonly close: () => Promise<void>;
-}
+export type Proposer = ReturnType<typeof createProposer>;
 
 export const proposerLimits: ProposerLimits = {
   eventsMax: 100_000,
@@ -107,9 +92,9 @@ interface Proposal {
   retry: RetryState;
 }
 
-export function createProposer(options: ProposerOptions): Proposer {
+export function createProposer(options: ProposerOptions) {
   const { engine, state, clock, limits, admit, makeRecord, onRecord } = options;
-  const queue = createQueue<Waiter>(limits);
+  const queue = new RequestQueue<Waiter>(limits);
   let inFlight: Proposal | undefined;
   /** True if no other record preceded the last proposal, so speculation is likely to pay off. */
   let isNextLikely = true;
@@ -282,18 +267,22 @@ export function createProposer(options: ProposerOptions): Proposer {
 
   return {
     add,
+    /** Total size of the queued requests. */
     get waiting() {
       return { events: queue.events, bytes: queue.bytes };
     },
+    /** Call this after the state has changed. */
     applied() {
       if (inFlight) resolveIfApplied(inFlight);
       advance();
     },
-    fail(error) {
+    /** Call when the state machine has failed. Rejects all further requests. */
+    fail(error: QedError) {
       failure ??= error;
       advance();
     },
-    close: () =>
+    /** Rejects new requests, and resolves when the pending ones have settled. */
+    close: (): Promise<void> =>
       (closing ??= new Promise((resolve) => {
         closed = resolve;
         advance();
@@ -304,7 +293,7 @@ export function createProposer(options: ProposerOptions): Proposer {
 const requestOf = ({ request }: Waiter): AddRequest => request;
 
 function eventsOf(requests: readonly AddRequest[]): number {
-  return requests.reduce((sum, { eventDigests }) => sum + eventDigests.length / DIGEST_BYTES, 0);
+  return requests.reduce((sum, request) => sum + entryCountOf(request), 0);
 }
 
 /** Copies each field, because spreading an object takes many times as long. */
@@ -314,9 +303,7 @@ function addedOf({ kind, versionFirst, count, seed, reason }: Outcome, snapshotV
 }
 
 function takeLate(waiters: Waiter[], now: number): Waiter[] {
-  let count = 0;
-  while (count < waiters.length && waiters[count]!.deadline <= now) count += 1;
-  return waiters.splice(0, count);
+  return shiftWhile(waiters, ({ deadline }) => deadline <= now);
 }
 
 /** All share one error, because creating it takes longer than everything else here. */

@@ -1,6 +1,6 @@
 // Compares the queue with a plain list that is searched completely each time.
 import fc from 'fast-check';
-import { createQueue, type Weight } from './request-queue.ts';
+import { type Weight, RequestQueue } from './request-queue.ts';
 
 const item = (events: number, bytes = events * 32): Weight => ({ events, bytes });
 const RECORD = { eventsMax: 10, bytesMax: 400 };
@@ -16,7 +16,7 @@ describe('batching', () => {
   ];
   for (const { name, sizes, records } of rows) {
     it(name, () => {
-      const queue = createQueue({ eventsMax: 100, bytesMax: 10_000 }, RECORD);
+      const queue = new RequestQueue({ eventsMax: 100, bytesMax: 10_000 }, RECORD);
       for (const size of sizes) expect(queue.offer(item(size))).toBe(true);
       for (const record of records) expect(queue.takeRecord().map(({ events }) => events)).toEqual(record);
       expect(queue.takeRecord()).toEqual([]);
@@ -24,7 +24,7 @@ describe('batching', () => {
   }
 
   it('respects the byte limit', () => {
-    const queue = createQueue({ eventsMax: 100, bytesMax: 10_000 }, RECORD);
+    const queue = new RequestQueue({ eventsMax: 100, bytesMax: 10_000 }, RECORD);
     for (const bytes of [300, 100, 1, 500, 1]) queue.offer(item(1, bytes));
     const records = [1, 2, 3, 4].map(() => queue.takeRecord().map(({ bytes }) => bytes));
     expect(records).toEqual([[300, 100], [1], [500], [1]]);
@@ -32,7 +32,7 @@ describe('batching', () => {
 });
 
 it('rejects items when full, but accepts any item when empty', () => {
-  const queue = createQueue({ eventsMax: 5, bytesMax: 100 });
+  const queue = new RequestQueue({ eventsMax: 5, bytesMax: 100 });
   expect(queue.offer(item(9, 1))).toBe(true);
   expect(queue.offer(item(1, 1))).toBe(false);
   expect([queue.length, queue.events, queue.bytes]).toEqual([1, 9, 1]);
@@ -51,7 +51,7 @@ it('matches a reference list', () => {
   );
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-      const queue = createQueue<Weight>(limits, RECORD);
+      const queue = new RequestQueue<Weight>(limits, RECORD);
       const reference: Weight[] = [];
       const sum = (of: 'events' | 'bytes', list = reference) =>
         list.reduce((total, one) => total + one[of], 0);
@@ -83,7 +83,7 @@ it('matches a reference list', () => {
 });
 
 it('ends a record at the label limit, and isolates a request with unbounded labels', () => {
-  const queue = createQueue({ eventsMax: 100, bytesMax: 100 });
+  const queue = new RequestQueue({ eventsMax: 100, bytesMax: 100 });
   for (const labels of [50_000, 50_000, 1, Infinity, Infinity, 0, 0])
     queue.offer({ events: 1, bytes: 1, labels });
   expect(Array.from({ length: 5 }, () => queue.takeRecord().length)).toEqual([2, 1, 1, 1, 2]);

@@ -17,86 +17,68 @@ export interface QueueLimits {
   readonly bytesMax: number;
 }
 
-export interface Queue<Item extends Weight> {
-  readonly length: number;
-  readonly events: number;
-  readonly bytes: number;
-  /** The request that has waited longest. */
-  readonly first: Item | undefined;
-  /** Enqueues an item, or returns false if the queue is full. An empty queue accepts any item. */
-  readonly offer: (item: Item) => boolean;
-  /**
-   * Removes and returns as many items as fit into the next record, and at least one if there is
-   * any.
-   */
-  readonly takeRecord: () => Item[];
-  /** Dequeues items while the predicate holds. */
-  readonly takeWhile: (predicate: (item: Item) => boolean) => Item[];
-}
-
 /** The capacity of one record, and therefore the limit for one request. */
 export const RECORD_LIMITS: QueueLimits = {
   eventsMax: BATCH_EVENTS_MAX,
   bytesMax: RECORD_BYTES_MAX - RECORD_HEADER_BYTES,
 };
 
-export function createQueue<Item extends Weight>(
-  limits: QueueLimits,
-  recordLimits = RECORD_LIMITS,
-): Queue<Item> {
-  const items: Item[] = [];
-  let events = 0;
-  let bytes = 0;
+export class RequestQueue<Item extends Weight> {
+  events = 0;
+  bytes = 0;
+  readonly #items: Item[] = [];
+  readonly #limits: QueueLimits;
+  readonly #recordLimits: QueueLimits;
 
-  function take(count: number): Item[] {
-    const front = items.splice(0, count);
+  constructor(limits: QueueLimits, recordLimits = RECORD_LIMITS) {
+    this.#limits = limits;
+    this.#recordLimits = recordLimits;
+  }
+
+  get length(): number {
+    return this.#items.length;
+  }
+
+  /** The request that has waited longest. */
+  get first(): Item | undefined {
+    return this.#items[0];
+  }
+
+  /** Enqueues an item, or returns false if the queue is full. An empty queue accepts any item. */
+  offer(item: Item): boolean {
+    if (this.length > 0 && !fits(this.events + item.events, this.bytes + item.bytes, this.#limits))
+      return false;
+    this.#items.push(item);
+    this.events += item.events;
+    this.bytes += item.bytes;
+    return true;
+  }
+
+  /** Dequeues as many items as fit into the next record, and at least one if there is any. */
+  takeRecord(): Item[] {
+    let [events, bytes, labels] = [0, 0, 0];
+    return this.takeWhile((item, at) => {
+      events += item.events;
+      bytes += item.bytes;
+      labels += item.labels ?? 0;
+      return at === 0 || (labels <= REQUEST_LABELS_MAX && fits(events, bytes, this.#recordLimits));
+    });
+  }
+
+  takeWhile(predicate: (item: Item, at: number) => boolean): Item[] {
+    const front = shiftWhile(this.#items, predicate);
     for (const item of front) {
-      events -= item.events;
-      bytes -= item.bytes;
+      this.events -= item.events;
+      this.bytes -= item.bytes;
     }
     return front;
   }
+}
 
-  return {
-    get length() {
-      return items.length;
-    },
-    get events() {
-      return events;
-    },
-    get bytes() {
-      return bytes;
-    },
-    get first() {
-      return items[0];
-    },
-    offer(item) {
-      const hasCapacity = events + item.events <= limits.eventsMax && bytes + item.bytes <= limits.bytesMax;
-      if (!hasCapacity && items.length > 0) return false;
-      items.push(item);
-      events += item.events;
-      bytes += item.bytes;
-      return true;
-    },
-    takeRecord() {
-      let [count, recordEvents, recordBytes, recordLabels] = [0, 0, 0, 0];
-      for (const item of items) {
-        recordEvents += item.events;
-        recordBytes += item.bytes;
-        recordLabels += item.labels ?? 0;
-        const isFull =
-          recordLabels > REQUEST_LABELS_MAX ||
-          recordEvents > recordLimits.eventsMax ||
-          recordBytes > recordLimits.bytesMax;
-        if (isFull && count > 0) break;
-        count += 1;
-      }
-      return take(count);
-    },
-    takeWhile(predicate) {
-      let count = 0;
-      while (count < items.length && predicate(items[count]!)) count += 1;
-      return take(count);
-    },
-  };
+const fits = (events: number, bytes: number, limits: QueueLimits): boolean =>
+  events <= limits.eventsMax && bytes <= limits.bytesMax;
+
+export function shiftWhile<Item>(items: Item[], predicate: (item: Item, at: number) => boolean): Item[] {
+  const end = items.findIndex((item, at) => !predicate(item, at));
+  return items.splice(0, end < 0 ? items.length : end);
 }

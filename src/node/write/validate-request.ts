@@ -3,10 +3,7 @@ import { entryCountOf, requestBytes, type AppendRequest, requestViolation } from
 import { QedError } from '../../base/errors.ts';
 import { RECORD_LIMITS } from './request-queue.ts';
 import { REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
-
-export function labelCountOf({ labels = [] }: AppendRequest): number {
-  return labels.reduce((sum, { length }) => sum + length, 0);
-}
+import { labelCountOf } from '../../state/request-codec.ts';
 
 export function checkRequest(request: AppendRequest): void {
   const [events, labels] = [entryCountOf(request), labelCountOf(request)];

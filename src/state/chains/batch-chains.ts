@@ -6,7 +6,7 @@ import { HEADER_TENANT_AT, HEADER_WRITER_AT, LINK_BYTES } from '../../protocol/h
 import { indexKeyTo, LABEL_DIGEST_BYTES } from '../../protocol/labels.ts';
 import { TENANT_ID_BYTES } from '../../protocol/tenant.ts';
 import { type JoinedHeaders } from '../../storage/segments/entry-block.ts';
-import { type KeyValues } from '../../trees/hyper/batch-insert.ts';
+import { type KeyValues } from '../../trees/hyper/stager.ts';
 import { viewOf } from '../../base/bytes.ts';
 
 /** The well-formed headers of consecutive events. */

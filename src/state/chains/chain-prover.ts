@@ -13,10 +13,10 @@ import {
 } from '../../protocol/proofs/chain-query.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { checkPruned, keysQuery } from '../../trees/hyper/multiproof.ts';
-import { corrupt } from '../balloon-rows.ts';
 import { Chain, headerAt, linkAt } from './chain.ts';
 import { both, type Reads } from './reads.ts';
 import { draftPage, eventAt, pinSnapshot, type Draft, type ProofSource } from '../event-page.ts';
+import { corrupt } from '../../storage/store.ts';
 
 type OpenedChain = Pick<ChainProof, 'index' | 'heads' | 'read'> & { readonly chain: Chain };
 

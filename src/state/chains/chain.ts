@@ -2,16 +2,17 @@
 // every 64th position, so the runs between them can be walked concurrently, in at most 63 rounds.
 import { decodeHeader, findLink, type Header, type Link } from '../../protocol/header.ts';
 import { indexKey, type ChainId } from '../../protocol/labels.ts';
-import { type EntrySegments } from '../../storage/segments/types.ts';
-import { corrupt } from '../balloon-rows.ts';
 import { type Balloon } from '../balloon.ts';
 import { versionsFrom } from '../payloads.ts';
 import { SEEK_INTERVAL } from './label-index.ts';
 import { type Reads } from './reads.ts';
+import { type Entries } from '../../storage/segments/entries.ts';
+import { bisect } from '../../base/bisect.ts';
+import { corrupt } from '../../storage/store.ts';
 
 export interface ChainSource {
   readonly balloon: Pick<Balloon, 'seek' | 'view'>;
-  readonly entries: Pick<EntrySegments, 'header' | 'kind' | 'time'>;
+  readonly entries: Pick<Entries, 'header' | 'kind' | 'time'>;
 }
 
 export function headerAt({ entries }: ChainSource, version: number): Header {
@@ -84,12 +85,8 @@ export class Chain {
   *#search(version: number, ahead: number): Reads<number> {
     if (this.length === 0 || this.#versionAt(this.length - 1) < version) return this.length;
     if (this.#versionAt(0) >= version) return 0;
-    let [low, high] = [1, Math.ceil(this.length / SEEK_INTERVAL)];
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      if (this.#versionAt(middle * SEEK_INTERVAL) < version) low = middle + 1;
-      else high = middle;
-    }
+    const runs = Math.ceil(this.length / SEEK_INTERVAL);
+    const low = bisect(1, runs, (run) => this.#versionAt(run * SEEK_INTERVAL) >= version);
     const top = Math.min(low * SEEK_INTERVAL, this.length - 1);
     const lowestOfPreviousRun = (low - 2) * SEEK_INTERVAL + 1;
     for (let count = top; ; count--) {

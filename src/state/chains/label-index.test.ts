@@ -64,8 +64,8 @@ it(`assigns and accepts the links, roots and seek rows of the definition, seed $
   expect(rows.length).toBeGreaterThan(5);
   expect(seeks.toSorted()).toEqual(rows.toSorted());
   for (const [key, versions] of chains)
-    expect(writer.head(decodeHex(key)!)).toEqual({ version: versions.at(-1), count: versions.length });
-  expect(writer.head(random.bytes(32))).toBeUndefined();
+    expect(writer.tree.latest(decodeHex(key)!)).toEqual({ version: versions.at(-1), count: versions.length });
+  expect(writer.tree.latest(random.bytes(32))).toBeUndefined();
 });
 
 it('rejects a change to any byte of any link, and stages nothing', () => {

@@ -7,9 +7,9 @@ import { assert } from '../../base/errors.ts';
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { type Link } from '../../protocol/header.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../trees/history/entry.ts';
-import { type Latest } from '../../trees/hyper/sorted-leaves.ts';
 import { HyperTree } from '../../trees/hyper/tree.ts';
 import { ChainGrouper, type HeaderRun, LINK_WORDS } from './batch-chains.ts';
+import { joinHeaders } from '../../storage/segments/entry-block.ts';
 
 export type { HeaderRun };
 
@@ -51,11 +51,6 @@ export class LabelIndex {
 
   get isStaged(): boolean {
     return this.tree.isStaged;
-  }
-
-  /** The latest version and the length of a chain; undefined if it is empty. */
-  head(key: Uint8Array): Latest | undefined {
-    return this.tree.latest(key);
   }
 
   /** Stages a batch and overwrites the links in `run.bytes`. */
@@ -119,11 +114,5 @@ export class LabelIndex {
 /** Joins headers, taking their kinds from their concatenated entries. */
 export function headerRunOf(headers: readonly Uint8Array[], entries: Uint8Array): HeaderRun {
   assert(entries.length === headers.length * ENTRY_BYTES, 'each header needs an entry');
-  const bytes = new Uint8Array(headers.reduce((sum, { length }) => sum + length, 0));
-  let end = 0;
-  const ends = headers.map((header) => {
-    bytes.set(header, end);
-    return (end += header.length);
-  });
-  return { bytes, ends, kinds: headers.map((_, i) => entries[i * ENTRY_BYTES + ENTRY_KIND_AT]!) };
+  return { ...joinHeaders(headers), kinds: headers.map((_, i) => entries[i * ENTRY_BYTES + ENTRY_KIND_AT]!) };
 }

@@ -1,6 +1,6 @@
 // Lets synchronous logic depend on slow reads. A generator yields the versions whose entries and
 // headers it is about to read, and is resumed once they are in memory.
-import { type EntrySegments } from '../../storage/segments/types.ts';
+import { type Entries } from '../../storage/segments/entries.ts';
 
 export type Reads<Result> = Generator<readonly number[], Result, void>;
 
@@ -17,7 +17,7 @@ export function* both<A, B>(first: Reads<A>, second: Reads<B>): Reads<[A, B]> {
 
 /** The first step may also prove the versions in `initial`. */
 export async function runReads<Result>(
-  entries: Pick<EntrySegments, 'load' | 'loadHeaders'>,
+  entries: Pick<Entries, 'load' | 'loadHeaders'>,
   initial: readonly number[],
   reads: Reads<Result>,
 ): Promise<Result> {

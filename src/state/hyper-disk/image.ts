@@ -5,7 +5,7 @@
 //   piece   u32 length ‖ u32 CRC-32 of the bytes ‖ bytes
 //
 // The image is a raw memory dump, so a machine of different endianness rebuilds the tree instead.
-import { closeSync, existsSync, openSync, readSync } from 'node:fs';
+import { closeSync, existsSync, openSync } from 'node:fs';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { crc32 } from 'node:zlib';
@@ -18,6 +18,7 @@ import { bytesOf } from '../../trees/hyper/slab.ts';
 import { type HyperTree, type TreeHeader } from '../../trees/hyper/tree.ts';
 import { type FileCounts } from './leaf-files.ts';
 import { TimeBudget } from './time-budget.ts';
+import { readFully } from './leaf-io.ts';
 
 const MAGIC = 'qed hyper image 5\n';
 const FRAME_BYTES = 8;
@@ -108,12 +109,8 @@ export function readImage<T>(
   const file = openSync(path, 'r');
   let position = 0;
   function fill(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length;) {
-      const got = readSync(file, bytes, at, bytes.length - at, position);
-      if (got === 0) throw corrupt('unexpected end of file');
-      at += got;
-      position += got;
-    }
+    if (!readFully(file, position, bytes)) throw corrupt('unexpected end of file');
+    position += bytes.length;
   }
   /** `allocate` returns the destination buffer for a piece of the given length. */
   function readPiece(allocate: (length: number) => Uint8Array): Uint8Array {

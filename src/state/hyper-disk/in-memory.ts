@@ -8,6 +8,7 @@ export const hyperInMemory: OpenHyper = (view, { onEvent, readHeaders }) =>
     hyper: rebuildHyper(view, (versions) => onEvent({ kind: 'rebuilding', versions, of: view.history.size })),
     index: readHeaders ? rebuildIndex(view, readHeaders) : new LabelIndex(view.hash),
     maintain: () => undefined,
+    prefetch: () => undefined,
     imagedSize: () => 0,
     imageTrees: () => Promise.resolve(),
     keysPerGib: () => 0,

@@ -5,38 +5,23 @@
 // after the file's last leaf moved elsewhere.
 import { closeSync, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Worker } from 'node:worker_threads';
 import { makeDirectorySync } from '../../base/make-directory.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Eviction } from '../../trees/hyper/evict.ts';
 import { NEEDED_WORDS } from '../../trees/hyper/prefetch-plan.ts';
-import { type LeafFiles } from '../../trees/hyper/buckets.ts';
-import { type LeafJob } from './leaf-thread.ts';
 import { ReadAhead } from './read-ahead.ts';
-import { startWorker } from '../../base/workers.ts';
+import { startWorker, createPool } from '../../base/workers.ts';
+import { writeParts, type LeafJob } from './leaf-io.ts';
 
 const NAME = /^leaves-([0-9]{1,9})$/;
 
 /** Number of live leaves per file. */
 export type FileCounts = readonly (readonly [file: number, leaves: number])[];
 
-export interface LeafStore extends LeafFiles {
-  /** True if reads are slow enough to justify prefetching. */
-  readonly isSlow: () => boolean;
-  /** Starts prefetching leaves: see prefetch-plan.ts. */
-  readonly readAhead: (needed: Int32Array) => void;
-  /** Writes the leaves of several parts to a new file, and returns its number. */
-  readonly write: (parts: readonly Eviction[]) => Promise<number>;
-  /** Updates the live leaf counts after a part has become `written` leaves of `file`. */
-  readonly moved: (part: Eviction, file: number, written: number) => void;
-  /** True if over an eighth of the files are obsolete and can be deleted after the next image. */
-  readonly isWasteful: () => boolean;
-  /** Returns the files that a new image references. Call `done` once it is durable. */
-  readonly beginImage: () => { readonly files: FileCounts; readonly done: () => void };
-  /** Opens the files referenced by a loaded image and deletes all others. */
-  readonly keep: (files: FileCounts) => void;
-  readonly close: () => Promise<void>;
-}
+export type LeafStore = ReturnType<typeof openLeafStore>;
+
+/** One thread for each tree, even on a single core, because a job waits for the disk. */
+const writers = createPool<LeafJob, number>(2, () => startWorker('leaf-thread', import.meta.url));
 
 interface LeafFile {
   readonly fd: number;
@@ -53,13 +38,11 @@ export function openLeafStore(
   directory: string,
   onCorruption: () => void,
   { diskMs, stride }: { readonly diskMs: number; readonly stride: number },
-  startThread = () => startWorker('leaf-thread', import.meta.url),
-): LeafStore {
+  pool = writers,
+) {
   const files = new Map<number, LeafFile>();
   const pathOf = (file: number): string => join(directory, `leaves-${file}`);
   const ahead = new ReadAhead(diskMs, stride);
-  let thread: Worker | undefined;
-  let response: { resolve: (short?: number) => void; reject: (error: unknown) => void } | undefined;
   /** File 0 is reserved for buckets without evicted leaves. */
   let nextFile = 1;
   let images = 0;
@@ -90,8 +73,10 @@ export function openLeafStore(
     const extents = parts.flatMap((part) => part.extents);
     const fds = new Map(extents.map(({ file }) => [file, fileOf(file).fd]));
     try {
-      const short = await writeInThread({ path, parts, fds, stride });
-      if (short !== undefined) throw corrupt(short, 'it is too short');
+      const job = { path, parts, fds, stride };
+      // The leaves are in shared memory, so a job has only a nominal size.
+      const short = (await pool(job, 1)) ?? writeParts(job);
+      if (short > 0) throw corrupt(short, 'it is too short');
       files.set(number, { fd: openSync(path, 'r'), leaves: 0, endedAt: Infinity });
       return number;
     } catch (error) {
@@ -100,47 +85,24 @@ export function openLeafStore(
     }
   }
 
-  /** Only one job may be in flight. */
-  async function writeInThread(job: LeafJob): Promise<number | undefined> {
-    const writer = (thread ??= startWriter());
-    // Keep the process alive: closing the log waits for this job.
-    writer.ref();
-    try {
-      return await new Promise((resolve, reject) => {
-        response = { resolve, reject };
-        writer.postMessage(job);
-      });
-    } finally {
-      writer.unref();
-    }
-  }
-
-  /** An error terminates the worker. The next job starts a new one. */
-  function startWriter(): Worker {
-    let failure: unknown = new Error('the leaf writer thread exited');
-    return startThread()
-      .on('message', (short?: number) => response?.resolve(short))
-      .on('error', (error) => (failure = error))
-      .on('exit', () => {
-        thread = undefined;
-        response?.reject(failure);
-      });
-  }
-
   return {
-    read(number, first, count, to) {
+    read(number: number, first: number, count: number, to: Int32Array) {
       const { fd } = fileOf(number);
       if (!ahead.read(fd, first * stride, to.subarray(0, count * stride)))
         throw corrupt(number, 'it is too short');
     },
     corrupt,
+    /** True if reads are slow enough to justify prefetching. */
     isSlow: () => ahead.decide(),
-    readAhead(needed) {
+    /** Starts prefetching leaves: see prefetch-plan.ts. */
+    readAhead(needed: Int32Array) {
       for (let at = 0; at < needed.length; at += NEEDED_WORDS) needed[at] = files.get(needed[at]!)?.fd ?? -1;
       ahead.start(needed);
     },
+    /** Writes the leaves of several parts to a new file, and returns its number. */
     write,
-    moved({ extents }, target, written) {
+    /** Updates the live leaf counts after a part has become `written` leaves of `file`. */
+    moved({ extents }: Eviction, target: number, written: number) {
       fileOf(target).leaves += written;
       for (const { file: number, count } of extents) {
         const file = fileOf(number);
@@ -148,7 +110,9 @@ export function openLeafStore(
         if (file.leaves === 0) file.endedAt = images;
       }
     },
+    /** True if over an eighth of the files are obsolete and can be deleted after the next image. */
     isWasteful: () => 8 * [...files.values()].filter(({ leaves }) => leaves === 0).length > files.size,
+    /** Returns the files that a new image references. Call `done` once it is durable. */
     beginImage() {
       const image = ++images;
       const needed = [...files].filter(([, { leaves }]) => leaves > 0);
@@ -159,7 +123,8 @@ export function openLeafStore(
         },
       };
     },
-    keep(needed) {
+    /** Opens the files referenced by a loaded image and deletes all others. */
+    keep(needed: FileCounts) {
       const numbers = new Set(needed.map(([number]) => number));
       for (const name of readdirSync(directory)) {
         const number = NAME.exec(name)?.[1];
@@ -172,9 +137,7 @@ export function openLeafStore(
         files.set(number, { fd: openSync(pathOf(number), 'r'), leaves, endedAt: Infinity });
       }
     },
-    async close() {
-      await thread?.terminate();
-      await ahead.close();
+    close() {
       for (const { fd } of files.values()) closeSync(fd);
       files.clear();
     },

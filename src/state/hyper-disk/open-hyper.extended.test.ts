@@ -20,7 +20,6 @@ it.each([
       store: openMemoryStore(),
       hash: nativeHash,
       openHyper: hyperOnDisk(join(dir, 'hyper'), MEMORY, TUNING),
-      durable: false,
     });
     const random = seededRandom(3);
     const payloads = Array.from({ length: records + 1 }, () =>

@@ -7,9 +7,8 @@ import { existsSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { QedError } from '../../base/errors.ts';
+import { QedError, reasonOf } from '../../base/errors.ts';
 import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
-import { type EntrySegments } from '../../storage/segments/types.ts';
 import { type HistoryView } from '../../trees/history/reader.ts';
 import { shareMemory } from '../../trees/hyper/memory-shares.ts';
 import { type HyperTree } from '../../trees/hyper/tree.ts';
@@ -18,6 +17,7 @@ import { versionsFrom } from '../payloads.ts';
 import { checkRoot, hyperReplay, indexReplay, type ReadHeaders, type TreeReplay } from '../rebuild-hyper.ts';
 import { INDEX_DIRECTORY, pinTreeFiles, type PinnedFiles } from './tree-files.ts';
 import { type HyperTuning, quarantine, TreeStore } from './tree-store.ts';
+import { type Entries } from '../../storage/segments/entries.ts';
 
 /** Events that an operator should know about. */
 export type BalloonEvent =
@@ -29,7 +29,7 @@ export interface OpenHyperOptions {
   /** Null for a replica without headers, whose index stays empty. */
   readonly readHeaders: ReadHeaders | null;
   /** Needed to rebuild a tree from evicted entries. */
-  readonly entries?: Pick<EntrySegments, 'isEvicted' | 'load'>;
+  readonly entries?: Pick<Entries, 'isEvicted' | 'load'>;
   /** Makes all entries and headers in the trees durable. */
   readonly persist: () => Promise<void>;
   readonly onEvent: (event: BalloonEvent) => void;
@@ -46,7 +46,7 @@ export interface OpenedHyper {
    */
   readonly maintain: () => Promise<void> | undefined;
   /** Prefetches the leaves for event digests that are likely to be inserted soon. */
-  readonly prefetch?: (keys: Uint8Array) => void;
+  readonly prefetch: (keys: Uint8Array) => void;
   /** The log size of the older image. Opening reads its last entry and all later ones. */
   readonly imagedSize: () => number;
   /** Writes both images now. A failure is reported as an event, and shows in `imagedSize`. */
@@ -82,134 +82,91 @@ const TREES_SHARE = 1 / 2;
 /** Stores both trees under a directory. `memory` is their combined budget in bytes. */
 export function hyperOnDisk(path: string, memory = memoryByDefault(), tuning = TUNING): OpenHyper {
   return async (view, options) => {
-    const imaged = new Set(
-      [path, join(path, INDEX_DIRECTORY)].filter((one) => existsSync(join(one, 'image'))),
-    );
+    const { hash, history } = view;
+    const { readHeaders, entries, persist, onEvent } = options;
+    const indexPath = join(path, INDEX_DIRECTORY);
+    const imaged = new Set([path, indexPath].filter((one) => existsSync(join(one, 'image'))));
+    const onFailure = (error: unknown) => onEvent({ kind: 'image-failed', error });
+    const common = { hash, memory: TREES_SHARE * memory, tuning, persist, onFailure };
+    /** The directory of the tree to which an error of `recover` belongs. */
+    let recovering = path;
+
+    async function reading(first: number, count: number, read: (isEvicted: boolean) => void): Promise<void> {
+      if (entries?.isEvicted(first)) await entries.load(versionsFrom(first, count), () => read(true));
+      else read(false);
+    }
+
+    /** Replays the trees in step, so that neither takes the other's share of memory. */
+    async function recover(trees: readonly StoredTree[]): Promise<void> {
+      const oldest = () => trees.reduce((a, b) => (b.tree.version < a.tree.version ? b : a));
+      for (const one of trees) {
+        recovering = one.store.path;
+        one.store.load(history.size);
+        await reading(one.tree.version - 1, 1, () => checkRoot(view, one));
+      }
+      share(trees);
+      let reportedAt = performance.now();
+      for (let one = oldest(); one.tree.version < history.size; one = oldest()) {
+        recovering = one.store.path;
+        await reading(one.tree.version, EVICTED_STEP + BATCH_EVENTS_MAX, (isEvicted) => {
+          one.step(isEvicted ? EVICTED_STEP : undefined);
+          checkRoot(view, one);
+        });
+        await maintain(trees);
+        // Yield so that a response from a leaf writer can be handled.
+        await nextTurn();
+        const versions = oldest().tree.version;
+        if (versions < history.size && performance.now() - reportedAt < PROGRESS_INTERVAL_MS) continue;
+        reportedAt = performance.now();
+        onEvent({ kind: 'rebuilding', versions, of: history.size });
+      }
+      for (const { store } of trees) store.isOpening = false;
+    }
+
+    function share([hyper, index]: readonly StoredTree[]): void {
+      if (hyper && index) shareMemory(common.memory, hyper.tree, index.tree);
+    }
+
+    function maintain(trees: readonly StoredTree[]): Promise<void> | undefined {
+      share(trees);
+      const [first, second] = trees.map(({ store }) => store.maintain());
+      return first?.then(() => second) ?? second;
+    }
+
     for (;;) {
-      const trees = new StoredTrees(view, { ...options, path, memory: TREES_SHARE * memory, tuning });
+      const hyperStore = new TreeStore({ ...common, path, latestWins: false });
+      const indexStore = readHeaders && new TreeStore({ ...common, path: indexPath, latestWins: true });
+      const { tree: hyper, prefetch } = hyperStore;
+      const index = new LabelIndex(hash, indexStore?.tree);
+      const trees = [{ ...hyperReplay(view, hyper), store: hyperStore }];
+      if (indexStore) trees.push({ ...indexReplay(view, index, readHeaders), store: indexStore });
+      const onAll = async (action: 'image' | 'close' | 'stop'): Promise<void> => {
+        await Promise.all(trees.map(({ store }) => store[action]()));
+      };
       try {
-        await trees.recover();
-        return trees;
+        await recover(trees);
+        return {
+          hyper,
+          index,
+          prefetch,
+          maintain: () => maintain(trees),
+          imagedSize: () => Math.min(...trees.map(({ store }) => store.imagedSize)),
+          imageTrees: () => onAll('image'),
+          keysPerGib: () => (hyper.size + index.tree.size) / (memory / 2 ** 30),
+          pinTreeFiles: () => pinTreeFiles(path),
+          close: () => onAll('close'),
+        };
       } catch (error) {
-        await trees.stop();
+        await onAll('stop');
         // Unreadable entries say nothing about the image.
         if (error instanceof QedError && error.kind === 'unavailable') throw error;
-        if (!imaged.delete(trees.recovering)) throw error;
-        const why = error instanceof Error ? error.message : String(error);
-        options.onEvent({ kind: 'image-corrupt', why, aside: quarantine(trees.recovering) });
+        if (!imaged.delete(recovering)) throw error;
+        onEvent({ kind: 'image-corrupt', why: reasonOf(error), aside: quarantine(recovering) });
       }
     }
   };
 }
 
-interface StoredTreesOptions extends OpenHyperOptions {
-  readonly path: string;
-  readonly memory: number;
-  readonly tuning: HyperTuning;
-}
-
 interface StoredTree extends TreeReplay {
   readonly store: TreeStore;
-}
-
-class StoredTrees implements OpenedHyper {
-  readonly hyper: HyperTree;
-  readonly index: LabelIndex;
-  readonly prefetch: (keys: Uint8Array) => void;
-  /** The directory of the tree to which an error of `recover` belongs. */
-  recovering = '';
-  readonly #view: HistoryView;
-  readonly #options: StoredTreesOptions;
-  readonly #trees: StoredTree[];
-
-  constructor(view: HistoryView, options: StoredTreesOptions) {
-    const { hash } = view;
-    const { path, readHeaders, onEvent } = options;
-    const common = {
-      ...options,
-      hash,
-      onFailure: (error: unknown) => onEvent({ kind: 'image-failed', error }),
-    };
-    const hyperStore = new TreeStore({ ...common, latestWins: false });
-    this.#view = view;
-    this.#options = options;
-    this.hyper = hyperStore.tree;
-    this.prefetch = hyperStore.prefetch;
-    this.#trees = [{ ...hyperReplay(view, this.hyper), store: hyperStore }];
-    if (readHeaders) {
-      const store = new TreeStore({ ...common, path: join(path, INDEX_DIRECTORY), latestWins: true });
-      this.index = new LabelIndex(hash, store.tree);
-      this.#trees.push({ ...indexReplay(view, this.index, readHeaders), store });
-    } else this.index = new LabelIndex(hash);
-  }
-
-  /** Replays the trees in step, so that neither takes the other's share of memory. */
-  async recover(): Promise<void> {
-    const { size } = this.#view.history;
-    for (const one of this.#trees) {
-      this.recovering = one.store.path;
-      one.store.load(size);
-      await this.#reading(one.tree.version - 1, 1, () => checkRoot(this.#view, one));
-    }
-    this.#shareMemory();
-    let reportedAt = performance.now();
-    while (this.#oldest.tree.version < size) {
-      await this.#advance(this.#oldest);
-      await this.maintain();
-      // Yield so that a response from a leaf writer can be handled.
-      await nextTurn();
-      const versions = this.#oldest.tree.version;
-      if (versions < size && performance.now() - reportedAt < PROGRESS_INTERVAL_MS) continue;
-      reportedAt = performance.now();
-      this.#options.onEvent({ kind: 'rebuilding', versions, of: size });
-    }
-    for (const { store } of this.#trees) store.isOpening = false;
-  }
-
-  get #oldest(): StoredTree {
-    return this.#trees.reduce((a, b) => (b.tree.version < a.tree.version ? b : a));
-  }
-
-  #advance(one: StoredTree): Promise<void> {
-    this.recovering = one.store.path;
-    return this.#reading(one.tree.version, EVICTED_STEP + BATCH_EVENTS_MAX, (isEvicted) => {
-      one.step(isEvicted ? EVICTED_STEP : undefined);
-      checkRoot(this.#view, one);
-    });
-  }
-
-  async #reading(first: number, count: number, read: (isEvicted: boolean) => void): Promise<void> {
-    const { entries } = this.#options;
-    if (entries?.isEvicted(first)) await entries.load(versionsFrom(first, count), () => read(true));
-    else read(false);
-  }
-
-  #shareMemory(): void {
-    if (this.#options.readHeaders) shareMemory(this.#options.memory, this.hyper, this.index.tree);
-  }
-
-  readonly maintain = (): Promise<void> | undefined => {
-    this.#shareMemory();
-    const [first, second] = this.#trees.map(({ store }) => store.maintain());
-    return first?.then(() => second) ?? second;
-  };
-
-  readonly imagedSize = (): number => Math.min(...this.#trees.map(({ store }) => store.imagedSize));
-
-  readonly imageTrees = async (): Promise<void> => {
-    await Promise.all(this.#trees.map(({ store }) => store.image()));
-  };
-
-  readonly keysPerGib = (): number =>
-    (this.hyper.size + this.index.tree.size) / (this.#options.memory / TREES_SHARE / 2 ** 30);
-
-  readonly pinTreeFiles = (): PinnedFiles => pinTreeFiles(this.#options.path);
-
-  readonly close = async (): Promise<void> => {
-    await Promise.all(this.#trees.map(({ store }) => store.close()));
-  };
-
-  async stop(): Promise<void> {
-    await Promise.all(this.#trees.map(({ store }) => store.stop()));
-  }
 }

@@ -8,7 +8,7 @@ it.each([
   [true, 'often', 0],
   [false, 'never', 60_000],
 ])('prefetching is %s if reads %s wait for the disk', async (isNeeded, _often, diskMs) => {
-  await withTempDir(async (directory) => {
+  await withTempDir((directory) => {
     const path = join(directory, 'leaves');
     writeFileSync(path, new Uint8Array(4 * LEAF_WORDS));
     const fd = openSync(path, 'r');
@@ -17,6 +17,6 @@ it.each([
     for (let i = 0; i < 1_000; i++) expect(ahead.read(fd, 0, new Int32Array(LEAF_WORDS))).toBe(true);
     expect(ahead.decide()).toBe(isNeeded);
     closeSync(fd);
-    await ahead.close();
+    return Promise.resolve();
   });
 });

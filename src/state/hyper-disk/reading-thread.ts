@@ -1,24 +1,14 @@
 // One of the threads that read leaves ahead: see read-ahead.ts.
-import { parentPort, workerData } from 'node:worker_threads';
+import { serve } from '../../base/workers.ts';
 import { NEEDED_WORDS } from '../../trees/hyper/prefetch-plan.ts';
-import { type ReadingThreadData } from './read-ahead.ts';
-import { ReadCounts } from './read-leaves.ts';
+import { readSampled, type ReadSample } from './leaf-io.ts';
 
-const { counts, diskMs, stride } = workerData as ReadingThreadData;
-const reads = new ReadCounts(counts, diskMs);
 let leaves = new Int32Array(1024);
 
-parentPort!.on('message', (requests: readonly Int32Array[]) => requests.forEach(read));
-
-function read(needed: Int32Array): void {
+serve(({ needed, stride, sample }: { needed: Int32Array; stride: number; sample: ReadSample }) => {
   for (let at = 0; at < needed.length; at += NEEDED_WORDS) {
-    const [fd, first, count] = [needed[at]!, needed[at + 1]!, needed[at + 2]!];
-    const length = count * stride;
+    const length = needed[at + 2]! * stride;
     if (leaves.length < length) leaves = new Int32Array(2 * length);
-    try {
-      reads.read(fd, first * stride, leaves.subarray(0, length));
-    } catch {
-      // The file has been deleted; its leaves are now in another one.
-    }
+    readSampled(sample, needed[at]!, needed[at + 1]! * stride, leaves.subarray(0, length));
   }
-}
+});

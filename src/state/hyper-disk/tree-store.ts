@@ -205,6 +205,6 @@ export class TreeStore {
   async stop(): Promise<void> {
     await this.#imaging;
     await this.#evicting;
-    await this.#files.close();
+    this.#files.close();
   }
 }

@@ -33,7 +33,7 @@ const opened: StateMachine[] = [];
 function targetAt(treesPath: string): SnapshotTarget {
   const store = openMemoryStore(memoryDisk());
   const files = { treesPath, openHyper: onDisk(treesPath), openFiles: () => storeFiles(store) };
-  return { ...files, store, hash, tables: TABLES, durable: false };
+  return { ...files, store, hash, tables: TABLES };
 }
 
 async function open(target: SnapshotTarget): Promise<StateMachine> {

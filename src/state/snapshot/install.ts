@@ -12,10 +12,9 @@ import { decodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { HEADER_STORED_AT } from '../../protocol/header.ts';
 import { readDescriptor, readObject, type ObjectSource } from '../../storage/sealed/object.ts';
-import { del, put } from '../../storage/segments/layout.ts';
-import { openSegments, SEGMENT_NAME } from '../../storage/segments/open.ts';
-import { type SealedSegments, type SegmentFiles, type Segments } from '../../storage/segments/types.ts';
-import { type Store, type Write } from '../../storage/store.ts';
+import { openSegments, SEGMENT_NAME, type Segments } from '../../storage/segments/open.ts';
+import { type SegmentFiles } from '../../storage/segments/types.ts';
+import { type Store, type Write, del, put } from '../../storage/store.ts';
 import { headerRunOf } from '../chains/label-index.ts';
 import { appendTreeFile, isTreeFile, removeTreeFiles } from '../hyper-disk/tree-files.ts';
 import { openStateMachine } from '../open-state-machine.ts';
@@ -24,6 +23,7 @@ import { versionsFrom } from '../payloads.ts';
 import { type StateMachineOptions } from '../state-machine.ts';
 import { FRAME, invalidSnapshot, snapshotReader, type Frame } from './format.ts';
 import { IMPORTING_KEY, INSTALLING_KEY } from '../state-rows.ts';
+import { type Sealer } from '../../storage/segments/sealer.ts';
 
 export interface SnapshotTarget extends Omit<StateMachineOptions, 'files'> {
   readonly openFiles: () => SegmentFiles;
@@ -137,7 +137,7 @@ export async function completeSnapshot(target: SnapshotTarget, options: Download
   await store.write([del(INSTALLING_KEY)]);
 }
 
-async function downloadSegment(sealed: SealedSegments, sources: readonly SegmentSource[]): Promise<void> {
+async function downloadSegment(sealed: Sealer, sources: readonly SegmentSource[]): Promise<void> {
   const { first, entries } = sealed.at(sealed.evictedEnd - 1)!;
 
   async function* objectsFrom(source: SegmentSource) {

@@ -7,18 +7,13 @@ import { type Codec } from '../sealed/codec.ts';
 import { entriesFooter, type EntriesIndex } from '../sealed/entries-object.ts';
 import { decodeBlock, type Block } from '../sealed/object.ts';
 import { BLOCK_EVENTS, type PackedRun } from '../segments/entry-block.ts';
-import { keyOf, pageOf, put, ROW } from '../segments/layout.ts';
+import { keyOf, pageOf, ROW } from '../segments/layout.ts';
 import { type SealedFiles } from '../segments/sealed-files.ts';
 import { type SealedSegment, type SegmentFiles } from '../segments/types.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
-import {
-  BlockFetch,
-  localReader,
-  readBlockSync,
-  relocating,
-  type RangeReader,
-  type RemoteSegments,
-} from './fetch-blocks.ts';
+import { BlockFetch, localReader, readBlockSync, relocating, type RemoteSegments } from './fetch-blocks.ts';
+import { type Store, put } from '../store.ts';
+import { bisect } from '../../base/bisect.ts';
 
 const SEALED_BYTES = 64 * 1024 * 1024;
 const UNSEALED_BYTES = 16 * 1024 * 1024;
@@ -28,6 +23,7 @@ const CACHED_TILES = 3072;
 const CACHED_FOOTERS = 512;
 
 export interface LoaderParts {
+  readonly store: Store;
   readonly codec: Codec;
   readonly files: SegmentFiles;
   readonly buffer: WriteBuffer;
@@ -55,7 +51,6 @@ const runCache = (bytes: number) => new Lru<number, PackedRun>(bytes, { weigh: (
 
 export class EntryLoader {
   readonly #parts: LoaderParts;
-  readonly #local: RangeReader;
   readonly #unsealedBlock: (version: number) => Block<PackedRun>;
   readonly #sealedRuns = runCache(SEALED_BYTES);
   readonly #unsealedRuns = runCache(UNSEALED_BYTES);
@@ -65,7 +60,6 @@ export class EntryLoader {
 
   constructor(parts: LoaderParts, unsealedBlock: (version: number) => Block<PackedRun>) {
     this.#parts = parts;
-    this.#local = localReader(parts.files);
     this.#unsealedBlock = unsealedBlock;
   }
 
@@ -155,7 +149,10 @@ export class EntryLoader {
 
   async #pinMissing(pinned: Pinned, versions: readonly number[], withTiles: boolean): Promise<void> {
     const { sealed } = this.#parts;
-    const [local, remote] = [new BlockFetch(this.#local), new BlockFetch(this.#parts.remote)];
+    const [local, remote] = [
+      new BlockFetch(localReader(this.#parts.files)),
+      new BlockFetch(this.#parts.remote),
+    ];
     const bySegment = new Map<SealedSegment, Set<number>>();
     for (const version of versions) {
       const segment = sealed.at(version);
@@ -254,7 +251,7 @@ export class EntryLoader {
 }
 
 export function checkLocal(sealed: SealedFiles, version: number): void {
-  if (sealed.at(version)?.isLocal === false)
+  if (sealed.isEvicted(version))
     throw new QedError(
       'store-failed',
       `cannot read version ${version} from this disk: it is only in the archive`,
@@ -267,11 +264,5 @@ function cached(cache: Lru<number, PackedRun>, run: PackedRun): PackedRun {
 
 /** The first multiple of `step` in [from, to) from which on `test` passes, or `to`. */
 function firstFrom(from: number, to: number, step: number, test: (version: number) => boolean): number {
-  let [low, high] = [from / step, to / step];
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (test(middle * step)) high = middle;
-    else low = middle + 1;
-  }
-  return low * step;
+  return step * bisect(from / step, to / step, (at) => test(at * step));
 }

@@ -10,9 +10,11 @@ import { type Block } from '../sealed/object.ts';
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { groupBy } from '../segments/layout.ts';
 import { decodePayloads, sizeOf, type PayloadBlock } from '../segments/payload-block.ts';
-import { type EntrySegments, type StoredPayload } from '../segments/types.ts';
+import { type StoredPayload } from '../segments/types.ts';
 import { type LoaderParts } from './entry-loader.ts';
 import { BlockFetch, localReader, readBlockSync, relocating, type NamedObject } from './fetch-blocks.ts';
+import { type Entries } from '../segments/entries.ts';
+import { type Hash } from '../../crypto/hash.ts';
 
 /** One takes up to about 80 KiB. */
 const CACHED_FOOTERS = 256;
@@ -20,7 +22,7 @@ const CACHED_FOOTERS = 256;
 const THREAD_BLOCKS_MIN = 8;
 
 interface PayloadLoaderParts extends LoaderParts {
-  readonly entries: EntrySegments;
+  readonly entries: Entries;
   readonly tenantOf: TenantOf;
 }
 
@@ -143,14 +145,22 @@ export class PayloadLoader {
   }
 
   #verify(row: StoredPayload, block: PayloadBlock): void {
-    const { codec, entries, tenantOf } = this.#parts;
     const { version } = row;
-    const header = decodeHeader(entries.header(version))!;
-    const eventDigest = entries.eventDigests(version, version + 1);
-    const tenant = isTenantName(row.tenant) ? tenantOf(row.tenant) : undefined;
-    const problem = payloadProblem(codec.hash, { header, eventDigest }, row, tenant);
+    const problem = storedPayloadProblem(this.#parts.codec.hash, this.#parts, row);
     if (problem !== undefined) throw new DamageError(block, `the payload of version ${version} ${problem}`);
   }
+}
+
+/** Why a client payload does not match its entry and header, which must be loaded. */
+export function storedPayloadProblem(
+  hash: Hash,
+  { entries, tenantOf }: Pick<PayloadLoaderParts, 'entries' | 'tenantOf'>,
+  row: StoredPayload,
+): string | undefined {
+  const header = decodeHeader(entries.header(row.version));
+  const eventDigest = entries.eventDigest(row.version);
+  const tenant = isTenantName(row.tenant) ? tenantOf(row.tenant) : undefined;
+  return header ? payloadProblem(hash, { header, eventDigest }, row, tenant) : 'has a malformed header';
 }
 
 const isBlock = (location: Location): location is PayloadBlock =>

@@ -1,9 +1,9 @@
 // Tracks where payloads have changed: durably for full segments, whose sealed files must follow,
 // and in memory for the tail, which an archive must upload again.
 import { type VersionRange } from '../sealed/object.ts';
-import { type Store } from '../store.ts';
+import { type Store, del, put } from '../store.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
-import { del, keyOf, lastNumberOf, pageOf, put, rangeOf, ROW } from './layout.ts';
+import { keyOf, lastNumberOf, pageOf, rangeOf, ROW } from './layout.ts';
 import { type SealedFiles } from './sealed-files.ts';
 
 export class Changes {

@@ -10,7 +10,7 @@ import {
 } from '../../../testutils/fixtures/segments.ts';
 import { concatAll, encodeHex } from '../../crypto/encoding.ts';
 import { crashDisk, type MemoryDisk } from '../memory.ts';
-import { put } from './layout.ts';
+import { put } from '../store.ts';
 
 export type Log = Awaited<ReturnType<typeof openOnFakeDisk>>;
 

@@ -12,9 +12,9 @@ import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { decodeEntry } from '../../trees/history/entry.ts';
 import { crashDisk, openMemoryStore } from '../memory.ts';
 import { openSegments } from './open.ts';
-import { type EntrySegments } from './types.ts';
+import { type Entries } from './entries.ts';
 
-function expectBatches(entries: EntrySegments, batches: ReturnType<typeof batchAt>[], from = 0): void {
+function expectBatches(entries: Entries, batches: ReturnType<typeof batchAt>[], from = 0): void {
   expect(encodeHex(entries.entries(from, entries.size))).toBe(
     encodeHex(concatAll(batches.map(([all]) => all))),
   );
@@ -40,7 +40,7 @@ it('returns the same events before, during and after a flush, and after reopenin
       await random.pick([Promise.resolve(), ...flushes]);
       for (const version of [random.below(entries.size), entries.size - 1])
         expect(decodeEntry(entries.entries(version, version + 1))).toMatchObject({
-          eventDigest: entries.eventDigests(version, version + 1),
+          eventDigest: entries.eventDigest(version),
           time: entries.time(version),
           kind: entries.kind(version),
         });

@@ -4,15 +4,15 @@
 import { ByteWriter, isSize } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { Lru } from '../../base/lru.ts';
-import { concatAll, encodeU64 } from '../../crypto/encoding.ts';
-import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
+import { concatAll } from '../../crypto/encoding.ts';
+import { type Hash } from '../../crypto/hash.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { tileKey } from '../../trees/history/store-layout.ts';
 import { EntryLoader, type LoaderParts } from '../cold/entry-loader.ts';
 import { frame, unframe } from '../sealed/codec.ts';
 import { type Block, type VersionRange } from '../sealed/object.ts';
-import { type Store, type Write } from '../store.ts';
+import { type Store, type Write, corrupt, del, put, putNumber, readNumber } from '../store.ts';
 import {
   allocateEntry,
   BLOCK_EVENTS,
@@ -23,31 +23,20 @@ import {
   type EventRun,
   type JoinedHeaders,
 } from './entry-block.ts';
-import {
-  corrupt,
-  del,
-  fileName,
-  keyOf,
-  pageOf,
-  put,
-  readerOf,
-  ROW,
-  split,
-  type BlockLocation,
-  type Written,
-} from './layout.ts';
+import { fileName, keyOf, pageOf, readerOf, ROW, split, type BlockLocation, type Written } from './layout.ts';
 import { type IndexChange } from './rewrites.ts';
 import { type SealedFiles } from './sealed-files.ts';
-import { type EntrySegments, type SegmentFiles } from './types.ts';
+import { type SegmentFiles } from './types.ts';
+import { DamageError } from '../sealed/damage.ts';
+import { bisect } from '../../base/bisect.ts';
 
 const CACHE_PAGES = 4096;
 
-interface EntriesParts extends LoaderParts {
-  readonly store: Store;
-  readonly hash: Hash;
-}
-
-export class Entries implements EntrySegments {
+/**
+ * Entries and headers by version. Reads see appends immediately and throw `DamageError` for
+ * corrupt data. Ranges are [from, to), below `size`. Do not modify arguments or results.
+ */
+export class Entries {
   readonly #store: Store;
   readonly #files: SegmentFiles;
   readonly #hash: Hash;
@@ -63,21 +52,21 @@ export class Entries implements EntrySegments {
   /** Appended since the last cut. */
   pendingBytes = 0;
 
-  constructor(parts: EntriesParts) {
-    const { store, files, hash, sealed } = parts;
+  constructor(parts: LoaderParts) {
+    const { store, files, codec, sealed } = parts;
     this.#store = store;
     this.#files = files;
-    this.#hash = hash;
+    this.#hash = codec.hash;
     this.#sealed = sealed;
     this.#loader = new EntryLoader(parts, (version) => this.#unsealedBlock(version));
-    const size = store.get(keyOf(ROW.size));
-    this.#flushed = size ? readerOf(size).u64() : 0;
+    this.#flushed = readNumber(store, keyOf(ROW.size)) ?? 0;
   }
 
   get size(): number {
     return this.#pending.at(-1)?.end ?? this.#flushed;
   }
 
+  /** Appends concatenated entries of any batches. Each must contain the hash of its header. */
   append(entries: Uint8Array, headers: JoinedHeaders): void {
     assert(entries.length === headers.ends.length * ENTRY_BYTES, 'each entry needs one header');
     if (headers.ends.length === 0) return;
@@ -93,6 +82,7 @@ export class Entries implements EntrySegments {
     return Array.from({ length: to - from }, (_, i) => this.header(from + i));
   }
 
+  /** Concatenated headers. Needs no copy if they were just appended together. */
   headerBytes(from: number, to: number): Uint8Array {
     const run = this.#runOf(from);
     return run instanceof PlainRun && to <= run.end
@@ -100,6 +90,7 @@ export class Entries implements EntrySegments {
       : concatAll(this.headers(from, to));
   }
 
+  /** Concatenated entries. Costs one hash for each. */
   entries(from: number, to: number): Uint8Array {
     const out = to - from === 1 ? allocateEntry() : new Uint8Array((to - from) * ENTRY_BYTES);
     for (let version = from; version < to; version++)
@@ -107,11 +98,9 @@ export class Entries implements EntrySegments {
     return out;
   }
 
-  eventDigests(from: number, to: number): Uint8Array {
-    const out = new Uint8Array((to - from) * DIGEST_BYTES);
-    for (let version = from; version < to; version++)
-      out.set(this.#runOf(version).eventDigest(version), (version - from) * DIGEST_BYTES);
-    return out;
+  /** Like `time` and `kind`, it needs no hashing. */
+  eventDigest(version: number): Uint8Array {
+    return this.#runOf(version).eventDigest(version);
   }
 
   time(version: number): number {
@@ -122,20 +111,40 @@ export class Entries implements EntrySegments {
     return this.#runOf(version).kind(version);
   }
 
+  /** Inclusive bounds of the first version with at least this time. Reads no block. */
   versionsAround(time: number): readonly [number, number] {
     return this.#loader.versionsAround(time, this.size);
   }
 
+  /**
+   * Fetches the entries, headers and level-0 tiles of these versions without blocking, and keeps
+   * them in memory while the synchronous `read` runs. Ignores versions that do not exist. Other
+   * reads block on the disk, and fail if their segment is evicted.
+   */
   load<Result>(versions: readonly number[], read: () => Result): Promise<Result> {
     return this.#loader.load(this.#flushedAmong(versions), true, read);
   }
 
+  /** Like `load`, without the tiles that proofs need. */
   loadHeaders<Result>(versions: readonly number[], read: () => Result): Promise<Result> {
     return this.#loader.load(this.#flushedAmong(versions), false, read);
   }
 
   isEvicted(version: number): boolean {
-    return this.#sealed.at(version)?.isLocal === false;
+    return this.#sealed.isEvicted(version);
+  }
+
+  /**
+   * Undefined if the version is evicted, or `read` meets a damaged block. Apply and start-up must
+   * neither wait for the archive nor fail on damage.
+   */
+  readLocal<Value>(version: number, read: () => Value): Value | undefined {
+    try {
+      return this.isEvicted(version) ? undefined : read();
+    } catch (error) {
+      if (error instanceof DamageError) return undefined;
+      throw error;
+    }
   }
 
   /** Packing is deterministic, so only a block that a flush has split must be packed again. */
@@ -170,7 +179,7 @@ export class Entries implements EntrySegments {
 
   planAdoption(size: number): IndexChange {
     return {
-      rows: [put(keyOf(ROW.size), encodeU64(size))],
+      rows: [putNumber(keyOf(ROW.size), size)],
       obsolete: [],
       commit: () => (this.#flushed = size),
     };
@@ -216,7 +225,7 @@ export class Entries implements EntrySegments {
       this.#lastRead = undefined;
     };
     return async () => {
-      const rows = runs > 0 ? [put(keyOf(ROW.size), encodeU64(size))] : [];
+      const rows = runs > 0 ? [putNumber(keyOf(ROW.size), size)] : [];
       for (const [from, to] of split(first, size, this.#sealed.segmentLength))
         rows.push(...(await this.#writeFile(from, to)));
       return { rows, commit };
@@ -255,13 +264,8 @@ export class Entries implements EntrySegments {
   }
 
   #pendingRun(version: number): PlainRun {
-    let low = 0;
-    for (let high = this.#pending.length - 1; low < high;) {
-      const middle = (low + high) >>> 1;
-      if (version < this.#pending[middle]!.end) high = middle;
-      else low = middle + 1;
-    }
-    return this.#pending[low]!;
+    const runs = this.#pending;
+    return runs[bisect(0, runs.length, (at) => version < runs[at]!.end)]!;
   }
 
   #flushedAmong(versions: readonly number[]): number[] {

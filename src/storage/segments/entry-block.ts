@@ -67,18 +67,10 @@ const fieldBytes = (field: number, bytes: Uint8Array, at: number): number =>
 const TAG = viewOf(HEADER_TAG);
 
 /** The events [first, end). */
-export interface EventRun {
-  readonly first: number;
-  readonly end: number;
-  header(version: number): Uint8Array;
-  copyEntry(version: number, out: Uint8Array, at: number): void;
-  eventDigest(version: number): Uint8Array;
-  time(version: number): number;
-  kind(version: number): number;
-}
+export type EventRun = PlainRun | PackedRun;
 
 /** Events as they were appended. */
-export class PlainRun implements EventRun {
+export class PlainRun {
   readonly first: number;
   readonly end: number;
   readonly entries: Uint8Array;
@@ -131,9 +123,12 @@ export class PlainRun implements EventRun {
 }
 
 export function plainRunOf(first: number, entries: Uint8Array, headers: readonly Uint8Array[]): PlainRun {
+  return new PlainRun(first, entries, joinHeaders(headers));
+}
+
+export function joinHeaders(headers: readonly Uint8Array[]): JoinedHeaders {
   let end = 0;
-  const ends = headers.map(({ length }) => (end += length));
-  return new PlainRun(first, entries, { bytes: concatAll(headers), ends });
+  return { bytes: concatAll(headers), ends: headers.map(({ length }) => (end += length)) };
 }
 
 export function packBlock(from: number, to: number, runOf: (version: number) => PlainRun): Uint8Array {
@@ -269,11 +264,11 @@ export function allocateEntry(): Uint8Array {
 let lastHeader: { readonly run: PackedRun; readonly version: number; readonly bytes: Uint8Array } | undefined;
 
 /** Scans a block once, then unpacks single events on demand. */
-export class PackedRun implements EventRun {
+export class PackedRun {
   readonly first: number;
   readonly end: number;
   readonly #hash: Hash;
-  readonly #bytes: Uint8Array;
+  readonly bytes: Uint8Array;
   readonly #view: DataView;
   readonly #table: Uint32Array;
 
@@ -281,7 +276,7 @@ export class PackedRun implements EventRun {
     this.first = first;
     this.end = end;
     this.#hash = hash;
-    this.#bytes = bytes;
+    this.bytes = bytes;
     this.#view = viewOf(bytes);
     const table = (this.#table = new Uint32Array((end - first) * COLUMNS));
     const reader = parserOf(bytes);
@@ -307,13 +302,9 @@ export class PackedRun implements EventRun {
     reader.end();
   }
 
-  get bytes(): Uint8Array {
-    return this.#bytes;
-  }
-
   /** Approximate, including the objects. */
   get memoryBytes(): number {
-    return this.#bytes.length + this.#table.byteLength + 512;
+    return this.bytes.length + this.#table.byteLength + 512;
   }
 
   header(version: number): Uint8Array {
@@ -325,7 +316,7 @@ export class PackedRun implements EventRun {
   #unpackHeader(version: number): Uint8Array {
     const view = this.#view;
     const size = this.#cell(version, HEADER_BYTES);
-    const reader = parserOf(this.#bytes);
+    const reader = parserOf(this.bytes);
     reader.skip(this.#cell(version, DIGEST) + DIGEST_BYTES);
     if (size === 0) return reader.sized();
     const start = allocate(size);
@@ -354,20 +345,20 @@ export class PackedRun implements EventRun {
 
   #copyField(version: number, field: number, out: DataView, at: number): number {
     const from = this.#cell(version, field);
-    return copyBytes(this.#view, from, out, at, fieldBytes(field, this.#bytes, from));
+    return copyBytes(this.#view, from, out, at, fieldBytes(field, this.bytes, from));
   }
 
   eventDigest(version: number): Uint8Array {
     const at = this.#cell(version, DIGEST);
-    return this.#bytes.subarray(at, at + DIGEST_BYTES);
+    return this.bytes.subarray(at, at + DIGEST_BYTES);
   }
 
   time(version: number): number {
-    return readU64(this.#bytes, this.#cell(version, TIME))!;
+    return readU64(this.bytes, this.#cell(version, TIME))!;
   }
 
   kind(version: number): number {
-    return this.#bytes[this.#cell(version, KIND)]!;
+    return this.bytes[this.#cell(version, KIND)]!;
   }
 
   #cell(version: number, column: number): number {

@@ -1,8 +1,7 @@
 // What entry and payload segments share: their Store keys, and lists and ranges of versions.
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
-import { QedError } from '../../base/errors.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
-import { type Write } from '../store.ts';
+import { type Write, corrupt } from '../store.ts';
 
 const PREFIX = 0x53;
 
@@ -55,15 +54,7 @@ export function keyOf(row: number, ...numbers: readonly number[]): Uint8Array {
 
 export const rangeOf = (row: number) => ({ from: keyOf(row), to: keyOf(row + 1) });
 export const lastNumberOf = (key: Uint8Array): number => readerOf(key.subarray(-8)).u64();
-export const put = (key: Uint8Array, value = EMPTY): Write => ({ type: 'put', key, value });
-export const del = (key: Uint8Array): Write => ({ type: 'del', key });
 export const readerOf = (bytes: Uint8Array): ByteReader => new ByteReader(bytes, corrupt);
-
-export function corrupt(reason: string): QedError {
-  return new QedError('store-corrupt', `the stored segments are corrupt: ${reason}`, {
-    hint: 'Do not use this copy. Rebuild it from a peer or an archive.',
-  });
-}
 
 /** Data that is in the files. Call `commit` once the Store has the rows. */
 export interface Written {

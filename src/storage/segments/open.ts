@@ -4,24 +4,24 @@
 // lengths in the same atomic write as all other buffered rows. Opening discards whatever the Store
 // does not record, and the WAL supplies it again. So no tail is ever parsed, and a short file or a
 // wrong checksum is always corruption, never the result of a crash.
-import { encodeU64 } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
-import { leafTileOf } from '../../trees/history/store-layout.ts';
+import { leafTileOf, type HistoryReader } from '../../trees/history/store-layout.ts';
 import { type TenantOf } from '../../protocol/tenant-cache.ts';
 import { NO_REMOTE, type RemoteSegments } from '../cold/fetch-blocks.ts';
 import { PayloadLoader } from '../cold/payload-loader.ts';
-import { type Store } from '../store.ts';
-import { createWriteBuffer } from '../write-buffer.ts';
+import { type Store, corrupt, putNumber } from '../store.ts';
+import { createWriteBuffer, type WriteBuffer } from '../write-buffer.ts';
 import { Changes } from './changes.ts';
 import { Entries } from './entries.ts';
-import { corrupt, keyOf, put, ROW } from './layout.ts';
+import { keyOf, ROW } from './layout.ts';
 import { PayloadFiles } from './payload-files.ts';
 import { Payloads } from './payloads.ts';
 import { Rewrites } from './rewrites.ts';
 import { filesOf, SealedFiles } from './sealed-files.ts';
 import { Sealer } from './sealer.ts';
 import { storeFiles } from './store-files.ts';
-import { type SegmentFiles, type Segments } from './types.ts';
+import { type SegmentFiles } from './types.ts';
+import { type LoaderParts } from '../cold/entry-loader.ts';
 
 export interface SegmentsOptions {
   readonly store: Store;
@@ -37,6 +37,21 @@ export interface SegmentsOptions {
   readonly systemPayload?: (version: number) => Uint8Array | undefined;
 }
 
+export interface Segments {
+  /**
+   * The only write buffer of the Store. A flush atomically covers its rows and everything added to
+   * `entries` and `payloads`. `bytes` counts all three: await a flush when it is large.
+   */
+  readonly writeBuffer: WriteBuffer;
+  readonly entries: Entries;
+  readonly payloads: Payloads;
+  readonly sealed: Sealer;
+  /** The rows of the history tree, including the level-0 tiles that sealing has moved. */
+  readonly history: HistoryReader;
+  /** Waits for work in flight and closes the files. Neither flushes nor closes the Store. */
+  close(): Promise<void>;
+}
+
 export const SEGMENT_NAME = /^\d+(-\d+)?\.(entries|payloads)$/;
 
 export async function openSegments({
@@ -48,14 +63,13 @@ export async function openSegments({
   remote = NO_REMOTE,
   tenantOf = () => undefined,
 }: SegmentsOptions): Promise<Segments> {
-  const { checksum, compress, decompress, pause } = files;
-  const codec = { hash, checksum, compress, decompress, pause };
+  const codec = { ...files, hash };
   const pendingBytes = (): number => entries.pendingBytes + payloads.pendingBytes;
   const buffer = createWriteBuffer({ get: (key) => store.get(key), write }, pendingBytes);
   const sealed = new SealedFiles(files);
   const rewrites = new Rewrites(store, buffer, files);
   const changes = new Changes(buffer, sealed, (): number => entries.size);
-  const parts = { store, hash, codec, files, buffer, sealed, rewrites, changes, remote };
+  const parts = { store, codec, files, buffer, sealed, rewrites, changes, remote };
   const entries = new Entries(parts);
   const payloadFiles = new PayloadFiles(parts);
   const payloads: Payloads = new Payloads({
@@ -76,10 +90,7 @@ export async function openSegments({
     // In the same tick as the cut of the write buffer, so that all three describe the same state.
     const cuts = [payloads.cut(), entries.cut()];
     return rewrites.indexLock.run(async () => {
-      if (!ownsFiles(store))
-        await store.write([put(keyOf(ROW.segmentLength), encodeU64(sealed.segmentLength))], {
-          durable: true,
-        });
+      if (!ownsFiles(store)) await store.write([putNumber(keyOf(ROW.segmentLength), sealed.segmentLength)]);
       const writing = cuts.map((start) => start());
       await Promise.allSettled(writing);
       const written = await Promise.all(writing);
@@ -108,7 +119,7 @@ function ownsFiles(store: Store): boolean {
 
 /** Cuts the files back to their recorded lengths. Changes nothing if it finds corruption. */
 async function recover(
-  { store, files, sealed }: { store: Store; files: SegmentFiles; sealed: SealedFiles },
+  { store, files, sealed }: LoaderParts,
   lengths: ReadonlyMap<string, number>,
 ): Promise<void> {
   const sizes = await files.list();

@@ -7,17 +7,15 @@ import { concatAll } from '../../crypto/encoding.ts';
 import { isIntact } from '../sealed/codec.ts';
 import { type VersionRange } from '../sealed/object.ts';
 import { OBJECT_BYTES } from '../sealed/payloads-object.ts';
-import { type Store, type Write } from '../store.ts';
+import { type Write, del, put } from '../store.ts';
 import { type Changes } from './changes.ts';
 import {
-  del,
   EMPTY,
   fileName,
   groupBy,
   keyOf,
   lastNumberOf,
   pageOf,
-  put,
   rangeOf,
   readerOf,
   readVersions,
@@ -38,8 +36,8 @@ import {
   type PayloadBlock,
 } from './payload-block.ts';
 import { type IndexChange, type Rewrites } from './rewrites.ts';
-import { type SealedFiles } from './sealed-files.ts';
 import { type NewPayload, type SegmentFiles } from './types.ts';
+import { type LoaderParts } from '../cold/entry-loader.ts';
 
 const CACHE_PAGES = 512;
 const CONCURRENT_FILES = 4;
@@ -73,22 +71,16 @@ export interface Removal {
   readonly isDamaged?: boolean;
 }
 
-interface PayloadFilesParts {
-  readonly store: Store;
-  readonly files: SegmentFiles;
+export interface PayloadFilesParts extends LoaderParts {
   readonly rewrites: Rewrites;
   readonly changes: Changes;
-  readonly sealed: SealedFiles;
 }
 
 const nameOf = (id: number): string => fileName(id, '.payloads');
 
 export class PayloadFiles {
-  readonly #store: Store;
+  readonly #parts: PayloadFilesParts;
   readonly #files: SegmentFiles;
-  readonly #rewrites: Rewrites;
-  readonly #changes: Changes;
-  readonly #sealed: SealedFiles;
   readonly #pages = new Lru<number, readonly (Block & PayloadBlock)[]>(CACHE_PAGES);
   /** Pages that are being replaced. The Store shows a write before its commit switches readers. */
   readonly #previous = new Map<number, readonly Block[]>();
@@ -97,16 +89,13 @@ export class PayloadFiles {
   readonly #active = new Map<string, PayloadFile>();
   #nextId = 0;
 
-  constructor({ store, files, rewrites, changes, sealed }: PayloadFilesParts) {
-    this.#store = store;
-    this.#files = files;
-    this.#rewrites = rewrites;
-    this.#changes = changes;
-    this.#sealed = sealed;
+  constructor(parts: PayloadFilesParts) {
+    this.#parts = parts;
+    this.#files = parts.files;
   }
 
   async load(): Promise<void> {
-    for await (const [key, value] of this.#store.range(rangeOf(ROW.payloadFile))) {
+    for await (const [key, value] of this.#parts.store.range(rangeOf(ROW.payloadFile))) {
       const [id, row] = [lastNumberOf(key), readerOf(value)];
       const [first, end] = [row.u64(), row.u64()];
       this.#register({ id, first, end, length: row.u64(), deadline: row.u64(), expiresAt: row.u64() });
@@ -138,7 +127,7 @@ export class PayloadFiles {
   async write(rows: Iterable<NewPayload>): Promise<Written> {
     const appended: Appended[] = [];
     const limiter = createConcurrencyLimiter(CONCURRENT_FILES);
-    for (const segment of groupBy(rows, ({ version }) => this.#sealed.firstOf(version)).values())
+    for (const segment of groupBy(rows, ({ version }) => this.#parts.sealed.firstOf(version)).values())
       for (const [deadline, group] of groupBy(segment, deadlineOf))
         await limiter.run(async () => appended.push(await this.#writeGroup(deadline, group)));
     await limiter.end();
@@ -147,7 +136,7 @@ export class PayloadFiles {
 
   /** Returns the files of a segment, and ensures that no flush extends them. */
   freeze({ first, end }: VersionRange): Promise<PayloadFile[]> {
-    return this.#rewrites.indexLock.run(() =>
+    return this.#parts.rewrites.indexLock.run(() =>
       this.all()
         .filter((file) => file.first >= first && file.first < end)
         .map((file) => this.#deactivate(file)),
@@ -163,7 +152,7 @@ export class PayloadFiles {
     id: number,
     { drops, onLost, isDamaged = false }: Removal,
   ): Promise<{ count: number; rest: PayloadFile | undefined }> {
-    const file = await this.#rewrites.indexLock.run(() => this.#deactivate(this.#byId.get(id)!));
+    const file = await this.#parts.rewrites.indexLock.run(() => this.#deactivate(this.#byId.get(id)!));
     const survivors = new Map<PayloadBlock, readonly number[]>();
     const changed: number[] = [];
     let count = 0;
@@ -175,10 +164,10 @@ export class PayloadFiles {
     }
     if (count === 0 && !isDamaged) return { count, rest: file };
     const copy = survivors.size > 0 ? await this.#copy(file, survivors, onLost) : undefined;
-    await this.#rewrites
+    await this.#parts.rewrites
       .commit(() => [this.#index(copy ? [copy] : [], [file])])
       .finally(() => {
-        for (const version of changed) this.#changes.record(version);
+        for (const version of changed) this.#parts.changes.record(version);
       });
     return { count, rest: copy?.file };
   }
@@ -229,7 +218,7 @@ export class PayloadFiles {
     }
     if (encoded.length === 0) return undefined;
     const id = this.#nextId++;
-    await this.#rewrites.create(nameOf(id), concatAll(encoded.map(({ bytes }) => bytes)));
+    await this.#parts.rewrites.create(nameOf(id), concatAll(encoded.map(({ bytes }) => bytes)));
     return extend({ ...file, id, length: 0 }, encoded);
   }
 
@@ -263,7 +252,7 @@ export class PayloadFiles {
   }
 
   #groupOf({ first, deadline }: Pick<PayloadFile, 'first' | 'deadline'>): string {
-    return `${this.#sealed.firstOf(first)} ${deadline}`;
+    return `${this.#parts.sealed.firstOf(first)} ${deadline}`;
   }
 
   #register(file: PayloadFile): void {
@@ -278,7 +267,7 @@ export class PayloadFiles {
   }
 
   #storedPage(page: number): Block[] {
-    return decodePage(this.#store.get(keyOf(ROW.payloadPage, page)) ?? EMPTY);
+    return decodePage(this.#parts.store.get(keyOf(ROW.payloadPage, page)) ?? EMPTY);
   }
 
   #page(page: number): readonly (Block & PayloadBlock)[] {

@@ -2,22 +2,18 @@
 // from a file also drops the cache, so no copy of an erased payload outlives its file.
 import { ByteWriter } from '../../base/bytes.ts';
 import { Lru } from '../../base/lru.ts';
-import { encodeU64 } from '../../crypto/encoding.ts';
 import { despiteDamage } from '../sealed/damage.ts';
 import { copyOf, type Location, type PayloadLoader } from '../cold/payload-loader.ts';
 import { type Absences, type VersionRange } from '../sealed/object.ts';
 import { NO_ABSENCES } from '../sealed/payloads-object.ts';
 import { isExpired, type Revision } from '../sealed/revise.ts';
-import { type Store } from '../store.ts';
+import { type Store, del, put, putNumber, readNumber } from '../store.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
-import { type Changes } from './changes.ts';
 import {
-  del,
   groupBy,
   keyOf,
   lastNumberOf,
   pageOf,
-  put,
   rangeOf,
   readerOf,
   readVersions,
@@ -26,16 +22,13 @@ import {
   type Written,
 } from './layout.ts';
 import { sizeOf, type PayloadBlock } from './payload-block.ts';
-import { type PayloadFile, type PayloadFiles, type Removal } from './payload-files.ts';
-import { type Rewrites } from './rewrites.ts';
-import { type SealedFiles } from './sealed-files.ts';
 import {
-  type Holds,
-  type NewPayload,
-  type PayloadSegments,
-  type SealedSegment,
-  type StoredPayload,
-} from './types.ts';
+  type PayloadFile,
+  type PayloadFiles,
+  type Removal,
+  type PayloadFilesParts,
+} from './payload-files.ts';
+import { type Holds, type NewPayload, type SealedSegment, type StoredPayload } from './types.ts';
 
 /** The number of erasures that one pass over the files applies. */
 const PURGE_JOBS = 100;
@@ -54,14 +47,9 @@ const encodeVersions = (versions: Iterable<number>): Uint8Array =>
 const hasExpired = ({ expiresAt }: { readonly expiresAt: number }, before: number): boolean =>
   expiresAt > 0 && expiresAt <= before;
 
-interface PayloadsParts {
-  readonly store: Store;
-  readonly buffer: WriteBuffer;
+interface PayloadsParts extends PayloadFilesParts {
   readonly payloadFiles: PayloadFiles;
-  readonly sealed: SealedFiles;
   readonly loader: PayloadLoader;
-  readonly rewrites: Rewrites;
-  readonly changes: Changes;
   /** Rewrites the files of a segment if it is sealed and local. */
   readonly revise: (first: number, revision: Omit<Revision, 'absences'>) => Promise<void>;
 }
@@ -74,7 +62,8 @@ interface PurgePass {
 const countOf = ({ payloads }: SealedSegment): number =>
   payloads.reduce((sum, { descriptor }) => sum + descriptor.count, 0);
 
-export class Payloads implements PayloadSegments {
+/** Payloads and names of client events. Reads see all changes immediately. */
+export class Payloads {
   readonly #store: Store;
   readonly #buffer: WriteBuffer;
   readonly #files: PayloadFiles;
@@ -109,6 +98,10 @@ export class Payloads implements PayloadSegments {
     for await (const _ of this.#store.range(rangeOf(ROW.purge))) this.#purgeJobs += 1;
   }
 
+  /**
+   * Stores verified payloads, in any order. Ignores versions that are present, erased or
+   * evicted. The arrays must not be modified afterwards.
+   */
   add(rows: readonly NewPayload[]): void {
     let page = -1;
     for (const row of rows) {
@@ -124,10 +117,15 @@ export class Payloads implements PayloadSegments {
       this.clearWithheld(rows.map(({ version }) => version).filter((version) => this.#pending.has(version)));
   }
 
+  /** False for an evicted version. */
   has(version: number): boolean {
     return this.#isStored(version) && !this.#isErased(version);
   }
 
+  /**
+   * One result for each version, undefined if absent or erased. Stops after the result with which
+   * payloads and names reach `bytesMax`. Rejects with `DamageError` for a corrupt block.
+   */
   async read(versions: readonly number[], bytesMax = Infinity): Promise<(StoredPayload | undefined)[]> {
     const isSparse = Math.abs(versions.at(-1)! - versions[0]!) >= 2 * versions.length;
     // A removal during the read replaces the cache, and with it whatever is added below.
@@ -149,21 +147,24 @@ export class Payloads implements PayloadSegments {
     } while (rows.length < versions.length && bytes < bytesMax);
     return rows.map((row) => {
       if (!row || (this.#erasures > erasuresBefore && this.#isErased(row.version))) return undefined;
-      return isSparse && !this.#isEvicted(row.version) ? cache.peekOrLoad(row.version, () => row) : row;
+      return isSparse && !this.#parts.sealed.isEvicted(row.version)
+        ? cache.peekOrLoad(row.version, () => row)
+        : row;
     });
   }
 
+  /** Hides the payloads until `purge` removes them. The first erasure of a version counts. */
   erase(versions: readonly number[], by: number): void {
     const fresh = [...new Set(versions)].filter((version) => !this.#isErased(version));
     if (fresh.length === 0) return;
     for (const version of fresh) {
-      if (!this.#isEvicted(version)) this.#parts.changes.record(version);
+      if (!this.#parts.sealed.isEvicted(version)) this.#parts.changes.record(version);
       this.#pending.delete(version);
       // A pending payload has no file whose purge would drop the cache.
       this.#cache.delete(version);
       this.#lastErased = Math.max(this.#lastErased, version);
     }
-    this.#buffer.add(fresh.map((version) => put(keyOf(ROW.erased, version), encodeU64(by))));
+    this.#buffer.add(fresh.map((version) => putNumber(keyOf(ROW.erased, version), by)));
     this.#buffer.add([put(keyOf(ROW.purge, fresh[0]!), encodeVersions(fresh))]);
     this.#purgeJobs += 1;
     this.#erasures += 1;
@@ -171,20 +172,22 @@ export class Payloads implements PayloadSegments {
   }
 
   erasedBy(version: number): number | undefined {
-    const row = version <= this.#lastErased ? this.#buffer.get(keyOf(ROW.erased, version)) : undefined;
-    return row && readerOf(row).u64();
+    return version <= this.#lastErased ? readNumber(this.#buffer, keyOf(ROW.erased, version)) : undefined;
   }
 
+  /** True while files may contain erased payloads, also after a restart. */
   get needsPurge(): boolean {
     return this.#purgeJobs > 0;
   }
 
+  /** Flushes durably, then rewrites the files that contain erased payloads. Retry on failure. */
   purge(): Promise<void> {
     return this.#parts.rewrites.run(() =>
       despiteDamage(this.#purgePasses(), (pass) => this.#purgeSome(pass)),
     );
   }
 
+  /** Rewrites the file that has this version. Payloads in its corrupt blocks become withheld. */
   discardDamaged(version: number): Promise<void> {
     return this.#parts.rewrites.run(async () => {
       const block = this.#files.find(version);
@@ -193,12 +196,19 @@ export class Payloads implements PayloadSegments {
     });
   }
 
+  /** Whether `expire` may have work to do. Needs no I/O. */
   isExpiryDue(before: number, holds?: Holds): boolean {
     if (this.#parts.rewrites.hasLeftovers || this.#expiredFiles(before, holds).length > 0) return true;
     if (this.#expiredSegments(before, holds).length > 0) return true;
     return [...this.#pending.values(), ...this.#flushing.values()].some((row) => hasExpired(row, before));
   }
 
+  /**
+   * Deletes the files whose payloads all have `expiresAt` <= `before`, preserving held payloads.
+   * A file spans at most 1/16 of the lifetime (at least a second, at most a day). Omit `holds` if
+   * there are none. Stops after the current file once the signal aborts. Returns the number of
+   * payloads deleted.
+   */
   async expire(before: number, holds?: Holds, signal?: AbortSignal): Promise<number> {
     if (!this.isExpiryDue(before, holds)) return 0;
     const revision = holds?.revision;
@@ -226,6 +236,7 @@ export class Payloads implements PayloadSegments {
     });
   }
 
+  /** Records payloads that are owed but missing. `add` and `erase` clear the record. */
   markWithheld(versions: readonly number[]): void {
     this.markLost(versions.filter((version) => this.#isMissing(version)));
   }
@@ -243,6 +254,7 @@ export class Payloads implements PayloadSegments {
     this.clearWithheld(withheld.filter((version) => this.#isStored(version)));
   }
 
+  /** For payloads that expired while they were withheld. */
   clearWithheld(versions: readonly number[]): void {
     this.#setWithheld(
       versions.filter((version) => pageOf(version) <= this.#lastWithheldPage),
@@ -250,6 +262,7 @@ export class Payloads implements PayloadSegments {
     );
   }
 
+  /** Up to `limit` withheld versions >= `from` that are not evicted, ascending. */
   async withheld(start: number, limit: number): Promise<number[]> {
     const from = Math.max(start, this.#parts.sealed.evictedEnd);
     if (pageOf(from) > this.#lastWithheldPage) return [];
@@ -358,16 +371,10 @@ export class Payloads implements PayloadSegments {
       );
   }
 
-  #find(version: number): PayloadBlock | StoredPayload | undefined {
-    const isNew = version > this.#lastStored && pageOf(version) > this.#lastStoredPage;
-    if (isNew && version >= this.#parts.sealed.end) return undefined;
-    return this.#pending.get(version) ?? this.#flushing.get(version) ?? this.blockOf(version);
-  }
-
   #locate(version: number): Location | 'sealed' {
     if (this.#isErased(version)) return undefined;
     // Expiry in the archive does not drop the cache.
-    if (this.#isEvicted(version)) return 'sealed';
+    if (this.#parts.sealed.isEvicted(version)) return 'sealed';
     const buffered = this.#pending.get(version) ?? this.#flushing.get(version);
     const found = buffered ? copyOf(buffered) : (this.#cache.peek(version) ?? this.#unsealedBlock(version));
     return found ?? (version < this.#parts.sealed.end ? 'sealed' : undefined);
@@ -380,16 +387,14 @@ export class Payloads implements PayloadSegments {
     return isSettled ? undefined : this.#files.find(version);
   }
 
-  #isEvicted(version: number): boolean {
-    return this.#parts.sealed.at(version)?.isLocal === false;
-  }
-
   #isMissing(version: number): boolean {
-    return !this.#isEvicted(version) && !this.#isErased(version) && !this.#isStored(version);
+    return !this.#parts.sealed.isEvicted(version) && !this.#isErased(version) && !this.#isStored(version);
   }
 
   #isStored(version: number): boolean {
-    return this.#find(version) !== undefined;
+    const isNew = version > this.#lastStored && pageOf(version) > this.#lastStoredPage;
+    if (isNew && version >= this.#parts.sealed.end) return false;
+    return this.#pending.has(version) || this.#flushing.has(version) || this.blockOf(version) !== undefined;
   }
 
   #isErased(version: number): boolean {

@@ -6,7 +6,6 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { tileKey } from '../../trees/history/store-layout.ts';
 import { hashAt } from '../../trees/history/tile.ts';
-import { type Codec } from '../sealed/codec.ts';
 import { DamageError } from '../sealed/damage.ts';
 import {
   encodeEntriesObject,
@@ -17,21 +16,15 @@ import {
 } from '../sealed/entries-object.ts';
 import { type Absences, type EncodedObject, type VersionRange } from '../sealed/object.ts';
 import { encodePayloadsObjects } from '../sealed/payloads-object.ts';
-import { type WriteBuffer } from '../write-buffer.ts';
 import { type Entries } from './entries.ts';
 import { BLOCK_EVENTS } from './entry-block.ts';
-import { corrupt, pageOf, split } from './layout.ts';
+import { pageOf, split } from './layout.ts';
 import { retainRows, type CompressedRows, type PayloadBlock } from './payload-block.ts';
 import { type Payloads } from './payloads.ts';
-import { type SealedFiles } from './sealed-files.ts';
-import { checkLocal } from '../cold/entry-loader.ts';
-import { type SegmentFiles } from './types.ts';
+import { checkLocal, type LoaderParts } from '../cold/entry-loader.ts';
+import { corrupt } from '../store.ts';
 
-export interface RendererParts {
-  readonly codec: Codec;
-  readonly files: SegmentFiles;
-  readonly buffer: WriteBuffer;
-  readonly sealed: SealedFiles;
+export interface RendererParts extends LoaderParts {
   readonly entries: Entries;
   readonly payloads: Payloads;
   readonly systemPayload: (version: number) => Uint8Array | undefined;
@@ -123,7 +116,7 @@ function packedBundle(
   for (let version = first; version < end; version++) {
     if (entries.kind(version) === KIND.client) continue;
     const payload = systemPayload(version);
-    if (!payload || !equalBytes(codec.hash.digest(payload), entries.eventDigests(version, version + 1)))
+    if (!payload || !equalBytes(codec.hash.digest(payload), entries.eventDigest(version)))
       throw corrupt(`the system event at version ${version} is missing or modified`);
     systemPayloads.set(version, payload);
   }

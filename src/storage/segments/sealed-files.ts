@@ -2,7 +2,7 @@
 // with its entries. Everything else about a file is in its footer.
 import { ByteWriter } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
-import { decodeUtf8, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
+import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import {
   readDescriptor,
@@ -11,8 +11,8 @@ import {
   type Descriptor,
   type ObjectSource,
 } from '../sealed/object.ts';
-import { type Store } from '../store.ts';
-import { fileName, keyOf, put, rangeOf, readerOf, ROW } from './layout.ts';
+import { type Store, put, putNumber, readNumber } from '../store.ts';
+import { fileName, keyOf, rangeOf, readerOf, ROW } from './layout.ts';
 import { type IndexChange } from './rewrites.ts';
 import { type SealedSegment, type SegmentFiles } from './types.ts';
 
@@ -30,8 +30,8 @@ export class SealedFiles {
   readonly #files: SegmentFiles;
   readonly #segments: SealedSegment[] = [];
   #nextId = 0;
-  #segmentLength = SEGMENT_LENGTH;
-  #evictedEnd = 0;
+  segmentLength = SEGMENT_LENGTH;
+  evictedEnd = 0;
 
   constructor(files: SegmentFiles) {
     this.#files = files;
@@ -39,36 +39,31 @@ export class SealedFiles {
 
   /** `segmentLength` applies only to a new log. */
   async load(store: Store, segmentLength = SEGMENT_LENGTH): Promise<void> {
-    const stored = store.get(keyOf(ROW.segmentLength));
-    this.#segmentLength = checkSegmentLength(stored ? readerOf(stored).u64() : segmentLength);
-    this.#nextId = readerOf(store.get(keyOf(ROW.nextSealedFile)) ?? encodeU64(0)).u64();
+    this.segmentLength = checkSegmentLength(readNumber(store, keyOf(ROW.segmentLength)) ?? segmentLength);
+    this.#nextId = readNumber(store, keyOf(ROW.nextSealedFile)) ?? 0;
     for await (const [, row] of store.range(rangeOf(ROW.sealed))) this.#segments.push(this.#decode(row));
     this.#findEvictedEnd();
   }
 
-  get segmentLength(): number {
-    return this.#segmentLength;
-  }
-
   get end(): number {
-    return this.#segments.length * this.#segmentLength;
-  }
-
-  get evictedEnd(): number {
-    return this.#evictedEnd;
+    return this.#segments.length * this.segmentLength;
   }
 
   /** The first version of the segment. */
   firstOf(version: number): number {
-    return version - (version % this.#segmentLength);
+    return version - (version % this.segmentLength);
   }
 
   all(from = 0): SealedSegment[] {
-    return this.#segments.slice(from / this.#segmentLength);
+    return this.#segments.slice(from / this.segmentLength);
   }
 
   at(version: number): SealedSegment | undefined {
-    return this.#segments[Math.floor(version / this.#segmentLength)];
+    return this.#segments[Math.floor(version / this.segmentLength)];
+  }
+
+  isEvicted(version: number): boolean {
+    return this.at(version)?.isLocal === false;
   }
 
   /** Names are never reused, so caches need no invalidation. */
@@ -83,13 +78,13 @@ export class SealedFiles {
     const before = segments.flatMap(({ first }) => this.at(first) ?? []).flatMap(filesOf);
     return {
       rows: [
-        put(keyOf(ROW.segmentLength), encodeU64(length)),
-        put(keyOf(ROW.nextSealedFile), encodeU64(this.#nextId)),
+        putNumber(keyOf(ROW.segmentLength), length),
+        putNumber(keyOf(ROW.nextSealedFile), this.#nextId),
         ...segments.map((segment) => put(keyOf(ROW.sealed, segment.first), encode(segment))),
       ],
       obsolete: before.filter((file) => !kept.has(file)).map(({ name }) => name),
       commit: () => {
-        this.#segmentLength = length;
+        this.segmentLength = length;
         for (const segment of segments) this.#segments[segment.first / length] = segment;
         this.#findEvictedEnd();
       },
@@ -97,7 +92,7 @@ export class SealedFiles {
   }
 
   #findEvictedEnd(): void {
-    this.#evictedEnd = this.#segments.findLast(({ isLocal }) => !isLocal)?.end ?? 0;
+    this.evictedEnd = this.#segments.findLast(({ isLocal }) => !isLocal)?.end ?? 0;
   }
 
   #source<Described extends Descriptor>(name: string, descriptor: Described): ObjectSource<Described> {

@@ -18,23 +18,22 @@ import {
 } from '../sealed/object.ts';
 import { encodePayloadsObjects, payloadsFooter } from '../sealed/payloads-object.ts';
 import { revisePayloads, type Revision } from '../sealed/revise.ts';
-import { type Changes } from './changes.ts';
-import { groupBy, keyOf, put, ROW } from './layout.ts';
-import { type PayloadFile, type PayloadFiles } from './payload-files.ts';
+import { groupBy, keyOf, ROW } from './layout.ts';
+import { type PayloadFile, type PayloadFiles, type PayloadFilesParts } from './payload-files.ts';
 import { createRenderer, type RendererParts } from './render.ts';
-import { type Rewrites } from './rewrites.ts';
 import { checkSegmentLength } from './sealed-files.ts';
-import { type SealedSegment, type SealedSegments } from './types.ts';
+import { type SealedSegment } from './types.ts';
+import { put } from '../store.ts';
 
-interface SealerParts extends RendererParts {
+interface SealerParts extends RendererParts, PayloadFilesParts {
   readonly payloadFiles: PayloadFiles;
-  readonly rewrites: Rewrites;
-  readonly changes: Changes;
 }
 
+type Objects = Iterable<EncodedObject> | AsyncIterable<EncodedObject>;
 type SealedPayloads = SealedSegment['payloads'];
 
-export class Sealer implements SealedSegments {
+/** The log as sealed objects. Changes are durable and atomic, and run one at a time. */
+export class Sealer {
   readonly codec: Codec;
   readonly #parts: SealerParts;
   /** Concurrent calls of `seal` must not repeat each other's work. */
@@ -51,10 +50,12 @@ export class Sealer implements SealedSegments {
     return this.#parts.sealed.segmentLength;
   }
 
+  /** All earlier versions are sealed. */
   get end(): number {
     return this.#parts.sealed.end;
   }
 
+  /** Versions from here on are local. */
   get evictedEnd(): number {
     return this.#parts.sealed.evictedEnd;
   }
@@ -63,14 +64,27 @@ export class Sealer implements SealedSegments {
     return this.#parts.payloadFiles.all().reduce((sum, { length }) => sum + length, 0);
   }
 
+  /** Ascending from version 0, without gaps. */
   readonly all = () => this.#parts.sealed.all();
   readonly at = (version: number) => this.#parts.sealed.at(version);
+  /** False while the segment's files lag behind an erasure, or a late or withheld payload. */
   readonly isSettled = (first: number) => this.#parts.changes.isSettled(first);
+  /**
+   * Encodes local versions of one segment, sealed or not, from a multiple of 256: an entries
+   * object, then payloads objects without deadlines. Erased payloads are already tombstones.
+   */
   readonly render = (range: VersionRange) => this.#renderer.render(range);
+  /** Reads the entries and payloads of a bundle from disk. Throws the first `DamageError`. */
   readonly checkUnsealed = (bundle: VersionRange) => this.#renderer.check(bundle);
+  /**
+   * Increases when payloads in or near the range are erased, expire, arrive late or become
+   * withheld. Read it before `render`. It starts at 0 in each process.
+   */
   readonly revision = (range: VersionRange) => this.#parts.changes.revision(range);
+  /** According to the database, so also for evicted versions. */
   readonly absences = (range: VersionRange) => this.#parts.payloads.absences(range);
 
+  /** Seals every full segment and settles the others. Needs no I/O if there is nothing to do. */
   async seal(signal?: AbortSignal): Promise<void> {
     const { entries, changes } = this.#parts;
     const due = changes.unsettled();
@@ -99,7 +113,12 @@ export class Sealer implements SealedSegments {
       .finally(() => changes.record(first));
   }
 
-  async install(...[first, added, removed = []]: Parameters<SealedSegments['install']>): Promise<void> {
+  /**
+   * Adds verified objects to a sealed segment and deletes the payloads files named in `removed`.
+   * An entries object replaces the present one, or makes an evicted segment local. Erasures are
+   * applied to the new files. `added` must not wait for another change.
+   */
+  async install(first: number, added: Objects, removed: readonly string[] = []): Promise<void> {
     const { sealed, rewrites, changes } = this.#parts;
     await rewrites.run(async () => {
       const before = sealed.at(first);
@@ -119,6 +138,7 @@ export class Sealer implements SealedSegments {
     await this.#settle(first);
   }
 
+  /** Deletes the files of the oldest local segment. False if it has changed or is not settled. */
   evict(segment: SealedSegment): Promise<boolean> {
     const { sealed, rewrites } = this.#parts;
     return rewrites.run(async () => {
@@ -134,6 +154,7 @@ export class Sealer implements SealedSegments {
     });
   }
 
+  /** Appends evicted segments to a fully sealed log. An empty log takes their length. */
   adopt(descriptors: readonly EntriesDescriptor[]): Promise<void> {
     const { sealed, rewrites, entries } = this.#parts;
     return rewrites.run(async () => {
@@ -152,6 +173,7 @@ export class Sealer implements SealedSegments {
     });
   }
 
+  /** The footer of a sealed version. Throws `DamageError` unless this node has an intact one. */
   async entriesIndex(version: number): Promise<EntriesIndex> {
     const { first, isLocal, entries } = this.at(version)!;
     const footer = entriesFooter(this.codec, entries);
@@ -160,7 +182,8 @@ export class Sealer implements SealedSegments {
       : decodeBlock(footer, this.#parts.buffer.get(keyOf(ROW.evictedFooter, first)));
   }
 
-  repairUnsealed(...run: Parameters<SealedSegments['repairUnsealed']>): Promise<void> {
+  /** Overwrites the unsealed blocks that lie within these verified entries. */
+  repairUnsealed(...run: Parameters<SealerParts['entries']['repair']>): Promise<void> {
     return this.#parts.rewrites.run(() => this.#parts.entries.repair(...run));
   }
 
@@ -216,10 +239,7 @@ export class Sealer implements SealedSegments {
     return payloads;
   }
 
-  async #extended(
-    before: SealedSegment,
-    added: Parameters<SealedSegments['install']>[1],
-  ): Promise<SealedSegment> {
+  async #extended(before: SealedSegment, added: Objects): Promise<SealedSegment> {
     let { entries, isLocal } = before;
     const payloads = [...before.payloads];
     for await (const { descriptor, bytes } of added) {

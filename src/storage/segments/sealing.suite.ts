@@ -14,7 +14,8 @@ import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { tileKey } from '../../trees/history/store-layout.ts';
 import { emptyTile, pushLeaves, storedTile } from '../../trees/history/tile.ts';
 import { type Log } from './crash.suite.ts';
-import { put, split } from './layout.ts';
+import { split } from './layout.ts';
+import { put } from '../store.ts';
 
 export const SIZE = 600;
 const [ENTRIES, JOINED] = batchAt(0, SIZE, headerAt, KIND.client);

@@ -10,9 +10,9 @@ import {
 import { concat } from '../../crypto/encoding.ts';
 import { tileKey } from '../../trees/history/store-layout.ts';
 import { readObject, type EncodedObject } from '../sealed/object.ts';
-import { type Store } from '../store.ts';
+import { type Store, put } from '../store.ts';
 import { crashedCopy, type Log } from './crash.suite.ts';
-import { keyOf, put, ROW } from './layout.ts';
+import { keyOf, ROW } from './layout.ts';
 import { filesOf } from './sealed-files.ts';
 import {
   entriesOf,

@@ -5,8 +5,8 @@
 //   'F' 1 name u64 chunk → bytes
 import { concat, concatAll, decodeUtf8, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
 import { uncompressedCodec } from '../sealed/codec.ts';
-import { type Store } from '../store.ts';
-import { del, EMPTY, put, readerOf } from './layout.ts';
+import { type Store, del, put, putNumber, readNumber } from '../store.ts';
+import { EMPTY, readerOf } from './layout.ts';
 import { type SegmentFiles } from './types.ts';
 
 const SIZES = Uint8Array.of(0x46, 0);
@@ -18,7 +18,7 @@ const chunkKey = (name: string, at: number): Uint8Array =>
   concat(CHUNKS, encodeUtf8(name), encodeU64(at / CHUNK_BYTES));
 
 export function storeFiles(store: Store): SegmentFiles {
-  const sizeOf = (name: string): number => readerOf(store.get(sizeKey(name)) ?? encodeU64(0)).u64();
+  const sizeOf = (name: string): number => readNumber(store, sizeKey(name)) ?? 0;
 
   function readSync(name: string, position: number, length: number): Uint8Array {
     const skipped = position % CHUNK_BYTES;
@@ -34,7 +34,7 @@ export function storeFiles(store: Store): SegmentFiles {
     const tail = concat(readSync(name, start, position - start), bytes);
     const size = position + bytes.length;
     const end = Math.max(size, sizeOf(name));
-    const writes = [size > 0 ? put(sizeKey(name), encodeU64(size)) : del(sizeKey(name))];
+    const writes = [size > 0 ? putNumber(sizeKey(name), size) : del(sizeKey(name))];
     for (let at = start; at < end; at += CHUNK_BYTES) {
       const key = chunkKey(name, at);
       writes.push(at < size ? put(key, tail.subarray(at - start, at - start + CHUNK_BYTES)) : del(key));

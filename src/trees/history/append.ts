@@ -9,7 +9,7 @@
 import { type Hash } from '../../crypto/hash.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { ENTRY_BYTES } from './entry.ts';
-import { BUNDLE_BYTES, bundleKey, type HistoryWrite, tileKey } from './store-layout.ts';
+import { BUNDLE_BYTES, bundleKey, type Write, tileKey } from './store-layout.ts';
 import { emptyRoot, nodeHash } from './merkle.ts';
 import { edgeTile, TILE_WIDTH } from './position.ts';
 import { emptyBuffer, type SharedBuffer, appendableBuffer } from './shared-buffer.ts';
@@ -39,7 +39,7 @@ export interface History {
 export interface Appended {
   readonly history: History;
   /** Must be written atomically with the new log size. */
-  readonly writes: readonly HistoryWrite[];
+  readonly writes: readonly Write[];
 }
 
 export function emptyHistory(hash: Hash): History {
@@ -69,7 +69,7 @@ export function growingEntries({ size, bundle }: History): Uint8Array {
 }
 
 function appendToBundles({ size, ...history }: History, entries: Uint8Array) {
-  const writes: HistoryWrite[] = [];
+  const writes: Write[] = [];
   let bundle = appendableBuffer(history.bundle, size % TILE_WIDTH);
   for (let at = 0; at < entries.length;) {
     const first = size + at / ENTRY_BYTES;
@@ -86,7 +86,7 @@ function appendToBundles({ size, ...history }: History, entries: Uint8Array) {
 }
 
 function appendToTiles(hash: Hash, history: History, entries: Uint8Array) {
-  const writes: HistoryWrite[] = [];
+  const writes: Write[] = [];
   // The tiles that this batch changes: one for each of the lowest levels, without a gap.
   const grown: GrowingTile[] = [];
   const tileOf = (level: number): GrowingTile =>

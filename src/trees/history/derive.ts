@@ -2,7 +2,7 @@
 import { assert } from '../../base/errors.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { nodeHash } from './merkle.ts';
-import { consistencySpans, inclusionSpans, splitPoint, type Span } from './position.ts';
+import { consistencySpans, inclusionSpans, splitPoint, type Span, spansBeside } from './position.ts';
 import { type IndexedLeaf } from './verify.ts';
 
 type Hashes = readonly Uint8Array[];
@@ -26,21 +26,17 @@ export function narrowInclusions(
   size: number,
   versions: readonly number[],
 ): Hashes {
+  const beside = (some: readonly number[]) =>
+    spansBeside(
+      some.toSorted((a, b) => a - b),
+      size,
+    );
   const spans = proofs.flatMap(({ leaves }) => {
     const known = leaves.map(({ version }) => version);
-    return [...spansOutside(known, 0, size), ...known.map((from) => ({ from, to: from + 1 }))];
+    return [...beside(known), ...known.map((from) => ({ from, to: from + 1 }))];
   });
   const values = proofs.flatMap(({ leaves, proof }) => [...proof, ...leaves.map(({ leaf }) => leaf)]);
-  return spansOutside(versions, 0, size).map(subtreeHasher(hash, spans, values));
-}
-
-/** The maximal subtrees without any of the versions, left to right. */
-function spansOutside(versions: readonly number[], from: number, to: number): readonly Span[] {
-  const inside = versions.filter((version) => version >= from && version < to);
-  if (inside.length === 0) return [{ from, to }];
-  if (to - from === 1) return [];
-  const middle = from + splitPoint(to - from);
-  return [...spansOutside(inside, from, middle), ...spansOutside(inside, middle, to)];
+  return beside(versions).map(subtreeHasher(hash, spans, values));
 }
 
 function subtreeHasher(hash: Hash, spans: readonly Span[], values: Hashes) {

@@ -20,13 +20,20 @@ import {
 import { concat, readU64 } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { appendEntries, emptyHistory, growingEntries, type History } from './append.ts';
-import { HistoryCache } from './cache.ts';
 import { checkConsistency, checkInclusion } from './verify.ts';
-import { bundleKey, type HistoryReader, type HistoryWrite, tileKey } from './store-layout.ts';
+import { bundleKey, type HistoryReader, type Write, tileKey } from './store-layout.ts';
 import { leafHash } from './merkle.ts';
 import { openHistory } from './open.ts';
 import { type Tile, tileHashes, tilePeaks } from './tile.ts';
-import { consistencyProof, entryAt, entryRuns, type HistoryView, inclusionProof, rootAt } from './reader.ts';
+import {
+  consistencyProof,
+  entryAt,
+  entryRuns,
+  type HistoryView,
+  inclusionProof,
+  rootAt,
+  historyCache,
+} from './reader.ts';
 
 const hash = nativeHash;
 const reference = referenceHistory(testEntry);
@@ -90,7 +97,7 @@ describe('roots and proofs', () => {
     const isNear = (version: number): boolean => places.some((at) => version > at - 4 && version < at + 4);
     const { views: grown, reference: wanted } = growSparseLog(hash, [40_000, 25_535, 1, 1, 1, 300], isNear);
     const latest = grown.at(-1)!;
-    const keeping = { ...latest, cache: new HistoryCache(100_000) };
+    const keeping = { ...latest, cache: historyCache(100_000) };
     for (const view of grown.slice(1, 5)) {
       const { size } = view.history;
       expect(hexOf(view.history.root)).toBe(hexOf(wanted.mth(0n, BigInt(size))));
@@ -295,7 +302,7 @@ describe('appending', () => {
 
   const nodes = (tile: Tile): string => `${hexOf(tileHashes(tile))} under ${hexOf(tilePeaks(tile))}`;
 
-  const written = (write: HistoryWrite): string =>
+  const written = (write: Write): string =>
     `${write.type} ${hexOf(write.key)} ${write.type === 'put' ? hexOf(write.value) : ''}`;
 });
 

@@ -51,7 +51,7 @@ export function checkPosition(what: string, value: number): void {
   if (isSize(value)) return;
   throw new QedError(
     'version-malformed',
-    `The ${what} ${String(value)} is not an integer from 0 to 2^53 - 1.`,
+    `${String(value)} is not a valid ${what}: expected an integer from 0 to 2^53 - 1`,
   );
 }
 

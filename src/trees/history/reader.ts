@@ -6,7 +6,7 @@
 import { type Hash } from '../../crypto/hash.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { growingEntries, type History } from './append.ts';
-import { HistoryCache } from './cache.ts';
+import { Lru } from '../../base/lru.ts';
 import { ENTRY_BYTES } from './entry.ts';
 import { BUNDLE_BYTES, bundleKey, type HistoryReader, readStored, tileKey } from './store-layout.ts';
 import { emptyRoot, nodeHash } from './merkle.ts';
@@ -23,18 +23,23 @@ import {
   TILE_WIDTH,
   tilePosition,
 } from './position.ts';
-import { fullTileNode, openStoredTile, ROWS_BYTES, STORED_TILE_BYTES, tileNode } from './tile.ts';
+import { fullTileNode, openStoredTile, STORED_TILE_BYTES, tileNode } from './tile.ts';
 
 export interface HistoryView {
   readonly hash: Hash;
   readonly history: History;
   readonly reader: HistoryReader;
-  /** Shared across queries. */
-  readonly cache?: HistoryCache;
+  /** Full tiles and bundles, shared across queries. They are immutable, unlike partial ones. */
+  readonly cache?: Lru<number, Uint8Array>;
 }
 
-/** A single query visits tiles in order, so one cached tile per level is enough. */
-const QUERY_CACHE_BYTES = TILE_LEVELS * ROWS_BYTES;
+export const historyCache = (bytes: number) =>
+  new Lru<number, Uint8Array>(bytes, { weigh: ({ length }) => length });
+
+/** Bundles count as the level above the highest tiles. */
+function cached({ cache }: HistoryView, level: number, index: number, read: () => Uint8Array): Uint8Array {
+  return cache?.peekOrLoad(index * (TILE_LEVELS + 1) + level, read) ?? read();
+}
 
 /** A run of entries, 137 bytes each, that begins with version `first`. */
 export interface EntryRun {
@@ -99,7 +104,7 @@ export function entryAt(view: HistoryView, version: number): Uint8Array {
   const read = (): Uint8Array => bundleEntries(view, bundle);
   const isFull = bundle < edgeTile(view.history.size, 0);
   if (isFull && view.reader.entries) return view.reader.entries(version, version + 1);
-  const entries = view.cache && isFull ? view.cache.get('entries', bundle, read) : read();
+  const entries = isFull ? cached(view, TILE_LEVELS, bundle, read) : read();
   const at = (version - bundle * TILE_WIDTH) * ENTRY_BYTES;
   return entries.subarray(at, at + ENTRY_BYTES);
 }
@@ -114,17 +119,12 @@ export function entryRuns(view: HistoryView, from: number, to: number): Iterable
 
 function* runs(view: HistoryView, from: number, to: number): Generator<EntryRun> {
   for (let at = from; at < to;) {
-    const { first, entries } = runAt(view, at);
+    const first = at - (at % TILE_WIDTH);
+    const entries = bundleEntries(view, first / TILE_WIDTH);
     const run = entries.subarray((at - first) * ENTRY_BYTES, (to - first) * ENTRY_BYTES);
     yield { first: at, entries: run };
     at += run.length / ENTRY_BYTES;
   }
-}
-
-/** The bundle that holds a version, or the part of it that exists. */
-function runAt(view: HistoryView, version: number): EntryRun {
-  const bundle = Math.floor(version / TILE_WIDTH);
-  return { first: bundle * TILE_WIDTH, entries: bundleEntries(view, bundle) };
 }
 
 /**
@@ -141,11 +141,13 @@ type Nodes = (subtree: Subtree) => Uint8Array;
 
 /** Returns a function that reads nodes of the tree. */
 function nodesOf(view: HistoryView): Nodes {
-  const { hash, history, reader, cache = new HistoryCache(QUERY_CACHE_BYTES) } = view;
+  const { hash, history, reader } = view;
   /** The last full tile of each level. Consecutive nodes of a proof mostly share it. */
   const last: { readonly tile: number; readonly rows: Uint8Array }[] = [];
   const open = (level: number, tile: number): Uint8Array =>
-    cache.get(level, tile, () => openStoredTile(readStored(reader, tileKey(level, tile), STORED_TILE_BYTES)));
+    cached(view, level, tile, () =>
+      openStoredTile(readStored(reader, tileKey(level, tile), STORED_TILE_BYTES)),
+    );
   return (subtree) => {
     const { level, tile, row, position } = tilePosition(subtree);
     const growing = history.edge[level];

@@ -18,7 +18,7 @@ export const HISTORY_PREFIX = 0x68;
 const BUNDLE = 0x65;
 const KEY_BYTES = 2 + U64_BYTES;
 
-export type HistoryWrite =
+export type Write =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: Uint8Array };
 
@@ -29,7 +29,7 @@ export interface HistoryReader {
 }
 
 /** False for bundles, which a reader with `entries` does not need. */
-export function isTileWrite({ key: [, kind] }: HistoryWrite): boolean {
+export function isTileWrite({ key: [, kind] }: Write): boolean {
   return kind !== BUNDLE;
 }
 

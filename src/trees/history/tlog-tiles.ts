@@ -12,6 +12,7 @@ import { readStored, tileKey } from './store-layout.ts';
 import { edgeTile, edgeWidth, levelsAt, TILE_WIDTH } from './position.ts';
 import { STORED_TILE_BYTES, tileHashes } from './tile.ts';
 import { bundleEntries, type HistoryView } from './reader.ts';
+import { ByteWriter } from '../../base/bytes.ts';
 
 export interface TileName {
   readonly level: number | 'entries';
@@ -78,12 +79,8 @@ function hashesOf({ history, reader }: HistoryView, level: number, index: number
 
 /** The C2SP encoding of concatenated entries. */
 export function encodeEntryBundle(entries: Uint8Array): Uint8Array {
-  const count = entries.length / ENTRY_BYTES;
-  const bundle = new Uint8Array(count * (LENGTH_BYTES + ENTRY_BYTES));
-  for (let i = 0; i < count; i++) {
-    const at = i * (LENGTH_BYTES + ENTRY_BYTES);
-    bundle[at + 1] = ENTRY_BYTES; // The length is 137, so its upper byte stays zero.
-    bundle.set(entries.subarray(i * ENTRY_BYTES, (i + 1) * ENTRY_BYTES), at + LENGTH_BYTES);
-  }
-  return bundle;
+  const bundle = new ByteWriter((entries.length / ENTRY_BYTES) * (LENGTH_BYTES + ENTRY_BYTES));
+  for (let at = 0; at < entries.length; at += ENTRY_BYTES)
+    bundle.u16(ENTRY_BYTES).bytes(entries.subarray(at, at + ENTRY_BYTES));
+  return bundle.finish();
 }

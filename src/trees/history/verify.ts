@@ -209,7 +209,6 @@ function areHashes(list: readonly (Uint8Array | undefined)[]): boolean {
  * per set bit of `from`. `from` must be positive.
  */
 export function rootBefore(hash: Hash, from: number, proof: readonly Uint8Array[]): Uint8Array {
-  let count = 0;
-  for (let rest = from; rest > 0; rest = Math.floor(rest / 2)) count += rest % 2;
+  const count = subtreesOf({ from: 0, to: from }).length;
   return proof.slice(0, count).reduceRight((right, left) => nodeHash(hash, left, right));
 }

@@ -37,16 +37,9 @@ const VALUE_AT = 6;
 const BLOCK_AT = 8;
 const UNCHANGED = -1;
 
-/** The collected changes and their new hashes. */
-export interface Changed {
-  readonly items: Int32Array;
-  readonly count: number;
-  readonly values: Int32Array;
-}
-
 /** Blocks hashed at once: enough to feed the batch hasher, small enough to stay in the cache. */
 const RUN = 1024;
-const TAG_WORDS = new Int32Array(LEAF_TAG.slice().buffer);
+export const TAG_WORDS = new Int32Array(LEAF_TAG.slice().buffer);
 
 export class DirtyNodes {
   readonly #hasher: Hash;
@@ -131,10 +124,6 @@ export class DirtyNodes {
     this.#items[change * CHANGE_WORDS] = node;
     this.setChild(change, 0, left);
     this.setChild(change, 1, right);
-  }
-
-  get changed(): Changed {
-    return { items: this.#items, count: this.#count, values: this.#values };
   }
 
   /** Returns the new root hash, if it changed. */
@@ -261,20 +250,20 @@ export class DirtyNodes {
     const words = (this.#valueCount + count) * HASH_WORDS;
     if (words > this.#values.length) this.#values = grown(this.#values, 2 * words);
   }
-}
 
-/** Applies changes to the trie. `resolve` maps temporary node and bucket numbers to final ones. */
-export function writeChanges(trie: Trie, changed: Changed, resolve: (reference: number) => number): void {
-  const { items, count, values } = changed;
-  for (let at = 0; at < count * CHANGE_WORDS; at += CHANGE_WORDS) {
-    const node = resolve(items[at]!);
-    const block = items[at + BLOCK_AT] === NONE ? trie.block(node) : items[at + BLOCK_AT]!;
-    trie.beforeWrite(node, block);
-    for (let side = 0; side < 2; side++) {
-      const child = items[at + CHILD_AT + side]!;
-      const value = items[at + VALUE_AT + side]!;
-      if (child !== NONE) trie.setChild(node, side, resolve(child));
-      if (value !== UNCHANGED) trie.writeValue(block, side, values, value * HASH_WORDS);
+  /** Applies the changes. `resolve` maps temporary node and bucket numbers to final ones. */
+  commit(resolve: (reference: number) => number): void {
+    const [trie, items, count, values] = [this.#trie, this.#items, this.#count, this.#values];
+    for (let at = 0; at < count * CHANGE_WORDS; at += CHANGE_WORDS) {
+      const node = resolve(items[at]!);
+      const block = items[at + BLOCK_AT] === NONE ? trie.block(node) : items[at + BLOCK_AT]!;
+      trie.beforeWrite(node, block);
+      for (let side = 0; side < 2; side++) {
+        const child = items[at + CHILD_AT + side]!;
+        const value = items[at + VALUE_AT + side]!;
+        if (child !== NONE) trie.setChild(node, side, resolve(child));
+        if (value !== UNCHANGED) trie.writeValue(block, side, values, value * HASH_WORDS);
+      }
     }
   }
 }

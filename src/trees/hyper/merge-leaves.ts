@@ -15,7 +15,8 @@ export function mergeLeaves(
   let from = 0;
   let end = 0;
   for (let at = 0; at < leaves.length; at += stride) {
-    const to = insertionPoint(stride, evicted, from, leaves, at);
+    let to = from;
+    while (to < evicted.length && isLess(evicted, to, leaves, at)) to += stride;
     merged.set(evicted.subarray(from, to), end);
     end += to - from;
     merged.set(leaves.subarray(at, at + stride), end);
@@ -27,29 +28,4 @@ export function mergeLeaves(
   }
   merged.set(evicted.subarray(from), end);
   return merged.subarray(0, end + evicted.length - from);
-}
-
-/**
- * Finds the first leaf at or after `from` that is not less. Gallops, as it is usually close.
- */
-function insertionPoint(
-  stride: number,
-  evicted: Int32Array,
-  from: number,
-  leaves: Int32Array,
-  at: number,
-): number {
-  let step = stride;
-  let low = from;
-  while (low + step <= evicted.length && isLess(evicted, low + step - stride, leaves, at)) {
-    low += step;
-    step *= 2;
-  }
-  let high = Math.min(evicted.length, low + step);
-  while (low < high) {
-    const middle = low + Math.floor((high - low) / stride / 2) * stride;
-    if (isLess(evicted, middle, leaves, at)) low = middle + stride;
-    else high = middle;
-  }
-  return low;
 }

@@ -9,13 +9,13 @@ export function prune(hash: Hash, root: Subtree, keyQuery: KeyQuery): PrunedTree
   const items: PrunedItem[] = [];
   const walk = (subtree: Subtree, top: number, query: KeyQuery): void => {
     if (subtree.depth === DEPTH_MAX) {
-      items.push(subtree.leaf);
+      items.push(subtree.leaf());
       return;
     }
     let emptyRight = 0;
     let here: KeyQuery | undefined = query;
     if (top < subtree.depth) {
-      const { key } = subtree.leaf;
+      const { key } = subtree.leaf();
       for (let level = top; here !== undefined && level < subtree.depth; level++) {
         const bit = keyBit(key, level);
         items.push('node');

@@ -144,7 +144,7 @@ class SavedRecords {
   readonly #words: number;
   /** The 1-based index of each saved record, or 0. */
   readonly #numbers = new Uint16Array(PIECE);
-  #records: Int32Array<ArrayBuffer>;
+  #records: Int32Array;
   #count = 0;
 
   constructor(words: number) {
@@ -159,11 +159,7 @@ class SavedRecords {
   keep(record: number, from: Int32Array, at: number): void {
     if (this.#numbers[record] !== 0) return;
     const [words, to] = [this.#words, this.#count * this.#words];
-    if (to === this.#records.length) {
-      const larger = new Int32Array(2 * to);
-      larger.set(this.#records);
-      this.#records = larger;
-    }
+    if (to === this.#records.length) this.#records = grown(this.#records, 2 * to);
     for (let i = 0; i < words; i++) this.#records[to + i] = from[at + i]!;
     this.#numbers[record] = ++this.#count;
   }

@@ -1,32 +1,23 @@
 // Stages the insertion of leaves into the trie: routes them to buckets and collects the changes in
-// one traversal. The trie is only read; batch-insert.ts applies the result.
+// one traversal. The trie is only read until `commit`.
 import { type Hash } from '../../crypto/hash.ts';
 import { PACKED_WORDS } from './buckets.ts';
-import { acrossBucket, type Changed, DirtyNodes, childSlot, ROOT_SLOT } from './dirty-nodes.ts';
-import { bitOf, firstDifferingBit } from './leaf.ts';
+import { acrossBucket, DirtyNodes, childSlot, ROOT_SLOT } from './dirty-nodes.ts';
+import { bitOf, firstDifferingBit, copyWhole, countOf, isSameKey, versionOf } from './leaf.ts';
 import { Int32List, grown } from './slab.ts';
-import { SortedLeaves } from './sorted-leaves.ts';
+import { SortedLeaves, REPLACED_WORDS } from './sorted-leaves.ts';
 import { FRESH, NONE, type Trie } from './trie.ts';
 import { bucketsOf } from './walk-buckets.ts';
+import { assert } from '../../base/errors.ts';
+import { sortByKey } from './sort-leaves.ts';
 
 /** A changed bucket: its number, and then its new words. */
-export const STAGED_WORDS = 1 + PACKED_WORDS;
+const STAGED_WORDS = 1 + PACKED_WORDS;
 
-export interface Staged {
-  /** The new root. */
-  readonly top: number;
-  /** Its new value, or undefined if all leaves were there already. */
-  readonly value: Uint8Array | undefined;
-  /** How many leaves are added. */
-  readonly added: number;
-  /** The replaced leaves, as records of `REPLACED_WORDS`. */
-  readonly replaced: Int32Array;
-  readonly changed: Changed;
-  /** For each new node its depth, and a bucket below it. */
-  readonly nodes: Int32Array;
-  readonly nodeCount: number;
-  readonly buckets: Int32Array;
-  readonly bucketCount: number;
+/** A version and a count for each key of a batch. */
+export interface KeyValues {
+  readonly versions: Float64Array;
+  readonly counts: Float64Array;
 }
 
 export class Stager {
@@ -39,11 +30,17 @@ export class Stager {
   /** For each new leaf, the first bit that differs from a key in its target bucket. */
   #differingBits: Int32Array = new Int32Array(0);
   readonly #sorted: SortedLeaves;
+  /** For each new node its depth, and a bucket below it. */
   readonly #nodes = new Int32List();
   #buckets: Int32Array = new Int32Array(64 * STAGED_WORDS);
   #bucketCount = 0;
   #newBuckets = 0;
-  #added = 0;
+  /** The caller's index of each sorted leaf. */
+  #order: Int32Array = new Int32Array(0);
+  /** The new root. */
+  #top = NONE;
+  /** How many keys the staged batch adds. */
+  added = 0;
 
   constructor(hash: Hash, trie: Trie) {
     this.#trie = trie;
@@ -52,38 +49,77 @@ export class Stager {
     this.#sorted = new SortedLeaves(trie);
   }
 
-  /** Merges sorted leaves into the trie. The result is valid until the next call. */
-  stage(leaves: Int32Array): Staged {
-    // Clear any state left by a failed call.
+  /** Plans to insert leaves. Returns the new root hash, or undefined if nothing changes. */
+  stage(unsorted: Int32Array): Uint8Array | undefined {
+    // Clear any state left by the last call, which may have failed.
     this.#inside.clear();
     this.#changes.clear();
-    this.#nodes.length = this.#bucketCount = this.#newBuckets = this.#added = 0;
-    const { replaced } = this.#sorted;
-    replaced.length = 0;
-    this.#leaves = leaves;
-    const count = leaves.length / this.#trie.stride;
-    const { root } = this.#trie;
-    if (root !== NONE) this.#differingBits = this.#findDifferingBits(root);
-    const top =
+    this.#nodes.length = this.#bucketCount = this.#newBuckets = this.added = 0;
+    this.#sorted.replaced.length = 0;
+    const leaves = this.#sort(unsorted);
+    const { root, stride } = this.#trie;
+    const count = leaves.length / stride;
+    this.#top = root;
+    if (count === 0) return undefined;
+    if (root !== NONE) this.#differingBits = this.#findDifferingBits(leaves);
+    this.#top =
       root === NONE ? this.#build(0, count, 0, ROOT_SLOT) : this.#merge(root, 0, count, 0, ROOT_SLOT);
     this.#inside.hashBuckets(this.#changes);
-    return {
-      top,
-      value: this.#changes.hashTop(),
-      added: this.#added,
-      replaced: replaced.items.subarray(0, replaced.length),
-      changed: this.#changes.changed,
-      nodes: this.#nodes.items,
-      nodeCount: this.#nodes.length / 2,
-      buckets: this.#buckets,
-      bucketCount: this.#bucketCount,
+    return this.#changes.hashTop();
+  }
+
+  /** For each staged leaf, in the caller's order: the leaf that it replaces, or zeros. */
+  previous(): KeyValues {
+    const [versions, counts] = [new Float64Array(this.#order.length), new Float64Array(this.#order.length)];
+    const { items, length } = this.#sorted.replaced;
+    for (let at = 0; at < length; at += REPLACED_WORDS) {
+      const leaf = this.#order[items[at]!]!;
+      versions[leaf] = versionOf(items, at + 1);
+      counts[leaf] = countOf(items, at + 1);
+    }
+    return { versions, counts };
+  }
+
+  /** Applies the staged changes to the trie. */
+  commit(): void {
+    const [trie, buckets, nodes] = [this.#trie, this.#buckets, this.#nodes];
+    const newBuckets: number[] = [];
+    const newNodes: number[] = [];
+    const bucketOf = (bucket: number): number => (bucket < FRESH ? bucket : newBuckets[bucket - FRESH]!);
+    const resolve = (reference: number): number => {
+      if (reference < 0) return ~bucketOf(~reference);
+      return reference < FRESH ? reference : newNodes[reference - FRESH]!;
     };
+    for (let at = 0; at < this.#bucketCount * STAGED_WORDS; at += STAGED_WORDS) {
+      // New buckets appear in order of their temporary numbers.
+      if (buckets[at]! >= FRESH) newBuckets.push(trie.buckets.allocate());
+      trie.buckets.write(bucketOf(buckets[at]!), buckets, at + 1);
+    }
+    for (let at = 0; at < nodes.length; at += 2)
+      newNodes.push(trie.makeNode(nodes.items[at]!, bucketOf(nodes.items[at + 1]!)));
+    this.#changes.commit(resolve);
+    if (this.#top !== NONE) trie.root = resolve(this.#top);
+  }
+
+  /** Sorts leaves, keeping the first of any duplicates. */
+  #sort(unsorted: Int32Array): Int32Array {
+    const { stride, latestWins } = this.#trie;
+    if (this.#leaves.length < unsorted.length) this.#leaves = new Int32Array(2 * unsorted.length);
+    const leaves = this.#leaves;
+    let to = 0;
+    this.#order = sortByKey(stride, unsorted, unsorted.length / stride);
+    for (const leaf of this.#order) {
+      copyWhole(stride, unsorted, leaf * stride, leaves, to);
+      if (to === 0 || !isSameKey(leaves, to - stride, leaves, to)) to += stride;
+    }
+    assert(!latestWins || to === unsorted.length, 'the keys of an update must be distinct');
+    return leaves.subarray(0, to);
   }
 
   /** Finds each leaf's bucket and the first bit at which it differs from a key there. */
-  #findDifferingBits(top: number): Int32Array {
-    const [trie, leaves] = [this.#trie, this.#leaves];
-    const met = bucketsOf(trie, top, leaves);
+  #findDifferingBits(leaves: Int32Array): Int32Array {
+    const trie = this.#trie;
+    const met = bucketsOf(trie, trie.root, leaves);
     for (let i = 0; i < met.length; i++) {
       const bucket = met[i]!;
       met[i] = firstDifferingBit(
@@ -145,7 +181,7 @@ export class Stager {
 
   /** Builds a subtree of new leaves only. */
   #build(from: number, to: number, top: number, slot: number): number {
-    this.#added += this.#sorted.open(NONE, this.#leaves, from, to);
+    this.added += this.#sorted.open(NONE, this.#leaves, from, to);
     return this.#divide(0, to - from, top, slot, NONE);
   }
 
@@ -153,7 +189,7 @@ export class Stager {
   #fill(bucket: number, from: number, to: number, top: number, slot: number): number {
     const added = this.#sorted.open(bucket, this.#leaves, from, to);
     if (added === 0 && !this.#trie.latestWins) return ~bucket;
-    this.#added += added;
+    this.added += added;
     return this.#divide(0, this.#sorted.count, top, slot, bucket);
   }
 

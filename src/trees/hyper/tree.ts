@@ -8,7 +8,7 @@
 import { DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { assert, QedError } from '../../base/errors.ts';
-import { Batch, type KeyValues } from './batch-insert.ts';
+import { Stager, type KeyValues } from './stager.ts';
 import { BUCKET_LEAVES, type LeafFiles } from './buckets.ts';
 import { DEPTH_MAX, EMPTY_ROOT, type HyperLeaf, type HyperPath, keyBit } from './verify.ts';
 import { COUNTED_WORDS, LEAF_WORDS, leavesOf, setCount, setVersion } from './leaf.ts';
@@ -59,7 +59,7 @@ export interface TreeHeader {
 export class HyperTree {
   readonly #hash: Hash;
   readonly #trie: Trie;
-  readonly #batch: Batch;
+  readonly #stager: Stager;
   readonly #view: View;
   readonly #evictor: Evictor;
   /** The memory limit in bytes. It may change between batches: see memory-shares.ts. */
@@ -72,7 +72,7 @@ export class HyperTree {
   constructor(hash: Hash, { files = noFiles, memory = Infinity, latestWins }: HyperTreeOptions = {}) {
     this.#hash = hash;
     this.#trie = new Trie(files, latestWins ? COUNTED_WORDS : LEAF_WORDS);
-    this.#batch = new Batch(hash, this.#trie);
+    this.#stager = new Stager(hash, this.#trie);
     this.#view = { hash, trie: this.#trie, leaves: new SortedLeaves(this.#trie) };
     this.#evictor = new Evictor(this.#trie);
     this.memory = memory;
@@ -117,12 +117,12 @@ export class HyperTree {
       setVersion(leaves, i * COUNTED_WORDS, versions[i]!);
       setCount(leaves, i * COUNTED_WORDS, counts[i]!);
     }
-    return { root: this.#stage(leaves, nextVersion), previous: this.#batch.previous() };
+    return { root: this.#stage(leaves, nextVersion), previous: this.#stager.previous() };
   }
 
   #stage(leaves: Int32Array, version: number): Uint8Array {
     assert(this.#staged === undefined, 'a batch is already staged in the hyper tree');
-    const digest = this.#batch.stage(leaves) ?? this.#digest;
+    const digest = this.#stager.stage(leaves) ?? this.#digest;
     this.#staged = { digest, version };
     return digest.slice();
   }
@@ -149,8 +149,8 @@ export class HyperTree {
     const { digest, version } = this.#takeStaged();
     this.#digest = digest;
     this.#version = version;
-    this.#size += this.#batch.added;
-    this.#batch.commit();
+    this.#size += this.#stager.added;
+    this.#stager.commit();
     this.#limitBuckets();
   }
 
@@ -167,7 +167,6 @@ export class HyperTree {
 
   discard(): void {
     this.#takeStaged();
-    this.#batch.discard();
   }
 
   #takeStaged(): { readonly digest: Uint8Array; readonly version: number } {
@@ -258,16 +257,16 @@ export class HyperTree {
 
   /** The version of the key; undefined when it is not in the map. */
   versionOf(key: Uint8Array): number | undefined {
-    const leaf = this.#findLeaf(key)?.leaf;
+    const leaf = this.near(key);
     return leaf && equalBytes(leaf.key, key) ? leaf.version : undefined;
   }
 
-  /** The leaf that the bits of a key lead to. */
-  #findLeaf(key: Uint8Array): Subtree | undefined {
+  /** The leaf that the bits of a key lead to; undefined if the tree is empty. */
+  near(key: Uint8Array): HyperLeaf | undefined {
     let subtree = rootSubtree(this.#view);
     while (subtree !== undefined && subtree.depth < DEPTH_MAX)
       subtree = subtree.half(keyBit(key, subtree.depth));
-    return subtree;
+    return subtree?.leaf();
   }
 
   prove(key: Uint8Array): HyperProof {
@@ -284,7 +283,7 @@ export class HyperTree {
     }
     path.reverse();
     if (subtree === undefined) return { version: null, path, leaf: null };
-    const { key: other, version } = subtree.leaf;
+    const { key: other, version } = subtree.leaf();
     return equalBytes(other, key)
       ? { version, path, leaf: null }
       : { version: null, path, leaf: { key: other.slice(), version } };
@@ -295,18 +294,13 @@ export class HyperTree {
    * them, which means that it is absent.
    */
   #followEdge(key: Uint8Array, subtree: Subtree, path: (Uint8Array | null)[]): boolean {
-    const below = subtree.leaf.key;
+    const below = subtree.leaf().key;
     while (path.length < subtree.depth) {
       const isParting = keyBit(below, path.length) !== keyBit(key, path.length);
       path.push(isParting ? valueAt(this.#hash, subtree, path.length + 1) : null);
       if (isParting) return true;
     }
     return false;
-  }
-
-  /** A leaf that shares a prefix with the key; undefined if the tree is empty. */
-  near(key: Uint8Array): HyperLeaf | undefined {
-    return this.#findLeaf(key)?.leaf;
   }
 
   /** Builds one proof for all queried keys: see multiproof.ts. */

@@ -72,7 +72,7 @@ export const numberOf = ({ nodeId }: Pick<NodeRecord, 'nodeId'>): number => Numb
 export async function openMember(options: MemberOptions): Promise<Member> {
   const { clock, random, now, network, onChange } = options;
   const store = openMemoryStore();
-  const state = await openStateMachine({ tables: TABLES, store, hash: portableHash, durable: false });
+  const state = await openStateMachine({ tables: TABLES, store, hash: portableHash });
   const recent = createRecentEvents(state, onChange);
   const hasCapacity = (): boolean => state.balloon.size < EVENTS_MAX;
   const log = await openLog({

@@ -269,7 +269,7 @@ function nodeOf(served: ServedState): Node {
         return Promise.resolve({ proof, signed: signedOf(signedSnapshot) });
       },
       nextAppend: (signal) =>
-        new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true })),
+        new Promise((resolve) => signal?.addEventListener('abort', () => resolve(), { once: true })),
       entry: (version) => served.log.balloon.entry(version),
       header: (version) => served.log.state.entries.header(version),
       headers: (from, to) =>

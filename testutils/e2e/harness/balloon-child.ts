@@ -45,5 +45,6 @@ for (;;) {
     size > 0 && random.chance(0.1) ? erasureRequest(random.below(size)) : payloadRequest(events, { labels }),
   ];
   const { snapshot } = await applyRecord(log, log.position + 1, { time: Date.now(), requests });
+  await log.flush({ durable: true });
   process.stdout.write(`done ${snapshot.version} ${encodeHex(snapshot.historyDigest)}\n`);
 }
