@@ -1,5 +1,5 @@
 // Formats matches, counts and the verdict of a search.
-import { formatCsvRow } from '../../src/base/csv.ts';
+import { formatCsvRow } from '../../src/search/csv.ts';
 import { type Match, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventLine, visible } from '../client/print-events.ts';

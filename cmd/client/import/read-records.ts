@@ -2,7 +2,7 @@
 import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { QedError, reasonOf } from '../../../src/base/errors.ts';
-import { gunzip } from '../../../src/base/gunzip.ts';
+import { gunzip } from '../../../src/ingest/http/gunzip.ts';
 import { startsProof } from '../../../src/verify/saved/format.ts';
 import { checkNotBinary, startsJson, type RecordFormat } from '../../../src/ingest/split.ts';
 import { INTERRUPTION, type InputEvent } from '../bulk-append/stream-input.ts';

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { errorTable, QedError, reasonOf } from '../../base/errors.ts';
-import { gunzip } from '../../base/gunzip.ts';
+import { gunzip } from './gunzip.ts';
 import { fieldOf } from '../../base/json.ts';
 import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';

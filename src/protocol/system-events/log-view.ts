@@ -1,6 +1,6 @@
 // The configuration that system events have established. A view is immutable, so a staged batch can
 // be discarded. It is rebuilt by applying the log's system events in order.
-import { ImmutableMap } from '../../base/immutable-map.ts';
+import { ImmutableMap } from './immutable-map.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { type LabelRule } from '../label-rules/rule.ts';
 import { DEFAULT_TENANT_ID } from '../tenant.ts';

@@ -3,7 +3,7 @@
 import { QedError } from '../../../base/errors.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
-import { formatCsvRow } from '../../../base/csv.ts';
+import { formatCsvRow } from '../../../search/csv.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
