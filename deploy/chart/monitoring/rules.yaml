@@ -134,7 +134,7 @@ groups:
           summary: 'The archive still contains payloads that were erased over a day ago'
           runbook: docs/guides/operations.md#qederasureunpurged
       - alert: QedTreeMemoryLow
-        expr: qed_tree_keys_per_gib > 110e6
+        expr: qed_tree_keys_per_gib > 150e6
         for: 15m
         labels: { severity: warning }
         annotations:

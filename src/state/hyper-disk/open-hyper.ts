@@ -76,8 +76,11 @@ function memoryByDefault(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Infinity) / 4;
 }
 
-/** The rest of the budget is for copy-on-write during images, eviction and state snapshots. */
-const TREES_SHARE = 1 / 2;
+/** For read caches, and the buffers of sealing and state snapshots. */
+const RESERVED_BYTES = 512 * 1024 * 1024;
+
+/** Copy-on-write during images and eviction take up to half as much again. */
+const treesShareOf = (memory: number): number => (2 / 3) * Math.max(memory / 2, memory - RESERVED_BYTES);
 
 /** Stores both trees under a directory. `memory` is their combined budget in bytes. */
 export function hyperOnDisk(path: string, memory = memoryByDefault(), tuning = TUNING): OpenHyper {
@@ -87,7 +90,7 @@ export function hyperOnDisk(path: string, memory = memoryByDefault(), tuning = T
     const indexPath = join(path, INDEX_DIRECTORY);
     const imaged = new Set([path, indexPath].filter((one) => existsSync(join(one, 'image'))));
     const onFailure = (error: unknown) => onEvent({ kind: 'image-failed', error });
-    const common = { hash, memory: TREES_SHARE * memory, tuning, persist, onFailure };
+    const common = { hash, memory: treesShareOf(memory), tuning, persist, onFailure };
     /** The directory of the tree to which an error of `recover` belongs. */
     let recovering = path;
 
