@@ -25,7 +25,8 @@ const RULES = [
     exceptions: [
       'src/web/',
       'src/client/transport/transport-node.ts',
-      'src/client/transport/transport-node.ts',
+      'cmd/demo/proxy.ts',
+      'cmd/demo/toolbar.ts',
       'src/archive/store/s3-client.ts',
       'src/consensus/etcd/client.ts',
       'src/consensus/peers/',
