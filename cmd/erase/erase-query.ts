@@ -22,7 +22,7 @@ const VERSIONS_MAX = 10_000_000;
 const INCOMPLETE_HINT =
   'An incomplete search erases nothing. Try another node, or erase lost payloads with --version.';
 
-interface Selection {
+export interface Selection {
   /** Must have no tenant of its own, because policies are inherited. */
   readonly client: Client;
   /** Undefined for all tenants. */

@@ -81,7 +81,7 @@ it('previews, requires confirmation, stays in its tenant, and logs nothing when 
 it('erases every mention of a word, but no longer word', () =>
   withLog(async ({ api: { node }, add, erase }) => {
     const mentions = [
-      await add('{"to":"ada@acme.example"}'),
+      await add('{"home":"/home/ada/"}'),
       await add('{"roles":{"Ada":"admin"}}'),
       await add('labelled', 'acme', ['user:ada']),
       await add('Zoe\u0308 signed in'),
@@ -93,6 +93,20 @@ it('erases every mention of a word, but no longer word', () =>
     expect(erased()).toEqual(mentions);
     await erase('--yes --query ada*');
     expect(erased()).toEqual([...mentions, others[2]]);
+  }));
+
+it('lists the longer identifiers that it does not erase', () =>
+  withLog(async ({ add, erase }) => {
+    for (const text of ['ann@ex.com x.ann@ex.com', 'to jo.ann@ex.com.', '{"jo.ann@ex.com":1}'])
+      await add(text);
+    for (const text of ['2001:db8::1', '2001:db8::1:5']) await add(text);
+    const query = '--query ann@ex.com\tOR\t2001:db8::1';
+    const list = /Not erased.*\n {2}jo.ann@ex.com \(2 events\)\n {2}2001:db8::1:5 \(1 event\)\n(?! )/;
+    const preview = await erase(`${query} --dry-run`);
+    const { out, err } = await erase(`${query} --yes`);
+    expect(out).toContain('Erased 2 payloads');
+    for (const text of [preview.out, err, out]) expect(text).toMatch(list);
+    expect((await erase(`${query} --json`)).out).toContain('jo.ann@ex.com');
   }));
 
 it.each([

@@ -14,8 +14,10 @@ import { erasureProof } from '../../src/client/search/erasure-proof.ts';
 import { tenantName, postJson, type TenantOption } from '../../src/client/session.ts';
 import { readCredential, readWholeCredential } from '../../src/client/tenants.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
+import { type ValueCounts } from '../../src/search/folds.ts';
 import { erasePlanned, planErasure, type Plan, type QueryResult } from './erase-query.ts';
-import { confirm, describePlan } from './preview.ts';
+import { findNearMisses } from './near-misses.ts';
+import { confirm, describeNearMisses, describePlan } from './preview.ts';
 import { mergeRanges, rangesOf, type Ranges } from './ranges.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
 import { readSelection } from './selection.ts';
@@ -29,7 +31,7 @@ const options = {
   version: { ...listOption, describe: 'Versions and ranges, repeated or comma-separated, such as 17,20-25' },
   query: {
     type: 'string',
-    describe: 'Erase the matches of this search, by whole words, or with * a tenant; not logged',
+    describe: 'Erase the matches of this search, by whole identifiers, or with * a tenant; not logged',
   },
   yes: { type: 'boolean', default: false, describe: 'With --query: do not ask for confirmation' },
   'dry-run': { type: 'boolean', default: false, describe: 'With --query: only show the preview' },
@@ -175,11 +177,12 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   );
   const selection = { client, tenant, query, now: context.now() };
   const plan = await planErasure(selection);
+  const nearMisses = await findNearMisses(selection, plan);
   if (flags['dry-run']) {
-    printPlan(plan, flags, context);
+    printPlan(plan, nearMisses, flags, context);
     return;
   }
-  context.err(describePlan(plan));
+  context.err(describePlan(plan, nearMisses));
   if (plan.erasable > 0 && !flags.yes) await confirm(plan, context);
   const result = await erasePlanned(selection, plan, async (name, ranges, isLast) => {
     const request = { ...flags, tenant: name, wait: isLast ? flags.wait : 0 };
@@ -195,10 +198,10 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
     );
   }
   const verdict = { ...result.verdict, ...decideVerdict(['search'], checks) };
-  printResult({ ...result, verdict }, flags, context);
+  printResult({ ...result, verdict }, nearMisses, flags, context);
 }
 
-function printPlan(plan: Plan, flags: Flags, context: ProcessContext): void {
+function printPlan(plan: Plan, nearMisses: ValueCounts, flags: Flags, context: ProcessContext): void {
   const json = {
     matches: plan.status.matches,
     erasable: Array.from(plan.versions, ([tenant = null, versions]) => ({
@@ -207,12 +210,18 @@ function printPlan(plan: Plan, flags: Flags, context: ProcessContext): void {
     })),
     blocked: Object.fromEntries(plan.blocked),
     indexedFields: [...plan.indexedFields],
+    nearMisses,
   };
-  print(context, flags.json, json, describePlan(plan));
+  print(context, flags.json, json, describePlan(plan, nearMisses));
   if (plan.blocked.size > 0) context.exit(EXIT_INCOMPLETE);
 }
 
-function printResult(result: QueryResult, flags: Flags, context: ProcessContext): void {
+function printResult(
+  result: QueryResult,
+  nearMisses: ValueCounts,
+  flags: Flags,
+  context: ProcessContext,
+): void {
   const { erased, erasures, archived, verdict } = result;
   const verified = verdict.status === 'verified';
   const recorded = erasures.length > 0 ? ` (erasure events: ${formatRanges(rangesOf(erasures))})` : '';
@@ -221,7 +230,12 @@ function printResult(result: QueryResult, flags: Flags, context: ProcessContext)
     if (status !== 'verified') lines.push(`${status === 'failed' ? 'Failed' : 'Incomplete'}: ${message}.`);
   if (verified) lines.push('Verified: the log serves no payload that matches the query.');
   if (archived !== null) lines.push(archiveLine(archived, flags));
-  print(context, flags.json, { verified, ...result }, lines.join('\n'));
+  print(
+    context,
+    flags.json,
+    { verified, ...result, nearMisses },
+    [...lines, ...describeNearMisses(nearMisses)].join('\n'),
+  );
   context.exit(VERDICT_EXIT_CODES[verdict.status]);
 }
 

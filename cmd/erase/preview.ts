@@ -1,4 +1,5 @@
 // Shows what an erasure would remove, and asks for confirmation.
+import { type ValueCounts } from '../../src/search/folds.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted, eventLine, visible } from '../client/print-events.ts';
@@ -6,10 +7,13 @@ import { type Plan } from './erase-query.ts';
 
 const SAMPLE_CHARS_MAX = 400;
 
-export function describePlan({ status, erasable, versions, blocked, samples, indexedFields }: Plan): string {
+export function describePlan(
+  { status, erasable, versions, blocked, samples, indexedFields }: Plan,
+  nearMisses: ValueCounts,
+): string {
   const lines = [
     `Found ${status.summary}.`,
-    'Words match whole words in values, member names and labels. Use *word* to match inside others.',
+    'Words match whole identifiers in values, member names and labels.',
     ...status.hints,
     ...Array.from(blocked, ([cause, count]) => `Cannot erase ${counted(count, 'payload')}: ${cause}.`),
   ];
@@ -23,7 +27,16 @@ export function describePlan({ status, erasable, versions, blocked, samples, ind
       `Indexed fields that remain searchable by exact value: ${visible([...indexedFields].sort().join(', '))}.`,
       'Index only opaque identifiers, not personal data.',
     );
-  return lines.join('\n');
+  return [...lines, ...describeNearMisses(nearMisses)].join('\n');
+}
+
+export function describeNearMisses({ values, overflow }: ValueCounts): readonly string[] {
+  if (values.length === 0) return [];
+  return [
+    'Not erased: longer identifiers that contain a word of the query. Add them to it, or use *word*.',
+    ...values.map(({ value, count }) => `  ${visible(value)} (${counted(count, 'event')})`),
+    ...(overflow > 0 ? [`  and ${counted(overflow, 'occurrence')} of others`] : []),
+  ];
 }
 
 /** Throws unless the user confirms at a terminal. */

@@ -1,13 +1,13 @@
 // Validates the query of an erasure, which cannot be undone.
 import { type TenantOption } from '../../src/client/session.ts';
-import { parseQuery, termsOf, withMentions, type Query } from '../../src/search/parse.ts';
+import { parseQuery, wordsOf, type Query } from '../../src/search/parse.ts';
 import { fits } from '../../src/search/pattern.ts';
 import { usage } from '../cli/flags.ts';
 import { readQuery } from '../cli/query-flags.ts';
 
 export function readSelection(text: string, tenant: TenantOption | undefined, reason: string): string {
   if (text === '*' && tenant !== undefined) return '';
-  const query = withMentions(parseQuery(readQuery(text)));
+  const query = parseQuery(readQuery(text));
   if (!isSelective(query))
     throw usage(
       '--query, or one of its alternatives, names nothing to erase and would select unrelated events',
@@ -15,7 +15,7 @@ export function readSelection(text: string, tenant: TenantOption | undefined, re
         hint: "Check it for an empty value. To erase a tenant, use --query '*' --tenant NAME.",
       },
     );
-  if (termsOf(query).some((term) => term.type === 'mention' && fits(term.pattern, reason.normalize())))
+  if (wordsOf(query).some((word) => fits(word, reason.normalize())))
     throw usage('--reason contains a word of --query, and can never be erased', {
       hint: 'Give a case number instead.',
     });
@@ -26,6 +26,6 @@ export function readSelection(text: string, tenant: TenantOption | undefined, re
 function isSelective(query: Query): boolean {
   if (query.type === 'and') return query.operands.some(isSelective);
   if (query.type === 'or') return query.operands.every(isSelective);
-  if (query.type === 'mention') return /[\p{L}\p{N}]/u.test(query.pattern.literals.join(''));
+  if (query.type === 'text') return /[\p{L}\p{N}]/u.test(query.pattern.literals.join(''));
   return query.type !== 'not';
 }

@@ -118,6 +118,12 @@ function unescapeString(quoted: string): string | undefined {
   }
 }
 
+/** The member names and scalars, or the source if it is not JSON. */
+export function textsOf(source: string, nodes: JsonDocument): readonly string[] {
+  if (nodes.length === 0) return [source];
+  return nodes.flatMap(({ key, text }) => [key, text]).filter((one) => typeof one === 'string');
+}
+
 /** The scalars at or below a dotted path, which traverses arrays and names that contain dots. */
 export function valuesAtPath(nodes: JsonDocument, path: string): string[] {
   const values: string[] = [];

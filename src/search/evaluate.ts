@@ -13,6 +13,10 @@ const COMPARE: Readonly<Record<Comparison, (a: number, b: number) => boolean>> =
 };
 
 export function evaluate(query: Query, event: SearchedEvent): Truth {
+  if ('word' in query && lacksField(event, query.field)) {
+    const { word, ...term } = query;
+    return combine([term, word], true, event);
+  }
   switch (query.type) {
     case 'and':
     case 'or':
@@ -44,6 +48,11 @@ function combine(operands: readonly Query[], decisive: boolean, event: SearchedE
     if (truth === undefined) result = undefined;
   }
   return result;
+}
+
+/** Never true of a covered event, which the planner may skip. */
+function lacksField(event: SearchedEvent, field: string): boolean {
+  return !event.isCovered(field) && event.values(field).length === 0;
 }
 
 function equals(event: SearchedEvent, field: string, value: string): Truth {

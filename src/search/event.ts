@@ -10,7 +10,14 @@ import {
 } from '../protocol/label-rules/derive.ts';
 import { pointerTokens, type LabelRule } from '../protocol/label-rules/rule.ts';
 import { labelsOf, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
-import { decodePayload, parseDocument, selectPointer, valuesAtPath, type JsonDocument } from './document.ts';
+import {
+  decodePayload,
+  parseDocument,
+  selectPointer,
+  textsOf,
+  valuesAtPath,
+  type JsonDocument,
+} from './document.ts';
 import { fits, type Pattern } from './pattern.ts';
 
 /** Date rules of this name define event time. */
@@ -110,10 +117,8 @@ export class SearchedEvent {
   }
 
   mentions(pattern: Pattern): boolean {
-    const isIn = (text: unknown) => typeof text === 'string' && fits(pattern, text.normalize());
-    if (this.data.labels?.some(isIn)) return true;
-    const nodes = this.#nodes();
-    return nodes.length === 0 ? isIn(this.#source()) : nodes.some(({ key, text }) => isIn(key) || isIn(text));
+    const texts = [...(this.data.labels ?? []), ...textsOf(this.#source(), this.#nodes())];
+    return texts.some((text) => fits(pattern, text.normalize()));
   }
 
   hasPayloadValue(field: string, value: string): boolean {

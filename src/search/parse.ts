@@ -12,13 +12,16 @@ export const PATTERN_CHARS_MAX = 1_024;
 const COMPARISONS = ['>=', '<=', '>', '<'] as const;
 export type Comparison = (typeof COMPARISONS)[number];
 
-/** A field that starts with a dot is only a path. */
-export type Term =
+type Word =
   | { readonly type: 'text'; readonly pattern: Pattern }
-  | { readonly type: 'mention'; readonly pattern: Pattern }
+  | { readonly type: 'mention'; readonly pattern: Pattern };
+
+/** A field that starts with a dot is only a path. `word` applies to events that lack the field. */
+export type Term =
+  | Word
   | { readonly type: 'label'; readonly label: string }
-  | { readonly type: 'equals'; readonly field: string; readonly value: string }
-  | { readonly type: 'pattern'; readonly field: string; readonly pattern: Pattern }
+  | { readonly type: 'equals'; readonly field: string; readonly value: string; readonly word?: Word }
+  | { readonly type: 'pattern'; readonly field: string; readonly pattern: Pattern; readonly word?: Word }
   | {
       readonly type: 'compare';
       readonly field: string;
@@ -154,9 +157,16 @@ class Parser {
         'Compare as in status:>=400. For times, use since and until.',
       );
     }
+    const isQuoted = this.#sees(QUOTED);
     const literals = this.#literals(VALUE);
-    if (literals.length === 1) return { type: 'equals', field, value: literals[0]! };
-    return { type: 'pattern', field, pattern: this.#pattern(literals, start) };
+    const term: Term =
+      literals.length === 1
+        ? { type: 'equals', field, value: literals[0]! }
+        : { type: 'pattern', field, pattern: this.#pattern(literals, start) };
+    if (isQuoted || field.startsWith('.') || !literals.join('').includes(':')) return term;
+    // Only an event can tell whether system:node:a names a field, as user:system:node does.
+    const pattern = compilePattern(['', `${field}:${literals[0]!}`, ...literals.slice(1), '']);
+    return { ...term, word: { type: 'text', pattern } };
   }
 
   /** Reads a phrase, or a word split at its wildcards. */
@@ -223,13 +233,25 @@ export function termsOf(query: Query): readonly Term[] {
   return query.type === 'not' ? termsOf(query.operand) : [query];
 }
 
-/** Makes words and phrases match only whole words, but also in member names and labels. */
+/** The words and phrases, as patterns that match anywhere in a text in NFC. */
+export function wordsOf(query: Query): readonly Pattern[] {
+  return termsOf(query)
+    .map((term) => ('word' in term ? term.word : term))
+    .filter((term) => term.type === 'text')
+    .map(({ pattern }) => compilePattern(pattern.literals.map((literal) => literal.normalize())));
+}
+
+/** Makes words and phrases match only whole identifiers, but also in member names and labels. */
 export function withMentions(query: Query): Query {
   if (query.type === 'and' || query.type === 'or')
     return { ...query, operands: query.operands.map(withMentions) };
   if (query.type === 'not') return { ...query, operand: withMentions(query.operand) };
-  if (query.type !== 'text') return query;
-  return { type: 'mention', pattern: compileWords(query.pattern.literals.slice(1, -1)) };
+  if ('word' in query) return { ...query, word: asMention(query.word) };
+  return query.type === 'text' ? asMention(query) : query;
+}
+
+function asMention({ pattern }: Word): Word {
+  return { type: 'mention', pattern: compileWords(pattern.literals.slice(1, -1)) };
 }
 
 /** Writes a value or label so that it is parsed as exactly this text. */
@@ -244,7 +266,8 @@ function phraseOf(text: string): string {
 /** Without a field, the value is a whole label. */
 export function fieldTerm(field: string | undefined, value: string): string {
   if (field === undefined) return `label:${quote(value)}`;
-  return `${/:|^(?:label|_exists_)$/.test(field) ? phraseOf(field) : quote(field)}:${quote(value)}`;
+  const name = /:|^(?:label|_exists_)$/.test(field) ? phraseOf(field) : quote(field);
+  return `${name}:${value.includes(':') ? phraseOf(value) : quote(value)}`;
 }
 
 /** Narrows a valid query to the events with this value, or to those without it. */
