@@ -15,8 +15,8 @@ export interface LocalSegments {
   readonly render: (part: VersionRange) => AsyncIterable<EncodedObject>;
   /** Changes whenever `render` would give other payloads. */
   readonly revision: (part: VersionRange) => number;
-  /** Copies the payloads that only this published part has, before it is replaced. */
-  readonly fillWithheld: (part: Part) => Promise<void>;
+  /** Durably copies from an object the payloads that the node owes but lacks. Rejects in an outage. */
+  readonly fillWithheld: (name: string) => Promise<void>;
   readonly hasErasure: (range: VersionRange) => Promise<boolean>;
   /** The checkpoint of the last batch that ends within the range, if one does. */
   readonly lastCheckpoint: (range: VersionRange) => Promise<string | undefined>;
@@ -51,7 +51,8 @@ export async function extend(
   );
   if (checkpoint === base.checkpoint && kept.every(Boolean)) return undefined;
   const replaced = base.tail.filter((part) => !kept.includes(part));
-  for (const part of replaced) await log.fillWithheld(part);
+  // So that the new parts lack nothing that the old ones have.
+  for (const { name } of replaced.flatMap(({ objects }) => objects)) await log.fillWithheld(name);
 
   const segments: Part[] = [];
   const tail: Part[] = [];
@@ -61,8 +62,6 @@ export async function extend(
   for (const [i, range] of ranges.tail.entries())
     await limiter.run(async () => (tail[i] = kept[i] ?? (await uploadTailPart(range, extension))));
   await limiter.end();
-  // A repair may have discarded a corrupt block meanwhile, so that the uploads lack its payloads.
-  for (const part of replaced) await log.fillWithheld(part);
 
   const isPurged = base.segments.length === 0 || !(await log.hasErasure({ first: base.purged, end: size }));
   return (latest) => ({

@@ -38,7 +38,9 @@ export class Publisher {
 
   constructor(store: ObjectStore, log: PublishedLog) {
     this.#log = log;
-    this.#effects = { ...log, ...storeEffects(store) };
+    // Every deletion passes here. Even an unreferenced object may be the last copy of a payload.
+    const remove = (name: string) => log.fillWithheld(name).then(() => store.remove(name));
+    this.#effects = { ...log, ...storeEffects(store), remove };
     this.#writer = new ManifestWriter({ location: store.name, signer: log.signer, random: randomBytes });
   }
 

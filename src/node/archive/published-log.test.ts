@@ -1,11 +1,14 @@
+import { join } from 'node:path';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
+import { EVENTS, fill, flipBit, read, segmentFiles } from '../../../testutils/fixtures/damaged-log.ts';
 import { newKey, recoverIn } from '../../../testutils/fixtures/recovery.ts';
-import { add, withTestCluster } from '../../../testutils/fixtures/servers.ts';
+import { add, isReady, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { manifestIn, storeContains } from '../../../testutils/fixtures/store-contents.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { encodeManifest } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';
 import { archiveFiles } from '../../archive/open-archive.ts';
+import { eraseEvents } from '../../features/erasure/service.ts';
 
 it('keeps the payloads of the tail that a new leader lacks', () =>
   withTestCluster(async (cluster) => {
@@ -29,3 +32,33 @@ it('keeps the payloads of the tail that a new leader lacks', () =>
     expect(storeContains(store, 'only in the archive')).toBe(true);
     expect(await b.node.reader.payloads([0])).toMatchObject([{ version: 0 }]);
   }));
+
+it.each(['objects', 'old versions'])('salvages unreferenced %s before it sweeps them', (place) =>
+  withTestCluster(async ({ path, start, stop }) => {
+    const store = memoryObjectStore();
+    const archive = { store, everyMs: 20 };
+    let a = await start('a', { archive });
+    await fill(a);
+    await stop(a);
+    const { signer } = a.node.identity;
+    const checkpoint = signer.signCheckpoint({ size: 0, root: new Uint8Array(32) });
+    const empty = { ...manifestIn(store)!, checkpoint, size: 0, purged: 0, tail: [], snapshots: [] };
+    store.content.set(MANIFEST, encodeManifest(empty, signer));
+    const names = [...store.content.keys()].filter((name) => name.startsWith('payloads/'));
+    for (const name of place === 'objects' ? [] : names) {
+      store.oldVersions.set(name, [store.content.get(name)!]);
+      store.content.delete(name);
+    }
+    flipBit(segmentFiles(join(path, 'a'), /payloads/)[0]!);
+
+    a = await start('a', { archive });
+    await until('the node is ready', () => isReady(a));
+    await eraseEvents(a.node, { ranges: [[1099, 1099]], reason: 'request' });
+    await until(
+      'they are swept',
+      () => !names.some((name) => store.content.has(name) || store.oldVersions.has(name)),
+    );
+    expect(await read(a)).toEqual([...EVENTS.slice(0, -1), undefined]);
+    expect(storeContains(store, EVENTS[1099]!)).toBe(false);
+  }),
+);

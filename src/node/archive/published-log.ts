@@ -1,24 +1,22 @@
 // A node's log as the publisher of its archive sees it.
-import { type Part } from '../../archive/manifest.ts';
+import { parseObjectName } from '../../archive/object-names.ts';
 import { type PublishedLog } from '../../archive/publish/publisher.ts';
 import { REPAIR_HINT } from '../../archive/publish/ownership.ts';
+import { objectCopies } from '../../archive/repair/copies.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
-import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import {
-  readBlock,
   readObject,
   type EncodedObject,
   type ObjectSource,
-  type PayloadsDescriptor,
   type VersionRange,
 } from '../../storage/sealed/object.ts';
-import { payloadsFooter, readPayloads } from '../../storage/sealed/payloads-object.ts';
+import { groupBy, pageOf } from '../../storage/segments/layout.ts';
 import { type Node, type NodeContext } from '../node.ts';
 import { verifiedPayloads } from '../read/payload-matches.ts';
-import { payloadsOf } from './archived-objects.ts';
+import { segmentOf } from '../repair/local-repair.ts';
 
 type Context = Pick<NodeContext, 'state' | 'hash'>;
 
@@ -44,7 +42,7 @@ export function publishedLog(
     sealed: (range) => sealedObjects(context, range),
     render: (range) => sealed.render(range),
     revision: (range) => sealed.revision(range),
-    fillWithheld: (part) => fillWithheld(context, store, part),
+    fillWithheld: (name) => fillWithheld(context, store, name),
     async hasErasure({ first, end }) {
       for await (const { kind } of state.systemEvents(first, end)) if (kind === KIND.erasure) return true;
       return false;
@@ -75,26 +73,29 @@ async function* sealedObjects(
     });
 }
 
-async function fillWithheld(context: Context, store: ObjectStore, part: Part): Promise<void> {
-  const withheld = new Set((await context.state.sealed.absences(part)).withheld);
-  if (withheld.size === 0) return;
-  for (const source of payloadsOf(store, part))
-    // Replacing a damaged block loses nothing. An outage must stop the replacement.
-    await unlessDamaged(() => copyPayloads(context, source, withheld));
-}
-
-async function copyPayloads(
-  context: Context,
-  source: ObjectSource<PayloadsDescriptor>,
-  wanted: ReadonlySet<number>,
-): Promise<void> {
-  const { sealed, payloads, flush } = context.state;
-  const index = await readBlock(source, payloadsFooter(sealed.codec, source));
-  const blocks = index.blocks().filter(({ versions }) => versions.some((version) => wanted.has(version)));
-  for (const block of blocks) {
-    const rows = (await unlessDamaged(() => readPayloads(source, [block]))) ?? [];
-    const found = rows.filter(({ version }) => wanted.has(version));
-    payloads.add(verifiedPayloads(context, found));
+async function fillWithheld(context: Context, store: ObjectStore, name: string): Promise<void> {
+  const { payloads, sealed, flush } = context.state;
+  const object = parseObjectName(name);
+  if (object?.kind !== 'payloads') return;
+  const { end } = segmentOf(context.state, object.first);
+  const withheld = (await payloads.withheld(object.first, sealed.segmentLength)).filter((one) => one < end);
+  if (withheld.length === 0) return;
+  const reads = [() => store.get(name)];
+  for await (const { version } of store.listOldVersions(name)) reads.push(() => store.get(name, version));
+  const copies = objectCopies(
+    reads.map((get) => ({ ...object, name, read: async () => (await get())?.bytes })),
+  );
+  for (const wanted of groupBy(withheld, pageOf).values()) {
+    const range = { first: wanted[0]!, end: wanted.at(-1)! + 1 };
+    const rows = (await Promise.all(copies.map((copy) => copy.payloads(range)))).flat();
+    const found = verifiedPayloads(
+      context,
+      rows.filter(({ version }) => wanted.includes(version)),
+    );
+    // A corrupt block is marked before it is dropped, and until then `add` ignores its versions.
+    const stored = found.find(({ version }) => payloads.has(version));
+    if (stored) await payloads.discardDamaged(stored.version);
+    payloads.add(found);
+    if (found.length > 0) await flush({ durable: true });
   }
-  await flush();
 }
