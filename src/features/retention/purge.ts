@@ -6,6 +6,7 @@ import { SKEW_MS } from '../../protocol/limits.ts';
 import { createPurgeLease } from '../../node/catch-up/purge-lease.ts';
 import { checkWritableAfter } from '../../node/safety/disk-guard.ts';
 import { logThrottled } from '../../base/logger.ts';
+import { despiteDamage } from '../../storage/sealed/damage.ts';
 
 const POLL_MS = 250;
 const RETRY_MS = 10_000;
@@ -17,9 +18,11 @@ export function purgeService(node: Node, context: NodeContext): Service {
   const { payloads } = state;
   const lease = createPurgeLease(() => performance.now());
 
-  async function purge(): Promise<void> {
-    if (!payloads.needsPurge) return;
-    await payloads.removeErased();
+  async function purgeSegments(): Promise<void> {
+    if (payloads.needsPurge) await payloads.removeErased();
+  }
+
+  async function purgeLog(): Promise<void> {
     const { purgeGeneration } = payloads;
     if (purgeGeneration === undefined || lease.defersPurge()) return;
     // Syncs the headers first: labels cannot be derived again without the payloads.
@@ -38,8 +41,8 @@ export function purgeService(node: Node, context: NodeContext): Service {
 
   async function run(signal: AbortSignal): Promise<void> {
     try {
-      // First, because it needs no quorum.
-      await purge();
+      // First, because they need no quorum.
+      await despiteDamage([purgeSegments, purgeLog], (purge) => purge());
       metrics.purgeFailing.set((await expire(signal)) ? 0 : 1);
     } catch (error) {
       metrics.purgeFailing.set(1);

@@ -1,4 +1,4 @@
-import { readFileSync, rmSync } from 'node:fs';
+import { readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
 import {
@@ -10,9 +10,11 @@ import {
   segmentFiles,
   SEGMENTS,
 } from '../../../testutils/fixtures/damaged-log.ts';
+import { filesContaining } from '../../../testutils/fixtures/files-containing.ts';
 import { add, isReady, joining, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { manifestIn } from '../../../testutils/fixtures/store-contents.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { eraseEvents } from '../../features/erasure/service.ts';
 import { statusOf } from '../../server/node-status.ts';
 import { dueSegment } from './scrub-state.ts';
 
@@ -55,6 +57,19 @@ it('keeps a damaged file and its alert without a source, and repairs it from the
     flipBit(segmentFiles(join(path, 'a'), /^\d+\.entries/)[0]!);
     await expect(start('a')).rejects.toMatchObject({ code: 'block-damaged' });
     expect(await readRepaired(await start('a', { archive }))).toEqual(EVENTS);
+  }));
+
+it('purges the replicated log despite a file that it cannot repair', () =>
+  withTestCluster(async ({ path, start }) => {
+    const a = await start('a', SEGMENTS);
+    await fill(a);
+    const files = (pattern: RegExp) => segmentFiles(join(path, 'a'), pattern);
+    await until('the segments are sealed', () => files(/-\d+\.payloads$/).length === 2);
+    truncateSync(files(/-\d+\.payloads$/)[0]!);
+    const isLogged = () => filesContaining(join(path, 'a', 'raft'), Buffer.from(EVENTS[600]!)).length > 0;
+    expect(isLogged()).toBe(true);
+    await eraseEvents(a.node, { ranges: [[511, 600]], reason: 'request' });
+    await until('the log is purged', () => !isLogged());
   }));
 
 it('spreads the checks of a range over the period, and starts over at its end', () => {
