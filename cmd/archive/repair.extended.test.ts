@@ -185,6 +185,27 @@ it('accepts a loss only on request and without an outage, and fills the gaps fro
     },
   ));
 
+it('reports the payloads that a purge has dropped, until a backup restores them', () =>
+  withLog({}, async ({ server, start, stop, files, backup, repair }) => {
+    await stop(server);
+    flipBit(files(/^\d+\.payloads/).at(-1)!);
+    const a = await start('a');
+    await until('the node is ready', () => isReady(a));
+    await eraseEvents(a.node, { ranges: [[1099, 1099]], reason: 'request' });
+    await until('the block is dropped', () => read(a).then(Boolean, () => false));
+    const report = async (...args: string[]): Promise<unknown> =>
+      JSON.parse((await repair('--json', ...args)).out);
+    expect(await repair()).toMatchObject({ exitCode: 2, err: expect.stringContaining('--from') as unknown });
+    expect(await report('--accept-data-loss')).toMatchObject({ lost: 75 });
+    expect(await report('--from', backup)).toMatchObject({ repaired: 1, lost: 0 });
+  }));
+
+it('reports the payloads that an evicted segment still lacks', () =>
+  withLog({ cacheBytes: 0 }, async ({ content, named, repair }) => {
+    content.delete(named('payloads/')[0]!);
+    expect([(await repair('--accept-data-loss')).exitCode, (await repair()).exitCode]).toEqual([0, 2]);
+  }));
+
 it('restores deleted objects from their old versions', () =>
   withLog({ cacheBytes: 0 }, async ({ server, store, content, repair }) => {
     for (const [name, bytes] of content) store.oldVersions.set(name, [bytes]);

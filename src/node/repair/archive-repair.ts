@@ -61,13 +61,15 @@ export function hasGaps({ sealed }: RepairContext['state'], part: Part): boolean
 export async function repairObjects(context: ArchiveContext, range: VersionRange): Promise<boolean> {
   const [part] = within(contentsOf(context).segments, range);
   if (!part) return false;
-  const withheld = totalOf(part.objects, 'withheld');
+  // A requested repair reports old gaps too. It has already counted those of local segments.
+  const reportsGaps = context.listed && part.first < context.state.sealed.evictedEnd;
+  const knownMissing = reportsGaps ? 0 : totalOf(part.objects, 'withheld');
   if (!context.state.sealed.at(part.first))
     throw new QedError('busy', `this node has not sealed version ${part.first} yet`);
   if (!(hasGaps(context.state, part) && context.listed) && !(await checkObjects(context, range)))
     return false;
   await context.publisher.update(async (transaction) => {
-    const repaired = await upload(context, transaction, part, withheld);
+    const repaired = await upload(context, transaction, part, knownMissing);
     return (latest) => {
       if (!latest.segments.includes(part))
         throw new QedError('busy', 'the segment was rewritten during its repair');

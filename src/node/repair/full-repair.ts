@@ -20,6 +20,8 @@ export interface RepairProgress {
   total: number;
   checked: number;
   repaired: number;
+  /** Events without an intact copy. The disk and the archive may each count one. */
+  lost: number;
   isManifestRebuilt: boolean;
 }
 
@@ -45,6 +47,7 @@ export async function repairAll(
   }));
   progress.total = local.length + (archive ? sealed.all().length : 0);
 
+  let withheld = 0;
   const losses = await repairEach(local, progress, async (segment) => {
     options.signal.throwIfAborted();
     const known = within(health.status().damage, segment).filter(({ name }) => !parseObjectName(name));
@@ -54,14 +57,21 @@ export async function repairAll(
       await retryBusy(context, () => repairFiles(context, damage));
       for (const one of [damage, ...known]) health.clearDamage(one);
     }
-    await fillWithheld(context, segment);
-    return damage !== undefined;
+    const { filled, missing } = await fillWithheld(context, segment);
+    withheld += missing;
+    return damage !== undefined || filled > 0;
   });
+  // Not the sum: a loss that was just accepted is withheld too.
+  progress.lost = Math.max(progress.lost, withheld);
   if (archive && log.status().isLeader)
     losses.push(...(await repairArchive({ ...context, ...archive }, spare, progress)));
   else if (archive) losses.push(notLeader(options));
   if (losses.length > 0) throw losses[0];
   for (const damage of health.status().damage) if (parseObjectName(damage.name)) health.clearDamage(damage);
+  if (withheld > 0 && !options.onLoss)
+    throw new QedError('payload-withheld', `found no intact copy of ${withheld} of the payloads`, {
+      hint: 'Start the other nodes, or run qed archive repair --from BACKUP. Without any copy, erase them.',
+    });
 }
 
 async function repairArchive(

@@ -94,20 +94,26 @@ async function repairUnsealed(state: StateMachine, range: VersionRange, salvage:
 }
 
 /** Unlike withheld-payloads.ts, this also uses the archive and a backup. */
-export async function fillWithheld(context: RepairContext, range: VersionRange): Promise<void> {
+export async function fillWithheld(context: RepairContext, range: VersionRange) {
   const [next = Infinity] = await context.state.payloads.withheld(range.first, 1);
-  if (next < range.end)
-    await addWithheld(context.state, range, salvageOf(context, await copiesOf(context, range)));
+  if (next >= range.end) return { filled: 0, missing: 0 };
+  return addWithheld(context.state, range, salvageOf(context, await copiesOf(context, range)));
 }
 
-async function addWithheld(state: StateMachine, range: VersionRange, salvage: Salvage): Promise<void> {
+async function addWithheld(state: StateMachine, range: VersionRange, salvage: Salvage) {
+  const counts = { filled: 0, missing: 0 };
   for (const bundle of bundlesOf(range)) {
     const { withheld } = await state.sealed.absences(bundle);
     if (withheld.length === 0) continue;
-    const { rows } = await payloadsOf(state, bundle, salvage);
-    state.payloads.add(rows.filter(({ version }) => withheld.includes(version)));
-    await state.flush();
+    const { rows, missing } = await payloadsOf(state, bundle, salvage);
+    const found = rows.filter(({ version }) => withheld.includes(version));
+    state.payloads.add(found);
+    // A sweep may delete their source next.
+    await state.flush({ durable: true });
+    counts.filled += found.length;
+    counts.missing += missing.length;
   }
+  return counts;
 }
 
 function payloadsOf({ entries }: StateMachine, { first, end }: VersionRange, salvage: Salvage) {

@@ -22,8 +22,6 @@ interface RepairRequest {
 interface RepairJob extends RepairProgress {
   readonly id: string;
   isDone: boolean;
-  /** The events that were given up, once for the disk and once for the archive. */
-  lost: number;
   error?: QedError;
 }
 
