@@ -4,10 +4,10 @@ import { isErrorCode, QedError } from '../../src/base/errors.ts';
 import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { repairStatus } from '../../src/server/node-status.ts';
-import { adminUrls, mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
+import { mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
-import { MGMT_HINT, sendAdminRequest } from '../client/admin-request.ts';
+import { mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
 
 const options = {
   from: { type: 'string', describe: 'A backup that the node can read: a directory or s3://bucket/prefix' },
@@ -33,7 +33,7 @@ export const repair: Command<typeof options> = {
     EXIT_CODES_HELP,
   examples: [['$0 archive repair --from s3://backups/audit', 'fill gaps from a backup']],
   async run(flags, context) {
-    const target = { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint: MGMT_HINT };
+    const target = await mgmtTarget(flags, context);
     if (target.endpoints.length > 1) throw usage('--mgmt-endpoint must be the address of one node');
     const send = async (request: ApiRequest) =>
       parseResponse(repairStatus, await sendAdminRequest(target, flags, context, request));

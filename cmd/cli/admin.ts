@@ -19,7 +19,7 @@ export const adminOptions = {
 export const mgmtOptions = {
   'mgmt-endpoint': {
     ...listOption,
-    default: ['127.0.0.1:8700'],
+    defaultDescription: '127.0.0.1:8700, unless QED_ENDPOINT is set',
     describe: 'Management addresses (host:port or URL), comma-separated and tried in order',
   },
   ...adminOptions,

@@ -2,20 +2,24 @@
 // starts or a leader is elected. A change has no idempotency key, so it is never repeated once it
 // may have taken effect.
 import { type InferredOptionTypes } from 'yargs';
+import { z } from 'zod';
+import { omitUndefined } from '../../src/base/options.ts';
 import { QedError, tlsHint } from '../../src/base/errors.ts';
 import { openSession } from '../../src/client/client.ts';
 import { get } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
-import { type adminOptions } from '../cli/admin.ts';
-import { readCa, readSeconds } from '../cli/flags.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
+import { adminUrls, parseResponse, type adminOptions, type mgmtOptions } from '../cli/admin.ts';
+import { readCa, readSeconds, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { readTrust } from '../cli/trust-flag.ts';
 import { readEndpoints, type ConnectionFlags } from './connect.ts';
 import { withRetryNotice } from './retry-notice.ts';
 
 type AdminFlags = InferredOptionTypes<typeof adminOptions> & Pick<ConnectionFlags, 'tenant'>;
 
-export const MGMT_HINT =
+const MGMT_HINT =
   'Check that the node is running and that this is its management address (--mgmt-addr, port 8700 by default). With TLS, use https://.';
 
 interface Target {
@@ -45,7 +49,7 @@ export async function sendAdminRequest(
         ? transport
         : withRetryNotice(transport, { endpoints, timeoutMs, notify: context.err }),
       apiKey: flags['api-key'] === '' ? undefined : flags['api-key'],
-      tenant: flags.tenant,
+      ...omitUndefined({ tenant: flags.tenant }),
       trust: 'none',
       discover: false,
       readFrom: 'stay',
@@ -61,6 +65,32 @@ export async function sendAdminRequest(
   } finally {
     await close();
   }
+}
+
+export const infoResponse = z.object({ origin: z.string(), vkey: z.string() });
+
+/** The API addresses that the environment sets for other commands. */
+export const configuredEndpoint = () => process.env['QED_ENDPOINT'] ?? process.env['QED_ENDPOINTS'];
+
+/** Rejects a node that may belong to another log than the one that the environment names. */
+export async function mgmtTarget(
+  flags: InferredOptionTypes<typeof mgmtOptions>,
+  context: ProcessContext,
+  fallback = configuredEndpoint() === undefined ? '127.0.0.1:8700' : undefined,
+): Promise<Target> {
+  const given = flags['mgmt-endpoint'] ?? fallback;
+  if (!given)
+    throw usage('--mgmt-endpoint must be given, because QED_ENDPOINT may name another log than the default');
+  const endpoints = adminUrls({ ...flags, 'mgmt-endpoint': given }, 'mgmt-endpoint');
+  const target = { endpoints, hint: MGMT_HINT };
+  const trust = process.env['QED_TRUST'] ?? process.env['QED_VKEY'];
+  if (trust === undefined) return target;
+  const { log, next = log } = readTrust(trust);
+  const { vkey } = parseResponse(infoResponse, await sendAdminRequest(target, flags, context, get('/info')));
+  if (vkey === formatVkey(log) || vkey === formatVkey(next)) return target;
+  throw usage(`${endpoints.join()} serves ${JSON.stringify(vkey)}, not the log of QED_TRUST`, {
+    hint: 'Correct --mgmt-endpoint or QED_TRUST.',
+  });
 }
 
 export function apiRequest(

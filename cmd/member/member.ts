@@ -4,11 +4,11 @@ import { type InferredOptionTypes } from 'yargs';
 import { decodeHex } from '../../src/crypto/encoding.ts';
 import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { adminUrls, mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
+import { mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { MGMT_HINT, sendAdminRequest } from '../client/admin-request.ts';
+import { infoResponse, mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
 
 const policyOptions = {
   ...mgmtOptions,
@@ -29,7 +29,6 @@ const membersResponse = z.object({
     }),
   ),
 });
-const infoResponse = z.object({ vkey: z.string() });
 const leaveResponse = z.object({ left: z.string() });
 const leaderResponse = z.object({ leaderId: z.string().nullable() });
 type MembersResponse = z.output<typeof membersResponse>;
@@ -60,7 +59,7 @@ const remove: Command<ReturnType<typeof nodeOptions>> = {
   ],
   async run(flags, context) {
     // Failing over would remove a healthy node instead of the unreachable one.
-    if (flags.node === undefined && splitList(flags['mgmt-endpoint']).length > 1)
+    if (flags.node === undefined && splitList(flags['mgmt-endpoint'] ?? []).length > 1)
       throw usage('specify the node to remove: --mgmt-endpoint has several addresses');
     const { left } = parseResponse(
       leaveResponse,
@@ -97,12 +96,12 @@ export const memberCommand: CommandNode = {
   epilogue: 'To list the members, run qed status.',
 };
 
-function mgmtRequest(
+async function mgmtRequest(
   flags: InferredOptionTypes<typeof mgmtOptions>,
   context: ProcessContext,
   request: ApiRequest,
 ) {
-  const target = { endpoints: adminUrls(flags, 'mgmt-endpoint'), hint: MGMT_HINT };
+  const target = await mgmtTarget(flags, context);
   return sendAdminRequest(target, flags, context, request);
 }
 

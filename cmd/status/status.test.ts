@@ -1,6 +1,7 @@
 import { QedError } from '../../src/base/errors.ts';
 import { type NodeStatus } from '../../src/server/node-status.ts';
-import { runCommand } from '../../testutils/fixtures/run-client.ts';
+import { logTransport } from '../../testutils/fakes/log-transport.ts';
+import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
 import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { diagnose, type Diagnosis, type Fault, type Report } from './diagnose.ts';
@@ -45,12 +46,13 @@ it('prints each node, and the next step for each problem', () => {
     b: report('b', { events: 42, isCatchingUp: true, error: fault('busy'), peerVersion: 2 }),
     c: fault('unreachable'),
   });
-  expect(formatDiagnosis(diagnosis).split('\n')).toEqual([
+  expect(formatDiagnosis(diagnosis, 'example.org/log').split('\n')).toEqual([
     'NODE  ADDRESS  ROLE      STATE          VERSION  DISK FREE     EVENTS BEHIND',
     'a     a:8800   leader    ready          1.0.0    5.0 GB (50%)  0',
     'b     b:8800   learner   joining (42%)  1.0.0    5.0 GB (50%)  58',
     'c     c:8800   follower  unreachable    -        -             7',
     '',
+    'Origin:  example.org/log',
     'Cluster: degraded',
     'Events:  100 (10 not archived yet)',
     'Upgrade: the cluster stays at version 1 until all members are upgraded',
@@ -110,6 +112,23 @@ it.each([
     expect(out).toContain('DISK FREE');
   }),
 );
+
+const original = process.env;
+afterEach(() => void (process.env = original));
+
+it('manages only the log that the environment names', () =>
+  withTestCluster(async (cluster) => {
+    const { node, addresses } = await cluster.start('a');
+    const run = (line: string) => runQed([...line.split(' '), '-k', OPERATOR_KEY, '--timeout', '5']);
+    const env = { ...process.env, QED_ENDPOINT: addresses.httpAddr!, QED_TRUST: node.identity.signer.vkey };
+    process.env = env;
+    expect((await run('status')).out).toContain(`Origin:  ${node.identity.origin}`);
+    const others = ['member remove', 'member policy', 'member transfer-leadership', 'archive repair'];
+    for (const line of others) expect((await run(line)).err).toContain('--mgmt-endpoint must be given');
+    env.QED_TRUST = logTransport({ origin: 'example.org/other' }).vkey;
+    for (const line of ['status', ...others])
+      expect((await run(`${line} --mgmt-endpoint ${addresses.mgmtAddr}`)).err).toContain('not the log of');
+  }));
 
 it('prefers the newest membership to that of a former leader', () => {
   const current = { a: report('a'), b: report('b') };

@@ -2,12 +2,12 @@
 import { type InferredOptionTypes } from 'yargs';
 import { QedError } from '../../src/base/errors.ts';
 import { get } from '../../src/client/session.ts';
-import { adminUrls, mgmtOptions, parseResponse } from '../cli/admin.ts';
+import { mgmtOptions, parseResponse } from '../cli/admin.ts';
 import { print, type Command } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
-import { MGMT_HINT, sendAdminRequest } from '../client/admin-request.ts';
+import { configuredEndpoint, infoResponse, mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
 import {
   diagnose,
   newestReport,
@@ -28,6 +28,7 @@ const options = {
   'mgmt-endpoint': {
     ...mgmtOptions['mgmt-endpoint'],
     alias: 'e',
+    defaultDescription: 'QED_ENDPOINT, or 127.0.0.1:8700',
     describe:
       'API or management addresses, tried in order; other members are asked at their management address',
   },
@@ -44,8 +45,9 @@ export const statusCommand: Command<typeof options> = {
     ['$0 status -k "$KEY" --mgmt-endpoint 10.0.0.1:8700,10.0.0.2:8700', 'use the first reachable node'],
   ],
   async run(flags, context) {
-    const diagnosis = diagnose(await collect(flags, context));
-    print(context, flags.json, diagnosis, formatDiagnosis(diagnosis));
+    const { origin, responses } = await collect(flags, context);
+    const diagnosis = diagnose(responses);
+    print(context, flags.json, { origin, ...diagnosis }, formatDiagnosis(diagnosis, origin));
     context.exit(EXIT_CODES[diagnosis.health]);
   },
 };
@@ -53,12 +55,12 @@ export const statusCommand: Command<typeof options> = {
 async function collect(
   flags: InferredOptionTypes<typeof mgmtOptions>,
   context: ProcessContext,
-): Promise<Responses> {
-  const seeds = adminUrls(flags, 'mgmt-endpoint');
-  const scheme = seeds.some((url) => url.startsWith('https:')) ? 'https' : 'http';
+): Promise<{ origin: string; responses: Responses }> {
+  const seeds = await mgmtTarget(flags, context, configuredEndpoint());
+  const scheme = seeds.endpoints.some((url) => url.startsWith('https:')) ? 'https' : 'http';
 
   async function fetchReport(endpoints: readonly string[], once: boolean): Promise<Report> {
-    const target = { endpoints, hint: MGMT_HINT, once };
+    const target = { ...seeds, endpoints, once };
     return parseResponse(reportSchema, await sendAdminRequest(target, flags, context, get('/members')));
   }
 
@@ -73,12 +75,13 @@ async function collect(
     }
   }
 
-  const first = await fetchReport(seeds, false);
+  const first = await fetchReport(seeds.endpoints, false);
+  const { origin } = parseResponse(infoResponse, await sendAdminRequest(seeds, flags, context, get('/info')));
   const responses = new Map<string, Report | Fault>([[first.nodeId, first]]);
   // The first node may have missed membership changes.
   for (;;) {
     const missing = newestReport(responses).members.filter(({ nodeId }) => !responses.has(nodeId));
-    if (missing.length === 0) return responses;
+    if (missing.length === 0) return { origin, responses };
     if (responses.size + missing.length > MEMBERS_MAX)
       throw new QedError('server-failed', `the nodes report more than ${MEMBERS_MAX} members`);
     const received = await Promise.all(missing.map(ask));
@@ -86,18 +89,15 @@ async function collect(
   }
 }
 
-export function formatDiagnosis({
-  health,
-  events,
-  clusterVersion,
-  archiveLag,
-  nodes,
-  problems,
-}: Diagnosis): string {
+export function formatDiagnosis(
+  { health, events, clusterVersion, archiveLag, nodes, problems }: Diagnosis,
+  origin: string,
+): string {
   const head = ['NODE', 'ADDRESS', 'ROLE', 'STATE', 'VERSION', 'DISK FREE', 'EVENTS BEHIND'];
   const lines = [
     formatTable([head, ...nodes.map((node) => rowOf(node, events))]),
     '',
+    `Origin:  ${origin}`,
     `Cluster: ${health}`,
     `Events:  ${events}${archiveLag === null ? '' : ` (${archiveLag} not archived yet)`}`,
   ];

@@ -2,10 +2,19 @@
 // skip a check that the caller relies on, and the string "false" would enable a switch.
 import { QedError } from './errors.ts';
 
-/** The accepted values of an option, or `true` if its user checks them. */
-type Accepted = true | readonly unknown[];
+/** The accepted values of an option, or `true` or `SCOPE` if its user checks them. */
+type Accepted = true | typeof SCOPE | readonly unknown[];
 
 export const SWITCH = [true, false] as const;
+
+/** May be omitted, but not undefined: a missing `user.tenant` must not select the data of others. */
+export const SCOPE = 'scope';
+
+/** For callers to whom an undefined scope does mean the default. */
+export function omitUndefined<const Options extends object>(options: Options) {
+  const entries = Object.entries(options).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(entries) as { [Name in keyof Options]?: Exclude<Options[Name], undefined> };
+}
 
 /** The compiler keeps this equal to the keys of the type, and requires `SWITCH` for a boolean. */
 export type OptionNames<Options> = {
@@ -28,7 +37,11 @@ export function rejectUnknownOptions<Options extends object | undefined>(
   for (const [name, value] of Object.entries(options)) {
     const accepted = Object.hasOwn(names, name) ? names[name] : undefined;
     if (!accepted) throw invalid(`unknown option ${JSON.stringify(name)}`);
-    if (accepted !== true && value !== undefined && !accepted.includes(value))
+    if (accepted === SCOPE && value === undefined)
+      throw new QedError('bad-request', `${subject}: ${name} is undefined`, {
+        hint: 'Omit it to use the default.',
+      });
+    if (typeof accepted === 'object' && value !== undefined && !accepted.includes(value))
       throw new QedError('bad-request', `${subject}: "${name}" must be ${accepted.join(' or ')}`);
   }
   // A copy of the options would lose an inherited or hidden one.
