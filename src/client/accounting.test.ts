@@ -123,7 +123,7 @@ describe('a receipt', () => {
       verifyFile(file, { ...request, allowIncomplete: true }, trust(), NATIVE);
     const eventDigest = NATIVE.hash.digest(encodeUtf8('paid'));
     expect((await verify(text, { eventDigest, tenant: 'acme' })).verified).toBe(true);
-    expect(await codeOfPromise(verify(text, { eventDigest }))).toBe('query-mismatch');
+    expect(await codeOfPromise(verify(text, { eventDigest }))).toBe('tenant-unproven');
     expect((await verify(text, { eventDigest, tenant: 'acme', label: 'a' })).verified).toBe(true);
     expect((await verify(text, { eventDigest, tenant: 'acme', label: [['a'], ['b']] })).verified).toBe(false);
     expect((await verify(text, { tenant: 'acme', label: 'a' })).verified).toBe(false);
@@ -268,7 +268,8 @@ describe('tenants', () => {
       verifyFile(file, { label: 'unused', tenant, allowIncomplete: true }, trust(), NATIVE);
     expect((await verify(await clientOf().tenantKey('acme'))).verified).toBe(true);
     expect((await verify('acme')).verdict.status).toBe('incomplete');
-    for (const other of [undefined, 'globex', { name: 'acme', key: new Uint8Array(16) }])
+    expect(await codeOfPromise(verify(undefined))).toBe('tenant-unproven');
+    for (const other of ['globex', { name: 'acme', key: new Uint8Array(16) }])
       expect(await codeOfPromise(verify(other))).toBe('query-mismatch');
   });
 });

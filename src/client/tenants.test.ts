@@ -114,8 +114,9 @@ it('verifies the export of a query only if it is whole', async () => {
   const [all, some] = [await save(''), await save('label:a label:b')];
   expect(await verify(all, { tenant })).toMatchObject({ eventCount: 212, from: 0, to: 212 });
   expect(await verify(some, query)).toMatchObject({ eventCount: 2 });
+  await expect(verify(all, { label: [] })).rejects.toMatchObject({ code: 'tenant-unproven', kind: 'caller' });
   const rejected = [
-    verify(all, { label: [] }),
+    verify([editPages(all.join(''), (text) => text.replace('event 7', 'event 8'))], { label: [] }),
     verify(some, { tenant, label: [] }),
     verify(all, { tenant: { ...tenant, key: new Uint8Array(16) } }),
     verify(all.slice(0, -1), { tenant }),

@@ -8,6 +8,9 @@ import { type Session } from '../session.ts';
 import { type SearchBounds, type SearchStatus } from './api.ts';
 import { type SearchRequest, type Source } from './source.ts';
 
+const COMPLETENESS_HINT =
+  'To prove completeness, save a query of label: terms in one tenant, or an empty query, bounded only by log time.';
+
 const LONG_SCAN_EVENTS = 100_000;
 
 /** Why an event is unknown, by the status of its payload. */
@@ -91,6 +94,7 @@ export class Progress {
     const checks = source
       ? [...source.pinned.checks, passed('search', summary), ...source.checks, countsCheck(this.payloads)]
       : [];
+    const savedHints = this.saved === 'inclusion' ? [COMPLETENESS_HINT] : [];
     return {
       ...conclude(this.session, ['search'], checks.concat(this.#failure ?? [])),
       matches,
@@ -102,7 +106,7 @@ export class Progress {
       isScopeEmpty: source?.isScopeEmpty ?? false,
       summary,
       notice: source && next && this.#notice(source),
-      hints: source && !next && matches === 0 ? this.#hints(source) : [],
+      hints: source && !next && matches === 0 ? this.#hints(source) : savedHints,
     };
   }
 

@@ -18,6 +18,7 @@ import { countsCheck } from '../logged-event.ts';
 import {
   formatTenant,
   isExpectedTenant,
+  tenantOmitted,
   readTenant,
   tenantChecks,
   type Expected,
@@ -69,11 +70,10 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
   const { expected } = context;
   const request = guarded(() => readRequest(context.hash, json, expected));
   const { clauses: query, tenant, interval, order, limit } = request;
-  if ((expected.label ?? expected.tenant) !== undefined && !isExpectedTenant(tenant, expected.tenant))
-    throw new QedError('query-mismatch', 'the proof is for another tenant', {
-      hint: "For a named tenant's proof, specify the tenant.",
-    });
+  if (expected.tenant !== undefined && !isExpectedTenant(tenant, expected.tenant))
+    throw new QedError('query-mismatch', 'the proof is for another tenant');
   const run = yield* labelQuery(request, context);
+  if (tenant && expected.tenant === undefined && expected.label !== undefined) throw tenantOmitted(tenant);
   const [statement, tally] = [run.check(), context.tally()];
   const bounds = { interval, order, limit };
   return {

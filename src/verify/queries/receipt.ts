@@ -34,6 +34,7 @@ import { appendCheck, passed, type Check } from '../checks.ts';
 import {
   formatTenant,
   isExpectedTenant,
+  tenantOmitted,
   presenceCheck,
   readTenant,
   tenantChecks,
@@ -110,7 +111,11 @@ export function* savedReceipt(json: unknown, context: SavedContext): SavedQuery<
     }))
     .filter((event) => isExpected(event, expected));
   const [first] = events;
-  if (!first) throw new QedError('query-mismatch', 'the receipt is for another event or tenant');
+  if (!first) {
+    const owner = sent.find((one) => isExpected(one, { ...expected, tenant: one.tenant }))?.tenant;
+    if (owner && expected.tenant === undefined) throw tenantOmitted(owner);
+    throw new QedError('query-mismatch', 'the receipt is for another event or tenant');
+  }
   const range = { from, to: from + sent.length - 1 };
   return {
     content: { kind: 'receipt', ...range, writer: first.header.writer, time: first.time, events },

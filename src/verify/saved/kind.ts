@@ -58,6 +58,17 @@ export function readTenant(hash: Hash, json: unknown): Tenant | undefined {
   return json === null ? undefined : tenantFromKey(hash, readTenantKey(json));
 }
 
+/** An intact file of a named tenant neither proves nor contradicts a request without a tenant. */
+export function tenantOmitted({ name }: Tenant): QedError {
+  return new QedError(
+    'tenant-unproven',
+    `could not verify: the file is for the tenant ${JSON.stringify(name)}, but none was specified`,
+    {
+      hint: 'If you expect that tenant, specify it, as with --tenant.',
+    },
+  );
+}
+
 export function isExpectedTenant(found: Tenant | undefined, expected: Expected['tenant']): boolean {
   if (typeof expected !== 'object') return found?.name === expected;
   return found?.name === expected.name && equalBytes(found.key, expected.key);
