@@ -2,6 +2,7 @@
 // then, because local addresses are reused by different logs.
 import { join } from 'node:path';
 import { type InferredOptionTypes, type Options } from 'yargs';
+import { omitUndefined } from '../../src/base/options.ts';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { writeFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
@@ -132,7 +133,7 @@ type ScopeFlags = Partial<InferredOptionTypes<typeof tenantOptions & typeof payl
 export function readScope(flags: ScopeFlags): Pick<ClientOptions, 'tenant' | 'payloadsAsOf'> {
   const { tenant: name, 'tenant-key': hex, 'payloads-as-of': date } = flags;
   const payloadsAsOf = date === undefined ? undefined : readTime(date, '--payloads-as-of', Date.now());
-  if (name === undefined || hex === undefined) return { tenant: name, payloadsAsOf };
+  if (name === undefined || hex === undefined) return omitUndefined({ tenant: name, payloadsAsOf });
   const key = decodeHex(hex, TENANT_KEY_BYTES);
   if (!key) throw usage('--tenant-key: not 32 lower-case hex digits');
   return { tenant: { name, key }, payloadsAsOf };

@@ -1,4 +1,5 @@
 // Erases the matches of a search. The log is the only state, so another run erases what remains.
+import { omitUndefined } from '../../src/base/options.ts';
 import { errorTable, QedError, usage } from '../../src/base/errors.ts';
 import {
   checkFromError,
@@ -43,7 +44,7 @@ export interface Plan {
 }
 
 export async function planErasure({ client, tenant, query, now }: Selection): Promise<Plan> {
-  const search = client.search(query, { tenant, order: 'asc', system: false, mentions: true });
+  const search = client.search(query, omitUndefined({ tenant, order: 'asc', system: false, mentions: true }));
   const policies = new Map<string | undefined, Policies>();
   const versions = new Map<string | undefined, number[]>();
   const blocked = new Map<string, number>();

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
+import { omitUndefined } from '../../src/base/options.ts';
 import { print, type Command } from '../cli/command.ts';
 import { apiOptions, parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
@@ -162,7 +163,8 @@ async function areErased(
     .filter((version) => !skipped.has(version));
   let erased = 0;
   for (const [from, to] of rangesOf(claimed))
-    for await (const { payload } of client.list({ tenant, from, to })) if (payload === 'erased') erased++;
+    for await (const { payload } of client.list(omitUndefined({ tenant, from, to })))
+      if (payload === 'erased') erased++;
   return erased === claimed.length;
 }
 

@@ -1,4 +1,5 @@
 // Finds the longer identifiers that contain a word of an erasure. They may be the same person's.
+import { omitUndefined } from '../../src/base/options.ts';
 import { decodePayload, parseDocument, textsOf } from '../../src/search/document.ts';
 import { ValueCounter, type ValueCounts } from '../../src/search/folds.ts';
 import { parseQuery, wordsOf } from '../../src/search/parse.ts';
@@ -13,7 +14,7 @@ export async function findNearMisses({ client, tenant, query }: Selection, plan:
   const counter = new ValueCounter();
   if (words.length === 0) return counter.result();
   const planned = new Set([...plan.versions.values()].flat());
-  for await (const { version, event, labels = [] } of client.search('', { tenant })) {
+  for await (const { version, event, labels = [] } of client.search('', omitUndefined({ tenant }))) {
     if (!event || planned.has(version)) continue;
     const source = decodePayload(event);
     const text = [...labels, ...textsOf(source, parseDocument(source))].join('\n').normalize();

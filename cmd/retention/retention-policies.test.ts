@@ -5,7 +5,7 @@ import { readPolicies } from './retention-policies.ts';
 describe.each([false, true])('with a tenant secret: %s', (hasSecret) => {
   it.each([1, 2, 3, 4])('reports a state that existed if the log changes before request %i', (changeAt) =>
     withApi({ api: { access: administrators('admin') } }, async (api) => {
-      await clientOf(api, { apiKey: 'admin' }).add('first', { tenant: hasSecret ? 'acme' : undefined });
+      await clientOf(api, { apiKey: 'admin' }).add('first', hasSecret ? { tenant: 'acme' } : {});
       await postAs(api, 'admin', '/retention', { minimumAgeMs: 1 });
       const inject = injectTransport(api.app);
       let requests = 0;

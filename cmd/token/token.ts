@@ -1,4 +1,5 @@
 // qed token: creates viewer tokens and console links.
+import { omitUndefined } from '../../src/base/options.ts';
 import { TOKEN_SECONDS_MAX } from '../../src/protocol/limits.ts';
 import { formatJson, type Command, type CommandNode } from '../cli/command.ts';
 import { parseDuration } from '../../src/base/duration.ts';
@@ -32,7 +33,9 @@ const create: Command<typeof options> = {
     const [consoleUrl] = readUrls(flags['console-url'], '--console-url');
     await checkGivenTrust(flags, context);
     const { client } = await connect(flags, context);
-    const created = await client.createViewerToken({ label: flags.label, ttlSeconds, consoleUrl });
+    const created = await client.createViewerToken(
+      omitUndefined({ label: flags.label, ttlSeconds, consoleUrl }),
+    );
     context.out(flags.json ? formatJson(created) : created[flags.link ? 'link' : 'token']);
   },
 };

@@ -78,10 +78,11 @@ func tokenClaims(secret string) viewerClaims {
 
 // ViewerTokenOptions restricts a viewer token.
 type ViewerTokenOptions struct {
-	// Tenant defaults to that of the client.
-	Tenant Tenant
-	// Label restricts the token to the events with this label. Empty means the whole tenant.
-	Label string
+	// Tenant is that of the client if nil. An empty name is an error.
+	Tenant *Tenant
+	// Label restricts the token to the events with this label. Nil means the whole tenant.
+	// An empty label is an error, so that a missing value cannot widen the token.
+	Label *string
 	// TTL is between a second and an hour. The default is 15 minutes.
 	TTL time.Duration
 	// ConsoleURL is the node's URL as browsers reach it. The default is the first endpoint.
@@ -106,18 +107,24 @@ var jwtPattern = regexp.MustCompile(`^eyJhbGci[\w-]*\.[\w-]+\.[\w-]+$`)
 func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptions) (*ViewerToken, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.interactiveTimeout)
 	defer cancel()
-	wanted := options.Tenant.or(c.tenant)
+	wanted, label := c.tenant, ""
+	if options.Tenant != nil {
+		if wanted = *options.Tenant; wanted.Name == "" {
+			return nil, fail("bad-request", "the tenant name is empty")
+		}
+	}
 	body, fields, suffix := map[string]any{}, url.Values{}, ""
 	if wanted.Name != "" {
 		body["tenant"] = wanted.Name
 	}
-	if options.Label != "" {
+	if options.Label != nil {
+		label = *options.Label
 		// JSON encoding would replace invalid UTF-8, so the token would read another label.
-		if err := validateLabels([]string{options.Label}); err != nil {
+		if err := validateLabels([]string{label}); err != nil {
 			return nil, err
 		}
-		body["label"] = options.Label
-		fields.Set("label", options.Label)
+		body["label"] = label
+		fields.Set("label", label)
 	}
 	if options.TTL != 0 {
 		body["ttlSeconds"] = int64(options.TTL / time.Second)
@@ -146,7 +153,7 @@ func (c *Client) CreateViewerToken(ctx context.Context, options ViewerTokenOptio
 	fields.Set("vkey", c.head.key().String())
 	// A proxy can alter the request. Nodes enforce the claims, and reject a token with altered ones.
 	// Without a subject, the response is not a token: it could be this client's API key.
-	if claims := tokenClaims(jwt); claims.Sub == "" || claims.Tenant != tenant.name || claims.Label != options.Label {
+	if claims := tokenClaims(jwt); claims.Sub == "" || claims.Tenant != tenant.name || claims.Label != label {
 		return nil, fail("server-failed", "the token is for another tenant or label than requested")
 	}
 	// A restore can replace the tenant secret, and a stale key proves every event absent.

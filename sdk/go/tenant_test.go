@@ -107,7 +107,7 @@ func TestViewerToken(t *testing.T) {
 	client := connect(t, config)
 	_, err := client.AddAll(ctx, []Event{{Data: []byte("viewed"), Labels: []string{label}}})
 	must(t, err)
-	created, err := client.CreateViewerToken(ctx, ViewerTokenOptions{Label: label, TTL: 10 * time.Minute})
+	created, err := client.CreateViewerToken(ctx, ViewerTokenOptions{Label: &label, TTL: 10 * time.Minute})
 	must(t, err)
 	fields, err := url.ParseQuery(strings.TrimPrefix(created.Link, log[0]+"/#"))
 	must(t, err)
@@ -142,7 +142,7 @@ func TestViewerToken(t *testing.T) {
 			body := `{"token":"eyJhbGci.` + base64.RawURLEncoding.EncodeToString([]byte(claims)) + `.c","expiresAt":1}`
 			return &http.Response{StatusCode: http.StatusCreated, Body: io.NopCloser(strings.NewReader(body))}, nil
 		})}
-		if _, err := connect(t, config).CreateViewerToken(ctx, ViewerTokenOptions{Label: "a"}); CodeOf(err) != "server-failed" {
+		if _, err := connect(t, config).CreateViewerToken(ctx, ViewerTokenOptions{Label: pointerTo("a")}); CodeOf(err) != "server-failed" {
 			t.Errorf("token with %s: %v", claims, err)
 		}
 	}
@@ -166,13 +166,13 @@ func TestStaleTenantKeysAreNotPassedOn(t *testing.T) {
 	queries = 0
 	_, err = client.TenantKey(ctx, tenant.Name)
 	must(t, err)
-	_, err = client.CreateViewerToken(ctx, ViewerTokenOptions{Tenant: tenant})
+	_, err = client.CreateViewerToken(ctx, ViewerTokenOptions{Tenant: &tenant})
 	must(t, err)
 	if queries != 2 {
 		t.Errorf("%d queries for the secret", queries)
 	}
 	tenant.Key = make([]byte, 16)
-	if _, err = client.CreateViewerToken(ctx, ViewerTokenOptions{Tenant: tenant}); CodeOf(err) != "server-failed" {
+	if _, err = client.CreateViewerToken(ctx, ViewerTokenOptions{Tenant: &tenant}); CodeOf(err) != "server-failed" {
 		t.Errorf("token with a stale key: %v", err)
 	}
 }
@@ -229,14 +229,17 @@ func TestWhitespaceAroundTheKey(t *testing.T) {
 	}
 }
 
-func TestViewerTokenRejectsInvalidLabel(t *testing.T) {
+func TestViewerTokenRejectsInvalidScope(t *testing.T) {
 	client := connect(t, Config{Endpoints: []string{"http://127.0.0.1:1"}, VKey: "ex.org/a+5d54d7a6+AcmvMcjIO9Oi9kMdWZLjzz3NwQP4aZTHzOOGHHhT+nF4",
 		HTTPClient: &http.Client{Transport: transport(func(*http.Request) (*http.Response, error) {
 			body := `{"token":"a.b.c","expiresAt":1}`
 			return &http.Response{StatusCode: http.StatusCreated, Body: io.NopCloser(strings.NewReader(body))}, nil
 		})}})
-	_, err := client.CreateViewerToken(context.Background(), ViewerTokenOptions{Label: "user:m\xfcller"})
-	if CodeOf(err) != "bad-request" {
-		t.Errorf("a label in Latin-1: %v", err)
+	for i, options := range []ViewerTokenOptions{{Label: pointerTo("user:m\xfcller")}, {Label: pointerTo("")}, {Tenant: &Tenant{}}} {
+		if _, err := client.CreateViewerToken(context.Background(), options); CodeOf(err) != "bad-request" {
+			t.Errorf("case %d: %v", i, err)
+		}
 	}
 }
+
+func pointerTo(text string) *string { return &text }

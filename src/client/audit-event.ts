@@ -21,7 +21,7 @@ interface Entity {
 /** Optional fields that are null or empty are omitted from the payload. */
 export interface AuditEvent {
   /** Not part of the payload. Default: the tenant of the client. */
-  readonly tenant?: TenantOption | undefined;
+  readonly tenant?: TenantOption;
   /** Such as `document.deleted`. */
   readonly action: string;
   readonly actor: Entity;

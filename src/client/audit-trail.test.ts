@@ -62,7 +62,9 @@ it('records an event whose identifiers the audit preset indexes', async () => {
   const client = clientOf({ apiKey: 'root' });
   await postAs(api, 'root', '/rules', { rules: PRESETS.audit });
   const event = { action: 'shared', actor: { id: 'u1', name: 'Alice' }, targets: [{ id: 'd1' }] };
-  await expect(client.record({ tenant: undefined, ...event })).rejects.toThrow('tenant is undefined');
+  await expect(client.record({ tenant: undefined as never, ...event })).rejects.toThrow(
+    'tenant is undefined',
+  );
   const { version } = await client.record({ tenant: 'acme', ...event });
   const { labels, text } = await client.event(version, { tenant: 'acme' });
   expect([...labels!].sort()).toEqual([

@@ -12,7 +12,7 @@ import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
 import { type Primitives, PORTABLE } from '../protocol/proofs/verify.ts';
 import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 import { QedError } from '../base/errors.ts';
-import { copyArgument, rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
+import { copyArgument, rejectUnknownOptions, SCOPE, SWITCH, type OptionNames } from '../base/options.ts';
 import { add, addBulk, addDigests, type AddOptions, type BulkOptions } from './append/append.ts';
 import { auditPayload, type AuditEvent } from './audit-event.ts';
 import { requireComplete, type Checked } from '../verify/checks.ts';
@@ -111,7 +111,7 @@ export interface ClientOptions {
   /** If false, only digests and labels are sent. Default: true. */
   readonly sendEvents?: boolean | undefined;
   /** The tenant of appends and reads. Default: that of a bound credential, else none. */
-  readonly tenant?: TenantOption | undefined;
+  readonly tenant?: TenantOption;
   /** The credential name that receipts must show. Default: not checked. */
   readonly writer?: string | undefined;
   /** Requires the payloads that had not expired at this past date. Default: now. */
@@ -184,7 +184,7 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   deadlineMs: true,
   attemptMs: true,
   sendEvents: SWITCH,
-  tenant: true,
+  tenant: SCOPE,
   writer: true,
   payloadsAsOf: true,
   coalesce: SWITCH,
@@ -201,12 +201,12 @@ const ORDERS = ['asc', 'desc'];
 const ADD: OptionNames<AddOptions> = {
   idempotencyKey: true,
   labels: true,
-  tenant: true,
+  tenant: SCOPE,
   keyCreatedAt: true,
 };
 const BULK: OptionNames<BulkOptions> = { ...ADD, tenants: true };
-const TENANT_READ: OptionNames<TenantReadOptions> = { tenant: true };
-const EVENT: OptionNames<Selection> = { ...TENANT_READ, label: true };
+const TENANT_READ: OptionNames<TenantReadOptions> = { tenant: SCOPE };
+const EVENT: OptionNames<Selection> = { ...TENANT_READ, label: SCOPE };
 const FIND: OptionNames<FindOptions> = {
   ...TENANT_READ,
   since: true,
@@ -218,7 +218,7 @@ const FIND: OptionNames<FindOptions> = {
 };
 const SEARCH: OptionNames<SearchOptions> = {
   mentions: SWITCH,
-  tenant: true,
+  tenant: SCOPE,
   system: SWITCH,
   from: true,
   to: true,
@@ -239,10 +239,10 @@ const LIST: OptionNames<ListOptions> = {
   detail: LIST_DETAILS,
 };
 const SUGGEST: OptionNames<SuggestOptions> = { limit: true };
-const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: true };
+const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: SCOPE };
 const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {
-  tenant: true,
-  label: true,
+  tenant: SCOPE,
+  label: SCOPE,
   ttlSeconds: true,
   consoleUrl: true,
 };
@@ -268,11 +268,8 @@ export function createClient(options: ClientOptions): Client {
       // The options of `add`, such as a tenant, must not be ignored.
       known('record', given, {});
       const payload = auditPayload(one, session.now());
-      if ('tenant' in one && one.tenant === undefined)
-        throw new QedError('bad-request', 'cannot record the event: its tenant is undefined', {
-          hint: 'Omit the field to use the tenant of the client.',
-        });
-      const added = add(interactive, coalesce, payload, { tenant: copyArgument(one.tenant) });
+      const scope = known('record', 'tenant' in one ? { tenant: one.tenant } : {}, ADD);
+      const added = add(interactive, coalesce, payload, scope);
       return complete(await added.catch(throwWithRecordHint), RECORD_HINT);
     },
     add: async (one, given) =>

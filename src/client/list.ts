@@ -1,5 +1,6 @@
 // Lists events in log order, with a proof that none is omitted. The whole log is read as a range.
 // A tenant or label is read from its chain, because a range also has the events of other tenants.
+import { omitUndefined } from '../base/options.ts';
 import { type ListDetail } from '../protocol/proofs/list-proof.ts';
 import { QedError } from '../base/errors.ts';
 import { latest } from './proof-requests.ts';
@@ -25,9 +26,9 @@ import { checkInterval, queryPages } from './query-pages.ts';
 /** Without a tenant and a label, a read covers the whole log, including system events. */
 export interface Selection {
   /** Default: the tenant of the client. */
-  readonly tenant?: TenantOption | undefined;
+  readonly tenant?: TenantOption;
   /** Required with a label-bound token. */
-  readonly label?: LabelQuery | undefined;
+  readonly label?: LabelQuery;
 }
 
 export interface ListOptions extends Selection {
@@ -106,13 +107,13 @@ async function* chainPages(
   session: Session,
   { label = [], tenant, from, to, detail = 'payloads' }: ListOptions,
 ) {
-  const options = {
+  const options = omitUndefined({
     tenant,
     since: from,
     until: to,
     order: 'asc',
     digestsOnly: detail !== 'payloads',
-  } as const;
+  });
   for await (const { events, pinned, run } of queryPages(session, label, options))
     if (events.length > 0 || !run.next) yield { events, pinned, check: run.check() };
 }

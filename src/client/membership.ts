@@ -1,6 +1,6 @@
 // Looks up events in the log of a tenant.
 import { QedError } from '../base/errors.ts';
-import { rejectUnknownOptions, SWITCH } from '../base/options.ts';
+import { omitUndefined, rejectUnknownOptions, SWITCH } from '../base/options.ts';
 import { decideVerdict } from '../base/verdict.ts';
 import { equalBytes, encodeHex } from '../crypto/encoding.ts';
 import { checkDigest } from '../protocol/arguments.ts';
@@ -78,7 +78,7 @@ export async function membership(
   const logged = await lookUp(eventDigest);
   if (logged.version === null) return found;
   // The proof shows only the first occurrence, which may be in another tenant.
-  const range = { tenant, since: logged.version, order: 'asc', digestsOnly: true } as const;
+  const range = omitUndefined({ tenant, since: logged.version, order: 'asc', digestsOnly: true });
   for await (const { events } of queryPages(session, [], range))
     if (events.some((event) => equalBytes(event.eventDigest, eventDigest)))
       return logged.exists ? checkTenant(session, logged, [logged.version], resolved) : logged;

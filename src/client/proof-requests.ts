@@ -44,7 +44,7 @@ export interface SnapshotFound extends SignedSnapshot, Checked, Savable {}
 
 export interface TenantReadOptions {
   /** Default: the tenant of the client. */
-  readonly tenant?: TenantOption | undefined;
+  readonly tenant?: TenantOption;
 }
 
 export async function incremental(session: Session, start: number, end: number): Promise<Incremental> {

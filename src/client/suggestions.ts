@@ -1,4 +1,5 @@
 // Name suggestions for search boxes. Nothing proves them: the log can omit or invent names.
+import { omitUndefined } from '../base/options.ts';
 import { QedError } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { LABEL_BYTES_MAX } from '../protocol/labels.ts';
@@ -11,12 +12,15 @@ export interface SuggestOptions {
 
 export interface SuggestLabelsOptions extends SuggestOptions {
   /** Default: the client's tenant. */
-  readonly tenant?: TenantOption | undefined;
+  readonly tenant?: TenantOption;
 }
 
 export function suggestLabels(session: Session, text: string, options: SuggestLabelsOptions = {}) {
   const tenant = tenantName(options.tenant ?? session.tenant);
-  return suggest(session, '/suggestions/labels', { text, tenant, limit: options.limit });
+  return suggest(session, '/suggestions/labels', {
+    text,
+    ...omitUndefined({ tenant, limit: options.limit }),
+  });
 }
 
 export function suggestTenants(session: Session, text: string, { limit }: SuggestOptions = {}) {

@@ -10,9 +10,9 @@ import { deadline, postJson, tenantName, type Session, type TenantOption } from 
 
 export interface ViewerTokenOptions {
   /** Default: the client's tenant. */
-  readonly tenant?: TenantOption | undefined;
+  readonly tenant?: TenantOption;
   /** Restricts the token to the events with this label. */
-  readonly label?: string | undefined;
+  readonly label?: string;
   /** At most 3,600. Default: 900. */
   readonly ttlSeconds?: number | undefined;
   /** The node's URL as browsers reach it. Default: the first endpoint. */

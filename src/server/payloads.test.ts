@@ -1,4 +1,5 @@
 // Payloads need the read scope on every route that returns them. Digests and proofs do not.
+import { omitUndefined } from '../base/options.ts';
 import { createClient } from '../client/client.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { type Access } from '../http/auth.ts';
@@ -82,7 +83,9 @@ it('lets an append-only key verify its receipts where all reads need a key', () 
   withApi({ api: { access: () => ({ keys, readsNeedKey: true }) } }, async (own) => {
     const client = clientOf(own, { apiKey: 'append', writer: 'append' });
     for (const tenant of [undefined, 'acme', undefined])
-      expect(await client.add(SECRET, { labels: ['user:alice'], tenant })).toMatchObject({ verified: true });
+      expect(await client.add(SECRET, omitUndefined({ labels: ['user:alice'], tenant }))).toMatchObject({
+        verified: true,
+      });
     const headers = { 'api-key': 'append' };
     for (const body of [{}, { kind: 1 }, { chains: [{ kind: 7 }, { label: 'user:alice' }] }])
       expect((await own.app.inject({ method: 'POST', url: '/proofs/label', headers, body })).statusCode).toBe(

@@ -1,5 +1,6 @@
 // Each query reads through the verifying SDK, with random parameters, and compares with the model.
 import assert from 'node:assert/strict';
+import { omitUndefined } from '../../src/base/options.ts';
 import { type Client } from '../../src/client/client.ts';
 import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { isTenantKind, KIND, kindName } from '../../src/protocol/entry-kinds.ts';
@@ -122,7 +123,7 @@ async function findLabels(context: Context, _operator: Client, node: NodeName): 
     .filter((one) => one.kind === 'client' && one.tenant === tenant)
     .filter(({ labels }) => clauses.every((clause) => clause.some((name) => labels.includes(name))));
   const client = deployment.client(node, readerOf(context, tenant));
-  const found = client.find(clauses, { ...bounds, tenant, order, limit });
+  const found = client.find(clauses, omitUndefined({ ...bounds, tenant, order, limit }));
   await compareEvents(context, found, (order === 'asc' ? matches : matches.toReversed()).slice(0, limit));
   assert.equal(found.verdict.status, 'verified');
   // The count of several chains is proven only by a complete scan.
@@ -157,7 +158,11 @@ function findSystem(context: Context, client: Client): Promise<void> {
   const kind = random.pick(['erasure', 'retention', 'gateway-claim', 'credential'] as const);
   const tenant = isTenantKind(KIND[kind]) ? random.pick(TENANTS) : undefined;
   const expected = model.events.filter((one) => one.kind === kind && one.tenant === tenant);
-  return compareEvents(context, client.find(`qed:${kind}`, { tenant, order: 'asc' }), expected);
+  return compareEvents(
+    context,
+    client.find(`qed:${kind}`, omitUndefined({ tenant, order: 'asc' })),
+    expected,
+  );
 }
 
 async function memberships({ random, model }: Context, client: Client): Promise<void> {
@@ -167,12 +172,12 @@ async function memberships({ random, model }: Context, client: Client): Promise<
   const expected = texts.map(
     (text) => logged.find((one) => one.text === text && one.tenant === tenant)?.version ?? null,
   );
-  const { events } = await client.memberships(texts, { tenant });
+  const { events } = await client.memberships(texts, omitUndefined({ tenant }));
   assert.deepEqual(
     events.map((one) => one?.version ?? null),
     expected,
   );
-  assert.equal((await client.membership(texts[0]!, { tenant })).version, expected[0]);
+  assert.equal((await client.membership(texts[0]!, omitUndefined({ tenant }))).version, expected[0]);
 }
 
 async function exportRange(context: Context, client: Client): Promise<void> {

@@ -92,3 +92,21 @@ it('logs the bytes of any buffer view', async () => {
   const { eventDigest: logged } = await client.add(new Uint16Array(bytes.buffer, 2));
   expect(logged).toEqual(qed.portableHash.digest(bytes.subarray(2)));
 });
+
+const [noTenant, noLabel] = [{ tenant: undefined } as object, { tenant: 'acme', label: undefined } as object];
+
+it.each<[string, () => unknown]>([
+  ['createClient', () => qed.createClient({ ...options, ...noTenant })],
+  ['add', () => client.add('event', noTenant)],
+  ['membership', () => client.membership('event', noTenant)],
+  ['search', () => client.search('', noTenant)],
+  ['find', () => client.find('label', noTenant)],
+  ['list', () => client.list(noTenant)],
+  ['list by label', () => client.list(noLabel)],
+  ['event', () => client.event(0, noTenant)],
+  ['suggestLabels', () => client.suggestLabels('', noTenant)],
+  ['createViewerToken', () => client.createViewerToken(noTenant)],
+  ['createViewerToken by label', () => client.createViewerToken(noLabel)],
+])('%s rejects an undefined scope', async (_, call) => {
+  await expect(Promise.resolve().then(call)).rejects.toThrow(/(tenant|label) is undefined/);
+});

@@ -1,4 +1,5 @@
 // Determines the outcome of an unacknowledged chunk whose idempotency key may have expired.
+import { omitUndefined } from '../../../src/base/options.ts';
 import { QedError, usage } from '../../../src/base/errors.ts';
 import { type ClientVerdict } from '../../../src/verify/checks.ts';
 import { type Client } from '../../../src/client/client.ts';
@@ -32,7 +33,7 @@ export async function findChunk(client: Client, chunk: SentChunk) {
       proven = await client
         .memberships(
           page.map((i) => payloads[i]!),
-          { tenant },
+          omitUndefined({ tenant }),
         )
         .catch(unlessEmpty);
       if (!proven) return undefined;
@@ -72,7 +73,7 @@ async function hasContent(
   for (const tenant of new Set(tenants)) {
     const open = new Set([...tenants.keys()].filter((i) => tenants[i] === tenant));
     const to = from + tenants.length - 1;
-    for await (const event of client.list({ tenant, from, to })) {
+    for await (const event of client.list(omitUndefined({ tenant, from, to }))) {
       const i = event.version - from;
       const sent = labels[i]!;
       const hasLabels =

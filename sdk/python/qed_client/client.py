@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from ssl import SSLContext
+from types import EllipsisType
 
 from .audit_event import Entity, audit_payload
 from .chains import Interval, Order
@@ -141,8 +142,8 @@ class Client:
     def create_viewer_token(
         self,
         *,
-        tenant: str | Tenant | None = None,
-        label: str | None = None,
+        tenant: str | Tenant | EllipsisType = ...,
+        label: str | EllipsisType = ...,
         ttl_seconds: int = 900,
         console_url: str | None = None,
     ) -> ViewerToken:
@@ -151,15 +152,18 @@ class Client:
         `console_url` is the node's URL as browsers reach it; the default is the first endpoint.
         """
         deadline = self._deadline(INTERACTIVE_TIMEOUT)
-        tenant = self._tenant if tenant is None else tenant
-        tenant_name = tenant.name if isinstance(tenant, Tenant) else tenant
-        fields = {"tenant": tenant_name, "label": label, "ttlSeconds": ttl_seconds}
+        # A missing value must not widen the token.
+        require(None not in (tenant, label), "bad-request", "the tenant or label is None")
+        wanted = self._tenant if tenant is ... else tenant
+        only = None if label is ... else label
+        tenant_name = wanted.name if isinstance(wanted, Tenant) else wanted
+        fields = {"tenant": tenant_name, "label": only, "ttlSeconds": ttl_seconds}
         body = {name: value for name, value in fields.items() if value is not None}
         response = self._pool.call(post("/tokens", body), deadline)
         # After the request, which logs the tenant secret of a new log.
-        resolved = self._resolve(tenant, deadline, refetch=True)
+        resolved = self._resolve(wanted, deadline, refetch=True)
         url = console_url or self._console_url
-        return read_viewer_token(response, resolved, label, self._head.live_key.vkey, url)
+        return read_viewer_token(response, resolved, only, self._head.live_key.vkey, url)
 
     def _resolve(
         self, tenant: str | Tenant | None, deadline: float, refetch: bool = False

@@ -55,3 +55,11 @@ class InputsTest(unittest.TestCase):
         self.assertEqual(verify(since="1h", limit=2), 2)
         for part in {"limit": 1}, {"limit": 0}, {"first": added[1].version}, {"until": "1d"}:
             self.assertRaisesRegex(IncompleteError, "result-incomplete", verify, **part)
+
+
+class ViewerScope(unittest.TestCase):
+    def test_none_is_rejected(self) -> None:
+        for name in "tenant", "label":
+            scope: dict[str, Any] = {name: None}
+            with self.assertRaisesRegex(QedError, "is None"):
+                Client.create_viewer_token(Mock(), **scope)

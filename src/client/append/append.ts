@@ -34,7 +34,7 @@ export interface AddOptions {
   /** Up to 15 labels, such as `user:alice`, for use with `find`. */
   readonly labels?: readonly string[] | undefined;
   /** Default: the tenant of the client. */
-  readonly tenant?: TenantOption | undefined;
+  readonly tenant?: TenantOption;
   /** When the caller generated a random `idempotencyKey`. The events must not be dated earlier. */
   readonly keyCreatedAt?: number | undefined;
 }
@@ -45,6 +45,8 @@ export interface BulkOptions extends Omit<AddOptions, 'labels'> {
   /** The tenant of each event. Undefined selects `tenant`. */
   readonly tenants?: readonly (TenantOption | undefined)[] | undefined;
 }
+
+type CallOptions = Omit<BulkOptions, 'tenant'> & { readonly tenant?: TenantOption | undefined };
 
 export async function add(
   session: Session,
@@ -69,7 +71,7 @@ export async function addBulk(
   return sendAlone(session, callOf(session, eventItems(session, events, options), options));
 }
 
-function eventItems(session: Session, events: readonly Content[], options: BulkOptions): readonly Item[] {
+function eventItems(session: Session, events: readonly Content[], options: CallOptions): readonly Item[] {
   const payloads = events.map(bytesOf);
   const digests = payloads.map((payload) => session.primitives.hash.digest(payload));
   return itemsOf(session, digests, session.sendEvents ? payloads : [], options);
@@ -89,7 +91,7 @@ function itemsOf(
   session: Session,
   digests: readonly Uint8Array[],
   payloads: readonly Uint8Array[],
-  { labels, tenants, tenant = session.tenant }: BulkOptions,
+  { labels, tenants, tenant = session.tenant }: CallOptions,
 ): readonly Item[] {
   const count = digests.length;
   if (count === 0) throw new QedError('batch-empty', 'there is no event to add');
@@ -139,7 +141,7 @@ function formatItem({ payload, payloadDigest, labels, tenant }: Item): object {
   };
 }
 
-function callOf(session: Session, items: readonly Item[], options: BulkOptions): Call {
+function callOf(session: Session, items: readonly Item[], options: CallOptions): Call {
   const key = options.idempotencyKey ?? session.random(IDEMPOTENCY_KEY_BYTES);
   const createdAt = options.idempotencyKey === undefined ? session.now() : options.keyCreatedAt;
   let json: string | undefined;

@@ -19,7 +19,7 @@ export interface SearchBounds {
 
 export interface SearchOptions extends SearchBounds {
   /** `null` is the default tenant. Default: the client's tenant, or else all tenants. */
-  readonly tenant?: TenantOption | null | undefined;
+  readonly tenant?: TenantOption | null;
   /** Includes system events, which match `label:qed:<type>`. Default: if the query names one. */
   readonly system?: boolean | undefined;
   /** Words match as for `qed erase`: only whole identifiers, but also in member names and labels. */
@@ -63,7 +63,7 @@ export interface SearchStatus extends Checked {
   readonly summary: string;
   /** For a long scan: its size, and how to shorten it. */
   readonly notice: string | undefined;
-  /** Sentences that explain an empty result. */
+  /** Sentences that explain an empty result, or how to save a proof of completeness. */
   readonly hints: readonly string[];
 }
 

@@ -1,5 +1,6 @@
 // On random logs, every search and plan equals the evaluation of all events.
 import { text as readText } from 'node:stream/consumers';
+import { omitUndefined } from '../../base/options.ts';
 import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
 import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
 import { NATIVE } from '../../../testutils/fixtures/signed-log.ts';
@@ -106,7 +107,9 @@ async function randomLog(random: Random, isTidy: boolean) {
       }
       const payloads = Array.from({ length: 5 }, () => randomPayload(random, isTidy));
       const labels = payloads.map(() => (random.chance(0.2) ? [`a:${random.below(4)}`] : []));
-      const erased = random.pick((await client.addBulk(payloads, { tenant, labels })).versions);
+      const erased = random.pick(
+        (await client.addBulk(payloads, omitUndefined({ tenant, labels }))).versions,
+      );
       if (random.chance(0.6)) await post('/erasures', { ranges: [[erased, erased]], reason: 'r', tenant });
     }
   const listed = await api.app.inject({ url: '/events?from=0&limit=1000', headers: { 'api-key': 'k' } });
@@ -162,7 +165,7 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
     for (let round = 0; round < 24; round++) {
       const [text, bounds] = randomSearch(random);
       const one = random.pick([undefined, ...tenants]);
-      const options = { ...bounds, tenant: one && (one.key?.name ?? null) };
+      const options = { ...bounds, ...(one && { tenant: one.key?.name ?? null }) };
       const results = (one ? [one] : tenants).flatMap((log) =>
         bruteForce(log, readRequest(text, options, 0), !one),
       );

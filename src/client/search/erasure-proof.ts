@@ -1,5 +1,6 @@
 // Writes a proof of erasure. It selects erasures by reason, so that it includes those of an
 // interrupted run, whose events no query finds any more.
+import { omitUndefined } from '../../base/options.ts';
 import { QedError } from '../../base/errors.ts';
 import { erasureIn } from '../../verify/queries/erasure.ts';
 import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
@@ -15,7 +16,7 @@ export async function* erasureProof(
   reason: string,
   required: readonly number[],
 ): AsyncGenerator<string, void> {
-  const request = readRequest('label:qed:erasure', { tenant, order: 'asc' }, session.now());
+  const request = readRequest('label:qed:erasure', omitUndefined({ tenant, order: 'asc' }), session.now());
   const source = await openSource(session, request, false);
   const { pinned } = source;
   const size = pinned.signedSnapshot.snapshot.version + 1;

@@ -27,7 +27,7 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
     bounds: readBounds(options, now),
     time,
     order,
-    tenant,
+    ...(tenant !== undefined && { tenant }),
     system: system ?? false,
     kinds: SYSTEM_KINDS.filter((kind) => system ?? isNamed(kind)),
     limit: readMaximum('limit', options.limit),

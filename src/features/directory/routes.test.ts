@@ -1,3 +1,4 @@
+import { omitUndefined } from '../../base/options.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../../testutils/fixtures/logged-keys.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
@@ -18,7 +19,7 @@ function withLog(work: (client: Client, api: TestApi) => Promise<void>, now = Da
 }
 
 const add = async (client: Client, tenant: string | undefined, ...labels: string[]) =>
-  (await client.add('{"user":"carol"}', { labels, tenant })).version;
+  (await client.add('{"user":"carol"}', omitUndefined({ labels, tenant }))).version;
 
 /** Also returns the versions whose payloads were read. */
 function observe(reader: Reader, bytesMax?: number) {

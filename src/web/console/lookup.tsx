@@ -1,5 +1,6 @@
 // Looks up an exact event, document, digest or version, and shows the verified result.
 import { useState } from 'preact/hooks';
+import { omitUndefined } from '../../base/options.ts';
 import { type Membership, type MembershipQuery } from '../../client/membership.ts';
 import { type EventFound } from '../../client/list.ts';
 import { decodeDecimal, decodeHex, encodeHex } from '../../crypto/encoding.ts';
@@ -103,8 +104,12 @@ async function queryOf(kind: Kind, input: string | File): Promise<MembershipQuer
 async function lookUp({ client, tenant }: Props, { kind, input }: Request) {
   if (input === undefined) return null;
   if (kind === 'Version' && typeof input === 'string')
-    return <EventResult event={await client.event(decodeDecimal(input.trim()) ?? NaN, { tenant })} />;
-  const found = await client.membership(await queryOf(kind, input), { tenant });
+    return (
+      <EventResult
+        event={await client.event(decodeDecimal(input.trim()) ?? NaN, omitUndefined({ tenant }))}
+      />
+    );
+  const found = await client.membership(await queryOf(kind, input), omitUndefined({ tenant }));
   return <MembershipResult found={found} saved={await found.save()} />;
 }
 

@@ -1,4 +1,5 @@
 // The explorer's query and its form in the URL fragment, which is never sent to the server.
+import { omitUndefined } from '../../base/options.ts';
 import { type SearchOptions } from '../../client/search/api.ts';
 import { decodeDecimal } from '../../crypto/encoding.ts';
 
@@ -21,7 +22,7 @@ export interface ExplorerQuery {
 
 export function searchOptionsOf({ tenant, since, until, time }: ExplorerQuery): SearchOptions {
   const dateOf = (bound: number | undefined) => (bound === undefined ? undefined : new Date(bound));
-  return { tenant, time, since: dateOf(since), until: dateOf(until) };
+  return omitUndefined({ tenant, time, since: dateOf(since), until: dateOf(until) });
 }
 
 export const hasRange = ({ since, until }: ExplorerQuery): boolean => (since ?? until) !== undefined;

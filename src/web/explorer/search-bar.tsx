@@ -1,5 +1,6 @@
 // The search bar. It completes the last word with unverified suggestions, and explains the syntax.
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { omitUndefined } from '../../base/options.ts';
 import { type FieldSummary } from './columns.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { completions, lastWord } from './query-text.ts';
@@ -42,7 +43,9 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
   const { latest: labels = [] } = useQuery(suggest, [word, tenant]);
   async function suggest(signal: AbortSignal) {
     await sleep(DEBOUNCE_MS, signal);
-    return word === '' || signal.aborted ? [] : client.suggestLabels(word, { tenant: tenant ?? undefined });
+    return word === '' || signal.aborted
+      ? []
+      : client.suggestLabels(word, omitUndefined({ tenant: tenant ?? undefined }));
   }
   const choices = completions(word, fields, labels);
   const index = choices.indexOf(active ?? '');

@@ -1,5 +1,6 @@
 // Fetches what the detail panel shows beyond a row. It uses only queries, because tenant keys and
 // viewer tokens may not request other proofs.
+import { omitUndefined } from '../../../base/options.ts';
 import { QedError } from '../../../base/errors.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
@@ -28,12 +29,15 @@ export async function proveEvent(
 ): Promise<EventProof> {
   // System events are outside the scope's chain.
   const selector = kind === KIND.client ? '' : `label:qed:${kindName(kind) ?? kind}`;
-  const search = client.search(selector, {
-    tenant: query.tenant,
-    time: query.time,
-    from: version,
-    to: version,
-  });
+  const search = client.search(
+    selector,
+    omitUndefined({
+      tenant: query.tenant,
+      time: query.time,
+      from: version,
+      to: version,
+    }),
+  );
   let event: Match | undefined;
   for await (event of search);
   if (!event) throw new QedError('version-unknown', `event ${version} is not in this scope`);
@@ -51,7 +55,8 @@ export async function findRetention(
   tenant: string | undefined,
   version: number,
 ): Promise<LoggedEvent | undefined> {
-  for await (const event of client.find('qed:retention', { tenant, until: version, limit: 1 })) return event;
+  for await (const event of client.find('qed:retention', omitUndefined({ tenant, until: version, limit: 1 })))
+    return event;
   // A client with a tenant of its own cannot read the default tenant.
   return tenant === undefined || client.tenant !== undefined
     ? undefined
