@@ -7,7 +7,10 @@ type Accepted = true | typeof SCOPE | readonly unknown[];
 
 export const SWITCH = [true, false] as const;
 
-/** May be omitted, but not undefined: a missing `user.tenant` must not select the data of others. */
+/**
+ * May be omitted, but not undefined: a missing `user.tenant` must not select the data of
+ * others.
+ */
 export const SCOPE = 'scope';
 
 /** For callers to whom an undefined scope does mean the default. */

@@ -13,11 +13,17 @@ export interface Pattern {
 const UNSPACED =
   /[\p{scx=Han}\p{scx=Hira}\p{scx=Kana}\p{sc=Hang}\p{sc=Thai}\p{sc=Lao}\p{sc=Khmr}\p{sc=Mymr}]/u;
 const WORD_CHAR = String.raw`(?!${UNSPACED.source})[\p{L}\p{M}\p{Nd}_]`;
-/** Joins the groups of an IPv6 address, a MAC address or a time, but not an IPv4 address and its port. */
+/**
+ * Joins the groups of an IPv6 address, a MAC address or a time, but not an IPv4 address
+ * and its port.
+ */
 const GROUP_COLON = /(?<=(?:(?<![\w.])|\dT)[\da-f]{1,4}:?):(?=:?[\da-f]{1,4}Z?(?!\w|\.\d+\.))/u;
 /** An apostrophe joins O'Neil, but not a possessive. */
 const CONNECTORS = String.raw`(?:[-.+@%]|['’](?!s\b)|${GROUP_COLON.source}){0,3}`;
-/** A position inside an identifier, which consists of word characters and the connectors between them. */
+/**
+ * A position inside an identifier, which consists of word characters and the connectors
+ * between them.
+ */
 const INSIDE = new RegExp(`(?<=${WORD_CHAR}${CONNECTORS})(?=${CONNECTORS}${WORD_CHAR})`, 'iuy');
 const CONTEXT_CHARS_MAX = 100;
 const OCCURRENCES_MAX = 1_000;
@@ -26,7 +32,10 @@ export function compilePattern(literals: readonly string[]): Pattern {
   return { literals, expressions: compile(literals, '^', '$') };
 }
 
-/** Matches anywhere, but without a wildcard never a part of an identifier. The text must be in NFC. */
+/**
+ * Matches anywhere, but without a wildcard never a part of an identifier. The text must be
+ * in NFC.
+ */
 export function compileWords(literals: readonly string[]): Pattern {
   const normal = literals.map((literal) => literal.normalize());
   const boundary = `(?!${INSIDE.source})`;

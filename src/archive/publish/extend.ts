@@ -15,7 +15,10 @@ export interface LocalSegments {
   readonly render: (part: VersionRange) => AsyncIterable<EncodedObject>;
   /** Changes whenever `render` would give other payloads. */
   readonly revision: (part: VersionRange) => number;
-  /** Durably copies from an object the payloads that the node owes but lacks. Rejects in an outage. */
+  /**
+   * Durably copies from an object the payloads that the node owes but lacks. Rejects in an
+   * outage.
+   */
   readonly fillWithheld: (name: string) => Promise<void>;
   readonly hasErasure: (range: VersionRange) => Promise<boolean>;
   /** The checkpoint of the last batch that ends within the range, if one does. */

@@ -22,7 +22,10 @@ export interface SearchOptions extends SearchBounds {
   readonly tenant?: TenantOption | null;
   /** Includes system events, which match `label:qed:<type>`. Default: if the query names one. */
   readonly system?: boolean | undefined;
-  /** Words match as for `qed erase`: only whole identifiers, but also in member names and labels. */
+  /**
+   * Words match as for `qed erase`: only whole identifiers, but also in member names and
+   * labels.
+   */
   readonly mentions?: boolean | undefined;
   /** Writers can backdate `event` time, which the rule `date` defines. Default: `event`. */
   readonly time?: 'event' | 'log' | undefined;
