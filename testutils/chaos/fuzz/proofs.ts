@@ -125,6 +125,8 @@ export function evidenceTarget({ log, trust }: Fixture, others: readonly unknown
       startRoot: rootAt(view, middle! + 1),
       hashes: consistencyProof(view, middle! + 1, last! + 1),
     }),
+    // Valid, but inconclusive.
+    inconsistent(vkey, older!, newer!, { startRoot: null, hashes: [] }),
     ...[0, first + 1, middle! - 1, middle! + 1].flatMap((from) => [
       claimFalseBatch(log, from, from + 3, last!),
       claimFalseBatch(log, from, middle! + 3, last!),

@@ -28,7 +28,7 @@ export function parserTarget<Parsed>(
   others: readonly unknown[],
 ): Target {
   return {
-    name: parse.name,
+    name: format.name.replace('format', 'parse'),
     weight: 2,
     kinds: ['verification'],
     run(source) {
