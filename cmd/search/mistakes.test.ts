@@ -132,6 +132,13 @@ it('reads a term with several colons as text where it names no field', () =>
     expect([await count('actor:a:b'), await count('actor:a:b\tOR\tnothing')]).toEqual([0, 0]);
   }));
 
+it.each(['10.0.0.1:22', '06:55', 'https://example.org/a'])('finds %s without quotes', (text) =>
+  withLog(async (log) => {
+    await clientOf(log).add(`seen at ${text} today`);
+    expect((await qed(log, `search ${text} --count`)).out).toBe('1\n');
+  }),
+);
+
 it('imports saved matches into their tenant', () =>
   withLog(async (log) => {
     await qed(log, 'search hello --save FILE');

@@ -17,7 +17,7 @@ const RULES = [
   ...['/a', '/b', '/a/*/b', '/b/0'].map((pointer): LabelRule => ({ name: 'a', pointer, type: 'value' })),
 ];
 const SCALARS =
-  String.raw`"x" "X" "\u0078y" "x\/y" "É" "" "\ud800" 1 1.0 -2e1 "7" true null "2026-03-01T23:00:00-02:00"`.split(
+  String.raw`"x" "X" "\u0078y" "x\/y" "É" "a:x:1" "x:1" "" "\ud800" 1 1.0 -2e1 "7" true null "2026-03-01T23:00:00-02:00"`.split(
     ' ',
   );
 const VALUES = ['x', 'xy', 'x/y', 'é', 'a', '', '\ufffd', '1', '1.0', 'true', 'null', '2026-03-02'];
@@ -77,7 +77,7 @@ function randomQuery(random: Random): string {
   if (random.chance(0.25))
     return `(${randomQuery(random)}${random.pick([' ', ' OR ', ' -', ' OR NOT '])}${randomQuery(random)})`;
   const [field, value] = [random.pick(FIELDS), random.pick(VALUES)];
-  const test = random.pick(['*', 'x*', '*Y', 'x*x', '*/*', '>1', '>=1', '<1', '<=-20']);
+  const test = random.pick(['*', 'x*', '*Y', 'x*x', '*/*', 'x:1', '*:1', '>1', '>=1', '<1', '<=-20']);
   return random.pick([quote(value), fieldTerm(field, value), `${field}:${test}`, `label:${field}:x`]);
 }
 

@@ -12,7 +12,7 @@ it.each([
   ['a b or not c and d', '(a AND b) OR ((-c) d)'],
   ['order android notes', '"order" "android" "notes"'],
   ['.arn:aws:s3:::a/b', '.arn:"aws:s3:::a/b"'],
-  [String.raw`a\:b:c\*\ d`, '"a:b":"c* d"'],
+  [String.raw`.a\:b:c\*\ d`, '".a:b":"c* d"'],
   [String.raw`user:CORP\alice`, String.raw`user:"CORP\\alice"`],
   [' * ', ''],
 ])('reads %s as %s', (text, same) => {

@@ -52,6 +52,8 @@ const [END_OF_GROUP, END_OF_TERM] = [/\)|$/y, /[\s)]|$/y];
 const QUOTED = /"(?:[^"\\]|\\.)*"/sy;
 const NAME = /(?:[^\s()"\\:]|\\.)+/sy;
 const VALUE = /(?:[^\s()"\\]|\\.)+/sy;
+/** A `name:value` that may be an address, a time, a URL or a name of several parts instead. */
+const AMBIGUOUS = /^\d|:\/\/|:.*:/s;
 const QUOTE_HINT = 'To search for the text itself, put it in double quotes.';
 const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
   [/[[\]{}]/, 'Write a range as size:>=1 size:<=9, and a path without array indexes.'],
@@ -163,7 +165,7 @@ class Parser {
       literals.length === 1
         ? { type: 'equals', field, value: literals[0]! }
         : { type: 'pattern', field, pattern: this.#pattern(literals, start) };
-    if (isQuoted || field.startsWith('.') || !literals.join('').includes(':')) return term;
+    if (isQuoted || field.startsWith('.') || !AMBIGUOUS.test(`${field}:${literals.join('')}`)) return term;
     // Only an event can tell whether system:node:a names a field, as user:system:node does.
     const pattern = compilePattern(['', `${field}:${literals[0]!}`, ...literals.slice(1), '']);
     return { ...term, word: { type: 'text', pattern } };
@@ -267,7 +269,7 @@ function phraseOf(text: string): string {
 export function fieldTerm(field: string | undefined, value: string): string {
   if (field === undefined) return `label:${quote(value)}`;
   const name = /:|^(?:label|_exists_)$/.test(field) ? phraseOf(field) : quote(field);
-  return `${name}:${value.includes(':') ? phraseOf(value) : quote(value)}`;
+  return `${name}:${AMBIGUOUS.test(`${field}:${value}`) ? phraseOf(value) : quote(value)}`;
 }
 
 /** Narrows a valid query to the events with this value, or to those without it. */

@@ -30,6 +30,10 @@ function termTruth(term: Term, event: ReferenceEvent): number {
     return texts.some((text) => fits(term.pattern.literals, text)) ? 1 : miss;
   }
   const values = referenceValues(term.field, event);
+  if ('word' in term && values.length === 0 && !isCovered(term.field, event)) {
+    const { word, ...asField } = term;
+    return Math.max(termTruth(word, event), termTruth(asField, event));
+  }
   const usesLabels = !term.field.startsWith('.');
   if (term.type === 'equals') {
     if (values.includes(term.value) || (usesLabels && labels.includes(`${term.field}:${term.value}`)))
