@@ -7,6 +7,8 @@ import { formatVerdict } from '../client/print.ts';
 export interface VerdictOutput {
   readonly json: object;
   readonly heading: string;
+  /** Explains the verdict, on its line. */
+  readonly conclusion?: string;
   readonly footer?: readonly string[];
 }
 
@@ -14,12 +16,13 @@ export function printVerdict(
   context: ProcessContext,
   isJson: boolean,
   { status, checks, notChecked }: ScopedVerdict,
-  { json, heading, footer = [] }: VerdictOutput,
+  { json, heading, conclusion, footer = [] }: VerdictOutput,
 ): void {
   const withCodes = checks.map((check) =>
     check.code ? { ...check, message: `${check.message} (${check.code})` } : check,
   );
-  const lines = [heading, '', formatVerdict({ status, checks: withCodes, notChecked }), ...footer];
+  const text = formatVerdict({ status, checks: withCodes, notChecked });
+  const lines = [heading, '', conclusion === undefined ? text : `${text}: ${conclusion}`, ...footer];
   const results = checks.map(({ name, status, message, code }) => ({ name, status, message, code }));
   const verdict = { verified: status === 'verified', verdict: { status, checks: results, notChecked } };
   context.exit(VERDICT_EXIT_CODES[status]);

@@ -80,7 +80,7 @@ it('prints the verdict and the evidence if their files cannot be written', () =>
 
     const verified = await runCommand(auditCommand, args);
     expect(verified.exitCode).toBe(2);
-    expect(verified.out).toContain('Verified');
+    expect(verified.out).toContain('Verify: OK');
     expect(verified.err).toContain('--report');
   }));
 
@@ -156,7 +156,7 @@ describe('a recovered log', () => {
   }
 
   it.each([
-    ['its archive', recovered, trustOf(), /^0.*recovered at version 2.*may be lost/s],
+    ['its archive', recovered, trustOf(), /^0.*recovered with its first 2 entries.*may be lost/s],
     ['an outdated trust file', recovered, previousVkey, /^2.*trust-outdated/s],
     ['another past root', rewritten, trustOf(), /^1.*contradicts the past line/s],
     ['a copy below the cut', signedLog([payloadRequest(['a'])], second), trustOf(), /^2.*truncated/s],
@@ -168,7 +168,7 @@ describe('a recovered log', () => {
   );
 
   it.each([
-    ['resumes at the cut', kept, /^0.*1 entry from version 2/s],
+    ['resumes at the cut', kept, /^0.*first 2 entries, because of --state-dir/s],
     ['reports a loss once', ahead, /^1.*history-lost.*lost-\d+\.json/s],
   ])('%s, but rejects a rewrite', (_name, before, expected) =>
     withTempDir(async (directory) => {
@@ -178,7 +178,9 @@ describe('a recovered log', () => {
         /^1.*consistency-mismatch/s,
       );
       expect(await run(directory, recovered, trustOf(), ...state)).toMatch(expected);
-      expect(await run(directory, recovered, trustOf(), ...state)).toMatch(/^0.*0 entries from version 3/s);
+      expect(await run(directory, recovered, trustOf(), ...state)).toMatch(
+        /^0.*first 3 entries, because of --state-dir/s,
+      );
     }),
   );
 });

@@ -162,9 +162,9 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
     {
       json: { ...details, checkpoint, evidence: evidencePaths },
       heading: `${audit.origin}: ${summary(audit)}`,
+      conclusion: verdictOf(audit),
       footer: [
-        ...summarizeChanges(audit.changes),
-        verdictOf(audit),
+        ...(audit.changes ? summarizeChanges(audit.changes) : []),
         ...evidencePaths.map((path) => `Evidence is in ${path}. To check it: qed verify ${path} --trust …`),
       ],
     },

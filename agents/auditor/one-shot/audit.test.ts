@@ -67,7 +67,7 @@ describe('an audit', () => {
   it('verifies an honest log', async () => {
     const audited = await auditLog(log);
     expect(complaints(audited)).toEqual([]);
-    expect(audited).toMatchObject({ status: 'verified', size: 532, distinct: 532 });
+    expect(audited).toMatchObject({ status: 'verified', size: 532 });
   });
 
   it('proves an invalid hyper tree at any position', async () => {
@@ -216,7 +216,7 @@ describe('an audit', () => {
       expect((await auditLog(first, { statePath })).since).toBeUndefined();
       expect(await auditLog(log, { statePath })).toMatchObject({ status: 'verified', since: { size: 288 } });
       const again = await auditLog(log, { statePath });
-      expect(again).toMatchObject({ status: 'verified', since: { size: 532 }, distinct: 532 });
+      expect(again).toMatchObject({ status: 'verified', since: { size: 532 } });
 
       expect(complaints(await auditLog(first, { statePath }))[0]).toContain('Events are missing');
       for (const sizes of [[532], [540]]) {
@@ -249,7 +249,7 @@ describe('an audit', () => {
   it('does not list a comparison with its own checkpoints as verified', async () => {
     const files = filesOfLog(log);
     const audited = await auditFiles(files, { others: [{ files, isCompared: false, publishes: false }] });
-    expect(audited).toMatchObject({ status: 'verified', heads: [] });
+    expect(audited).toMatchObject({ status: 'verified' });
     expect(audited.checks.filter(({ name }) => name === 'compare')).toEqual([]);
   });
 
@@ -259,7 +259,7 @@ describe('an audit', () => {
     const other = (of: SignedLog) => ({ files: filesOfLog(of), isCompared: true, publishes: false });
     expect((await auditLog(longer, { others: [other(log), other(longer)] })).status).toBe('verified');
     const truncated = await auditLog(log, { others: [other(longer)] });
-    expect(truncated).toMatchObject({ status: 'incomplete', heads: [{ relation: 'ahead' }] });
+    expect(truncated).toMatchObject({ status: 'incomplete' });
     expect(complaints(truncated)[0]).toContain('head-rollback');
     let served = filesOfLog(log);
     const lagging: Files = { ...served, get: (path) => served.get(path) };
@@ -273,7 +273,8 @@ describe('an audit', () => {
       [fork, log],
     ] as const) {
       const audited = await auditLog(pair[0], { others: [other(pair[1])] });
-      expect(audited.heads).toMatchObject([{ relation: 'other' }]);
+      expect(complaints(audited)).toEqual([expect.stringContaining('consistency-mismatch')]);
+      expect(audited.notChecked[0]).toMatch(/^entries, map.*an earlier check did not pass$/);
       expect(isConvicted(audited)).toBe(true);
     }
     const silent: Files = {

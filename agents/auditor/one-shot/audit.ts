@@ -14,10 +14,9 @@ import { type TrustRoot } from '../../../src/verify/trust.ts';
 import { type ChangeIndex, type Changes } from './changes.ts';
 import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import {
-  compareCheckpoints,
+  compareCheckpoint,
   findFork,
   observe,
-  type ComparedCheckpoint,
   type CompareOptions,
   type ExternalSource,
 } from './external-checkpoints.ts';
@@ -40,16 +39,13 @@ export interface Audit {
   readonly vkey: string;
   /** Unix time in milliseconds. */
   readonly time: number;
-  readonly seconds: number;
   /** Undefined if no valid checkpoint could be read. */
   readonly size: number | undefined;
   readonly note: string | undefined;
   /** The earlier audit that this one resumed from. */
   readonly since: { readonly time: number; readonly size: number } | undefined;
-  readonly distinct: number | undefined;
   readonly firstTime: number | undefined;
   readonly lastTime: number | undefined;
-  readonly heads: readonly ComparedCheckpoint[];
   readonly checks: readonly Check[];
   readonly notChecked: readonly string[];
   readonly payloads: PayloadCounts | undefined;
@@ -88,7 +84,6 @@ interface Findings {
   /** The first version that was read. */
   first: number;
   changeIndex: ChangeIndex;
-  heads: readonly ComparedCheckpoint[];
   readonly checks: Check[];
 }
 
@@ -102,11 +97,10 @@ const NO_PROGRESS = {
 };
 
 export async function audit(options: AuditOptions): Promise<Audit> {
-  const [time, started] = [options.now(), performance.now()];
+  const time = options.now();
   const found: Findings = {
     first: 0,
     changeIndex: { versions: {}, omitted: 0 },
-    heads: [],
     checks: [],
   };
   try {
@@ -115,7 +109,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     found.checks.push(errorCheck(found.target ? 'entries' : 'signature', error));
   }
   const decide = () => decideVerdict(requiredChecks(options), found.checks);
-  const { target, before, walked, heads } = found;
+  const { target, before, walked } = found;
   const log = target?.key ?? options.trust.log;
   // A source of comparison that is down does not invalidate the work on the log itself.
   // Nor does a declared loss, which is reported once.
@@ -146,23 +140,21 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     );
   }
   const { status, checks } = decide();
+  const skipped = checks.filter((check) => !found.checks.includes(check)).map(({ name }) => name);
   return {
     target: options.files.name,
     origin: log.name,
     vkey: formatVkey(log),
     time,
-    seconds: (performance.now() - started) / 1000,
     size: target?.size,
     note: target?.note,
     since: before && { time: before.time, size: before.size },
-    distinct: walked?.distinct,
     firstTime: walked?.firstTime,
     lastTime: walked?.lastTime,
     changes: walked?.changes ?? null,
     payloads: walked?.payloads,
-    heads,
-    checks,
-    notChecked: limitsOf(options, found),
+    checks: found.checks,
+    notChecked: limitsOf(options, found, skipped),
     status,
   };
 }
@@ -207,9 +199,8 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
       });
     const tree = await openTree({ files, hash, checkpoint: target });
     const adopted = { hash, target, tree };
-    const compared = await compareCheckpoints(observations, adopted);
-    found.heads = compared.heads;
-    checks.push(...compared.checks, ...kept);
+    for (const one of observations) checks.push(await compareCheckpoint(one, adopted));
+    checks.push(...kept);
     return adopted;
   }
 
@@ -285,7 +276,7 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
     found.walked = await replayLog(replayer, { ...options, ...progress, readers });
     checks.push(...found.walked.checks);
     if (damage) checks.push(damage);
-    if (found.walked.distinct === undefined) return;
+    if (!found.walked.isValid) return;
     for (const other of context.others)
       if (other.publishes) checks.push(...(await comparePublished(other, context, replica.rootAt)));
   } finally {
@@ -349,10 +340,14 @@ async function resume(
 }
 
 /** What a reader must not conclude from the verdict. */
-function limitsOf(options: AuditOptions, { first, walked, target, manifest }: Findings): readonly string[] {
-  const required = requiredChecks(options);
+function limitsOf(
+  options: AuditOptions,
+  { first, walked, target, manifest }: Findings,
+  skipped: readonly CheckName[],
+): readonly string[] {
   const { trust } = options;
   const limits: string[] = [];
+  if (skipped.length > 0) limits.push(`${skipped.join(', ')}, because an earlier check did not pass`);
   if (target && pastOf(trust, target))
     limits.push(`later events and erasures, because ${trust.log.name} has replaced ${target.origin}`);
   if (options.publicOnly) limits.push(`${PRIVATE_CHECKS}, because of --public-only`);
@@ -367,11 +362,10 @@ function limitsOf(options: AuditOptions, { first, walked, target, manifest }: Fi
   if (manifest?.snapshots.length) limits.push('the state snapshots of the archive');
   if (first > 0)
     limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
-  if (required.includes('compare')) limits.push('whether compared sources have every published snapshot');
   if (!trust.policy) limits.push('cosignatures, because --trust lists no witnesses');
   limits.push(
-    required.includes('compare')
-      ? 'whether sources that were not compared have a longer or different history'
+    options.others.some(({ isCompared }) => isCompared)
+      ? 'whether compared sources omit snapshots, and whether others have a longer or different history'
       : 'whether others have a longer or different history (see --compare)',
     'whether every event was logged, and whether payloads and timestamps are truthful',
   );

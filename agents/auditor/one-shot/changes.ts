@@ -61,11 +61,14 @@ export function changesWarning(changes: Changes | null): string | undefined {
   return `The list is incomplete: it omits ${count(changes.omitted, 'later system event')}. To see all, run qed search --system.`;
 }
 
-export function summarizeChanges(changes: Changes | null): readonly string[] {
+export function summarizeChanges(changes: Changes): readonly string[] {
   const lines = Object.entries(TOPICS).flatMap(([topic, title]) => {
-    const total = changes?.events.filter((event) => event.topic === topic).length ?? 0;
-    return total > 0 ? [`${title}: ${total} (listed by --report and --json)`] : [];
+    const events = changes.events.filter((event) => event.topic === topic);
+    // A loss qualifies the verdict, so a count is not enough.
+    if (topic === 'loss') return events.map(({ description }) => description);
+    return events.length > 0 ? [`${title}: ${events.length}.`] : [];
   });
+  if (lines.length > 0) lines.push('For details, use --report or --json.');
   const warning = changesWarning(changes);
   return warning === undefined ? lines : [...lines, warning];
 }

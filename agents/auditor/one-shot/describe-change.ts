@@ -89,9 +89,9 @@ function wordErasure({ ranges, reason }: Erasure, tenantId: Uint8Array): Wording
   return { topic: 'erasure', description, reason };
 }
 
-function wordRecovery({ cut, acceptsDataLoss, isRevoked }: Recovery): Wording {
+function wordRecovery({ cut, previousVkey, acceptsDataLoss, isRevoked }: Recovery): Wording {
   const sentences = [`The log was recovered with its first ${count(cut, 'entry')} and a new signing key.`];
-  if (isRevoked) sentences.push('The old key was revoked.');
+  sentences.push(`The key ${previousVkey} was ${isRevoked ? 'revoked' : 'retired'}.`);
   if (acceptsDataLoss) sentences.push('The operator accepted that later events may be lost.');
   return { topic: 'loss', description: sentences.join(' ') };
 }

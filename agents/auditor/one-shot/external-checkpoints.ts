@@ -23,18 +23,8 @@ export interface ExternalSource {
   readonly lines?: () => AsyncIterable<string>;
 }
 
-/** The comparison result for one source, as shown in the report. */
-export interface ComparedCheckpoint {
-  readonly from: string;
-  readonly size: number | undefined;
-  readonly relation: 'same' | 'ahead' | 'other' | 'silent';
-}
-
 /** A checkpoint from another source, or the reason why it could not be read. */
-export type Observation = { readonly files: Files; readonly from: string } & (
-  | { readonly checkpoint: Head }
-  | { readonly problem: Check }
-);
+type Observation = { readonly files: Files; readonly checkpoint: Head } | { readonly problem: Check };
 
 export interface CompareOptions {
   readonly tree: Tree;
@@ -49,55 +39,30 @@ export async function observe(
 ): Promise<readonly Observation[]> {
   const observations: Observation[] = [];
   for (const { files } of others.filter(({ isCompared }) => isCompared)) {
-    const from = files.name;
     try {
       const note = await readNote(files);
       if (note === undefined) throw new QedError('unreachable', 'not found');
-      observations.push({ files, from, checkpoint: openHead(trust, note, 'saved', nativeVerify) });
+      observations.push({ files, checkpoint: openHead(trust, note, 'saved', nativeVerify) });
     } catch (error) {
-      const check = errorCheck('compare', error, `${CHECKPOINT} of ${from}`);
+      const check = errorCheck('compare', error, `${CHECKPOINT} of ${files.name}`);
       // The caller may have named the wrong log.
-      observations.push({ files, from, problem: { ...check, status: 'incomplete' } });
+      observations.push({ problem: { ...check, status: 'incomplete' } });
     }
   }
   return observations;
 }
 
-export async function compareCheckpoints(
-  observations: readonly Observation[],
-  options: CompareOptions,
-): Promise<{ readonly heads: readonly ComparedCheckpoint[]; readonly checks: readonly Check[] }> {
-  const heads: ComparedCheckpoint[] = [];
-  const checks: Check[] = [];
-  let agreeing = 0;
-  for (const observation of observations) {
-    const { files, from } = observation;
-    if ('problem' in observation) {
-      heads.push({ from, size: undefined, relation: 'silent' });
-      checks.push(observation.problem);
-      continue;
-    }
-    const check = await compareOne(files, from, observation.checkpoint, options);
-    const relation = !check ? 'same' : check.code === 'head-rollback' ? 'ahead' : 'other';
-    heads.push({ from, size: observation.checkpoint.size, relation });
-    if (check) checks.push(check);
-    else agreeing += 1;
-  }
-  if (agreeing > 0) {
-    const message = `The audited history includes ${count(agreeing, 'compared checkpoint')}.`;
-    checks.push({ name: 'compare', status: 'verified', message });
-  }
-  return { heads, checks };
-}
-
-async function compareOne(
-  files: Files,
-  from: string,
-  other: Head,
-  options: CompareOptions,
-): Promise<Check | undefined> {
+export async function compareCheckpoint(observation: Observation, options: CompareOptions): Promise<Check> {
+  if ('problem' in observation) return observation.problem;
+  const { files, checkpoint: other } = observation;
   const { target, hash } = options;
-  if (other.size <= target.size) return findFork('compare', from, other, options);
+  const from = files.name;
+  if (other.size <= target.size) {
+    const message = `${from} has the same history, with ${count(other.size, 'entry')}.`;
+    return (
+      (await findFork('compare', from, other, options)) ?? { name: 'compare', status: 'verified', message }
+    );
+  }
   try {
     const tree = await openTree({ files, hash, checkpoint: other });
     const fork = await findFork('compare', from, target, { ...options, tree, target: other });

@@ -3,7 +3,6 @@ import { openNewestTree } from '../../../src/archive/newest-tree.ts';
 import { type PrivateReaders } from '../../../src/archive/private-reader.ts';
 import { checkErased, eventsIn, type PrivateSource } from '../../../src/archive/private-source.ts';
 import { KIND } from '../../../src/protocol/entry-kinds.ts';
-import { recoveryEvent } from '../../../src/protocol/system-events/recovery.ts';
 import { emptyCounts, payloadsCheck, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
 import { implicatesLog, type Rule, timeOf, type Violation } from '../../../src/replay/public-rules.ts';
 import { type Progress } from '../../../src/replay/replay.ts';
@@ -15,13 +14,13 @@ import { type AuditScope, type Replayer } from '../pass.ts';
 import { indexChange, readChanges, type ChangeIndex, type Changes } from './changes.ts';
 import { type CheckName, errorCheck, type Check } from './check-result.ts';
 import { type CompareOptions } from './external-checkpoints.ts';
-import { count, dateOf } from './format.ts';
 
 export interface ReplayResult {
   readonly checks: readonly Check[];
   readonly changes?: Changes | undefined;
   readonly payloads?: PayloadCounts | undefined;
-  readonly distinct?: number | undefined;
+  /** True if the replay reached the checkpoint. */
+  readonly isValid: boolean;
   readonly firstTime?: number | undefined;
   readonly lastTime?: number | undefined;
 }
@@ -52,7 +51,6 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
   // A later erasure counts only once it is audited: it could break a rule, or be on a private fork.
   const unaudited: Tree[] = [];
   const erasures: number[] = [];
-  const recoveries: number[] = [];
 
   async function newestTree(version: number): Promise<Tree> {
     const newest = await openNewestTree({ files, hash, log: target.key }, tree, version);
@@ -64,7 +62,6 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
     for (let at = 0; at < entries.length; at += ENTRY_BYTES) {
       const version = size - (entries.length - at) / ENTRY_BYTES;
       if (entries[at + ENTRY_KIND_AT] === KIND.erasure) erasures.push(version);
-      if (entries[at + ENTRY_KIND_AT] === KIND.recovery) recoveries.push(version);
       if (version === 0) firstTime = timeOf({ entries });
       if (version < options.indexed) continue;
       indexChange(options.changeIndex, entries[at + ENTRY_KIND_AT]!, version);
@@ -84,7 +81,7 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
       newestTree,
       onProgress,
     });
-    if (invalid) return { checks: [violationCheck(invalid)], payloads, firstTime };
+    if (invalid) return { checks: [violationCheck(invalid)], isValid: false, payloads, firstTime };
     const later = unaudited.length > 0 && extensions < EXTENSIONS_MAX && (await options.extend(unaudited));
     if (!later) break;
     unaudited.length = 0;
@@ -92,24 +89,14 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
   }
 
   const source = { ...readers, hash, tree };
-  const checks = [
-    verified(
-      'entries',
-      `The signed root matches ${count(tree.size - first, 'entry')} from version ${first}.`,
-    ),
-    verified('map', MAP_VERIFIED),
-  ];
-  for (const version of recoveries) {
-    const details = publicOnly ? '' : await describeRecovery(source, version);
-    checks.push(verified('recovery', `The log was recovered at version ${version}${details}.`));
-  }
+  const checks = [verified('entries', 'The signed root matches every entry.'), verified('map', MAP_VERIFIED)];
   const changes = publicOnly ? undefined : await readChanges(source, options.changeIndex);
   if (!publicOnly) checks.push(verified('headers', HEADERS_VERIFIED));
   if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
   if (payloads) checks.push(await checkPayloads(source, erasures, payloads, options.isArchive));
   const withheld = replayer.withheld();
   if (payloads && withheld) checks.push(errorCheck('payloads', withheld));
-  return { checks, changes, payloads, distinct: replica.distinct, firstTime, lastTime: replica.last?.time };
+  return { checks, changes, payloads, isValid: true, firstTime, lastTime: replica.last?.time };
 }
 
 const MAP_VERIFIED = 'The map behind membership proofs matches the entries after every batch.';
@@ -119,14 +106,6 @@ const ERASED_LATER = 'A tombstone names an erasure after the audited checkpoint:
 
 function verified(name: CheckName, message: string): Check {
   return { name, status: 'verified', message };
-}
-
-/** The replay has validated the event. */
-async function describeRecovery(source: PrivateSource, version: number): Promise<string> {
-  const { time, payload } = (await eventsIn(source, version, version + 1))[0]!;
-  const { previousVkey, isRevoked, acceptsDataLoss } = recoveryEvent.decode(payload!)!;
-  const consent = acceptsDataLoss ? '. The operator accepted that later events may be lost' : '';
-  return ` on ${dateOf(time)}, replacing the ${isRevoked ? 'revoked key' : 'key'} ${previousVkey}${consent}`;
 }
 
 /**

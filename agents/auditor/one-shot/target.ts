@@ -2,7 +2,7 @@
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { formatVkey } from '../../../src/crypto/vkey.ts';
 import { type Check } from './check-result.ts';
-import { count, dateOf } from './format.ts';
+import { dateOf } from './format.ts';
 import { checkPolicy, type Policy } from '../../../src/crypto/policy.ts';
 import { type Head } from '../../../src/verify/head.ts';
 
@@ -16,7 +16,7 @@ export function checkQuorum({ note }: Head, policy: Policy): Check {
   return { name: 'policy', status: 'verified', message };
 }
 
-export function signed({ size, key }: Head): Check {
-  const message = `The key ${formatVkey(key)} signed a checkpoint of ${count(size, 'entry')}.`;
+export function signed({ key }: Head): Check {
+  const message = `The key ${formatVkey(key)} signed the checkpoint.`;
   return { name: 'signature', status: 'verified', message };
 }
