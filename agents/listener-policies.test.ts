@@ -33,10 +33,10 @@ const LISTENERS: readonly [name: string, build: () => Promise<App>, open: string
   [
     'store',
     () => buildStoreApi({ ...options, database: unused }, createStoreMetrics(unused)),
-    '/openapi.json /count /snapshot /checkpoint /snapshots /gaps /conflicts /alert',
+    '/count /snapshot /checkpoint /snapshots /gaps /conflicts /alert',
     '+/batch +/alert',
   ],
-  ['witness', () => buildWitness({ logger }, unused, '', unused), '+/add-checkpoint /vkey', ''],
+  ['witness', () => buildWitness({ logger }, unused, ''), '+/add-checkpoint /vkey', ''],
   [
     'agent',
     () =>

@@ -176,8 +176,7 @@ afterEach(async () => {
 
 const statusSchema = z.object({
   verified: z.looseObject({ events: z.int() }),
-  behind: z.object({ events: z.int(), seconds: z.number() }),
-  states: z.object({ waiting: z.int() }),
+  behind: z.object({ events: z.int(), seconds: z.number(), unproven: z.int() }),
 });
 
 interface Options {
@@ -345,14 +344,9 @@ describe('an honest log', () => {
     await until('the list is compared', async () => (await audit.count('compared')) >= ends.length);
     expect(audit.status().verified).toMatchObject({
       events: last + 1,
-      batches: COUNTS.length,
       stopped: null,
     });
-    await until(
-      'the checkpoint',
-      () => audit.status().verified['checkpoint'] === snapshotOf(last).checkpoint,
-    );
-    expect(audit.status().verified['distinct']).toBe(log.balloon.hyper.size);
+    await until('the checkpoint', () => audit.head()?.checkpoint === snapshotOf(last).checkpoint);
     expect([at.alerts, at.broken, audit.status().behind.events]).toEqual([[], undefined, 0]);
   });
 
@@ -1002,7 +996,7 @@ it('compares the snapshots before a withheld payload, and resumes once it is ser
   const { audit } = await start(at);
   audit.offer(snapshotOf(0, honest));
   await until('several retries', () => at.broken !== undefined || (at.turns > 3 && audit.size === 2));
-  expect([at.broken, audit.size, audit.status().states.waiting]).toEqual([undefined, 2, 0]);
+  expect([at.broken, audit.size, audit.status().behind.unproven]).toEqual([undefined, 2, 0]);
   stored.set(2, withheld);
   await until('the replay has resumed', () => audit.size === 3);
 });

@@ -26,7 +26,6 @@ const status = z.looseObject({
   log: z.looseObject({ vkey: z.string() }),
   verified: z.looseObject({ version: z.int().nullable(), coverage: z.literal('full') }),
   behind: z.looseObject({ events: z.int() }),
-  states: z.looseObject({ waiting: z.int() }),
 });
 const verifies =
   (version: number) =>

@@ -220,7 +220,7 @@ async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, c
     });
     checks.every(2 * options.probeIntervalMs, `${kind} probes`, probe);
   }
-  const access = { apiKey: options.storeKey, transport, now: Date.now, jitter: Math.random };
+  const access = { apiKey: options.storeKey, transport, now: Date.now };
   const stores = options.pubUrls.map((url) =>
     watchStore({
       ...shared,
@@ -255,7 +255,7 @@ async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, c
     (head) => offer(head, 'gossip'),
     () => [tracker.head],
   );
-  return { audit, replica, tracker, recheck, stores, limiter };
+  return { audit, tracker, recheck, limiter };
 }
 
 function describe(event: BalloonEvent): string {
@@ -273,9 +273,6 @@ function registerMetrics({ registry }: Agent, getRunning: () => Running | undefi
     'qed_agent_verified_events',
     'Log size in the latest verified snapshot.',
     () => getRunning()?.audit.size,
-  );
-  gauge(registry, 'qed_auditor_behind_events', 'Events that are signed and not verified yet.', () =>
-    getRunning()?.audit.behindEvents(),
   );
   gauge(registry, 'qed_auditor_behind_seconds', 'Age of the oldest unverified snapshot.', () => {
     const running = getRunning();
@@ -304,24 +301,18 @@ function registerMetrics({ registry }: Agent, getRunning: () => Running | undefi
   };
 }
 
-function statusOf({ audit, replica, tracker, stores, limiter }: Running, scope: AuditScope) {
-  const versionOf = (size: number) => (size === 0 ? null : size - 1);
-  const snapshot = tracker.head?.snapshot;
+function statusOf({ audit, tracker }: Running, scope: AuditScope) {
   return {
     verified: {
-      version: versionOf(replica.size),
+      version: audit.size === 0 ? null : audit.size - 1,
       coverage: scope.publicOnly ? 'public' : scope.skipsPayloads ? 'headers' : 'full',
-      checkpoint: audit.head?.checkpoint ?? null,
-      events: replica.size,
-      distinct: replica.distinct,
-      batches: replica.batches,
+      events: audit.size,
       stopped: audit.stopped ?? null,
     },
-    head: snapshot ? { version: snapshot.version, time: snapshot.time } : null,
-    newest: versionOf(tracker.knownSize()),
-    behind: { events: audit.behindEvents(), seconds: Math.round(audit.behindMs() / 100) / 10 },
-    states: { waiting: tracker.pending().length, dropped: tracker.drops.total() },
-    stores: stores.map((one) => one.stats()),
-    fetchWidth: limiter.width,
+    behind: {
+      events: audit.behindEvents(),
+      seconds: Math.round(audit.behindMs() / 100) / 10,
+      unproven: tracker.unproven(),
+    },
   };
 }

@@ -14,7 +14,6 @@ function watch({ app, node }: TestApi, wallClock: () => number, forged: Partial<
     urls: ['http://log'],
     transport: injectTransport(app),
     now: Date.now,
-    jitter: () => 0,
   });
   const codes: unknown[] = [];
   const offered: number[] = [];

@@ -15,7 +15,7 @@ import { addSignatures } from '../../src/crypto/note.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { errorTable, type ErrorCode } from '../../src/base/errors.ts';
-import { formatLine, type Heads, type Received } from '../../src/gossip/snapshots.ts';
+import { type Heads, type Received } from '../../src/gossip/snapshots.ts';
 import { parseTilePath, tileBytes } from '../../src/trees/history/tlog-tiles.ts';
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
 import { type Agent } from '../runtime/agent.ts';
@@ -244,7 +244,6 @@ async function start(at: World, looks = 3): Promise<Monitor> {
     keep: at.keep ?? 1_000,
     timing: { everyMs: 1 },
     now: () => at.now,
-    jitter: () => 0,
   });
   open.push(monitor);
   await rounds(at, looks);
@@ -272,7 +271,7 @@ function received(
   other?: SignedSnapshot,
 ): Received {
   const signedSnapshot = parseSignedSnapshot(json);
-  return { kind, signedSnapshot, line: formatLine(signedSnapshot), other, author: 'x' };
+  return { kind, signedSnapshot, other, author: 'x' };
 }
 
 const alertsOf = (at: World): string[] => [

@@ -7,7 +7,7 @@ import { type Agent } from '../runtime/agent.ts';
 import { followTiming, type FollowTiming } from '../runtime/log/follower.ts';
 import { startRole } from '../runtime/role.ts';
 import { openJournal } from '../runtime/snapshots/journal.ts';
-import { subscribeToLog, registerSubscriptionMetrics } from '../runtime/snapshots/subscription.ts';
+import { subscribeToLog } from '../runtime/snapshots/subscription.ts';
 import { type SignedCheckpoint } from '../witness/witness.ts';
 import { trackHeartbeat } from './heartbeat.ts';
 import { watchNodes } from './node-checks.ts';
@@ -25,7 +25,6 @@ export interface MonitorOptions {
   readonly keep: number;
   readonly timing?: Partial<MonitorTiming>;
   readonly now: () => number;
-  readonly jitter: () => number;
 }
 
 export interface MonitorTiming extends FollowTiming {
@@ -40,9 +39,8 @@ export type Monitor = Awaited<ReturnType<typeof startMonitor>>;
 /** Resolves when the journal is open. Watching starts when the log is known. */
 export async function startMonitor(agent: Agent, options: MonitorOptions) {
   const { logger, registry, conditions } = agent;
-  const { now, jitter } = options;
+  const { now } = options;
   const journal = await openJournal(agent.state, options.keep);
-  const metrics = registerSubscriptionMetrics(registry);
   const timing = { ...monitorTiming, ...options.timing };
   let parts: MonitorComponents | undefined;
   registerMetrics(registry, () => parts);
@@ -50,23 +48,19 @@ export async function startMonitor(agent: Agent, options: MonitorOptions) {
   agent.addStatus(status);
 
   const close = await startRole(agent, 'monitor', async (log) => {
-    const shared = { ...agent, ...timing, log: log.verifier, raise: agent.alert, now, jitter };
+    const shared = { ...agent, ...timing, log: log.verifier, raise: agent.alert, now };
     const nodes = watchNodes({ ...shared, named: options.endpoints });
     const heartbeat = trackHeartbeat({ ...shared, policy: log.trust.policy });
     const subscription = await subscribeToLog({
       agent,
       journal,
       log,
-      metrics,
       now,
       timing,
       nodes: nodes.discover,
       onPolled(poll) {
         nodes.watch(poll);
-        heartbeat.watch(
-          poll,
-          nodes.list().some((node) => node.gossips),
-        );
+        heartbeat.watch(poll, nodes.gossips());
       },
       onAdded: (added) => added.forEach(stores.expect),
       onGossip: heartbeat.onGossip,
@@ -80,7 +74,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions) {
       apiKey: options.storeKey,
       onFailure: (error) => logger.error({ err: error }, 'cannot save a snapshot'),
     });
-    parts = { ...subscription, conditions, journal, nodes, stores, heartbeat };
+    parts = { ...subscription, conditions, journal, heartbeat };
     logger.info(`watching ${log.verifier.name}`);
     return () => Promise.all([subscription.close(), stores.close()]);
   });

@@ -22,10 +22,7 @@ export interface StoresOptions extends WatchContext, FollowTiming {
   readonly tracker: HeadTracker;
   /** Called on a local disk failure. */
   readonly onFailure: (error: unknown) => void;
-  readonly jitter: () => number;
 }
-
-export type Stores = ReturnType<typeof watchStores>;
 
 /**
  * Lag allowance of stores relative to nodes. A publisher backfills missed snapshots only every ten
@@ -80,7 +77,6 @@ export function watchStores(options: StoresOptions) {
 
   return {
     expect,
-    stats: () => watches.map((one) => one.stats()),
     close: () => Promise.all(watches.map((one) => one.close())),
   };
 }

@@ -91,7 +91,6 @@ async function storeOf(database = openMemoryStore()) {
     metrics: anywhere,
     access: () => ({ keys: [singleKey('key of the store')] }),
     logger: pino({ level: 'silent' }),
-    software: 'qed',
   });
   opened.push(store.close);
   return store;

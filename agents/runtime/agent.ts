@@ -18,7 +18,7 @@ import { openGossip, portOf } from '../../src/gossip/open.ts';
 import { joinSnapshots, subscribeHeads, type Heads, type Received } from '../../src/gossip/snapshots.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
-import { requestSeconds, registerProcessMetrics } from '../../src/http/metrics.ts';
+import { registerProcessMetrics } from '../../src/http/metrics.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
@@ -174,30 +174,18 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
     vkey: identity.vkey,
     log: trustResolver.log ? describeLog(trustResolver.log) : null,
     qedUrls: source.urls,
-    gossip: {
-      id: gossip.id,
-      addresses: gossip.addresses(),
-      peers: gossip.peers().map(({ id, address }) => {
-        return { id, address, name: members.members().find((one) => one.id === id)?.name ?? null };
-      }),
-      messages: gossip.stats(),
-    },
+    gossip: { peers: gossip.peers() },
     alerts: alerts.stats(),
-
     health: health(),
     unmet: readiness.unmet(),
     tampering: evidence.tampering(),
     ...Object.fromEntries(statusParts.flatMap((part) => Object.entries(part()))),
   });
-  const app = await buildMetricsServer(
-    {
-      access: () => ({ keys: [] }),
-      metrics: { requestSeconds: requestSeconds([registry]) },
-      logger,
-    },
-    registry,
-    { status, health, unmet: readiness.unmet },
-  );
+  const app = await buildMetricsServer({ access: () => ({ keys: [] }), logger }, registry, {
+    status,
+    health,
+    unmet: readiness.unmet,
+  });
   defer(() => app.close());
   const metricsAddr = formatAddress(await listen(app, options.metrics));
   const gossipAddr = formatAddress({ host: bind.address.host, port: portOf(gossip) });

@@ -3,8 +3,8 @@
 // /healthcheck returns 200 if healthy, 409 if tampering is proven, and 503 if a check failed or
 // has not succeeded recently.
 import { type Registry } from 'prom-client';
-import { createApp, sendJson, type App, type AppOptions } from '../../src/http/create-server.ts';
-import { livenessRoute } from '../../src/http/liveness.ts';
+import { createApp, type App, type AppOptions } from '../../src/http/create-server.ts';
+import { livenessRoute, metricsRoute } from '../../src/http/monitoring-routes.ts';
 import { type Readiness } from './readiness.ts';
 
 export type Health = 'ready' | 'tampering' | 'degraded';
@@ -24,21 +24,15 @@ export async function buildMetricsServer(
 ): Promise<App> {
   const app = await createApp(options);
   const config = { scope: 'anyone' } as const;
-  app.get('/metrics', { config }, async (_request, reply) => {
-    const text = await registry.metrics();
-    return reply.header('content-type', registry.contentType).header('cache-control', 'no-store').send(text);
-  });
+  metricsRoute(app, registry);
   livenessRoute(app);
   // Independent of health: an agent that has evidence must stay reachable, and so must a witness,
   // which a node may need in order to start.
-  app.get('/readyz', { config }, (_request, reply) => sendJson(reply, JSON.stringify({ status: 'ready' })));
+  app.get('/readyz', { config }, () => ({ status: 'ready' }));
   app.get('/healthcheck', { config }, (_request, reply) => {
     const current = health();
-    return sendJson(
-      reply.code(statusOfHealth[current]),
-      JSON.stringify({ status: current, unmet: unmet?.() }),
-    );
+    return reply.code(statusOfHealth[current]).send({ status: current, unmet: unmet?.() });
   });
-  if (status) app.get('/status', { config }, (_request, reply) => sendJson(reply, JSON.stringify(status())));
+  if (status) app.get('/status', { config }, () => status());
   return app;
 }

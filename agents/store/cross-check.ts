@@ -83,7 +83,6 @@ export function watchStore(options: StoreWatchOptions) {
   const ranges: Range[] = [rangeFrom(0)];
   let relisted = 0;
   let polls = 0;
-  let read = 0;
   let missing = 0;
 
   function extend(range: Range, signed: SignedSnapshot): Range {
@@ -117,7 +116,6 @@ export function watchStore(options: StoreWatchOptions) {
     versionFirst ??= version;
     versionLast = Math.max(versionLast, version);
     if (!served.has(version)) served.set(version, { snapshot });
-    read += 1;
     if (verify(signed)) options.onSigned(signed);
   }
 
@@ -260,9 +258,5 @@ export function watchStore(options: StoreWatchOptions) {
     }
   });
 
-  return {
-    expect,
-    stats: () => ({ url, read, versionLast, missing }),
-    close,
-  };
+  return { expect, close };
 }

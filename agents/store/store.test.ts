@@ -56,7 +56,6 @@ async function open(
       database,
       access: () => ({ keys }),
       logger: pino({ level: 'silent' }),
-      software: 'qed test',
     },
     createStoreMetrics(database),
   );

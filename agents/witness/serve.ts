@@ -2,7 +2,6 @@
 // key is needed, because only checkpoints signed by the log are accepted.
 //
 // The agent's key signs both cosignatures and alerts. Distinct prefixes provide domain separation.
-import { type Registry } from 'prom-client';
 import { createCosigner } from '../../src/crypto/signer.ts';
 import { createApp, type App } from '../../src/http/create-server.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
@@ -11,7 +10,7 @@ import { createLogClient } from '../runtime/log/log-client.ts';
 import { createCosignedCheck } from './cosigned-check.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Agent } from '../runtime/agent.ts';
-import { counter, gauge } from '../../src/base/metrics.ts';
+import { gauge } from '../../src/base/metrics.ts';
 import { openWitness, type WitnessOptions, type Witness, type WitnessResponse } from './witness.ts';
 import { bytesOf } from '../../src/http/request-body.ts';
 
@@ -51,10 +50,8 @@ export async function serveWitness(options: ServeWitnessOptions) {
     primitives,
   };
   const witness = openWitness(parts);
-  const responses = registerMetrics(registry, witness);
-  const app = await buildWitness(options.agent, witness, cosigner.vkey, (status) =>
-    responses.inc({ status }),
-  );
+  gauge(registry, 'qed_witness_cosigned_events', 'Log size in the last cosigned checkpoint.', witness.size);
+  const app = await buildWitness(options.agent, witness, cosigner.vkey);
   const address = formatAddress(await listen(app, options.wanted));
   logger.info(`witness at http://${address}, its vkey is ${cosigner.vkey}`);
   const client = createLogClient(source, Date.now);
@@ -77,7 +74,6 @@ export async function buildWitness(
   agent: Pick<Agent, 'logger'>,
   witness: Witness,
   vkey: string,
-  count: (status: number) => void,
 ): Promise<App> {
   const app = await createApp({
     access: () => ({ keys: [] }),
@@ -93,15 +89,10 @@ export async function buildWitness(
   const config = { scope: 'anyone' } as const;
   app.post('/add-checkpoint', { config }, async (request, reply) => {
     const response = await witness.addCheckpoint(bytesOf(request.body));
-    count(response.status);
     if (response.status !== 200) agent.logger.info({ response }, 'a checkpoint was not cosigned');
     const { type, body } = formatResponse(response);
     if (response.status === 503) reply.header('retry-after', '1');
-    return reply
-      .code(response.status)
-      .header('content-type', type)
-      .header('cache-control', 'no-store')
-      .send(body);
+    return reply.code(response.status).header('content-type', type).send(body);
   });
   app.get('/vkey', { config }, (_request, reply) => reply.header('content-type', TEXT).send(`${vkey}\n`));
   return app;
@@ -111,14 +102,4 @@ function formatResponse(response: WitnessResponse): { readonly type: string; rea
   if ('lines' in response) return { type: TEXT, body: response.lines };
   if ('size' in response) return { type: 'text/x.tlog.size', body: `${response.size}\n` };
   return { type: TEXT, body: `${response.why}\n` };
-}
-
-function registerMetrics(registry: Registry, witness: Witness) {
-  gauge(registry, 'qed_witness_cosigned_events', 'Log size in the last cosigned checkpoint.', witness.size);
-  return counter(
-    registry,
-    'qed_witness_responses_total',
-    'Responses to add-checkpoint, by status.',
-    'status',
-  );
 }

@@ -64,7 +64,6 @@ export const monitorCommand: Command<typeof options> = {
       keep: readKeep(flags),
       timing,
       now: Date.now,
-      jitter: Math.random,
     });
     context.defer(monitor.close);
     await startWitness(monitor, flags, agent, context);

@@ -71,7 +71,7 @@ function describe(url: string, status: unknown): string {
       'log',
       log['origin'] === undefined ? 'not known yet' : `${textOf(log['origin'])}, ${textOf(log['how'])}`,
     ],
-    ...['verified', 'behind', 'intake', 'witness'].flatMap((key): [string, string][] =>
+    ...['verified', 'behind', 'witness'].flatMap((key): [string, string][] =>
       fields[key] ? [[key, flat(fields[key])]] : [],
     ),
     ['peers', String(itemsOf(fieldsOf(fields['gossip'])['peers']).length)],

@@ -77,7 +77,6 @@ export async function runStore(
     metrics: readListenAddress('--metrics-addr', flags['metrics-addr'], 18_888, { allowPortFallback: true }),
     access: () => ({ keys }),
     logger: createLogger(flags.log),
-    software,
   });
   console.log(`${software} keeps snapshots and alerts in ${where} at http://${store.httpAddr}`);
   await waitForShutdown();

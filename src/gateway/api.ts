@@ -4,8 +4,8 @@ import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { Registry } from 'prom-client';
 import { QedError } from '../base/errors.ts';
 import { encodeHex } from '../crypto/encoding.ts';
-import { createApp, sendJson, type App, type AppOptions } from '../http/create-server.ts';
-import { livenessRoute } from '../http/liveness.ts';
+import { createApp, type App, type AppOptions } from '../http/create-server.ts';
+import { livenessRoute, metricsRoute } from '../http/monitoring-routes.ts';
 import { requestSeconds } from '../http/metrics.ts';
 import { ingestRoute } from '../ingest/http/ingest-route.ts';
 import { bulkBodyOf, digestsOf, eventOf, requestKey } from '../ingest/http/append-request.ts';
@@ -35,8 +35,7 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     const { range = null, offset, count } = await gateway.take(parsed);
     const eventDigests = parsed.events.map(({ eventDigest }) => encodeHex(eventDigest));
     const offsets = [offset, offset + count - 1];
-    const receipt = { eventDigests, range, offsets };
-    return sendJson(reply.code(202), JSON.stringify(receipt));
+    return reply.code(202).send({ eventDigests, range, offsets });
   }
 
   function sendHealth(reply: FastifyReply, graceMs: number): FastifyReply {
@@ -45,11 +44,8 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     const isFailing = failingSince !== null && Date.now() - failingSince >= graceMs;
     const error =
       gateway.readinessError() ?? (isFailing ? { code: 'unreachable', message: warning } : undefined);
-    if (!error) return sendJson(reply, JSON.stringify({ status: 'ready', warning }));
-    return sendJson(
-      reply.code(503),
-      JSON.stringify({ status: 'not ready', code: error.code, reason: error.message }),
-    );
+    if (!error) return reply.send({ status: 'ready', warning });
+    return reply.code(503).send({ status: 'not ready', code: error.code, reason: error.message });
   }
 
   app.post('/events', { config }, async (request, reply) => {
@@ -57,8 +53,7 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     const parsed = toSpoolRequest(requestKey(request), (read) => readAll(1, read, () => event));
     const { range = null, offset } = await gateway.take(parsed);
     const eventDigest = encodeHex(parsed.events[0]!.eventDigest);
-    const receipt = { eventDigest, range, offset };
-    return sendJson(reply.code(202), JSON.stringify(receipt));
+    return reply.code(202).send({ eventDigest, range, offset });
   });
   app.post('/events/bulk', { config }, (request, reply) =>
     acceptMany(request, reply, (read) => readBulkBody(bulkBodyOf(request, read))),
@@ -66,14 +61,11 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
   app.post('/events/bulk/digests', { config }, (request, reply) =>
     acceptMany(request, reply, () => digestsOf(request)),
   );
-  await app.register((scope, _options, done) => {
-    otlpRoute(scope, acceptPart);
-    done();
-  });
-  await app.register((scope, _options, done) => {
-    ingestRoute(scope, acceptPart);
-    done();
-  });
+  for (const route of [otlpRoute, ingestRoute])
+    await app.register((scope, _options, done) => {
+      route(scope, acceptPart);
+      done();
+    });
   // Shutdown waits for pending requests, and a drain can last as long as an outage.
   const closing = new Promise<QedError>((resolve) => {
     app.addHook('preClose', (done) => {
@@ -81,20 +73,17 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
       done();
     });
   });
-  app.post('/drain', { config: { scope: 'admin' } }, async (_request, reply) => {
+  app.post('/drain', { config: { scope: 'admin' } }, async () => {
     const error = await Promise.race([gateway.drain(), closing]);
     if (error) throw error;
-    return sendJson(reply, JSON.stringify(gateway.status()));
+    return gateway.status();
   });
-  app.get('/status', open, (_request, reply) => sendJson(reply, JSON.stringify(gateway.status())));
+  app.get('/status', open, () => gateway.status());
   livenessRoute(app);
   // Applications must still be routed here while the log is unreachable.
   app.get('/readyz', open, (_request, reply) => sendHealth(reply, Infinity));
   app.get('/healthcheck', open, (_request, reply) => sendHealth(reply, DELIVERY_GRACE_MS));
-  app.get('/metrics', open, async (_request, reply) => {
-    const text = await registry.metrics();
-    return reply.header('content-type', registry.contentType).header('cache-control', 'no-store').send(text);
-  });
+  metricsRoute(app, registry);
   return app;
 }
 

@@ -11,8 +11,8 @@ import { ownerOf, SECRET_BYTES } from '../protocol/gateway-owner.ts';
 import { isRejection } from '../client/transport/classify-response.ts';
 import { decodeHex, encodeHex, equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
-import { QedError } from '../base/errors.ts';
-import { hasCode, NOT_INCLUDED, type Inclusion, type RangePosition } from './log-reader.ts';
+import { hasCode, QedError } from '../base/errors.ts';
+import { NOT_INCLUDED, type Inclusion, type RangePosition } from './log-reader.ts';
 import {
   endOfPrefix,
   leaveReasons,

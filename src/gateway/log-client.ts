@@ -11,9 +11,9 @@ import { get, postJson, type Session } from '../client/session.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeHex, decodeUtf8, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { QedError } from '../base/errors.ts';
+import { hasCode, QedError } from '../base/errors.ts';
 import { type LogClient } from './delivery.ts';
-import { acceptReceipt, hasCode, hasEvent, recoverReceipt } from './log-reader.ts';
+import { acceptReceipt, hasEvent, recoverReceipt } from './log-reader.ts';
 import { type SpoolEvent } from './spool.ts';
 
 export interface LogClientOptions extends Omit<CallerOptions, 'readFrom' | 'discover' | 'attemptMs'> {
@@ -68,7 +68,7 @@ export function createLogClient(options: LogClientOptions): LogClient {
     try {
       return await work(current);
     } catch (error) {
-      if (hasCode(error, 'head-rollback', 'consistency-mismatch')) {
+      if (error instanceof QedError && hasCode(error, 'head-rollback', 'consistency-mismatch')) {
         // Discards the verified head, so that the missing events are delivered again.
         current = undefined;
         options.onRollback(error);

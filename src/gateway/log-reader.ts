@@ -1,5 +1,5 @@
 // Proves that a gateway's events are in a log, by receipts from its nodes.
-import { QedError } from '../base/errors.ts';
+import { hasCode, QedError } from '../base/errors.ts';
 import { latest, snapshot } from '../client/proof-requests.ts';
 import { acceptSnapshot, deadline, notRolledBack, postJson, type Session } from '../client/session.ts';
 import { concat, encodeHex, encodeU64, equalBytes } from '../crypto/encoding.ts';
@@ -29,10 +29,6 @@ export interface Inclusion {
 }
 
 export const NOT_INCLUDED: Inclusion = { locations: [], alerts: [] };
-
-export function hasCode(error: unknown, ...codes: readonly QedError['code'][]): error is QedError {
-  return error instanceof QedError && codes.includes(error.code);
-}
 
 function batchIdOf({
   time,

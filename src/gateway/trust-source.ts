@@ -1,9 +1,9 @@
 // Selects the one key that the gateway delivers under. Unlike a client, a gateway carries no head
 // from one key to the next: it compares the log with its spool instead.
+import { hasCode } from '../base/errors.ts';
 import { createClient, type ClientOptions } from '../client/client.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { parseTrust, type TrustRoot } from '../verify/trust.ts';
-import { hasCode } from './log-reader.ts';
 import { type Spool } from './spool.ts';
 
 /**

@@ -72,7 +72,9 @@ it('forwards each signed snapshot once, in any order', async () => {
   for (const version of [1, 5, 3, 5, 1]) await send(formatLine(snapshotOf(log, version)));
   expect(kinds(middle)).toEqual(['new 1', 'new 5', 'new 3']);
   expect(kinds(end)).toEqual(kinds(middle));
-  expect(verifySignedSnapshot(JSON.parse(end.received[2]!.line), log.trust).snapshot.version).toBe(3);
+  expect(
+    verifySignedSnapshot(JSON.parse(formatLine(end.received[2]!.signedSnapshot)), log.trust).snapshot.version,
+  ).toBe(3);
 });
 
 it('forwards periodic repeats of the latest snapshot only', async () => {
@@ -136,7 +138,7 @@ it('ignores a snapshot that is padded with signature lines', async () => {
   const { end, send } = await chain();
   await send(formatLine({ ...honest, checkpoint: `${honest.checkpoint}— x ${'A'.repeat(16_000)}\n` }));
   await send(line);
-  expect(end.received.map((one) => one.line)).toEqual([line]);
+  expect(end.received.map((one) => formatLine(one.signedSnapshot))).toEqual([line]);
 });
 
 it('sends a joining node the snapshots that did not arrive over gossip, but accepts no forged one', async () => {
@@ -181,7 +183,7 @@ describe('a snapshot that an attacker relays before it is cosigned', () => {
     await author(cosigned(7));
     await author(cosigned(7));
     expect(kinds(end)).toEqual(['new 7', 'new 9', 'repeated 7']);
-    expect(end.received[2]!.line).toBe(cosigned(7));
+    expect(formatLine(end.received[2]!.signedSnapshot)).toBe(cosigned(7));
   });
 
   it('gets fresh cosignatures although the attacker keeps repeating it', async () => {
@@ -193,7 +195,7 @@ describe('a snapshot that an attacker relays before it is cosigned', () => {
       await send(line);
       clock.now += 1;
       await author(cosigned(7, seconds));
-      expect(end.received.at(-1)!.line).toBe(cosigned(7, seconds));
+      expect(formatLine(end.received.at(-1)!.signedSnapshot)).toBe(cosigned(7, seconds));
     }
   });
 

@@ -30,8 +30,6 @@ export interface Received {
    */
   readonly kind: 'new' | 'repeated' | 'conflict';
   readonly signedSnapshot: SignedSnapshot;
-  /** The message as it was received, without a newline. */
-  readonly line: string;
   readonly other: SignedSnapshot | undefined;
   readonly author: string;
 }
@@ -184,13 +182,13 @@ export function joinSnapshots(gossip: Gossip, options: SnapshotsOptions) {
     if (found) {
       if (!shouldForward(found, signedSnapshot, author)) return 'ignore';
       Object.assign(found, { signedSnapshot, line, receivedAt: now() });
-      validated.set(message, { kind: 'repeated', signedSnapshot, line, other: undefined, author });
+      validated.set(message, { kind: 'repeated', signedSnapshot, other: undefined, author });
       return 'accept';
     }
     if (states.length >= STATES_MAX) return 'ignore';
     const other = remember(signedSnapshot, line);
     const kind = other === undefined ? 'new' : 'conflict';
-    validated.set(message, { kind, signedSnapshot, line, other, author });
+    validated.set(message, { kind, signedSnapshot, other, author });
     return 'accept';
   }
 

@@ -89,8 +89,6 @@ export interface AppOptions {
 export interface HttpLimits {
   /** Maximum body size of append and admin requests. */
   readonly bodyBytesMax: number;
-  /** Maximum body size of all other requests. */
-  readonly queryBytesMax: number;
   /**
    * Maximum total size of in-flight bodies of authenticated, append and admin requests. All other
    * requests count against `unauthenticatedBytesMax`.
@@ -99,7 +97,6 @@ export interface HttpLimits {
   readonly unauthenticatedBytesMax: number;
   /** Maximum total size of unread large responses to unauthenticated clients. */
   readonly responsesBytesMax: number;
-  readonly headerBytesMax: number;
   readonly connectionsMax: number;
   /** How many of `connectionsMax` unauthenticated clients may use. */
   readonly unauthenticatedConnectionsMax: number;
@@ -115,17 +112,18 @@ export interface HttpLimits {
 
 const httpLimits: HttpLimits = {
   bodyBytesMax: 4 * 1024 * 1024,
-  queryBytesMax: 64 * 1024,
   bodiesBytesMax: 256 * 1024 * 1024,
   unauthenticatedBytesMax: 32 * 1024 * 1024,
   responsesBytesMax: 128 * 1024 * 1024,
-  headerBytesMax: 16 * 1024,
   connectionsMax: 4096,
   unauthenticatedConnectionsMax: 3072,
   headersMs: 15_000,
   requestMs: 60_000,
   rateMax: 0,
 };
+
+/** Maximum body size of requests that neither append nor administer. */
+const QUERY_BYTES_MAX = 64 * 1024;
 
 export const JSON_TYPE = 'application/json';
 export const NDJSON = 'application/x-ndjson';
@@ -159,7 +157,7 @@ export async function createApp(options: AppOptions) {
     childLoggerFactory: (parent) => parent,
     // Request ids are unused.
     genReqId: () => '',
-    bodyLimit: Math.min(limits.queryBytesMax, limits.bodyBytesMax),
+    bodyLimit: Math.min(QUERY_BYTES_MAX, limits.bodyBytesMax),
     // Route schemas are hidden from Fastify (see below), so compilers would only slow startup.
     schemaController: { compilersFactory: { buildValidator: noCompiler, buildSerializer: noCompiler } },
     return503OnClosing: false,
@@ -342,7 +340,7 @@ function noCompiler(): never {
 
 function createListener(listener: RequestListener, tls: Tls | undefined, limits: HttpLimits): Server {
   const settings = {
-    maxHeaderSize: limits.headerBytesMax,
+    maxHeaderSize: 16 * 1024,
     headersTimeout: limits.headersMs,
     requestTimeout: limits.requestMs,
     connectionsCheckingInterval: Math.min(1000, limits.headersMs),

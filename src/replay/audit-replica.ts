@@ -50,8 +50,6 @@ export interface AuditReplica extends Replica {
   readonly size: number;
   /** The number of distinct events. */
   readonly distinct: number;
-  /** Batches applied since the replica was opened. */
-  readonly batches: number;
   readonly rootAt: (size: number) => Uint8Array;
   /** Proves that the tree of `endSize` contains the tree of `startSize`. */
   readonly consistency: (startSize: number, endSize: number) => readonly Uint8Array[];
@@ -124,7 +122,6 @@ function createReplica(parts: Parts): AuditReplica {
   let { view, config } = parts;
   const { hash } = view;
   let last = view.history.size === 0 ? undefined : lastEntry(view);
-  let batches = 0;
   let mismatch: Mismatch | undefined;
 
   async function apply(verified: VerifiedBatches, signal?: AbortSignal): Promise<Mismatch | undefined> {
@@ -137,7 +134,6 @@ function createReplica(parts: Parts): AuditReplica {
       mismatch = applyBatch(parts, batch, entry);
       if (mismatch) break;
       last = entry;
-      batches += 1;
       applied.push(batch);
       if (performance.now() < yieldAt) continue;
       await new Promise((resolve) => setImmediate(resolve));
@@ -189,9 +185,6 @@ function createReplica(parts: Parts): AuditReplica {
     },
     get distinct() {
       return hyper.size;
-    },
-    get batches() {
-      return batches;
     },
     rootAt: (size) => rootAt(view, size),
     consistency: (startSize, endSize) => consistencyProof(view, startSize, endSize),

@@ -1,7 +1,7 @@
 // Node information and health routes. They expose no secrets and need no API key.
 import { errorTable } from '../base/errors.ts';
 import { type App, type AppOptions } from '../http/create-server.ts';
-import { livenessRoute } from '../http/liveness.ts';
+import { livenessRoute } from '../http/monitoring-routes.ts';
 import { damageWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
 import { healthResponse, infoResponse, shardsResponse } from '../http/schemas.ts';

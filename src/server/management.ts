@@ -11,6 +11,7 @@ import { repairRoutes } from './repair-routes.ts';
 import { checkLogKey } from '../node/startup/identity.ts';
 import { macEquals } from '../node/startup/join-mac.ts';
 import { isLoopback, isLocalAddress, parseAddress, reachableHost } from '../http/listen.ts';
+import { metricsRoute } from '../http/monitoring-routes.ts';
 import { type Metrics } from '../http/metrics.ts';
 import { type Node } from '../node/node.ts';
 import { peerProtocol } from '../base/versions.ts';
@@ -185,12 +186,8 @@ export async function buildMetrics(
   node: Node,
   options: AppOptions & { readonly metrics: Metrics },
 ): Promise<App> {
-  const { registry } = options.metrics;
   const app = await createApp(options);
-  app.get('/metrics', { config: { scope: 'anyone' } }, async (_request, reply) => {
-    const text = await registry.metrics();
-    return reply.header('content-type', registry.contentType).send(text);
-  });
+  metricsRoute(app, options.metrics.registry);
   healthRoutes(app, node);
   return app;
 }

@@ -15,10 +15,7 @@ function clientOf(
   };
   let time = 0;
   const now = (): number => (time += 1_000);
-  return createLogClient(
-    createSnapshotSource({ urls: ['http://log'], transport, now, jitter: () => 0 }),
-    now,
-  );
+  return createLogClient(createSnapshotSource({ urls: ['http://log'], transport, now }), now);
 }
 
 const failureOf = async (client: LogClient): Promise<unknown> =>

@@ -11,7 +11,7 @@ function sourceOf(
     keys.set(new URL(url).origin, headers['api-key']);
     return Promise.reject(new Error('ECONNREFUSED'));
   };
-  return { source: createSnapshotSource({ urls, apiKey, transport, now: () => 0, jitter: () => 0 }), keys };
+  return { source: createSnapshotSource({ urls, apiKey, transport, now: () => 0 }), keys };
 }
 
 it('sends the key to configured and discovered nodes and ignores URLs from gossip', async () => {

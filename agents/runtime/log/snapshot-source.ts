@@ -19,7 +19,6 @@ export interface SnapshotSourceOptions {
   /** Discovers the other cluster members for failover. */
   readonly discover?: boolean;
   readonly now: () => number;
-  readonly jitter: () => number;
 }
 
 /** The GET /info response of the node at `url`. */
@@ -35,13 +34,22 @@ const URLS_MAX = 16;
 const INFO_MS = 3_000;
 
 export function createSnapshotSource(options: SnapshotSourceOptions) {
-  const { transport, now, jitter } = options;
+  const { transport, now } = options;
   const apiKey = options.urls.length > 0 ? options.apiKey : undefined;
   let urls: readonly string[] = [];
   let caller: Caller | undefined;
 
   function callerOf(endpoints: readonly string[], discover = false): Caller {
-    return createCaller({ endpoints, apiKey, transport, now, jitter, sleep, attemptMs: 2_000, discover });
+    return createCaller({
+      endpoints,
+      apiKey,
+      transport,
+      now,
+      jitter: Math.random,
+      sleep,
+      attemptMs: 2_000,
+      discover,
+    });
   }
 
   /** Adds URLs of cluster members, up to a limit. */

@@ -52,13 +52,13 @@ export function ingestRoute(app: App, add: AddPart): void {
   app.post(
     '/ingest',
     { config: { scope: 'append' }, bodyLimit: SHIPPED_BYTES_MAX, schema },
-    async (request, reply) => {
+    async (request) => {
       const { body, format } = parseRequest(request);
       const records = splitRecords(body, format, RECORDS_MAX, 0, (record) =>
         truncateRecord(record, nativeHash),
       );
       await append(request, { body, format, records });
-      return sendJson(reply, JSON.stringify({ accepted: records.length }));
+      return { accepted: records.length };
     },
   );
 }
