@@ -64,14 +64,10 @@ function randomQuery(random: ReturnType<typeof seededRandom>, lines: readonly st
 
 itUnless(
   existsSync(SAMPLE) ? !hasDuckDb && 'Python has no duckdb' : optional('there is no CloudTrail sample'),
-)(
-  'agrees with DuckDB',
-  async () => {
-    for (const share of [0, 0.5, 1])
-      await withApi({ now: Date.now, api: { access: administrators('key') } }, (api) => compare(api, share));
-  },
-  90_000,
-);
+)('agrees with DuckDB', async () => {
+  for (const share of [0, 0.5, 1])
+    await withApi({ now: Date.now, api: { access: administrators('key') } }, (api) => compare(api, share));
+});
 
 /** `share` of the events precede the rules. */
 async function compare(api: TestApi, share: number): Promise<void> {
