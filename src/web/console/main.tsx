@@ -95,9 +95,7 @@ function Console() {
         )}
         {log && page === 'lookup' && <LookUp key={tenant} client={log.client} tenant={tenant} />}
         {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
-        {log && page === 'trust' && (
-          <TrustPage log={log} onChoice={updatePinnedKey} onForget={() => updatePinnedKey(undefined)} />
-        )}
+        {log && page === 'trust' && <TrustPage log={log} onChoice={updatePinnedKey} />}
       </main>
       <footer>
         {log?.info.software} ·{' '}

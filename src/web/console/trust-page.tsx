@@ -10,11 +10,11 @@ import { formatInstant } from '../explorer/time.ts';
 
 interface Props {
   readonly log: LogConnection;
-  readonly onChoice: (pinnedKey: PinnedKey) => void;
-  readonly onForget: () => void;
+  /** Undefined forgets the key and the head. */
+  readonly onChoice: (pinnedKey: PinnedKey | undefined) => void;
 }
 
-export function TrustPage({ log, onChoice, onForget }: Props) {
+export function TrustPage({ log, onChoice }: Props) {
   const { pinnedKey, trust } = log;
   const vkey = formatVkey(trust.log);
   const [error, setError] = useState<QedError>();
@@ -69,21 +69,14 @@ export function TrustPage({ log, onChoice, onForget }: Props) {
               placeholder="example.org/log+1f2e3d4c+AR…"
             />
           </label>
-          <div class="ask">
-            <button type="submit" class="primary">
-              Trust only this
-            </button>
-            <input
-              type="file"
-              aria-label="Key or trust file"
-              onChange={({ currentTarget: { files } }) => void files?.[0]?.text().then(take)}
-            />
-          </div>
+          <button type="submit" class="primary">
+            Trust only this
+          </button>
         </form>
         {error && <ErrorNotice error={error} />}
         <p class="quiet">
           This browser stores the key and the latest verified snapshot to detect rollbacks.{' '}
-          <button type="button" class="link" onClick={onForget}>
+          <button type="button" class="link" onClick={() => onChoice(undefined)}>
             Forget both
           </button>
         </p>

@@ -48,10 +48,9 @@ export function Events({ events }: { readonly events: readonly EventView[] }) {
       <h2>Latest events</h2>
       <table>
         <tbody>
-          {events.map(({ version, time, text }) => (
+          {events.map(({ version, text }) => (
             <tr key={version}>
               <td>{version}</td>
-              <td class="quiet">{new Date(time).toLocaleTimeString()}</td>
               <td class="event">{text}</td>
             </tr>
           ))}

@@ -106,7 +106,6 @@ function exposeConsoleApi(tab: TabMember): void {
         }
       );
     },
-    members: () => viewOf(tab)?.members,
   };
   Object.assign(globalThis, { qed });
 }
@@ -209,11 +208,10 @@ function Members({ members, room }: { readonly members: readonly MemberView[]; r
               <th scope="col">Member</th>
               <th scope="col">Role</th>
               <th scope="col">Log</th>
-              <th scope="col">Key</th>
             </tr>
           </thead>
           <tbody>
-            {members.map(({ number, isSelf, role, agreement, key }) => (
+            {members.map(({ number, isSelf, role, agreement }) => (
               <tr key={number}>
                 <th scope="row">
                   {isSelf ? (
@@ -226,9 +224,6 @@ function Members({ members, room }: { readonly members: readonly MemberView[]; r
                 </th>
                 <td>{role}</td>
                 <td>{isSelf ? '' : agreement}</td>
-                <td>
-                  <code>{key}…</code>
-                </td>
               </tr>
             ))}
           </tbody>
