@@ -22,8 +22,6 @@ export interface ServeWitnessOptions {
     readonly observe: WitnessOptions['onSigned'];
   };
   readonly wanted: ListenConfig;
-  /** The name in its vkey. The default is the name of the agent's key. */
-  readonly name?: string | undefined;
 }
 
 /** Enough for a checkpoint of 16 KB with a proof of 63 lines. */
@@ -35,7 +33,7 @@ const TEXT = 'text/plain; charset=utf-8';
 
 export async function serveWitness(options: ServeWitnessOptions) {
   const { identity, trustResolver, state, primitives, registry, logger, source, conditions } = options.agent;
-  const cosigner = createCosigner(options.name ?? identity.verifier.name, identity.privateKey);
+  const cosigner = createCosigner(identity.verifier.name, identity.privateKey);
   const parts: WitnessOptions = {
     ...options.role,
     onSigned: options.role.observe,

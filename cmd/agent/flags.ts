@@ -84,8 +84,6 @@ export const qedUrlsOption = {
   qedUrls: { ...listOption, alias: 'qed-urls', describe: 'Nodes of the log, comma-separated' },
 } as const;
 
-export const endpointsOption = (describe: string) => ({ endpoints: { ...listOption, describe } }) as const;
-
 export type AgentFlags = InferredOptionTypes<ReturnType<typeof agentOptions>>;
 
 export interface RoleOptions {

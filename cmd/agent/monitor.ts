@@ -1,7 +1,7 @@
 // qed agent monitor: checks the log for forks, outages, stalls and publication lag, and checks that
 // snapshot stores serve what it published.
-import { readSeconds, readUrls } from '../cli/flags.ts';
-import { agentOptions, endpointsOption, keepOption, pubUrlsOption, readKeep, startAgent } from './flags.ts';
+import { listOption, readSeconds, readUrls } from '../cli/flags.ts';
+import { agentOptions, keepOption, pubUrlsOption, readKeep, startAgent } from './flags.ts';
 import { checkWitnessFlags, startWitness, witnessOptions } from './witness-flags.ts';
 import { type Command } from '../cli/command.ts';
 import { waitForShutdown } from '../cli/daemon.ts';
@@ -12,7 +12,8 @@ const MIN_S = 0.01;
 const options = {
   ...agentOptions(PORT),
   endpoints: {
-    ...endpointsOption('Log nodes, comma-separated; other members are discovered').endpoints,
+    ...listOption,
+    describe: 'Log nodes, comma-separated; other members are discovered',
     // Accept the auditor's flag names too.
     alias: ['endpoint', 'qedUrls', 'qed-urls'],
   },

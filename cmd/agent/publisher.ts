@@ -1,7 +1,7 @@
 // qed agent publisher: delivers verified snapshots to stores, files, databases and WebSockets.
 import { parseSinkName } from '../../agents/publisher/sink.ts';
 import { readUrls, splitList, listOption } from '../cli/flags.ts';
-import { agentOptions, endpointsOption, keepOption, qedUrlsOption, readKeep, startAgent } from './flags.ts';
+import { agentOptions, keepOption, qedUrlsOption, readKeep, startAgent } from './flags.ts';
 import { type Command } from '../cli/command.ts';
 import { waitForShutdown } from '../cli/daemon.ts';
 
@@ -9,7 +9,7 @@ const PORT = 8300;
 
 const options = {
   ...agentOptions(PORT),
-  ...endpointsOption('Snapshot stores, comma-separated'),
+  endpoints: { ...listOption, describe: 'Snapshot stores, comma-separated' },
   ...qedUrlsOption,
   sink: { ...listOption, describe: 'file:PATH, sqlite:PATH or ws:ADDR; may be repeated' },
   ...keepOption('Snapshots kept for slow sinks and replays'),

@@ -11,11 +11,6 @@ export const witnessOptions = {
     type: 'string',
     describe: 'Listen address for C2SP tlog-witness requests; requires --state',
   },
-  'witness-name': {
-    type: 'string',
-    describe: 'Name of the witness in its vkey; never change it',
-    defaultDescription: "the agent's key name",
-  },
 } as const;
 
 export type WitnessFlags = Partial<InferredOptionTypes<typeof witnessOptions>> & {
@@ -42,6 +37,6 @@ export async function startWitness(
   if (flags['witness-addr'] === undefined) return;
   const { serveWitness } = await import('../../agents/witness/serve.ts');
   const wanted = readListenAddress('--witness-addr', flags['witness-addr'], 0);
-  const witness = await serveWitness({ agent, role, wanted, name: flags['witness-name'] });
+  const witness = await serveWitness({ agent, role, wanted });
   context.defer(() => witness.close());
 }

@@ -2,7 +2,6 @@
 import { resolve } from 'node:path';
 import { payloadOptions, locationOptions, openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
-import { usage } from '../cli/flags.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
@@ -13,15 +12,11 @@ import type { Files } from '../../src/storage/archive-files.ts';
 const options = {
   from: {
     type: 'string',
+    demandOption: true,
     describe: 'The archive: a directory, s3://bucket/prefix, or the URL of a node or mirror',
   },
   path: { alias: 'p', type: 'string', default: './qed-data', describe: 'New data directory' },
   trust: { ...trustOption, demandOption: true },
-  download: {
-    type: 'boolean',
-    default: true,
-    describe: 'Download all segments; with --no-download the node reads old ones from --archive',
-  },
   replay: {
     type: 'boolean',
     default: false,
@@ -42,7 +37,6 @@ export const restoreCommand: Command<typeof options> = {
     'Exit codes: 0 restored, 1 rejected, 2 incomplete, 64 usage error.',
   examples: [['$0 archive restore --from s3://backups/audit --trust log.pub -p ./qed-data', 'test a backup']],
   async run(flags, context) {
-    if (flags.from === undefined) throw usage('--from is missing: a directory, s3://bucket/prefix or a URL');
     const { log } = readTrust(flags.trust);
     const { restore } = await import('../../src/recovery/restore.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
@@ -54,7 +48,6 @@ export const restoreCommand: Command<typeof options> = {
       files: discovered?.files ?? files,
       replays: flags.replay,
       skipsPayloads: !flags.events,
-      leavesSegments: !flags.download,
       now: context.now,
       path,
       log,

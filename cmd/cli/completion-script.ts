@@ -8,7 +8,7 @@ export const SHELLS = ['bash', 'zsh'] as const;
  * where a file name may fit. Bash passes `--flag=value` as three words.
  */
 const CANDIDATES = `_qed_candidates() {
-  local command= previous= word commands flags valued choices
+  local command= previous= word commands flags valued
   _qed_describe ''
   while [ $# -gt 1 ]; do
     word=$1; shift
@@ -20,9 +20,9 @@ const CANDIDATES = `_qed_candidates() {
     previous=$word
   done
   if [[ " $valued " == *" $previous "* && -n $previous ]]; then
-    _qed_describe "$command" "$previous"; candidates=$choices
+    candidates=
   elif [[ $1 == -* ]]; then candidates="$flags --help"
-  else candidates="$commands$choices"
+  else candidates=$commands
   fi
 }`;
 
@@ -42,32 +42,25 @@ compdef _qed qed`,
 };
 
 export function completionScript(shell: (typeof SHELLS)[number], commands: readonly CommandInfo[]): string {
-  const cases = [{ path: [], positionals: [], flags: [], commands }, ...flatten(commands)].map(caseOf);
+  const cases = [{ path: [], flags: [], commands }, ...flatten(commands)].map(caseOf);
   return [
-    `_qed_describe() {\n  choices=\n  case $1 in\n${cases.join('\n')}\n  esac\n}`,
+    `_qed_describe() {\n  case $1 in\n${cases.join('\n')}\n  esac\n}`,
     CANDIDATES,
     REGISTER[shell],
   ].join('\n');
 }
 
-function caseOf(command: Pick<CommandInfo, 'path' | 'positionals' | 'flags' | 'commands'>): string {
-  const { path, positionals, flags, commands } = command;
+function caseOf(command: Pick<CommandInfo, 'path' | 'flags' | 'commands'>): string {
+  const { path, flags, commands } = command;
   const spellings = ({ name, aliases }: FlagInfo): string[] => [name, ...aliases].map(dashed);
   const offered = flags.map(({ name, type, default: value }) =>
     type === 'boolean' && value === 'true' ? `--no-${name}` : `--${name}`,
   );
   const valued = flags.filter(({ type }) => type !== 'boolean').flatMap(spellings);
-  const choices = [
-    { pattern: "''", choices: positionals[0]?.choices ?? [] },
-    ...flags.map((flag) => ({ pattern: spellings(flag).join('|'), choices: flag.choices })),
-  ]
-    .filter((one) => one.choices.length > 0)
-    .map((one) => `${one.pattern}) choices='${one.choices.join(' ')}';;`);
   return [
     `    '${path.map((word) => ` ${word}`).join('')}')`,
     `commands='${commands.map((one) => one.path.at(-1)).join(' ')}'`,
     `flags='${offered.join(' ')}' valued='${valued.join(' ')}'`,
-    ...(choices.length > 0 ? [`\n      case \${2-} in ${choices.join(' ')} esac`] : []),
     ';;',
   ].join(' ');
 }

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { type InferredOptionTypes } from 'yargs';
 import { omitUndefined } from '../../src/base/options.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { hasCode } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import {
   checkFromError,
@@ -90,7 +90,7 @@ export async function submitChange<Value, Response extends { readonly version: n
     ? [incomplete('verification is disabled by --no-verify')]
     : await confirm(client)
         .catch(async (error: unknown) => {
-          if (!change.nextKey || !(error instanceof QedError) || error.code !== 'unauthorized') throw error;
+          if (!change.nextKey || !hasCode(error, 'unauthorized')) throw error;
           const next = await open(change.nextKey(response));
           return confirm(next.client);
         })
@@ -111,7 +111,7 @@ async function currentOrigin(client: Client): Promise<string | undefined> {
   try {
     return liveKey(trust, await client.snapshot()).name;
   } catch (error) {
-    if (error instanceof QedError && error.code === 'log-empty') return trust.log.name;
+    if (hasCode(error, 'log-empty')) return trust.log.name;
     throw error;
   }
 }

@@ -14,7 +14,7 @@ import { createClient, type Client, type ClientOptions } from '../../src/client/
 import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
 import { readCa, readSeconds, readUrls, usage, listOption } from '../cli/flags.ts';
 import { readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -215,7 +215,7 @@ export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessCo
   try {
     if (flags.verify) await client.snapshot();
   } catch (error) {
-    if (needsSnapshot || !(error instanceof QedError) || error.code !== 'log-empty') throw error;
+    if (needsSnapshot || !hasCode(error, 'log-empty')) throw error;
     const vkey = given && formatVkey(given.log);
     if ((await client.info()).vkey !== vkey)
       throw new QedError('vkey-unknown', `the node is empty and does not report the key ${vkey}`);

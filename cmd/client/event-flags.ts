@@ -10,7 +10,6 @@ export const eventOptions = {
   event: { type: 'string', describe: 'The event, as text' },
   file: { type: 'string', describe: 'File whose bytes are the event; - is standard input' },
   'allow-empty': {
-    alias: 'empty',
     type: 'boolean',
     default: false,
     describe: 'Allow an empty event; rejected by default to catch unset variables',

@@ -1,19 +1,34 @@
 // qed import: appends the records of log files and exports.
 import { hash } from 'node:crypto';
 import { join, resolve } from 'node:path';
+import { createReadStream, existsSync, rmSync } from 'node:fs';
+import { Readable } from 'node:stream';
+import { type InferredOptionTypes } from 'yargs';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { RECORD_FORMATS } from '../../src/ingest/split.ts';
-import { listFiles } from './import/list-files.ts';
+import { type InputFile, listFiles } from './import/list-files.ts';
 import { type SkipReason } from './import/read-export.ts';
 import { readEvents } from './import/read-records.ts';
 import { RuleSuggester } from './import/suggest-rules.ts';
-import { type Command } from '../cli/command.ts';
+import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { type ConnectionFlags } from './connect.ts';
+import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { readRuleHistory } from './setting-history.ts';
-import { bulkOptions, runBulk } from './run-bulk.ts';
+import { appendLines, type BulkResult } from './bulk-append/append-lines.ts';
+import { tenantName } from '../../src/client/session.ts';
+import { BATCH_EVENTS_MAX } from '../../src/protocol/limits.ts';
+import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
+import { type TrustRoot } from '../../src/verify/trust.ts';
+import { cutOf } from './heads-file.ts';
+import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
+import { openEventReader, untilStopped, type InputEvent } from './bulk-append/stream-input.ts';
+import { digestFields, exitWith, printFields, reportVerdict, verboseOption, verdictJson } from './print.ts';
+import { newProgress, readProgress, rewindProgress, type Progress } from './bulk-append/progress-file.ts';
+
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
 const options = {
   files: { type: 'string', array: true, describe: 'Files and directories; otherwise standard input' },
@@ -22,8 +37,24 @@ const options = {
     default: RECORD_FORMATS[0],
     describe: 'Record format; an export keeps its tenants and labels',
   },
-  ...bulkOptions,
+  chunk: { type: 'number', default: 1000, describe: 'Maximum events per request' },
+  resume: { type: 'boolean', default: false, describe: 'Resume an interrupted run' },
+  resend: {
+    type: 'boolean',
+    default: false,
+    describe: 'With --resume: repeat a request of unknown outcome, even if that may duplicate it',
+  },
+  'progress-file': {
+    type: 'string',
+    describe: 'File that records progress',
+    defaultDescription: 'in ~/.config/qed/imports',
+  },
+  ...sendOptions,
+  ...verboseOption,
+  ...connectionOptions,
+  ...tenantOptions,
 } as const;
+type Flags = InferredOptionTypes<typeof options>;
 
 export const importFiles: Command<typeof options> = {
   command: 'import [files..]',
@@ -65,8 +96,165 @@ export const importFiles: Command<typeof options> = {
   },
 };
 
+interface BulkInput {
+  /** Undefined for standard input. */
+  readonly files: readonly InputFile[] | undefined;
+  readonly progressPath: string | undefined;
+  readonly split: (parts: AsyncIterable<Uint8Array>, name: string) => AsyncIterable<InputEvent>;
+  /** The export rows that `split` has skipped so far. */
+  readonly skipped: Readonly<Record<SkipReason, number>>;
+}
+
+async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput): Promise<void> {
+  const chunkEvents = readChunkEvents(flags.chunk);
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort();
+  const before = openProgress(source.progressPath, flags.resume);
+  const sendEvents = flags['send-events'];
+  if (before && before.sendEvents !== sendEvents)
+    throw usage(`the interrupted run used ${before.sendEvents ? '--send-events' : '--no-send-events'}`);
+  const { client, trust } = await connect(flags, context, { sendEvents });
+  const reader = openEventReader(readInput(source, context, stopping.signal));
+  // A file can be read again, but lines taken from a pipe exist only in this process.
+  if (!source.files) for (const signal of STOP_SIGNALS) process.once(signal, stop);
+  let logged = 0;
+  try {
+    const tenant = tenantName(client.tenant) ?? null;
+    const vkey = trust ? formatVkey(trust.log) : null;
+    const progress = before
+      ? resumeUnder(trust, before, context)
+      : newProgress(context.random(16), { vkey, tenant, sendEvents });
+    if (progress.tenant !== tenant)
+      throw usage(`the interrupted run was adding to another tenant: ${progress.tenant ?? 'the default'}`);
+    const done = await appendLines({ reader, progressPath: source.progressPath }, progress, {
+      client,
+      apiKey: flags['api-key'],
+      onLogged: (count) => (logged += count),
+      chunkEvents,
+      now: context.now,
+      resend: flags.resend,
+    });
+    if (reader.wasInterrupted()) {
+      context.err('qed: interrupted before the end of the input; all complete lines read so far were added');
+      context.exit(EXIT_INCOMPLETE);
+    } else if (source.progressPath !== undefined) rmSync(source.progressPath, { force: true });
+    reportSkipped(source, context);
+    if (done.signedSnapshot) exitWith(done.verdict, flags, context);
+    report(done, source, flags, context);
+  } catch (error) {
+    throw withAdvice(error, source.progressPath, logged);
+  } finally {
+    for (const signal of STOP_SIGNALS) process.off(signal, stop);
+    // A pending read would keep the process alive.
+    if (!source.files && context.stdin instanceof Readable) context.stdin.destroy();
+  }
+}
+
+function readChunkEvents(chunk: number): number {
+  if (Number.isSafeInteger(chunk) && chunk >= 1 && chunk <= BATCH_EVENTS_MAX) return chunk;
+  throw usage(`--chunk: not a number of events from 1 to ${BATCH_EVENTS_MAX}`);
+}
+
+async function* readInput(
+  { files, split }: BulkInput,
+  context: ProcessContext,
+  stop: AbortSignal,
+): AsyncGenerator<InputEvent, undefined> {
+  const total = (files ?? []).reduce((sum, file) => sum + file.bytes, 0);
+  let read = 0;
+  async function* counted(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    for await (const part of parts) {
+      context.progress((read += part.length), total, 'bytes');
+      yield part;
+    }
+  }
+  if (!files) yield* split(untilStopped(context.stdin, stop), 'standard input');
+  for (const { path } of files ?? []) yield* split(counted(createReadStream(path)), path);
+  return undefined;
+}
+
+function reportSkipped({ skipped }: BulkInput, context: ProcessContext): void {
+  const { labels, ...events } = skipped;
+  const counts = Object.entries(events).flatMap(([reason, count]) => (count > 0 ? `${count} ${reason}` : []));
+  if (counts.length > 0) context.err(`qed: exported events that were not imported: ${counts.join(', ')}`);
+  if (labels > 0) context.err(`qed: events imported without labels, whose names the export lacks: ${labels}`);
+  if (skipped.missing + labels > 0) context.exit(EXIT_INCOMPLETE);
+}
+
+/** An interrupted run requires --resume, to prevent resuming or repeating it by accident. */
+function openProgress(path: string | undefined, isResumed: boolean): Progress | undefined {
+  const exists = path !== undefined && existsSync(path);
+  if (isResumed && path === undefined)
+    throw usage('--resume requires --progress-file when reading standard input');
+  if (isResumed && exists) return readProgress(path);
+  // The run may have completed, or have had other arguments. Starting again would duplicate it.
+  if (isResumed)
+    throw usage(`--resume: there is no interrupted run in ${path}`, {
+      hint: 'If the run had other files, endpoints or tenant, pass its --progress-file.',
+    });
+  if (!exists) return undefined;
+  throw usage(`an earlier run was interrupted: its progress is in ${path}`, {
+    hint: 'Continue with --resume, or remove that file to add everything again.',
+  });
+}
+
+function resumeUnder(trust: TrustRoot | undefined, before: Progress, context: ProcessContext): Progress {
+  if (!trust || before.vkey === null) return before;
+  const cut = cutOf(trust, before.vkey, 'the interrupted run');
+  const progress = cut ? rewindProgress(before, cut, formatVkey(trust.log)) : before;
+  if (progress.events < before.events)
+    context.err(
+      `qed: a recovery lost events ${progress.events + 1} to ${before.events} of the input; the run resumes before them`,
+    );
+  return progress;
+}
+
+function report(
+  { progress, signedSnapshot, verdict }: BulkResult,
+  { skipped }: BulkInput,
+  flags: Flags,
+  context: ProcessContext,
+): void {
+  const { events, versionFirst, versionLast } = progress;
+  if (flags.json) {
+    const signed = signedSnapshot && formatSignedSnapshot(signedSnapshot);
+    context.out(
+      formatJson({
+        events,
+        versionFirst,
+        versionLast,
+        skipped,
+        ...verdictJson(verdict),
+        signedSnapshot: signed ?? null,
+      }),
+    );
+    return;
+  }
+  if (events === 0) {
+    context.out('There was no event to add.');
+    return;
+  }
+  const count = `${events} ${events === 1 ? 'event' : 'events'}`;
+  context.out(`Added ${count}: versions ${versionFirst ?? 0} to ${versionLast ?? 0}`);
+  if (flags.verbose && signedSnapshot) printFields(digestFields(signedSnapshot.snapshot), context);
+  reportVerdict(verdict, `receipts for ${count}`, flags, context);
+}
+
+function withAdvice(error: unknown, progressPath: string | undefined, logged: number): unknown {
+  if (!(error instanceof QedError) || error.code === 'option-malformed') return error;
+  const advice =
+    progressPath === undefined
+      ? 'Without a progress file nothing can be resumed: see --progress-file.'
+      : existsSync(progressPath) && 'Fix the cause, then continue with --resume.';
+  const done = logged > 0 && `The first ${logged} events of the input are logged.`;
+  return new QedError(error.code, error.message, {
+    cause: error,
+    hint: [error.hint, done, advice].filter(Boolean).join(' ') || undefined,
+  });
+}
+
 /** False if unknown, as with an append-only key: `rules set` would replace existing rules. */
-async function lacksRules(flags: ConnectionFlags, context: ProcessContext): Promise<boolean> {
+async function lacksRules(flags: Flags, context: ProcessContext): Promise<boolean> {
   try {
     const { history } = await readRuleHistory({ ...flags, forget: false }, context);
     return history.length === 0;

@@ -1,7 +1,7 @@
 // qed verify: verifies a saved proof, an export or evidence against the caller's request.
 import { createReadStream, existsSync, statSync } from 'node:fs';
 import { type InferredOptionTypes } from 'yargs';
-import { QedError, reasonOf } from '../../src/base/errors.ts';
+import { hasCode, reasonOf } from '../../src/base/errors.ts';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { readCredential } from '../../src/client/tenants.ts';
 import { verifyFile, type FileRequest } from '../../src/client/verify-file.ts';
@@ -81,7 +81,6 @@ const SUBJECTS: Readonly<Record<FileContent['kind'], string>> = {
   evidence: 'evidence',
   range: 'range of the log',
 };
-const REFRESHABLE = ['key-revoked', 'cosignatures-missing'];
 
 export const verify: Command<typeof options> = {
   command: 'verify <proof>',
@@ -135,7 +134,7 @@ async function check(
 ): Promise<CheckedFile> {
   const read = () => verifyFile(readParts(flags.proof), request, trust, PRIMITIVES);
   const checked = await read().catch(async (error: unknown) => {
-    if (!flags.refresh || !(error instanceof QedError) || !REFRESHABLE.includes(error.code)) throw error;
+    if (!flags.refresh || !hasCode(error, 'key-revoked', 'cosignatures-missing')) throw error;
     await refresh(
       flags.proof,
       request,

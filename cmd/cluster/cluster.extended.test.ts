@@ -24,7 +24,7 @@ beforeAll(() => void (process.argv[1] = programPath('qed')));
 afterAll(() => void (process.argv[1] = program));
 
 /** A busy machine can cause an election at any time. */
-const ANY_LEADER = { leaderId: expect.stringMatching(/^node[123]$/) as string };
+const ANY_LEADER = /^node[123] leads in term/m;
 
 interface Status {
   readonly nodes: readonly { readonly role?: string }[];
@@ -42,7 +42,7 @@ function settledStatus(): Promise<Status> {
 
 it('starts, reports status, survives failover, ignores reused pids and cleans up', async () => {
   await ok('create');
-  expect(await ok('run')).toMatchObject(ANY_LEADER);
+  expect(await ok('run')).toMatch(ANY_LEADER);
   const again = await cluster('run');
   expect(again).toMatchObject({ exitCode: 2, err: expect.stringContaining('already running') as string });
   await settledStatus();
@@ -54,8 +54,8 @@ it('starts, reports status, survives failover, ignores reused pids and cleans up
   checkLocalNode();
   await checkConsole();
 
-  expect(await ok('delay', 'add', '1ms')).toEqual({ delayMs: 1, nodes: ['node1', 'node2', 'node3'] });
-  expect(await ok('delay', 'remove')).toMatchObject({ delayMs: 0 });
+  expect(await ok('delay', 'add', '1ms')).toContain('node1, node2, node3: each delays by 1 ms');
+  expect(await ok('delay', 'remove')).toContain('no longer delays');
   const failover = await cluster('failover', '--kill', '--rounds', '1');
   expect(failover).toMatchObject({ exitCode: 0 });
   const round = /^round 1: killed the leader (node\d); (?!\1)node\d leads after [\d.]+ s/;
@@ -71,9 +71,7 @@ it('starts, reports status, survives failover, ignores reused pids and cleans up
   expect(findLocalNode(directory, urlOf(running.nodes[0]!))).toBeUndefined();
   await until('all nodes are gone', () => pids.every(isGone));
   expect(readdirSync(join(directory, 'pids'))).toEqual([]);
-  expect(await ok('stop')).toMatchObject({
-    nodes: [{ ending: 'was not running' }, {}, {}, { nodeId: 'publisher' }],
-  });
+  expect(await ok('stop')).toMatch(/^(node\d was not running\n){3}publisher was not running$/);
   await ok('clean');
   expect(existsSync(directory)).toBe(false);
 });
@@ -167,7 +165,7 @@ async function checkTraces(killed: string): Promise<void> {
 
 /** A process gets no signal if the pid file names it by mistake. Here it names this process. */
 async function checkStrangers(): Promise<void> {
-  expect(await ok('stop-node', 'node2')).toEqual({ nodeId: 'node2', done: 'stopped' });
+  expect(await ok('stop-node', 'node2')).toBe('node2 stopped');
   const running = openCluster(directory);
   const node = running.nodes[1]!;
   writeFileSync(pidPath(running, node), JSON.stringify({ pid: process.pid, began: 'at another time' }));
@@ -176,19 +174,19 @@ async function checkStrangers(): Promise<void> {
   expect(exitCode).toBe(1);
   expect(out).toMatch(/node2 +stopped .* stale pid file/);
   expect(await cluster('pause-node', 'node2')).toMatchObject({ exitCode: 2 });
-  expect(await ok('start-node', 'node2')).toMatchObject({ nodeId: 'node2' });
+  expect(await ok('start-node', 'node2')).toContain('node2 runs at');
   expect((await cluster('start-node', 'node2')).err).toContain('node2 is already running');
   expect(await cluster('start-node', 'node4')).toMatchObject({ exitCode: 64 });
-  expect(await ok('pause-node', 'node2')).toEqual({ nodeId: 'node2', done: 'is paused' });
+  expect(await ok('pause-node', 'node2')).toBe('node2 is paused');
   expect(inspectProcess(running, node).state).toBe('paused');
-  expect(await ok('resume-node', 'node2')).toEqual({ nodeId: 'node2', done: 'resumed' });
+  expect(await ok('resume-node', 'node2')).toBe('node2 resumed');
   expect(inspectProcess(running, node).state).toBe('running');
   expect(readFileSync(join(dataPath(running, node), 'node.json'), 'utf8')).toContain('"node2"');
 }
 
 itUnless(missingEtcd())('runs a log on etcd, with delays and a paused leader', async () => {
   await ok('create', '--engine', 'etcd');
-  expect(await ok('run')).toMatchObject(ANY_LEADER);
+  expect(await ok('run')).toMatch(ANY_LEADER);
   const { etcd } = await settledStatus();
   expect(etcd.map(({ isLeader }) => isLeader).sort()).toEqual([false, false, true]);
   expect((await cluster('status')).out).toMatch(/^etcd +state +role +pid/m);

@@ -24,10 +24,10 @@ export function useClusterDirectory() {
     return runCommand(clusterCommand, ['cluster', ...args, '--dir', directory]);
   }
 
-  async function ok(...args: readonly string[]): Promise<unknown> {
-    const { out, err, exitCode } = await cluster(...args, '--json');
+  async function ok(...args: readonly string[]): Promise<string> {
+    const { out, err, exitCode } = await cluster(...args);
     if (exitCode !== 0) throw new Error(`exit code ${exitCode}: ${out.replace(/\s+/g, ' ')}\n${err}`);
-    return JSON.parse(out);
+    return out.trimEnd();
   }
 
   return { parent, directory, cluster, ok };

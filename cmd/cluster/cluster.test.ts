@@ -1,6 +1,5 @@
 // The commands of qed cluster that start no process.
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { parseDelay } from './local/delay.ts';
 import { openCluster, pidPath, urlOf } from './local/layout.ts';
@@ -11,12 +10,12 @@ import { useClusterDirectory } from './cluster.suite.ts';
 const { directory, cluster, ok } = useClusterDirectory();
 
 it('creates a private directory and never overwrites a cluster', async () => {
-  await ok('create', '-n', '2', '--origin', 'example.org/drill');
+  await ok('create', '-n', '2');
   expect(readdirSync(directory).sort()).toEqual(['cluster.json', 'data', 'keys', 'logs', 'pids']);
   for (const secret of ['log_key.pem', 'api_key'])
     expect(statSync(join(directory, 'keys', secret)).mode & 0o777).toBe(0o600);
   const { vkey, nodes } = openCluster(directory);
-  expect(vkey).toMatch(/^example\.org\/drill\+/);
+  expect(vkey).toMatch(/^qed\.local\/\w+\+/);
   const ports = nodes.flatMap((node) => Object.values(node.ports));
   expect(new Set(ports).size).toBe(10);
   const again = await cluster('create');
@@ -32,8 +31,6 @@ it('rejects invalid arguments with a usage error and creates nothing', async () 
     ['create', '-n', '0'],
     ['create', '-n', '2.5'],
     ['create', '-n', '10'],
-    ['create', '--port', '65530'],
-    ['create', '--port', 'http'],
     ['run'],
     ['status'],
     ['stop'],
@@ -41,7 +38,6 @@ it('rejects invalid arguments with a usage error and creates nothing', async () 
     ['start-node'],
     ['start-node', 'node1'],
     ['failover', '--rounds', '0'],
-    ['failover', '--connections', '-1'],
     ['delay', 'add'],
     ['delay', 'add', 'soon'],
     ['delay', 'double', '50ms'],
@@ -54,17 +50,6 @@ it('rejects invalid arguments with a usage error and creates nothing', async () 
     expect(err).not.toBe('');
   }
   expect(existsSync(directory)).toBe(false);
-});
-
-it('reports a port that is in use', async () => {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const address = server.address();
-  const port = typeof address === 'object' && address !== null ? address.port : 0;
-  const { exitCode, err } = await cluster('create', '--port', String(port));
-  server.close();
-  expect(exitCode).toBe(2);
-  expect(err).toContain(`port ${port} is taken`);
 });
 
 it('preserves unrelated files in the directory', async () => {

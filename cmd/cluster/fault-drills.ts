@@ -1,10 +1,10 @@
 // qed cluster failover and delay: inject leader failures and network latency.
-import { print, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { usage } from '../cli/flags.ts';
 import { interruption, sharedOptions } from './flags.ts';
 import { parseDelay, setDelay } from './local/delay.ts';
-import { runFailover, FAILURE_MODES, type FailureMode } from './local/failover.ts';
+import { runFailover } from './local/failover.ts';
 import { openCluster } from './local/layout.ts';
 import { withClusterLock } from './local/pid-files.ts';
 import { describeFailover, describeRound } from './print-status.ts';
@@ -13,9 +13,7 @@ const failoverOptions = {
   ...sharedOptions,
   kill: { type: 'boolean', default: false, describe: 'Kill the leader to simulate a crash (default)' },
   pause: { type: 'boolean', default: false, describe: 'Pause the leader to simulate a hang' },
-  rounds: { type: 'number', default: 5, describe: 'Rounds per failure mode' },
-  connections: { alias: 'c', type: 'number', default: 16, describe: 'Concurrent clients adding events' },
-  rate: { type: 'number', default: 0, describe: 'Appends per second; 0 is unlimited' },
+  rounds: { type: 'number', default: 5, describe: 'Number of failures' },
 } as const;
 
 export const failover: Command<typeof failoverOptions> = {
@@ -24,35 +22,26 @@ export const failover: Command<typeof failoverOptions> = {
   options: failoverOptions,
   examples: [
     ['$0 cluster failover --kill', 'five rounds; the test events remain in the log'],
-    [
-      '$0 cluster failover --kill --pause --rounds 20 --json',
-      'exit code 1 if an acknowledged event is lost or duplicated',
-    ],
+    ['$0 cluster failover --pause --rounds 20', 'exit code 1 if an acknowledged event is lost or duplicated'],
   ],
-  async run({ dir, json, rounds, connections: workers, rate, ...flags }, context) {
+  async run({ dir, rounds, kill, pause }, context) {
+    if (kill && pause) throw usage('specify --kill or --pause, not both');
     if (!Number.isInteger(rounds) || rounds < 1) throw usage('--rounds: not a number of rounds');
-    if (!Number.isInteger(workers) || workers < 1 || workers > 1000)
-      throw usage('--connections: not a number from 1 to 1000');
-    if (!(rate >= 0)) throw usage('--rate: not a non-negative number');
     const cluster = openCluster(dir);
     if (cluster.nodes.length < 3)
       throw usage(
         `a cluster of ${cluster.nodes.length} cannot survive a leader failure; use at least three nodes`,
       );
-    const selected = FAILURE_MODES.filter((mode) => flags[mode]);
-    const modes: readonly FailureMode[] = selected.length > 0 ? selected : ['kill'];
     const done = await withClusterLock(cluster, () =>
       runFailover(cluster, {
-        modes,
+        mode: pause ? 'pause' : 'kill',
         rounds,
-        workers,
-        rate,
         signal: interruption(context),
         onStep: context.err,
-        onRound: (round, number) => (json ? context.err : context.out)(describeRound(round, number)),
+        onRound: (round, number) => context.out(describeRound(round, number)),
       }),
     );
-    print(context, json, done, describeFailover(done));
+    context.out(describeFailover(done));
     if (done.verdict.problems.length > 0) context.exit(EXIT_REJECTED);
   },
 };
@@ -75,7 +64,7 @@ export const delay: Command<typeof delayOptions> = {
     ['$0 cluster delay add 50ms', 'simulate an intercontinental link: 100 ms round trip'],
     ['$0 cluster delay remove', 'restore normal latency'],
   ],
-  async run({ dir, json, action, time }, context) {
+  async run({ dir, action, time }, context) {
     if (action === 'add' && time === undefined) throw usage('delay add: specify a delay, such as 50ms');
     const ms = action === 'add' ? parseDelay(String(time)) : 0;
     const cluster = openCluster(dir);
@@ -86,6 +75,6 @@ export const delay: Command<typeof delayOptions> = {
       nodeIds.length === 0
         ? 'no node runs'
         : `${nodeIds.join(', ')}: each ${what} what it sends to the others`;
-    print(context, json, { delayMs: ms, nodes: nodeIds }, text);
+    context.out(text);
   },
 };

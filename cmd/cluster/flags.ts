@@ -7,7 +7,6 @@ import { type ProcessContext } from '../cli/process-context.ts';
 
 export const sharedOptions = {
   dir: { type: 'string', default: DEFAULT_DIRECTORY, describe: 'Directory of the cluster' },
-  json: { type: 'boolean', default: false, describe: 'Print JSON' },
 } as const satisfies Record<string, Options>;
 
 /**

@@ -2,14 +2,13 @@
 import { join, resolve } from 'node:path';
 import { startAll, stopAll } from './local/start-stop.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { print, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { checkEtcd } from './local/etcd.ts';
 import { dirFlag, sharedOptions } from './flags.ts';
 import {
   createCluster,
   DEFAULT_DIRECTORY,
-  logPath,
   NODES_MAX,
   openCluster,
   removeCluster,
@@ -26,17 +25,11 @@ import { sinksOf, startPublisher } from './local/publisher.ts';
 const createOptions = {
   ...sharedOptions,
   nodes: { alias: 'n', type: 'number', default: 3, describe: 'Number of nodes' },
-  port: {
-    type: 'number',
-    describe: 'First port; each node uses ten',
-    defaultDescription: 'free ones; in ./cluster, APIs from 8081 on',
-  },
   engine: {
     choices: ['embedded', 'etcd'] as const,
     default: 'embedded' as const,
     describe: 'Replication engine; etcd starts one member, or three for three or more nodes',
   },
-  origin: { type: 'string', describe: 'Name of the log', defaultDescription: 'qed.local/<key>' },
 } as const;
 
 export const create: Command<typeof createOptions> = {
@@ -46,28 +39,24 @@ export const create: Command<typeof createOptions> = {
   examples: [
     ['$0 cluster create', 'three nodes in ./cluster'],
     ['$0 cluster create --engine etcd', 'three nodes on three members of etcd, which has to be installed'],
-    ['$0 cluster create -n 5 --dir /tmp/five --port 21000', 'five nodes, ports from 21000 on'],
+    ['$0 cluster create -n 5 --dir /tmp/five', 'five nodes on free ports'],
   ],
-  async run({ nodes: count, port, origin, dir, json, engine }, context) {
+  async run({ nodes: count, dir, engine }, context) {
     if (!Number.isInteger(count) || count < 1 || count > NODES_MAX)
       throw usage(`-n: not a number of nodes from 1 to ${NODES_MAX}`);
-    if (port !== undefined && !(Number.isInteger(port) && port >= 1 && port + 10 * count <= 65_536))
-      throw usage('--port: not a valid start of a range of ten ports per node');
     if (engine === 'etcd') checkEtcd();
     const etcdMembers = engine === 'embedded' ? 0 : count < 3 ? 1 : 3;
     // Clusters in other directories keep to random ports, so that several can run together.
-    const useWellKnownPorts = port === undefined && resolve(dir) === resolve(DEFAULT_DIRECTORY);
+    const useWellKnownPorts = resolve(dir) === resolve(DEFAULT_DIRECTORY);
     const cluster = await createCluster({
       directory: dir,
       count,
-      firstPort: port,
       useWellKnownPorts,
-      origin,
       etcdMembers,
     });
     const head = `A cluster of ${count} in ${cluster.directory}`;
     const next = `Run it with: qed cluster run${dirFlag(dir)}`;
-    print(context, json, summaryOf(cluster), [head, describeCluster(cluster), next].join('\n'));
+    context.out([head, describeCluster(cluster), next].join('\n'));
   },
 };
 
@@ -76,7 +65,7 @@ export const run: Command<typeof sharedOptions> = {
   describe: 'Start all nodes and a publisher',
   options: sharedOptions,
   examples: [['$0 cluster run', 'the nodes run on in the background until qed cluster stop']],
-  async run({ dir, json }, context) {
+  async run({ dir }, context) {
     const cluster = openCluster(dir);
     await withClusterLock(cluster, async () => {
       requireStopped(
@@ -84,18 +73,18 @@ export const run: Command<typeof sharedOptions> = {
         runnersOf(cluster),
         'It is the same cluster; see qed cluster status, or start single nodes with qed cluster start-node.',
       );
-      const { node, term } = await startAll(cluster, context.err);
+      context.err('Starting the nodes…');
+      const { node, term } = await startAll(cluster);
       await startPublisher(cluster).catch(async (error: unknown) => {
         await stopAll(cluster);
         throw error;
       });
-      const summary = { ...summaryOf(cluster), leaderId: node.nodeId, term };
       const text = [
         describeCluster(cluster),
         describeLeader(cluster, node, term),
         tryNext(cluster, node, dir),
       ];
-      print(context, json, summary, text.join('\n'));
+      context.out(text.join('\n'));
     });
   },
 };
@@ -124,11 +113,11 @@ export const stop: Command<typeof sharedOptions> = {
   describe: 'Stop all nodes and the publisher',
   options: sharedOptions,
   examples: [['$0 cluster stop', 'finish in-flight requests and keep all data']],
-  async run({ dir, json }, context) {
+  async run({ dir }, context) {
     const cluster = openCluster(dir);
     const endings = await withClusterLock(cluster, () => stopAll(cluster));
     const lines = endings.map(({ nodeId, ending }) => `${nodeId} ${ending}`);
-    print(context, json, { nodes: endings }, lines.join('\n'));
+    context.out(lines.join('\n'));
   },
 };
 
@@ -137,7 +126,7 @@ export const clean: Command<typeof sharedOptions> = {
   describe: 'Remove the cluster with all its data and keys',
   options: sharedOptions,
   examples: [['$0 cluster stop && $0 cluster clean', 'nothing is left']],
-  async run({ dir, json }, context) {
+  async run({ dir }, context) {
     const cluster = openCluster(dir);
     await withClusterLock(cluster, () => {
       requireStopped(
@@ -148,15 +137,9 @@ export const clean: Command<typeof sharedOptions> = {
       removeCluster(cluster);
       return Promise.resolve();
     });
-    print(context, json, { removed: cluster.directory }, `Removed the cluster in ${cluster.directory}`);
+    context.out(`Removed the cluster in ${cluster.directory}`);
   },
 };
-
-function summaryOf(cluster: Cluster) {
-  const { directory, origin, vkey, nodes } = cluster;
-  const list = nodes.map((node) => ({ ...node, url: urlOf(node), log: logPath(cluster, node) }));
-  return { directory, origin, vkey, nodes: list, sinks: sinksOf(cluster) };
-}
 
 function describeCluster(cluster: Cluster): string {
   const { nodes, etcd, vkey } = cluster;

@@ -1,6 +1,6 @@
 // qed cluster start-node, stop-node, pause-node and resume-node: act on one node.
 import { QedError } from '../../src/base/errors.ts';
-import { print, type Command } from '../cli/command.ts';
+import { type Command } from '../cli/command.ts';
 import { sharedOptions } from './flags.ts';
 import { startEtcd } from './local/etcd.ts';
 import { isEtcd, openCluster, runnerNamed, urlOf, type Cluster, type Runner } from './local/layout.ts';
@@ -78,11 +78,11 @@ function nodeCommand({ name, describe, example, work }: NodeCommand): Command<ty
     describe,
     options: nodeOptions,
     examples: [[`$0 cluster ${name} node2`, example]],
-    async run({ dir, node: nodeId, json }, context) {
+    async run({ dir, node: nodeId }, context) {
       const cluster = openCluster(dir);
       const node = runnerNamed(cluster, nodeId);
       const done = await withClusterLock(cluster, () => work(cluster, node));
-      print(context, json, { nodeId, done }, `${nodeId} ${done}`);
+      context.out(`${nodeId} ${done}`);
     },
   };
 }

@@ -39,12 +39,16 @@ function stateOf({ process, isReady }: NodeStatus): string {
   return process !== 'running' || isReady ? process : 'not ready';
 }
 
-function roundTripsOf({ roundTrips }: NodeStatus): string {
-  return [...roundTrips].map(([nodeId, ms]) => `${nodeId} ${milliseconds(ms)}`).join(', ') || '-';
+function roundTripsOf({ roundTripsMs }: NodeStatus): string {
+  return (
+    Object.entries(roundTripsMs)
+      .map(([nodeId, ms]) => `${nodeId} ${milliseconds(ms)}`)
+      .join(', ') || '-'
+  );
 }
 
 export function describeRound(
-  { way: mode, leader, newLeader, term, leaderMs, stallMs, backMs, digests }: Round,
+  { mode, leader, newLeader, term, leaderMs, stallMs, backMs, digests }: Round,
   number: number,
 ): string {
   const done = mode === 'kill' ? 'killed' : 'paused';
@@ -57,22 +61,14 @@ export function describeRound(
 
 export function describeFailover({ rounds, verdict, timedOut }: Failover): string {
   const { acknowledged, lost, doubled, checkpoints, problems } = verdict;
-  const modes = [...new Set(rounds.map(({ way: mode }) => mode))].map((mode) => {
-    const times = rounds.filter((round) => round.way === mode);
-    return `new leader after a ${mode}: ${spread(times.map(({ leaderMs }) => leaderMs))}; appends stalled for ${spread(times.map(({ stallMs }) => stallMs))}`;
-  });
   const isHealthy = problems.length === 0;
   return [
-    ...modes,
+    `median time to a new leader: ${seconds(median(rounds.map(({ leaderMs }) => leaderMs)))}`,
     `${acknowledged.toLocaleString('en')} events acknowledged, ${doubled} of them in the log twice; ${timedOut} timed out; ` +
       `${checkpoints.toLocaleString('en')} signed snapshots ${isHealthy ? 'agree with one log' : 'checked'}`,
     ...problems.map((problem) => `problem: ${problem}`),
     `${lost} acknowledged events lost`,
   ].join('\n');
-}
-
-function spread(times: readonly number[]): string {
-  return `median ${seconds(median(times))}, worst ${seconds(Math.max(...times))}`;
 }
 
 export function median(numbers: readonly number[]): number {

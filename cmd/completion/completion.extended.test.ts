@@ -29,11 +29,8 @@ describe.each(SHELLS)('%s', (shell) => {
     ['qed gateway status --pol', ''],
     ['qed agent --alertsUrls status mon', 'monitor'],
     ['qed client add --no-v', '--no-verify'],
-    ['qed search --format ', 'text ndjson csv'],
     ['qed search --format csv --ord', '--order'],
-    ['qed start -l e', 'error'],
     ['qed start --path ', ''],
-    ['qed completion ', 'bash zsh'],
   ])(`completes "%s" with "%s"${isMissing ? ` (skipped: ${shell} is not installed)` : ''}`, (line, words) => {
     const output = execFileSync(shell, ['-c', DRIVERS[shell], shell, ...line.split(' ')], { input: script });
     expect(output.toString().trim()).toBe(words);

@@ -4,10 +4,9 @@ import { describeCommands } from '../main.ts';
 
 const commands = await describeCommands();
 
-it.each(SHELLS)('offers subcommands, flags and choices in %s', (shell) => {
+it.each(SHELLS)('offers subcommands and flags in %s', (shell) => {
   const script = completionScript(shell, commands);
   expect(script).toContain("' key') commands='create list ");
   expect(script).toMatch(/' client add'\) .*flags='[^']*--no-verify/);
-  expect(script).toContain("--format) choices='text ndjson csv'");
   expect(script).toMatch(/ _qed qed$/);
 });

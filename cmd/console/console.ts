@@ -1,17 +1,14 @@
 // qed console: an interactive prompt for adding and querying events. Also reads commands from a
 // pipe.
-import { appendFileSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
-import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { checkFromError, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { type Client } from '../../src/client/client.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, readEndpoints, sendOptions, tenantOptions } from '../client/connect.ts';
-import { counted, eventLine } from '../client/print-events.ts';
+import { visible, counted, eventLine } from '../client/print-events.ts';
 import { formatVerdict } from '../client/print.ts';
 import { type ClientVerdict } from '../../src/verify/checks.ts';
 import { DEFAULT_DIRECTORY } from '../cluster/local/layout.ts';
@@ -82,8 +79,7 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
     what: 'show node information',
     async run(client, _words, context) {
       const { all } = await client.info();
-      for (const [name, value] of Object.entries(all))
-        context.out(` ${name}: ${String(value).replace(/\p{Control}/gu, '?')}`);
+      for (const [name, value] of Object.entries(all)) context.out(visible(` ${name}: ${String(value)}`));
     },
   },
   help: {
@@ -170,44 +166,21 @@ function reportIncomplete({ trust }: Client, { checks }: ClientVerdict, context:
 }
 
 async function* typedLines(context: ProcessContext): AsyncGenerator<string> {
-  const path = join(context.configHome, 'qed', 'console_history');
   const names = Object.keys(commands).map((name) => `${name} `);
   const prompt = createInterface({
     input: process.stdin,
     output: process.stdout,
     prompt: PROMPT,
-    history: readHistory(path),
     historySize: HISTORY_LINES,
     completer: (partial: string) => [names.filter((name) => name.startsWith(partial)), partial],
   });
   prompt.on('SIGINT', () => prompt.close());
   prompt.prompt();
   for await (const typed of prompt) {
-    const line = typed.trim();
-    if (line !== '') appendHistory(path, line);
-    yield line;
+    yield typed.trim();
     prompt.prompt();
   }
   context.out('');
-}
-
-/** Newest first, as readline expects. */
-function readHistory(path: string): string[] {
-  try {
-    return readFileSync(path, 'utf8').trimEnd().split('\n').slice(-HISTORY_LINES).reverse();
-  } catch {
-    return [];
-  }
-}
-
-/** Errors are ignored, because the console also works without a history. */
-function appendHistory(path: string, line: string): void {
-  try {
-    makeDirectorySync(dirname(path));
-    appendFileSync(path, `${line}\n`, { mode: 0o600 });
-  } catch {
-    return;
-  }
 }
 
 function versionOf(name: string, [text = '', ...more]: readonly string[]): number {

@@ -43,23 +43,14 @@ it.each([
   }
 });
 
-it.each([
-  ['is draining', { isDraining: true }, /has not finished[^]*the log is down/],
-  ['has seen no failure', { isDraining: true, failingSince: null }, /Log: +no delivery failure detected/],
-  ['is not draining', { isDraining: false }, /timed out.*outcome-unknown/],
-  ['does not respond', undefined, /timed out.*outcome-unknown/],
-])('drain exits with 2 after a timeout if the gateway %s', async (_name, changes, text) => {
-  const backlog = { ...DRAINED, acknowledged: 1, waiting: 2, failingSince: 0, trouble: 'the log is down' };
-  const server = createServer((request, response) => {
-    if (request.url !== '/status' || !changes) return;
-    response.setHeader('content-type', 'application/json').end(JSON.stringify({ ...backlog, ...changes }));
-  });
+it('drain exits with 2 after a timeout, and says that it continues', async () => {
+  const server = createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   try {
     const { port } = server.address() as AddressInfo;
     const drain = await drainAt(`http://127.0.0.1:${port} --timeout 1`);
     expect(drain.exitCode).toBe(2);
-    expect(drain.out + drain.err).toMatch(text);
+    expect(drain.out + drain.err).toMatch(/timed out.*outcome-unknown[^]*continues after a timeout/);
   } finally {
     server.close().closeAllConnections();
   }

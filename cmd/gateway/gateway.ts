@@ -3,8 +3,7 @@ import { z } from 'zod';
 import { type InferredOptionTypes } from 'yargs';
 import { RANGE_MAX } from '../../src/protocol/writer-identity.ts';
 import { parseBoundCredential } from '../../src/client/bound-credential.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { fieldsOf } from '../../src/base/json.ts';
+import { type QedError } from '../../src/base/errors.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { formatAddress, isLoopback, listen, parseAddress, type ListenConfig } from '../../src/http/listen.ts';
 import type { GatewayEvent } from '../../src/gateway/gateway.ts';
@@ -123,20 +122,7 @@ const drain: Command<typeof drainOptions> = {
   epilogue: EXIT_CODES_HELP,
   examples: [['$0 gateway drain', 'before decommissioning the host']],
   async run(flags, context) {
-    let json: unknown;
-    try {
-      json = await gatewayRequest(flags, context, postJson('/drain', {}));
-    } catch (error) {
-      if (!(error instanceof QedError) || error.code !== 'outcome-unknown') throw error;
-      // The response comes only once the spool is empty, so a running gateway can time out.
-      const timeout = Math.min(flags.timeout, adminOptions.timeout.default);
-      json = await gatewayRequest({ ...flags, timeout }, context, get('/status')).catch(() => undefined);
-      if (fieldsOf(json)['isDraining'] !== true) throw error;
-      const backlog = describeStatus(parseResponse(statusResponse, json));
-      print(context, flags.json, json, `The drain has not finished, and continues.\n${backlog}`);
-      context.exit(EXIT_INCOMPLETE);
-      return;
-    }
+    const json = await gatewayRequest(flags, context, postJson('/drain', {}));
     const now = parseResponse(statusResponse, json);
     const { next, label, refused } = now;
     const missing = describeMissing(now);

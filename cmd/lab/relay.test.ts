@@ -2,13 +2,13 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { WebSocket } from 'ws';
-import { openRelay, relayLimits, type Relay, type RelayLimits } from './relay.ts';
+import { openRelay, relayLimits, type Relay } from './relay.ts';
 
 let server: Server;
 let relay: Relay;
 let url: string;
 
-async function open(limits: Partial<RelayLimits> = {}): Promise<void> {
+async function open(limits: Partial<typeof relayLimits> = {}): Promise<void> {
   server = createServer();
   // Freeze the clock so that all messages fall in one rate-limit window.
   relay = openRelay(server, { ...relayLimits, ...limits }, () => 0);

@@ -8,28 +8,19 @@
 // recipient's when sent to the relay, the sender's when received from it.
 import { type IncomingMessage, type Server } from 'node:http';
 import { type Duplex } from 'node:stream';
-import { type RawData, WebSocket, WebSocketServer } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
 import { z } from 'zod';
 import { rejectUnknownHost } from '../../src/http/cors.ts';
 
-export interface RelayLimits {
-  readonly rooms: number;
-  /** Connections in one room. */
-  readonly connections: number;
-  readonly messageBytes: number;
-  /** Messages per second per connection. Excess messages are dropped. */
-  readonly messages: number;
-  readonly bytes: number;
-  /** Send buffer limit for a slow tab. Further messages to it are dropped. */
-  readonly waitingBytes: number;
-}
-
-export const relayLimits: RelayLimits = {
+export const relayLimits = {
   rooms: 64,
+  /** Connections in one room. */
   connections: 16,
   messageBytes: 2 * 1024 * 1024,
+  /** Messages per second per connection. Excess messages are dropped. */
   messages: 2_000,
   bytes: 16 * 1024 * 1024,
+  /** Send buffer limit for a slow tab. Further messages to it are dropped. */
   waitingBytes: 8 * 1024 * 1024,
 };
 
@@ -95,8 +86,8 @@ export function openRelay(server: Server, limits = relayLimits, now = () => perf
     const sent = { second: 0, messages: 0, bytes: 0 };
     const connection: Connection = { ...query, socket, sent, isAlive: true };
     room.set(number, connection);
-    socket.on('message', (data, isBinary) => {
-      if (isBinary) pass(room, number, connection, toBuffer(data));
+    socket.on('message', (data: Buffer, isBinary) => {
+      if (isBinary) pass(room, number, connection, data);
     });
     socket.on('pong', () => (connection.isAlive = true));
     socket.on('error', () => socket.terminate());
@@ -164,9 +155,4 @@ function broadcastPresence(room: Room): void {
   }));
   for (const [own, { socket }] of room)
     if (socket.readyState === WebSocket.OPEN) socket.send(JSON.stringify({ own, present }));
-}
-
-function toBuffer(data: RawData): Buffer {
-  if (Array.isArray(data)) return Buffer.concat(data);
-  return Buffer.isBuffer(data) ? data : Buffer.from(data);
 }

@@ -10,7 +10,7 @@ import { type Client } from '../../../src/client/client.ts';
 import { tenantName } from '../../../src/client/session.ts';
 import { LABELS_MAX } from '../../../src/protocol/labels.ts';
 import { REQUEST_LABELS_MAX } from '../../../src/protocol/limits.ts';
-import { QedError, usage } from '../../../src/base/errors.ts';
+import { hasCode, usage, type QedError } from '../../../src/base/errors.ts';
 import { type EventReader, type InputEvent } from './stream-input.ts';
 import { findChunk, readSize } from './find-chunk.ts';
 import { formatVkey } from '../../../src/crypto/vkey.ts';
@@ -83,8 +83,7 @@ export async function appendLines(
     const mayResize = progress.pending === null || resend;
     const onFailure = (error: unknown): never => {
       // Nothing was logged, so a resumed run can send smaller chunks.
-      if (mayResize && error instanceof QedError && error.code === 'body-too-large')
-        saveProgress({ ...progress, pending: null });
+      if (mayResize && hasCode(error, 'body-too-large')) saveProgress({ ...progress, pending: null });
       throw error;
     };
     saveProgress({ ...progress, pending, sentAt, sentBy });
@@ -138,7 +137,7 @@ async function earlierResult(client: Client, progress: Progress): Promise<BulkRe
   const { head, events, incomplete } = progress;
   if (head === null) return { progress, signedSnapshot: undefined, verdict: UNCHECKED };
   const found = await client.snapshot(head.events - 1).catch((error: unknown) => {
-    if (error instanceof QedError && ['version-unknown', 'log-empty'].includes(error.code)) return undefined;
+    if (hasCode(error, 'version-unknown', 'log-empty')) return undefined;
     throw error;
   });
   if (!found || encodeHex(found.snapshot.historyDigest) !== head.digest)

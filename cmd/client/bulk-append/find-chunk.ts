@@ -1,6 +1,6 @@
 // Determines the outcome of an unacknowledged chunk whose idempotency key may have expired.
 import { omitUndefined } from '../../../src/base/options.ts';
-import { QedError, usage } from '../../../src/base/errors.ts';
+import { hasCode, QedError, usage } from '../../../src/base/errors.ts';
 import { type ClientVerdict } from '../../../src/verify/checks.ts';
 import { type Client } from '../../../src/client/client.ts';
 import { SKEW_MS } from '../../../src/protocol/limits.ts';
@@ -97,7 +97,7 @@ export async function readSize(client: Client): Promise<number | null> {
 }
 
 function unlessEmpty(error: unknown): undefined {
-  if (error instanceof QedError && error.code === 'log-empty') return undefined;
+  if (hasCode(error, 'log-empty')) return undefined;
   throw error instanceof QedError && error.kind === 'caller' ? unknownOutcome(error.message) : error;
 }
 

@@ -15,12 +15,11 @@ import {
   type Digests,
 } from './node-status.ts';
 
-export const FAILURE_MODES = ['kill', 'pause'] as const;
 /** `kill` simulates a crash, `pause` a hung machine. */
-export type FailureMode = (typeof FAILURE_MODES)[number];
+type FailureMode = 'kill' | 'pause';
 
 export interface Round {
-  readonly way: FailureMode;
+  readonly mode: FailureMode;
   readonly leader: string;
   readonly newLeader: string;
   readonly term: number;
@@ -41,16 +40,15 @@ export interface Failover {
 }
 
 export interface FailoverOptions {
-  readonly modes: readonly FailureMode[];
+  readonly mode: FailureMode;
   readonly rounds: number;
-  readonly workers: number;
-  readonly rate: number;
-  readonly signal?: AbortSignal | undefined;
+  readonly signal: AbortSignal;
   readonly onRound: (round: Round, number: number) => void;
   /** Called before each step that takes long. */
   readonly onStep: (line: string) => void;
 }
 
+const WORKERS = 16;
 const SETTLED_MS = 60_000;
 const LEADER_MS = 30_000;
 const CATCH_UP_TIMEOUT_MS = 120_000;
@@ -59,17 +57,15 @@ const POLL_INTERVAL_MS = 10;
 const STEADY_STATE_MS = 700;
 
 export async function runFailover(cluster: Cluster, options: FailoverOptions): Promise<Failover> {
-  const { modes, rounds, signal, onRound, onStep, workers, rate } = options;
+  const { mode, rounds, signal, onRound, onStep } = options;
   await untilSettled(cluster, SETTLED_MS, signal);
   const since = Math.max(0, ...(await fetchStatuses(cluster)).map(({ version }) => version ?? 0));
-  const load = startLoad(cluster, { workers, rate });
+  const load = startLoad(cluster, WORKERS);
   const done: Round[] = [];
   try {
-    for (let round = 0; round < rounds; round++) {
-      for (const mode of modes) {
-        done.push(await runRound(cluster, load, mode, signal));
-        onRound(done.at(-1)!, done.length);
-      }
+    while (done.length < rounds) {
+      done.push(await runRound(cluster, load, mode, signal));
+      onRound(done.at(-1)!, done.length);
     }
   } finally {
     await load.stop();
@@ -84,7 +80,7 @@ async function runRound(
   cluster: Cluster,
   load: Load,
   mode: FailureMode,
-  signal: AbortSignal | undefined,
+  signal: AbortSignal,
 ): Promise<Round> {
   const { node: leader, term: before } = await untilSettled(cluster, SETTLED_MS, signal);
   await waitForProgress(load, signal);
@@ -109,7 +105,7 @@ async function runRound(
     const digests = await untilAgree(cluster, version, { limitMs: CATCH_UP_TIMEOUT_MS, signal });
     const backMs = performance.now() - back;
     return {
-      way: mode,
+      mode,
       leader: leader.nodeId,
       newLeader: next.node.nodeId,
       term: next.term,
@@ -124,7 +120,7 @@ async function runRound(
 }
 
 /** Waits until adds are acknowledged, and a moment longer. */
-async function waitForProgress(load: Load, signal: AbortSignal | undefined): Promise<void> {
+async function waitForProgress(load: Load, signal: AbortSignal): Promise<void> {
   const { size } = load.acknowledged;
   await until({ what: 'acknowledged adds', limitMs: LEADER_MS, signal }, () =>
     Promise.resolve(load.acknowledged.size > size ? true : undefined),

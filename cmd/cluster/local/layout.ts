@@ -102,11 +102,8 @@ const configPath = (directory: string): string => join(directory, 'cluster.json'
 export interface NewCluster {
   readonly directory: string;
   readonly count: number;
-  /** The first port of the first node. By default, free ports are used. */
-  readonly firstPort?: number | undefined;
   /** Serves the APIs from port 8081 on, and the WebSocket on port 6001, where those are free. */
   readonly useWellKnownPorts?: boolean | undefined;
-  readonly origin?: string | undefined;
   /** Where the nodes listen, if they have networks of their own. By default, on loopback. */
   readonly hosts?: readonly string[] | undefined;
   readonly launcher?: Launcher | undefined;
@@ -119,9 +116,7 @@ export interface NewCluster {
 /** Creates the cluster directory without starting any node. */
 export async function createCluster({
   count,
-  firstPort,
   useWellKnownPorts = false,
-  origin,
   hosts,
   launcher,
   etcdMembers = 0,
@@ -139,8 +134,7 @@ export async function createCluster({
     throw usage(`--dir: ${foreign} already exists, and qed cluster clean would delete it`, {
       hint: 'Move it, or name another directory.',
     });
-  if (firstPort === undefined && hosts !== undefined) firstPort = FIRST_PORT;
-  else firstPort = await findPorts(count, firstPort);
+  const firstPort = hosts ? FIRST_PORT : await findPorts(count);
   const nodes = Array.from({ length: count }, (_, at) => nodeAt(at, firstPort, hosts?.[at] ?? HOST));
   const etcd = Array.from({ length: etcdMembers }, (_, at) =>
     memberAt(at, firstPort, etcdHosts?.[at] ?? hosts?.[at] ?? HOST),
@@ -155,7 +149,7 @@ export async function createCluster({
     for (const part of FOLDERS) makeDirectorySync(join(directory, part));
   });
   const { vkey, verifier } = createKeyFiles(logKeyPath(directory), {
-    name: origin ?? defaultOrigin,
+    name: defaultOrigin,
     type: LOG_KEY,
   });
   const apiKey = randomBytes(32).toString('hex');
@@ -192,25 +186,14 @@ function nodeAt(at: number, firstPort: number, host: string): ClusterNode {
   return { nodeId: `node${at + 1}`, host, ports: { http, mgmt, metrics, raft, gossip } };
 }
 
-async function findPorts(count: number, wanted: number | undefined): Promise<number> {
+async function findPorts(count: number): Promise<number> {
   const width = count * STRIDE;
   for (let tries = 0; tries < TRIES; tries++) {
-    const first = wanted ?? FIRST_PORT + randomInt((END_PORT - FIRST_PORT - width) / STRIDE) * STRIDE;
-    const taken = await takenPort(first, first + width);
-    if (taken === undefined) return first;
-    if (wanted !== undefined)
-      throw new QedError('address-taken', `--port: port ${taken} is taken by another process`, {
-        hint: `The nodes need the ports ${first} to ${first + width - 1}.`,
-      });
+    const first = FIRST_PORT + randomInt((END_PORT - FIRST_PORT - width) / STRIDE) * STRIDE;
+    const free = await Promise.all(Array.from({ length: width }, (_, at) => isFree(first + at)));
+    if (free.every(Boolean)) return first;
   }
-  throw new QedError('address-taken', `cannot find ${width} consecutive free ports`, {
-    hint: 'Specify the first port with --port.',
-  });
-}
-
-async function takenPort(first: number, end: number): Promise<number | undefined> {
-  for (let one = first; one < end; one++) if (!(await isFree(one))) return one;
-  return undefined;
+  throw new QedError('address-taken', `cannot find ${width} consecutive free ports`);
 }
 
 function isFree(wanted: number): Promise<boolean> {

@@ -19,12 +19,6 @@ const DEADLINE_MS = 60_000;
 
 export type Load = ReturnType<typeof startLoad>;
 
-export interface LoadOptions {
-  readonly workers: number;
-  /** Appends per second across all workers; 0 is unlimited. */
-  readonly rate: number;
-}
-
 /** Records a snapshot and reports any conflict with another of the same version. */
 export function noteSnapshot(
   signed: SignedSnapshot,
@@ -41,7 +35,7 @@ export function noteSnapshot(
   snapshots.set(version, signed);
 }
 
-export function startLoad(cluster: Cluster, { workers, rate }: LoadOptions) {
+export function startLoad(cluster: Cluster, workers: number) {
   const acknowledged = new Map<string, number>();
   const snapshots = new Map<number, SignedSnapshot>();
   const problems: string[] = [];
@@ -68,15 +62,8 @@ export function startLoad(cluster: Cluster, { workers, rate }: LoadOptions) {
     noteSnapshot(signed, snapshots, problems);
   }
 
-  async function work(at: number): Promise<void> {
-    const everyMs = rate === 0 ? 0 : (workers * 1000) / rate;
-    for (
-      let due = performance.now() + (at * everyMs) / workers;
-      !isStopped;
-      due = Math.max(due + everyMs, performance.now() - everyMs)
-    ) {
-      const wait = due - performance.now();
-      if (everyMs > 0 && wait > 0) await pause(wait);
+  async function work(): Promise<void> {
+    while (!isStopped) {
       try {
         const { eventDigest, version, signedSnapshot } = await client.add(`drill ${run} ${number++}`);
         note(eventDigest, version, signedSnapshot);
@@ -90,7 +77,7 @@ export function startLoad(cluster: Cluster, { workers, rate }: LoadOptions) {
     }
   }
 
-  const all = Promise.all(Array.from({ length: workers }, (_, at) => work(at)));
+  const all = Promise.all(Array.from({ length: workers }, work));
   let ending: Promise<void> | undefined;
   return {
     /** Acknowledged versions, by hex event digest. */

@@ -10,7 +10,7 @@ import { nativeHash } from '../../../src/crypto/hash-node.ts';
 import { parseVkey } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { urlOf, type Cluster, type ClusterNode, type Part } from './layout.ts';
-import { inspectProcess, type ProcessState, type NodeProcess } from './processes.ts';
+import { inspectProcess } from './processes.ts';
 
 const infoSchema = z.looseObject({
   role: z.string(),
@@ -29,21 +29,7 @@ const membersSchema = z.looseObject({
   ),
 });
 
-export interface NodeStatus extends Omit<NodeProcess, 'state'> {
-  readonly nodeId: string;
-  readonly process: ProcessState;
-  /** This and the following fields are undefined if the node does not respond. */
-  readonly role: string | undefined;
-  readonly leaderId: string | undefined;
-  readonly term: number | undefined;
-  readonly version: number | undefined;
-  readonly isReady: boolean;
-  /** The node's reported reason for not being ready. */
-  readonly reason: string | undefined;
-  readonly isVoter: boolean | undefined;
-  /** Round trips from this node to others, in milliseconds. */
-  readonly roundTrips: ReadonlyMap<string, number>;
-}
+export type NodeStatus = Awaited<ReturnType<typeof fetchStatus>>;
 
 const REQUEST_TIMEOUT_MS = 2_000;
 
@@ -71,7 +57,8 @@ export async function sendAdminCommand(
   requireSuccess(node.nodeId, await httpRequest(urlOf(node, 'mgmt') + path, request));
 }
 
-export async function fetchStatus(cluster: Cluster, node: ClusterNode): Promise<NodeStatus> {
+/** The fields that the node reports are undefined if it does not respond. */
+export async function fetchStatus(cluster: Cluster, node: ClusterNode) {
   const { state, pid, isStale } = inspectProcess(cluster, node);
   const unknown = state !== 'running';
   const tryFetch = async <Result>(request: () => Promise<Result>): Promise<Result | undefined> =>
@@ -94,7 +81,7 @@ export async function fetchStatus(cluster: Cluster, node: ClusterNode): Promise<
     isReady: health?.status === 'ready',
     reason: health?.reason ?? (state === 'running' && info === undefined ? 'not responding' : undefined),
     isVoter: known.find(({ nodeId }) => nodeId === node.nodeId)?.isVoter,
-    roundTrips: new Map(
+    roundTripsMs: Object.fromEntries(
       known.flatMap(({ nodeId, roundTripMs }) =>
         typeof roundTripMs === 'number' ? [[nodeId, roundTripMs]] : [],
       ),

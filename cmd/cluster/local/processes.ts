@@ -22,6 +22,7 @@ import {
   type ManagedProcess,
 } from './layout.ts';
 import { findProcess, writePidFile } from './pid-files.ts';
+import { pollUntil } from '../../../src/base/sleep.ts';
 
 export type ProcessState = 'running' | 'paused' | 'stopped';
 
@@ -34,7 +35,6 @@ export interface NodeProcess {
 
 /** Long, because reading a large log after a crash takes minutes. */
 const START_S = 600;
-const PROGRESS_INTERVAL_S = 5;
 const STOP_MS = 40_000;
 const SIGNAL_MS = 5_000;
 const POLL_INTERVAL_MS = 20;
@@ -69,22 +69,17 @@ export function findLocalNode(
 }
 
 /** Resolves once the node responds. If it exits, the error includes the tail of its log. */
-export async function startNode(
-  cluster: Cluster,
-  node: ClusterNode,
-  onWait?: (seconds: number) => void,
-): Promise<void> {
+export async function startNode(cluster: Cluster, node: ClusterNode): Promise<void> {
   const program = [...cluster.launcher(node), 'start', ...nodeFlags(cluster, node)];
-  await launch(cluster, node, program, () => isResponding(`${urlOf(node)}/info`), onWait);
+  await launch(cluster, node, program, () => isResponding(`${urlOf(node)}/info`));
 }
 
-/** Spawns a process and waits until it is ready, calling `onWait` every few seconds. */
+/** Spawns a process and waits until it is ready. */
 export async function launch(
   cluster: Cluster,
   node: ManagedProcess,
   [program = '', ...args]: readonly string[],
   isReady: () => Promise<boolean>,
-  onWait: (seconds: number) => void = () => undefined,
 ): Promise<void> {
   const path = pidPath(cluster, node);
   const before = inspectProcess(cluster, node);
@@ -103,7 +98,7 @@ export async function launch(
     throw new QedError('unreachable', `${node.nodeId} cannot be started: ${reasonOf(cause)}`, { cause });
   });
   child.unref();
-  await waitUntilReady(cluster, node, isReady, onWait);
+  await waitUntilReady(cluster, node, isReady);
 }
 
 function nodeFlags(cluster: Cluster, node: ClusterNode): string[] {
@@ -145,10 +140,8 @@ async function waitUntilReady(
   cluster: Cluster,
   node: ManagedProcess,
   isReady: () => Promise<boolean>,
-  onWait: (seconds: number) => void,
 ): Promise<void> {
-  const begin = performance.now();
-  let reportedAt = 0;
+  const deadline = performance.now() + START_S * 1000;
   while (!(await isReady())) {
     if (inspectProcess(cluster, node).state === 'stopped') {
       rmSync(pidPath(cluster, node), { force: true });
@@ -157,12 +150,10 @@ async function waitUntilReady(
         hint: `See ${logPath(cluster, node)}.`,
       });
     }
-    const seconds = Math.floor((performance.now() - begin) / 1000);
-    if (seconds >= START_S)
+    if (performance.now() >= deadline)
       throw new QedError('unreachable', `${node.nodeId} did not respond within ${START_S} s`, {
         hint: `It is still running; see ${logPath(cluster, node)}.`,
       });
-    if (seconds >= reportedAt + PROGRESS_INTERVAL_S) onWait((reportedAt = seconds));
     await pause(POLL_INTERVAL_MS);
   }
 }
@@ -230,16 +221,11 @@ export async function resumeNode(cluster: Cluster, node: ManagedProcess): Promis
   return signalNode(cluster, node, 'SIGCONT') && (await untilState(cluster, node, 'running', SIGNAL_MS));
 }
 
-async function untilState(
+function untilState(
   cluster: Cluster,
   node: ManagedProcess,
   wanted: ProcessState,
   limitMs: number,
 ): Promise<boolean> {
-  const until = performance.now() + limitMs;
-  while (inspectProcess(cluster, node).state !== wanted) {
-    if (performance.now() > until) return false;
-    await pause(POLL_INTERVAL_MS);
-  }
-  return true;
+  return pollUntil(() => inspectProcess(cluster, node).state === wanted, limitMs, POLL_INTERVAL_MS);
 }

@@ -1,20 +1,17 @@
 // Starts and stops all processes of a local cluster in dependency order.
 import { startEtcd } from './etcd.ts';
-import { markBootstrapped, urlOf, type Cluster, type ClusterNode } from './layout.ts';
-import { inspectProcess, startNode, stopNode, type StopResult } from './processes.ts';
+import { markBootstrapped, type Cluster } from './layout.ts';
+import { startNode, stopNode, type StopResult } from './processes.ts';
 import { untilSettled, type LeaderInfo } from './node-status.ts';
 
 const SETTLED_MS = 60_000;
 
 /** Resolves once the cluster has formed. Stops all nodes if one fails to start. */
-export async function startAll(
-  cluster: Cluster,
-  report: (line: string) => void = () => undefined,
-): Promise<LeaderInfo> {
+export async function startAll(cluster: Cluster): Promise<LeaderInfo> {
   try {
     await Promise.all(cluster.etcd.map((member) => startEtcd(cluster, member)));
-    if (cluster.isFounded) await Promise.all(cluster.nodes.map((node) => start(cluster, node, report)));
-    else await bootstrap(cluster, report);
+    if (cluster.isFounded) await Promise.all(cluster.nodes.map((node) => startNode(cluster, node)));
+    else await bootstrap(cluster);
   } catch (error) {
     await stopAll(cluster);
     throw error;
@@ -36,17 +33,9 @@ export async function stopAll(cluster: Cluster, stopMs?: number) {
 }
 
 /** The first node bootstraps the cluster and the others join it. */
-async function bootstrap(cluster: Cluster, report: (line: string) => void): Promise<void> {
+async function bootstrap(cluster: Cluster): Promise<void> {
   const [first, ...others] = cluster.nodes;
-  await start(cluster, first!, report);
+  await startNode(cluster, first!);
   markBootstrapped(cluster);
-  await Promise.all(others.map((node) => start({ ...cluster, isFounded: true }, node, report)));
-}
-
-async function start(cluster: Cluster, node: ClusterNode, report: (line: string) => void): Promise<void> {
-  if (inspectProcess(cluster, node).isStale) report(`${node.nodeId}: replacing stale pid file`);
-  const onWait = (seconds: number): void =>
-    report(`${node.nodeId} is replaying its log: ${seconds} s so far`);
-  await startNode(cluster, node, onWait);
-  report(`${node.nodeId} runs at ${urlOf(node)}`);
+  await Promise.all(others.map((node) => startNode({ ...cluster, isFounded: true }, node)));
 }

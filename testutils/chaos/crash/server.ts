@@ -22,7 +22,7 @@ const [rounds, lifeMs] = [Number(values.rounds), Number(values.life)];
 const random = seededRandom(Number(values.seed));
 
 const verdict = await withCluster(1, async (cluster, server): Promise<Verdict> => {
-  const load = startLoad(cluster, { workers: 32, rate: 0 });
+  const load = startLoad(cluster, 32);
   try {
     for (let round = 0; round < rounds; round++) {
       await pause(lifeMs / 2 + random.below(lifeMs));
