@@ -1,5 +1,5 @@
 // The search bar. It completes the last word with unverified suggestions, and explains the syntax.
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { omitUndefined } from '../../base/options.ts';
 import { type FieldSummary } from './columns.ts';
 import { revealControls } from './detail/payload-tokens.ts';
@@ -49,6 +49,16 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
   }
   const choices = completions(word, fields, labels);
   const index = choices.indexOf(active ?? '');
+
+  useEffect(() => {
+    function focusOnSlash(key: KeyboardEvent): void {
+      if (key.key !== '/' || (key.target as Element).matches('input, textarea')) return;
+      key.preventDefault();
+      input.current?.focus();
+    }
+    addEventListener('keydown', focusOnSlash);
+    return () => removeEventListener('keydown', focusOnSlash);
+  }, []);
 
   function edit(next: string): void {
     setTyped(next);
