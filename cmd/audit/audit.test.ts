@@ -167,6 +167,13 @@ describe('a recovered log', () => {
     withTempDir(async (directory) => expect(await run(directory, log, trust)).toMatch(expected)),
   );
 
+  it('reports the recovery without private data', () =>
+    withTempDir(async (directory) => {
+      expect(await run(directory, recovered, trustOf(), '--public-only')).toMatch(
+        /^0.*recovered at version 2/s,
+      );
+    }));
+
   it.each([
     ['resumes at the cut', kept, /^0.*first 2 entries, because of --state-dir/s],
     ['reports a loss once', ahead, /^1.*history-lost.*lost-\d+\.json/s],

@@ -92,6 +92,10 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
   const checks = [verified('entries', 'The signed root matches every entry.'), verified('map', MAP_VERIFIED)];
   const changes = publicOnly ? undefined : await readChanges(source, options.changeIndex);
   if (!publicOnly) checks.push(verified('headers', HEADERS_VERIFIED));
+  // There is no list of changes, but a recovery may have lost events.
+  else
+    for (const version of options.changeIndex.versions.recovery ?? [])
+      checks.push(verified('recovery', `The log was recovered at version ${version}.`));
   if (unaudited.length > 0) checks.push({ name: 'payloads', status: 'incomplete', message: ERASED_LATER });
   if (payloads) checks.push(await checkPayloads(source, erasures, payloads, options.isArchive));
   const withheld = replayer.withheld();
