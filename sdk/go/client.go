@@ -255,7 +255,7 @@ type Membership struct {
 	Time           time.Time
 	EventDigest    Digest
 	SignedSnapshot SignedSnapshot
-	// Proof is a document for [Verifier] or `qed verify`. Memberships leaves it out.
+	// Proof is a document for [Verifier] or `qed verify`.
 	Proof []byte
 }
 
@@ -280,8 +280,8 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 		return nil, err
 	}
 	found, err := membershipOf(proof, digest, signed)
-	if err == nil {
-		err = c.checkTenant(ctx, tenant, []Membership{*found})
+	if err == nil && found.Exists && tenant.name != "" {
+		err = c.checkTenant(ctx, found.Version)
 	}
 	if err != nil {
 		return nil, err
@@ -294,32 +294,14 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	return found, nil
 }
 
-// checkTenant verifies that the entries are in the tenant's chain, because a default-tenant writer
-// can log any digest. One query covers consecutive versions.
-func (c *Client) checkTenant(ctx context.Context, tenant keyedTenant, found []Membership) error {
-	present := map[int64]bool{}
-	for _, one := range found {
-		if one.Exists && tenant.name != "" {
-			present[one.Version] = true
-		}
+// checkTenant verifies that the entry is in the tenant's chain, because a default-tenant writer
+// can log any digest.
+func (c *Client) checkTenant(ctx context.Context, version int64) error {
+	own, err := c.queryLabels(ctx, nil, FindOptions{From: version, Before: version + 1, DigestsOnly: true, Tenant: c.tenant})
+	if err == nil && len(own.Events) != 1 {
+		return fail("tenant-unproven", "the digest was first logged outside tenant %q, at version %d", c.tenant.Name, version)
 	}
-	for from := range present {
-		if present[from-1] {
-			continue
-		}
-		before := from + 1
-		for present[before] {
-			before++
-		}
-		own, err := c.queryLabels(ctx, nil, FindOptions{From: from, Before: before, DigestsOnly: true, Tenant: c.tenant})
-		if err != nil {
-			return err
-		}
-		if int64(len(own.Events)) != before-from {
-			return fail("tenant-unproven", "a digest in versions %d to %d was first logged outside tenant %q", from, before-1, tenant.name)
-		}
-	}
-	return nil
+	return err
 }
 
 func membershipOf(proof membershipProof, digest Digest, signed SignedSnapshot) (*Membership, error) {
@@ -329,61 +311,6 @@ func membershipOf(proof membershipProof, digest Digest, signed SignedSnapshot) (
 	found := &Membership{Exists: proof.exists, EventDigest: digest, SignedSnapshot: signed}
 	if proof.exists {
 		found.Version, found.Time = *proof.version, time.UnixMilli(proof.entry.Time)
-	}
-	return found, nil
-}
-
-// Memberships checks many events and returns results in input order.
-func (c *Client) Memberships(ctx context.Context, events [][]byte) ([]Membership, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	var found []Membership
-	for len(events) > 0 {
-		count := min(len(events), entriesMax)
-		some, err := c.someMemberships(ctx, events[:count])
-		if err != nil {
-			return nil, err
-		}
-		found, events = append(found, some...), events[count:]
-	}
-	return found, nil
-}
-
-func (c *Client) someMemberships(ctx context.Context, events [][]byte) ([]Membership, error) {
-	tenant, err := c.resolveTenant(ctx, c.tenant)
-	if err != nil {
-		return nil, err
-	}
-	digests := make([]Digest, len(events))
-	for i, event := range events {
-		if digests[i], err = tenant.lookupDigest(event); err != nil {
-			return nil, err
-		}
-	}
-	var proof entriesProof
-	query := post("/proofs/membership/bulk", map[string]any{"eventDigests": digests})
-	_, signed, err := c.fetchProof(ctx, query, nil, membershipsFields, func(r *reader, object map[string]any) {
-		proof = r.memberships(object)
-	})
-	if err != nil {
-		return nil, err
-	}
-	if err := checkMemberships(proof, digests, signed.Snapshot); err != nil {
-		return nil, err
-	}
-	logged := map[Digest]*logEntry{}
-	for _, entry := range proof.entries {
-		logged[entry.EventDigest] = entry
-	}
-	found := make([]Membership, len(events))
-	for i, digest := range digests {
-		found[i] = Membership{EventDigest: digest, SignedSnapshot: signed}
-		if entry, exists := logged[digest]; exists {
-			found[i].Exists, found[i].Version, found[i].Time = true, entry.version, time.UnixMilli(entry.Time)
-		}
-	}
-	if err := c.checkTenant(ctx, tenant, found); err != nil {
-		return nil, err
 	}
 	return found, nil
 }

@@ -35,7 +35,7 @@ type LoggedEvent struct {
 	Payload PayloadStatus
 	Erasure *Erasure
 	// Labels has all label names, or is nil if they are unknown. Label and tenant names are stored
-	// and removed with the payload. See also LabelsMissing.
+	// and removed with the payload. The log may omit the label names of a large payload.
 	Labels []string
 	Tenant string
 	// Writer is the credential name, according to the log.
@@ -43,10 +43,6 @@ type LoggedEvent struct {
 	// ExpiresAt is zero if the payload never expires.
 	ExpiresAt time.Time
 }
-
-// LabelsMissing reports whether the event has labels, but the response omitted their names, which is
-// allowed for a large payload. Queries by label still match it.
-func (e LoggedEvent) LabelsMissing() bool { return e.Payload == PayloadPresent && e.Labels == nil }
 
 // Erasure is the proven system event that erased a payload.
 type Erasure struct {

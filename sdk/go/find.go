@@ -67,16 +67,6 @@ type Found struct {
 	Proof []byte
 }
 
-// LabelsMissing counts the Events whose label names the log omitted: see [LoggedEvent.LabelsMissing].
-func (f *Found) LabelsMissing() (count int) {
-	for _, event := range f.Events {
-		if event.LabelsMissing() {
-			count++
-		}
-	}
-	return count
-}
-
 // Find returns the events with a label, or for qed:<type> the system events of that type, and
 // verifies that none is omitted. It covers labels only: an event that was logged before a rule, or that
 // the rule could not index, lacks the derived label. To search payloads, use `qed search`.

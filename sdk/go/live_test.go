@@ -103,17 +103,15 @@ func TestManyEvents(t *testing.T) {
 			versions[one.Version] = true
 		}
 	}
-	memberships, err := client.Memberships(ctx, events)
-	must(t, err)
-	for i, one := range memberships {
-		if !one.Exists || !versions[one.Version] {
-			t.Fatalf("event %d is not where it was added: %+v", i, one)
-		}
-	}
 	found, err := client.Find(ctx, run, FindOptions{})
 	must(t, err)
 	if len(versions) != count || len(found.Events) != count {
 		t.Fatalf("%d events were added at %d versions, and %d found", count, len(versions), len(found.Events))
+	}
+	for i, one := range found.Events {
+		if !versions[one.Version] || string(one.Data) != string(events[count-1-i]) {
+			t.Fatalf("an event is not where it was added: %+v", one)
+		}
 	}
 	some, err := client.Find(ctx, run, FindOptions{Limit: 120})
 	must(t, err)

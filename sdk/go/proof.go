@@ -75,9 +75,8 @@ type incrementalProof struct {
 	hashes     []Digest
 }
 
-// entriesProof is a list, or with a tree, a bulk membership proof.
+// entriesProof is a list of consecutive entries.
 type entriesProof struct {
-	tree     []treeItem
 	entries  []*logEntry
 	erasures *erasuresProof
 	history  []Digest
@@ -191,7 +190,6 @@ func (r *reader) signedSnapshot(value any) SignedSnapshot {
 // The fields of each proof. A response has its signed snapshot beside them.
 var (
 	membershipFields  = []string{"eventDigest", "exists", "version", "hyper", "entry", "history"}
-	membershipsFields = []string{"tree", "events", "history"}
 	chainFields       = []string{"index", "heads", "read", "bounds", "events", "erasures", "history"}
 	listFields        = []string{"entries", "erasures", "history"}
 	incrementalFields = []string{"start", "end", "hashes"}
@@ -256,14 +254,6 @@ const (
 	treeHistoryMax = 64_000
 	listHistoryMax = 128
 )
-
-func (r *reader) memberships(object map[string]any) entriesProof {
-	return entriesProof{
-		tree:    listOf(r, object["tree"], treeItemsMax, r.treeItem),
-		entries: listOf(r, object["events"], entriesMax, r.logEntry),
-		history: listOf(r, object["history"], treeHistoryMax, r.digest),
-	}
-}
 
 func (r *reader) list(object map[string]any) entriesProof {
 	return entriesProof{

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -34,20 +33,6 @@ func TestSDKVectors(t *testing.T) {
 	}
 	if _, _, err := readCredential(vectors.Credentials[0].Text, Tenant{Name: "other"}); err == nil {
 		t.Error("another tenant is accepted")
-	}
-}
-
-func TestSalted(t *testing.T) {
-	value := map[string]int64{"id": 9007199254740993}
-	first, _ := Salted(value)
-	second, _ := Salted(value)
-	if string(first) == string(second) || !regexp.MustCompile(`^{"id":9007199254740993,"salt":"[0-9a-f]{32}"}$`).Match(first) {
-		t.Errorf("%s, %s", first, second)
-	}
-	for _, invalid := range []any{nil, "text", []int{1}, map[string]any{"salt": nil}} {
-		if _, err := Salted(invalid); err == nil {
-			t.Errorf("%v is accepted", invalid)
-		}
 	}
 }
 
@@ -206,11 +191,6 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 	}
 	if _, err := reader.Membership(ctx, foreign); CodeOf(err) != "tenant-unproven" {
 		t.Errorf("foreign event: %v", err)
-	}
-	_, err = reader.Memberships(ctx, [][]byte{own, []byte("absent")})
-	must(t, err)
-	if _, err := reader.Memberships(ctx, [][]byte{own, foreign}); CodeOf(err) != "tenant-unproven" {
-		t.Errorf("in bulk: %v", err)
 	}
 	config.APIKey = ""
 	if _, err := connect(t, config).Membership(ctx, foreign); CodeOf(err) != "unauthorized" {

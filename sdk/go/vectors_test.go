@@ -3,6 +3,7 @@ package qed
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"maps"
 	"os"
 	"regexp"
 	"strings"
@@ -123,11 +124,20 @@ func TestTreeVectors(t *testing.T) {
 	}
 }
 
-func TestMembershipVectors(t *testing.T) {
+// Bulk membership proofs have the same pruned tree as the label index.
+func TestPrunedTreeVectors(t *testing.T) {
 	var vectors struct{ Memberships []vectorCase }
 	readVectors(t, "memberships", &vectors)
-	check(t, vectors.Memberships, membershipsFields, func(r *reader, proof map[string]any, c vectorCase) error {
-		return checkMemberships(r.memberships(proof), c.EventDigests, c.Snapshot)
+	check(t, vectors.Memberships, []string{"tree", "events", "history"}, func(r *reader, proof map[string]any, c vectorCase) error {
+		versions, ok := lookUp(listOf(r, proof["tree"], treeItemsMax, r.treeItem), c.EventDigests, c.Snapshot.HyperDigest)
+		claimed := map[Digest]int64{}
+		for _, event := range r.pageEvents(proof["events"]) {
+			claimed[event.EventDigest] = event.version
+		}
+		if !ok || !maps.Equal(versions, claimed) {
+			return fail("hyper-mismatch", "the tree does not prove the events")
+		}
+		return nil
 	})
 }
 

@@ -103,24 +103,6 @@ func lookUp(tree []treeItem, queried []Digest, root Digest) (map[Digest]int64, b
 
 func compareDigests(a, b Digest) int { return bytes.Compare(a[:], b[:]) }
 
-// checkMemberships verifies a response about many events: the first entry of each that is logged.
-func checkMemberships(proof entriesProof, queried []Digest, state Snapshot) error {
-	versions, ok := lookUp(proof.tree, queried, state.HyperDigest)
-	if !ok {
-		return fail("hyper-mismatch", "invalid hyper tree proof for the events")
-	}
-	if len(proof.entries) != len(versions) {
-		return fail("query-mismatch", "expected %d entries, got %d", len(versions), len(proof.entries))
-	}
-	for i, entry := range proof.entries {
-		version, has := versions[entry.EventDigest]
-		if !has || version != entry.version || i > 0 && version >= proof.entries[i-1].version {
-			return fail("query-mismatch", "unexpected entry of version %d", entry.version)
-		}
-	}
-	return checkEntries(proof.entries, proof.history, state)
-}
-
 // checkEntries verifies inclusion, then opens each entry. Versions may repeat, in any order.
 func checkEntries(entries []*logEntry, history []Digest, state Snapshot) error {
 	hashes := make([]versionedHash, len(entries))

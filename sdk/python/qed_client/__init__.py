@@ -11,7 +11,6 @@ seen so far, and matches the request. `VerificationError` means that verificatio
 `IncompleteError` that a check could not be completed.
 """
 
-from .audit_event import salted
 from .client import Client
 from .errors import IncompleteError, QedError, VerificationError
 from .headers import Kind, Tenant
@@ -40,5 +39,4 @@ __all__ = [
     "VerificationError",
     "Verifier",
     "ViewerToken",
-    "salted",
 ]

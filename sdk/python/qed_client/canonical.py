@@ -1,7 +1,5 @@
 """Canonical JSON (RFC 8785), so that an object has the same digest in every SDK."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Mapping

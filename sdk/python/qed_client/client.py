@@ -1,7 +1,5 @@
 """The client of a log: appends events, queries them, and fetches proofs."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import time
@@ -19,18 +17,16 @@ from .errors import (
     IncompleteError,
     QedError,
     VerificationError,
-    check_is_list,
     check_switches,
     require,
     require_complete,
 )
 from .head import Tracker
 from .headers import Payload, Tenant, bytes_of, lookup_digest
-from .payloads import Detail, LoggedEvent, check_list
+from .payloads import LoggedEvent, check_list
 from .proofs import (
     LIST,
     MEMBERSHIP,
-    MEMBERSHIPS,
     PAGE_MAX,
     SignedSnapshot,
     read_canonical,
@@ -55,7 +51,7 @@ from .times import Time, now_ms, to_ms
 from .transport import RETRY_HINT, NodePool, Request, get, post
 from .trees import digest_of
 from .trust import read_trust
-from .verify import check_membership, check_memberships, check_snapshot
+from .verify import check_membership, check_snapshot
 from .viewer import ViewerToken, read_viewer_token
 
 TIMEOUT = 30.0
@@ -369,20 +365,21 @@ class Client:
         found = self._session.search(query, deadline, keep_proof)
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
-    def events(self, first: int, last: int, *, detail: Detail = "payloads") -> Found:
+    def events(self, first: int, last: int) -> Found:
         """Returns versions `first` to `last` of all tenants, or up to the end of the log."""
-        if not 0 <= first <= last or detail not in ("entries", "headers", "payloads"):
-            raise QedError("bad-request", "invalid version range or detail")
+        if not 0 <= first <= last:
+            raise QedError("bad-request", "invalid version range")
         deadline = self._deadline()
         events: list[LoggedEvent] = []
         while (start := first + len(events)) <= last:
             limit = min(last - start + 1, PAGE_MAX)
-            request = get(f"/events?from={start}&limit={limit}&detail={detail}&encoding=compact")
+            request = get(f"/events?from={start}&limit={limit}&detail=payloads&encoding=compact")
             page, accepted = self._session.fetch(request, LIST, deadline)
             state = accepted.signed.snapshot
             if not events:
                 signed, last = accepted.signed, min(last, state.version)
-            events += check_list(page, start, limit, detail, state, self._session.context(deadline))
+            context = self._session.context(deadline)
+            events += check_list(page, start, limit, "payloads", state, context)
         found = Found(events, len(events), signed)
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
@@ -417,44 +414,17 @@ class Client:
         request = {**query, "version": state.version if version is None else version}
         saved = self._session.save("membership", request, accepted, [response], deadline)
         found = membership_of(digest, proof.entry, accepted.signed, version)
-        self._check_tenant([found], resolved, deadline)
+        if resolved and proof.entry and found.exists:
+            self._check_tenant(proof.entry.version, resolved, deadline)
         return replace(found, proof=saved)
 
-    def _check_tenant(
-        self, found: list[Membership], tenant: Tenant | None, deadline: float
-    ) -> None:
-        """Verifies that the entries are in the tenant's chain, because a default-tenant writer can
-        log any digest. One query covers consecutive versions."""
-        if tenant is None:
-            return
-        present = {one.version for one in found if one.exists and one.version is not None}
-        for first in sorted(one for one in present if one - 1 not in present):
-            last = first
-            while last + 1 in present:
-                last += 1
-            query = Query([], tenant, Interval(first, last), payloads=False)
-            events = self._session.search(query, deadline, False).events
-            message = f"a digest in versions {first} to {last} was first logged outside the tenant"
-            require(len(events) == last - first + 1, "tenant-unproven", message)
-
-    def memberships(
-        self, payloads: Iterable[Payload], *, tenant: str | Tenant | None = None
-    ) -> list[Membership]:
-        """Checks many events and returns results in input order."""
-        check_is_list("payloads", payloads)
-        deadline = self._deadline()
-        resolved = self._resolve(tenant, deadline)
-        digests = [lookup_digest(payload, resolved) for payload in payloads]
-        found: list[Membership] = []
-        for at in range(0, len(digests), PAGE_MAX):
-            page = digests[at : at + PAGE_MAX]
-            request = post("/proofs/membership/bulk", {"eventDigests": [one.hex() for one in page]})
-            response, accepted = self._session.fetch(request, MEMBERSHIPS, deadline)
-            logged = check_memberships(response, page, accepted.signed.snapshot)
-            signed = accepted.signed
-            found += [membership_of(one, logged.get(one), signed) for one in page]
-        self._check_tenant(found, resolved, deadline)
-        return found
+    def _check_tenant(self, version: int, tenant: Tenant, deadline: float) -> None:
+        """Verifies that the entry is in the tenant's chain, because a default-tenant writer can
+        log any digest."""
+        query = Query([], tenant, Interval(version, version), payloads=False)
+        events = self._session.search(query, deadline, False).events
+        message = f"the digest was first logged outside the tenant, at version {version}"
+        require(len(events) == 1, "tenant-unproven", message)
 
     def snapshot(self, version: int | None = None) -> SignedSnapshot:
         """The latest snapshot, or one that covers a version."""

@@ -1,7 +1,5 @@
 """Bound credentials: `<key or token>~<base64url tenant name>~<hex tenant key>`."""
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import urlsafe_b64decode, urlsafe_b64encode

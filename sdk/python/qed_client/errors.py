@@ -1,7 +1,5 @@
 """The errors of this package. Their codes are those of docs/reference/errors.md."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, TypeVar
 

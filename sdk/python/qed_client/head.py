@@ -3,8 +3,6 @@
 Every other snapshot must be consistent with it, and the log's latest must not be older.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable

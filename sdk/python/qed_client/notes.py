@@ -1,7 +1,5 @@
 """Keys, signed notes and checkpoints (docs/reference/spec.md, section 6)."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode, b64encode
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Verifies headers, payloads, erasures and lists (docs/reference/spec.md, section 8)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
@@ -57,7 +55,7 @@ class LoggedEvent:
     status: PayloadStatus
     payload: bytes | None = None
     labels: list[str] | None = None
-    """All label names, or None if the log did not send them. They are erased with the payload."""
+    """All label names, or None: they are erased with the payload, and optional for a large one."""
     tenant: str | None = None
     """None for the default tenant, and if the name is unavailable: see `tenant_id`."""
     tenant_id: bytes | None = None
@@ -65,11 +63,6 @@ class LoggedEvent:
     writer: str | None = None
     expires_at: datetime | None = None
     erasure: Erasure | None = None
-
-    @property
-    def labels_missing(self) -> bool:
-        """True if the response omitted the label names, which is allowed for a large payload."""
-        return self.status == "present" and self.labels is None
 
 
 @dataclass(frozen=True, slots=True)

@@ -127,7 +127,6 @@ class Erasures:
 
 
 MEMBERSHIP = "eventDigest", "exists", "version", "hyper", "entry", "history"
-MEMBERSHIPS = "tree", "events", "history"
 CHAIN = "index", "heads", "read", "bounds", "events", "erasures", "history"
 LIST = "entries", "erasures", "history"
 

@@ -1,7 +1,5 @@
 """Runs a label query against a log or a saved proof (docs/reference/spec.md, sections 8 and 9, Label)."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Verifies append receipts against the writer's own request (docs/reference/spec.md, section 8, Append)."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """The results of queries, online and offline."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -24,14 +22,14 @@ class Membership:
     event_digest: bytes
     signed_snapshot: SignedSnapshot = field(repr=False)
     proof: str | None = field(default=None, repr=False)
-    """A saved proof. `memberships` has none."""
+    """A saved proof."""
 
 
 def membership_of(
     digest: bytes,
     entry: Entry | None,
     signed: SignedSnapshot,
-    at: int | None = None,
+    at: int | None,
 ) -> Membership:
     at = signed.snapshot.version if at is None else at
     if type(at) is not int or at < 0:
@@ -71,11 +69,6 @@ class Found:
     def payloads(self) -> Counter[PayloadStatus]:
         """The number of events with each payload status."""
         return Counter(event.status for event in self.events)
-
-    @property
-    def labels_missing(self) -> int:
-        """The number of large events whose label names the response omitted."""
-        return sum(event.labels_missing for event in self.events)
 
     @property
     def incomplete(self) -> IncompleteError | None:

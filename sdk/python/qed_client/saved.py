@@ -1,7 +1,5 @@
 """Formats saved proofs and verifies them offline (docs/reference/spec.md, section 9)."""
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from collections.abc import Iterable, Iterator

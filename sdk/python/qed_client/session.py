@@ -1,7 +1,5 @@
 """Fetches responses and verifies their snapshots: signature, consistency, witness quorum and age."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import replace

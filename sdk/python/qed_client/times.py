@@ -1,7 +1,5 @@
 """Conversions between datetimes and the protocol's milliseconds since 1970."""
 
-from __future__ import annotations
-
 import re
 import time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """HTTP transport with retries and failover under a single deadline."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """The Merkle trees of a log (docs/reference/spec.md, sections 3 to 5). All functions are pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import sha256

@@ -4,24 +4,10 @@ They trust the keys and the query, and nothing that comes with a proof. Whatever
 return or raise `VerificationError`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
-from typing import Any
 
-from .errors import VerificationError, require
-from .proofs import (
-    PAGE_MAX,
-    Entry,
-    MembershipProof,
-    SignedSnapshot,
-    Snapshot,
-    malformed,
-    read_digest,
-    read_event,
-    read_list,
-    read_tree,
-)
+from .errors import require
+from .proofs import Entry, MembershipProof, SignedSnapshot, Snapshot, malformed
 from .times import SKEW_MS
 from .trees import (
     Leaf,
@@ -31,7 +17,6 @@ from .trees import (
     is_absent,
     is_included,
     is_present,
-    read_pruned,
 )
 from .trust import Head, Trust, Use, open_head
 
@@ -67,23 +52,6 @@ def check_consistency(hashes: Sequence[bytes], start: Tree, end: Tree) -> None:
     valid = consistency_roots(*start, end.size, hashes) == (start.root, end.root)
     message = f"version {end.size - 1} is not consistent with version {start.size - 1}"
     require(valid, "consistency-mismatch", message)
-
-
-def check_memberships(
-    proof: dict[str, Any], queried: Sequence[bytes], state: Snapshot
-) -> dict[bytes, Entry]:
-    """Returns the first entry of each queried digest that is logged."""
-    entries = [event.entry for event in read_list(proof["events"], PAGE_MAX, read_event)]
-    history = read_list(proof["history"], 64 * PAGE_MAX, read_digest)
-    leaves = read_pruned(read_tree(proof["tree"]), queried, state.hyper_digest)
-    if leaves is None:
-        raise VerificationError("hyper-mismatch", "invalid hyper tree proof for the events")
-    are_queried = [entry.version for entry in entries] == sorted(leaves.values(), reverse=True)
-    require(are_queried, "query-mismatch", "the response contains unexpected entries")
-    check_included(entries, history, state)
-    same = {entry.event_digest: entry.version for entry in entries} == leaves
-    require(same, "query-mismatch", "a version holds another event")
-    return {entry.event_digest: entry for entry in entries}
 
 
 def check_included(entries: Iterable[Entry], history: Sequence[bytes], state: Snapshot) -> None:

@@ -1,7 +1,5 @@
 """Viewer tokens and console links."""
 
-from __future__ import annotations
-
 import re
 from base64 import urlsafe_b64encode
 from dataclasses import dataclass

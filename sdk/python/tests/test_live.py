@@ -124,10 +124,10 @@ class LiveTest(unittest.TestCase):
         for at in range(0, count, size):
             added = client.add_all([Event(event, [run]) for event in events[at : at + size]])
             versions |= {one.version for one in added}
-        self.assertEqual({one.version for one in client.memberships(events)}, versions)
         found = client.find(run)
         self.assertEqual({event.version for event in found.events}, versions)
         self.assertEqual((len(versions), len(found.events)), (count, count))
+        self.assertEqual([one.payload.decode() for one in reversed(found.events)], events)
         some = client.find(run, limit=120)
         rest = client.find(run, first=min(versions), last=some.events[-1].version - 1)
         self.assertEqual((some.count, rest.count), (count, count - 120))
@@ -211,7 +211,6 @@ class LiveTest(unittest.TestCase):
             lambda: client.add("labelled", labels=pairs),
             lambda: client.find(pairs),
             lambda: client.find([pairs]),
-            lambda: client.memberships(pairs),
             lambda: client.membership("present", version=-1),
         ]:
             self.assertRaisesRegex(QedError, "bad-request", call)
@@ -294,12 +293,9 @@ class LiveTest(unittest.TestCase):
         blinding_input = b"qed blinding v2\0" + tenant.key + sha256(b"own").digest()
         self.assert_code("tenant-unproven", lambda: client.membership(blinding_input))
         own = client.membership("own", tenant=tenant)
-        self.assertTrue(own.exists and client.memberships(["own"], tenant=tenant)[0].exists)
+        self.assertTrue(own.exists)
         with self.assertRaisesRegex(IncompleteError, "tenant-unproven"):
             client.membership("foreign", tenant=tenant)
-        self.assert_code(
-            "tenant-unproven", lambda: client.memberships(["own", "foreign"], tenant=tenant)
-        )
         public = Client(endpoint, vkey=vkey, tenant=tenant)
         offline = Verifier(vkey=vkey, tenant=tenant)
         self.assert_code("unauthorized", lambda: public.membership("foreign"))

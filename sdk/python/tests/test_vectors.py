@@ -38,12 +38,12 @@ from qed_client.proofs import (
     CHAIN,
     LIST,
     MEMBERSHIP,
-    MEMBERSHIPS,
     Snapshot,
     parse_json,
     read_membership,
     read_object,
     read_response,
+    read_tree,
 )
 from qed_client.receipts import (
     AppendRequest,
@@ -53,9 +53,9 @@ from qed_client.receipts import (
     open_append,
     read_append,
 )
-from qed_client.trees import are_included, consistency_roots, digest_of, is_included
+from qed_client.trees import are_included, consistency_roots, digest_of, is_included, read_pruned
 from qed_client.trust import Trust, read_trust
-from qed_client.verify import check_membership, check_memberships, check_snapshot
+from qed_client.verify import check_membership, check_snapshot
 
 ROOT = Path(__file__).resolve().parents[3]
 unhex = bytes.fromhex
@@ -161,15 +161,17 @@ class VectorsTest(unittest.TestCase):
             self.assertEqual(ChainId(0, tenant_id(tenant), label).index_key.hex(), case["indexKey"])
         self.check(vectors["headers"], lambda case: parse_header(b64decode(case["header"])))
 
-    def test_memberships(self) -> None:
-        self.check(
-            load("memberships")["memberships"],
-            lambda case: check_memberships(
-                read_object(case["proof"], *MEMBERSHIPS),
-                [unhex(digest) for digest in case["eventDigests"]],
-                snapshot_of(case["snapshot"]),
-            ),
-        )
+    def test_pruned_trees(self) -> None:
+        """Bulk membership proofs have the same pruned tree as the label index."""
+
+        def check(case: Vectors) -> None:
+            proof, root = case["proof"], unhex(case["snapshot"]["hyperDigest"])
+            keys = [unhex(digest) for digest in case["eventDigests"]]
+            claimed = {unhex(one["eventDigest"]): one["version"] for one in proof["events"]}
+            leaves = read_pruned(read_tree(proof["tree"]), keys, root)
+            require(leaves == claimed, "hyper-mismatch", "the tree does not prove the events")
+
+        self.check(load("memberships")["memberships"], check)
 
     def test_receipts(self) -> None:
         vectors = load("receipts")
@@ -313,11 +315,6 @@ class ExampleTest(unittest.TestCase):
         client = Client("http://127.0.0.1:1", vkey=self.vkeys[0])
         with self.assertRaisesRegex(QedError, "must be a list"):
             client.add("paid", labels="ab")
-
-    def test_memberships_take_a_list(self) -> None:
-        client = Client("http://127.0.0.1:1", vkey=self.vkeys[0], timeout=0.1)
-        with self.assertRaisesRegex(QedError, "must be a list"):
-            client.memberships("paid")
 
     def test_send_payloads_is_a_boolean(self) -> None:
         with self.assertRaisesRegex(QedError, "True or False"):
