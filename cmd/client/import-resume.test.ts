@@ -298,8 +298,13 @@ describe('after the idempotency key has expired', () => {
   it('does not take the digests of another writer for its events', () =>
     withMemoryServer(async (log) => {
       await interrupt(log, writeLines(log), 'request lost');
-      const other = createClient({ endpoints: [log.url], trust: log.vkey, apiKey: API_KEY });
-      await other.addDigests(LINES.slice(0, 5).map((line) => digestOf(line)));
+      const other = createClient({
+        endpoints: [log.url],
+        trust: log.vkey,
+        apiKey: API_KEY,
+        sendEvents: false,
+      });
+      await other.addBulk(LINES.slice(0, 5));
       expect((await runImport(log, log.url, RESUMED)).err).toContain('--resend');
     }));
 

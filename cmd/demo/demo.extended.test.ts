@@ -22,7 +22,7 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
     const clientWith = (key?: string) => createClient({ endpoints: [url], trust: vkey, apiKey: key });
     const [viewer, operator] = [clientWith(token), clientWith(apiKey)];
     expect(await operator.suggestTenants('')).toEqual(['acme', 'globex', 'initech']);
-    expect(await viewer.suggestLabels('role.gr', { limit: 1 })).toEqual(['action:role.grant']);
+    expect((await viewer.suggestLabels('role.gr'))[0]).toBe('action:role.grant');
     expect(await viewer.suggestLabels('actor.id:user_9')).toEqual([]);
     const statuses = new Set<string>();
     for await (const { payload } of viewer.find('actor.id:user_9')) statuses.add(payload);

@@ -144,10 +144,6 @@ export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(rows, code);
 }
 
-export type VerificationErrorCode = {
-  [Code in ErrorCode]: (typeof rows)[Code]['kind'] extends 'verification' ? Code : never;
-}[ErrorCode];
-
 export class QedError extends Error {
   override readonly name = 'QedError';
   readonly code: ErrorCode;
@@ -178,10 +174,6 @@ export class QedError extends Error {
 
 export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
   return error instanceof QedError && codes.includes(error.code);
-}
-
-export function verificationError(code: VerificationErrorCode, message: string): QedError {
-  return new QedError(code, message);
 }
 
 /** Throws `bug` if an invariant is violated. Also runs in production. */

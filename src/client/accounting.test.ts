@@ -153,7 +153,7 @@ describe('without allowIncomplete', () => {
 
   it('an append with an inconclusive receipt says that it may be logged', async () => {
     const client = clientOf({ ...strict, now: () => START + DAY_MS });
-    const appends = [client.add('x'), client.addBulk(['y']), client.addDigests([new Uint8Array(32)])];
+    const appends = [client.add('x'), client.addBulk(['y', 'z'])];
     for (const result of await Promise.allSettled(appends))
       expect(result).toMatchObject({
         reason: { code: 'receipt-time', hint: expect.stringContaining('may be logged') as string },
@@ -301,7 +301,7 @@ describe('payloads', () => {
     };
     const found = client.find('a', { order: 'asc', keepProof: true });
     const verdicts: unknown[] = [];
-    const range = { from: 1, to: 2, onVerdict: (one: unknown) => verdicts.push(one) };
+    const range = { from: 1, to: 2 };
     expect([
       (await collect(found))[0],
       (await collect(client.list(range)))[0],
@@ -312,7 +312,7 @@ describe('payloads', () => {
     const request = { now: options.now?.() ?? START, payloadsAsOf: options.payloadsAsOf };
     for (const file of [await found.save(), await collect(saving.save())] as const)
       verdicts.push((await verifyFile(file, { ...request, allowIncomplete: true }, trust(), NATIVE)).verdict);
-    expect([found.verdict, saving.status.verdict, ...verdicts]).toMatchObject(new Array(5).fill(verdict));
+    expect([found.verdict, saving.status.verdict, ...verdicts]).toMatchObject(new Array(4).fill(verdict));
   });
 
   it('cannot be called erased without an erasure that names them', async () => {

@@ -116,7 +116,7 @@ it('finds all events with a label, newest first, and reports the proven range', 
   const found = client.find('user:alice');
   expect(found.proven).toBeUndefined();
   expect(await all(found)).toEqual(['alice 7', 'alice 5', 'alice 3', 'alice 1']);
-  expect(found.proven).toEqual({ from: 0, to: 8, events: 4, verified: true });
+  expect(found.proven).toEqual({ from: 0, to: 8 });
   expect(await all(client.find('user:alice', { limit: 2 }))).toEqual(['alice 7', 'alice 5']);
   expect(await all(client.find('user:carol'))).toEqual([]);
 

@@ -13,7 +13,7 @@ import { type Primitives, PORTABLE } from '../protocol/proofs/verify.ts';
 import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 import { QedError } from '../base/errors.ts';
 import { copyArgument, rejectUnknownOptions, SCOPE, SWITCH, type OptionNames } from '../base/options.ts';
-import { add, addBulk, addDigests, type AddOptions, type BulkOptions } from './append/append.ts';
+import { add, addBulk, type AddOptions, type BulkOptions } from './append/append.ts';
 import { auditPayload, type AuditEvent } from './audit-event.ts';
 import { requireComplete, type Checked } from '../verify/checks.ts';
 import { type Added, type AddedBulk } from './append/send.ts';
@@ -47,12 +47,7 @@ import { createVerifiedHead, type HeadStore } from './verified-head.ts';
 import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
 import { tenantName, type Content, type Session, type TenantOption } from './session.ts';
-import {
-  suggestLabels,
-  suggestTenants,
-  type SuggestLabelsOptions,
-  type SuggestOptions,
-} from './suggestions.ts';
+import { suggestLabels, suggestTenants } from './suggestions.ts';
 import { createViewerToken, type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
 import { createQuorumTracker } from './witness-quorum.ts';
 import { fetchTransport, type Transport } from './transport/transport.ts';
@@ -60,7 +55,6 @@ import { type LoggedEvent } from '../verify/logged-event.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { createTenantResolver, detectMissingSuffix, readCredential } from './tenants.ts';
 import { type TenantKey } from '../protocol/tenant.ts';
-import { LIST_DETAILS } from '../protocol/proofs/list-proof.ts';
 
 export interface ClientOptions {
   /**
@@ -116,8 +110,6 @@ export interface ClientOptions {
   readonly writer?: string | undefined;
   /** Requires the payloads that had not expired at this past date. Default: now. */
   readonly payloadsAsOf?: Date | undefined;
-  /** Sends concurrent `add` calls in one HTTP request. Default: true. */
-  readonly coalesce?: boolean | undefined;
   /** Runs a task after pending I/O. Default: `setImmediate` on Node, else a microtask. */
   readonly defer?: ((task: () => void) => void) | undefined;
   /** Hash and signature implementations. Default: OpenSSL on Node, else JavaScript. */
@@ -134,7 +126,6 @@ export interface Client {
   readonly record: (event: AuditEvent) => Promise<Added>;
   readonly add: (event: Content, options?: AddOptions) => Promise<Added>;
   readonly addBulk: (events: readonly Content[], options?: BulkOptions) => Promise<AddedBulk>;
-  readonly addDigests: (eventDigests: readonly Uint8Array[], options?: BulkOptions) => Promise<AddedBulk>;
   readonly membership: (query: MembershipQuery, options?: TenantReadOptions) => Promise<Membership>;
   /** Proves membership of up to 1,000 events in one request. */
   readonly memberships: (events: EventsQuery, options?: TenantReadOptions) => Promise<Memberships>;
@@ -155,9 +146,9 @@ export interface Client {
   /** The name of the client's tenant, from the options or a bound credential. */
   readonly tenant: string | undefined;
   /** Labels that contain the text, in any case; common ones for ''. Not proven or complete. */
-  readonly suggestLabels: (text: string, options?: SuggestLabelsOptions) => Promise<readonly string[]>;
+  readonly suggestLabels: (text: string, options?: TenantReadOptions) => Promise<readonly string[]>;
   /** Like `suggestLabels`, for tenant names. Needs an unbound key. */
-  readonly suggestTenants: (text: string, options?: SuggestOptions) => Promise<readonly string[]>;
+  readonly suggestTenants: (text: string) => Promise<readonly string[]>;
   readonly info: () => Promise<Info>;
   /** Creates a short-lived read token and a console link for one tenant, or one label in it. */
   readonly createViewerToken: (options?: ViewerTokenOptions) => Promise<ViewerToken>;
@@ -187,7 +178,6 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   tenant: SCOPE,
   writer: true,
   payloadsAsOf: true,
-  coalesce: SWITCH,
   defer: true,
   primitives: true,
   transport: true,
@@ -233,13 +223,9 @@ const SEARCH: OptionNames<SearchOptions> = {
 };
 const LIST: OptionNames<ListOptions> = {
   ...EVENT,
-  onVerdict: true,
   from: true,
   to: true,
-  detail: LIST_DETAILS,
 };
-const SUGGEST: OptionNames<SuggestOptions> = { limit: true };
-const SUGGEST_LABELS: OptionNames<SuggestLabelsOptions> = { ...SUGGEST, tenant: SCOPE };
 const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {
   tenant: SCOPE,
   label: SCOPE,
@@ -258,7 +244,7 @@ export function createClient(options: ClientOptions): Client {
     copyArgument(rejectUnknownOptions(subject, given, names));
   const session = openSession(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS));
   const interactive = { ...session, deadlineMs: options.deadlineMs ?? INTERACTIVE_DEADLINE_MS };
-  const coalesce = options.coalesce === false ? undefined : createCoalescer(interactive);
+  const coalesce = createCoalescer(interactive);
   function complete<Result extends Checked>(result: Result, hint?: string): Result {
     requireComplete(session, result.verdict.checks, hint);
     return result;
@@ -276,8 +262,6 @@ export function createClient(options: ClientOptions): Client {
       complete(await add(interactive, coalesce, one, known('add', given, ADD)), APPEND_HINT),
     addBulk: async (events, given) =>
       complete(await addBulk(session, events, known('addBulk', given, BULK)), APPEND_HINT),
-    addDigests: async (digests, given) =>
-      complete(await addDigests(session, digests, known('addDigests', given, BULK)), APPEND_HINT),
     membership: async (query, given) =>
       membership(session, query, known('membership', given, TENANT_READ)).then(complete),
     memberships: async (events, given) =>
@@ -295,9 +279,8 @@ export function createClient(options: ClientOptions): Client {
     }),
     tenant: tenantName(session.tenant),
     suggestLabels: async (text, given) =>
-      suggestLabels(session, text, known('suggestLabels', given, SUGGEST_LABELS)),
-    suggestTenants: async (text, given) =>
-      suggestTenants(session, text, known('suggestTenants', given, SUGGEST)),
+      suggestLabels(session, text, known('suggestLabels', given, TENANT_READ)),
+    suggestTenants: (text) => suggestTenants(session, text),
     info: () => info(session),
     createViewerToken: async (given) =>
       createViewerToken(interactive, options.endpoints[0]!, known('createViewerToken', given, VIEWER_TOKEN)),

@@ -246,7 +246,6 @@ describe('node selection', () => {
   it.each([
     ['any', /^(abc|bca|cab){2}$/],
     ['leader', /^b{6}$/],
-    ['followers', /^([ac])\1{5}$/],
     ['stay', /^([abc])\1{5}$/],
   ] as const)('routes reads: %s', async (readFrom, hosts) => {
     const cluster = stubCluster();

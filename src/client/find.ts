@@ -5,6 +5,7 @@ import { conclude, requireComplete, type Check, type ClientVerdict } from '../ve
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, wantsPayloads, type QueryOptions, type QueryPage } from './query-pages.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
+import { type Range } from '../verify/queries/range.ts';
 import { saveProof } from './save.ts';
 import { type Session } from './session.ts';
 
@@ -18,7 +19,7 @@ export interface Found extends AsyncIterable<LoggedEvent> {
    * The version range for which the events yielded so far are proven complete. Undefined before the
    * first event, and if that range is empty.
    */
-  readonly proven: Proven | undefined;
+  readonly proven: Range | undefined;
   /**
    * The number of matches in the interval, regardless of the limit. For one label it is known from
    * the first event on; for several, only after a full scan.
@@ -30,15 +31,8 @@ export interface Found extends AsyncIterable<LoggedEvent> {
   readonly save: () => Promise<string>;
 }
 
-export interface Proven {
-  readonly from: number;
-  readonly to: number;
-  readonly events: number;
-  readonly verified: boolean;
-}
-
 interface Progress {
-  proven?: Proven | undefined;
+  proven?: Range | undefined;
   count?: number | undefined;
   checks?: readonly Check[];
   save?: () => Promise<string>;
@@ -81,11 +75,9 @@ async function* readEvents(
   const counts = countPayloads();
   const pages: QueryPage[] = [];
   const isTrusted = session.trust !== undefined;
-  let events = 0;
   function report({ run }: QueryPage, reached?: number): void {
     const { from, to } = run.span(reached);
-    progress.proven =
-      from > to ? undefined : { from, to, events, verified: isTrusted && counts.withheld === 0 };
+    progress.proven = from > to ? undefined : { from, to };
     progress.count = run.count;
   }
   for await (const page of queryPages(session, labels, options)) {
@@ -95,7 +87,6 @@ async function* readEvents(
     for (const one of page.events) {
       const event = asLogged(one, isTrusted);
       if (one.status) countPayload(counts, one.status, event.labels);
-      events++;
       report(page, event.version);
       yield event;
     }

@@ -1,21 +1,11 @@
 // Lists events in log order, with a proof that none is omitted. The whole log is read as a range.
 // A tenant or label is read from its chain, because a range also has the events of other tenants.
 import { omitUndefined } from '../base/options.ts';
-import { type ListDetail } from '../protocol/proofs/list-proof.ts';
 import { QedError } from '../base/errors.ts';
 import { latest } from './proof-requests.ts';
-import {
-  requireComplete,
-  rangeCheck,
-  type ClientVerdict,
-  inclusionCheck,
-  type Checked,
-  conclude,
-  type Check,
-  type CheckName,
-} from '../verify/checks.ts';
+import { requireComplete, rangeCheck, inclusionCheck, type Checked, conclude } from '../verify/checks.ts';
 import { type Session, type TenantOption } from './session.ts';
-import { countPayloads, type PayloadCounts } from '../protocol/proofs/payloads.ts';
+import { countPayloads } from '../protocol/proofs/payloads.ts';
 import { queryContext, runPages, runQuery } from './run-query.ts';
 import { asLogged, type LoggedEvent, countsCheck } from '../verify/logged-event.ts';
 import { pageQuery, rangeQuery } from '../verify/queries/range.ts';
@@ -32,10 +22,6 @@ export interface Selection {
 }
 
 export interface ListOptions extends Selection {
-  /** For the whole log, `entries` needs no read permission. Default: `payloads`. */
-  readonly detail?: ListDetail | undefined;
-  /** Called with what is verified so far: before each page, or once if the interval is empty. */
-  readonly onVerdict?: ((verdict: ClientVerdict) => void) | undefined;
   /** The first version. Default: the start of the log. */
   readonly from?: number | undefined;
   /** The last version. Default: the end of the log. */
@@ -64,7 +50,7 @@ export async function event(
     const checks = [...pinned.checks, inclusionCheck(found.eventDigest, found.version)];
     return Object.assign(
       asLogged(found, true),
-      concludeEvents(session, 'event', checks, countPayloads([found])),
+      conclude(session, ['event', 'payloads'], [...checks, countsCheck(countPayloads([found]))]),
     );
   }
   const absence = isChain ? 'the tenant or label has no event at' : 'the log has no';
@@ -79,53 +65,27 @@ async function eventPage(session: Session, from: number) {
 
 /** All events are proven in the latest snapshot at the time of the call. */
 export async function* list(session: Session, options: ListOptions = {}): AsyncGenerator<LoggedEvent, void> {
-  const { detail = 'payloads', onVerdict } = options;
   const pages = isSelective(session, options) ? chainPages : rangePages;
-  let counts: PayloadCounts | undefined;
   for await (const { events, pinned, check } of pages(session, options)) {
-    if (detail === 'payloads') counts = countPayloads(events, counts);
-    const { verdict } = concludeEvents(session, check.name, [...pinned.checks, check], counts);
-    onVerdict?.(verdict);
-    requireComplete(session, verdict.checks);
+    const checks = [...pinned.checks, check, countsCheck(countPayloads(events))];
+    requireComplete(session, conclude(session, [check.name, 'payloads'], checks).verdict.checks);
     for (const one of events) yield asLogged(one, session.trust !== undefined);
   }
 }
 
-async function* rangePages(session: Session, { from = 0, to, detail = 'payloads' }: ListOptions) {
+async function* rangePages(session: Session, { from = 0, to }: ListOptions) {
   for (const version of [from, to]) checkVersion(version ?? 0);
   checkInterval(from, to);
   const pinned = await latest(session);
   const { snapshot } = pinned.signedSnapshot;
   const range = { from, to: Math.min(snapshot.version, to ?? Infinity) };
-  if (range.from > range.to) yield { events: [], pinned, check: rangeCheck(range) };
-  const query = rangeQuery(range, detail, { ...queryContext(session), snapshot });
+  const query = rangeQuery(range, { ...queryContext(session), snapshot });
   for await (const { events } of runPages(session, query, { pinned }))
     yield { events, pinned, check: rangeCheck({ from, to: events.at(-1)!.version }) };
 }
 
-async function* chainPages(
-  session: Session,
-  { label = [], tenant, from, to, detail = 'payloads' }: ListOptions,
-) {
-  const options = omitUndefined({
-    tenant,
-    since: from,
-    until: to,
-    order: 'asc',
-    digestsOnly: detail !== 'payloads',
-  });
+async function* chainPages(session: Session, { label = [], tenant, from, to }: ListOptions) {
+  const options = omitUndefined({ tenant, since: from, until: to, order: 'asc' });
   for await (const { events, pinned, run } of queryPages(session, label, options))
-    if (events.length > 0 || !run.next) yield { events, pinned, check: run.check() };
-}
-
-/** The verdict on a read of events. `counts` is undefined if payloads were not requested. */
-function concludeEvents(
-  session: Session,
-  name: CheckName,
-  checks: readonly Check[],
-  counts: PayloadCounts | undefined,
-) {
-  return counts
-    ? conclude(session, [name, 'payloads'], [...checks, countsCheck(counts)])
-    : conclude(session, [name], checks, ['payloads']);
+    yield { events, pinned, check: run.check() };
 }

@@ -1,5 +1,5 @@
 // Looks up events in the log of a tenant.
-import { QedError } from '../base/errors.ts';
+import { hasCode, QedError } from '../base/errors.ts';
 import { omitUndefined, rejectUnknownOptions, SWITCH } from '../base/options.ts';
 import { decideVerdict } from '../base/verdict.ts';
 import { equalBytes, encodeHex } from '../crypto/encoding.ts';
@@ -151,7 +151,7 @@ async function checkTenant<Found extends Checked>(
       for await (const { events } of queryPages(session, [], { tenant, since, until, digestsOnly: true }))
         for (const { version } of events) open.delete(version);
     } catch (error) {
-      if (error instanceof QedError && ['unauthorized', 'forbidden'].includes(error.code)) return found;
+      if (hasCode(error, 'unauthorized', 'forbidden')) return found;
       throw error;
     }
     if (open.has(since))

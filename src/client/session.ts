@@ -8,7 +8,7 @@ import { canonicalJson } from '../crypto/canonical.ts';
 import { originHeader } from '../protocol/origin-header.ts';
 import { type TrustRoot } from '../verify/trust.ts';
 import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
-import { QedError, type ErrorCode } from '../base/errors.ts';
+import { hasCode, QedError } from '../base/errors.ts';
 import { type ApiRequest, type Caller } from './transport/request-retry.ts';
 import { passed, QUORUM_CHECK, signatureCheck, type Check } from '../verify/checks.ts';
 import { toJsonValue } from './json-value.ts';
@@ -111,7 +111,7 @@ export async function notRolledBack<Result>(
     try {
       return await send(tries === 1 ? session : linearizableSession(session), Math.max(since, 0));
     } catch (caught) {
-      const error = since >= 0 && isCode(caught, 'log-empty') ? rolledBack('no events', since) : caught;
+      const error = since >= 0 && hasCode(caught, 'log-empty') ? rolledBack('no events', since) : caught;
       if (!mayBeLag(error) || tries === ROLLBACK_TRIES) throw error;
       session.caller.rotate();
       await session.sleep(backoffMs(tries - 1, ROLLBACK_BACKOFF));
@@ -136,7 +136,7 @@ export async function withOrigin<Result>(
   try {
     return await send(originHeader((await head.key()).name));
   } catch (error) {
-    if (!isCode(error, 'trust-outdated') || !session.trust?.next) throw error;
+    if (!hasCode(error, 'trust-outdated') || !session.trust?.next) throw error;
   }
   await acceptLatest(head, headSource(linearizableSession(session), until));
   return send(originHeader((await head.key()).name));
@@ -157,11 +157,7 @@ function headSource(session: Session, until: number, known?: unknown): HeadSourc
 }
 
 export function mayBeLag(error: unknown): boolean {
-  return isCode(error, 'head-rollback') || isCode(error, 'head-stale');
-}
-
-function isCode(error: unknown, code: ErrorCode): boolean {
-  return error instanceof QedError && error.code === code;
+  return hasCode(error, 'head-rollback', 'head-stale');
 }
 
 export interface AcceptedSnapshot {

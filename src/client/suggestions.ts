@@ -1,40 +1,32 @@
 // Name suggestions for search boxes. Nothing proves them: the log can omit or invent names.
-import { omitUndefined } from '../base/options.ts';
 import { QedError } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { LABEL_BYTES_MAX } from '../protocol/labels.ts';
-import { deadline, postJson, tenantName, type Session, type TenantOption } from './session.ts';
+import { type TenantReadOptions } from './proof-requests.ts';
+import { deadline, postJson, tenantName, type Session } from './session.ts';
 
-export interface SuggestOptions {
-  /** At most 100. Default: 20. */
-  readonly limit?: number | undefined;
+const NAMES_MAX = 20;
+
+export function suggestLabels(session: Session, text: string, { tenant }: TenantReadOptions = {}) {
+  return suggest(session, '/suggestions/labels', text, tenantName(tenant ?? session.tenant));
 }
 
-export interface SuggestLabelsOptions extends SuggestOptions {
-  /** Default: the client's tenant. */
-  readonly tenant?: TenantOption;
-}
-
-export function suggestLabels(session: Session, text: string, options: SuggestLabelsOptions = {}) {
-  const tenant = tenantName(options.tenant ?? session.tenant);
-  return suggest(session, '/suggestions/labels', {
-    text,
-    ...omitUndefined({ tenant, limit: options.limit }),
-  });
-}
-
-export function suggestTenants(session: Session, text: string, { limit }: SuggestOptions = {}) {
-  return suggest(session, '/suggestions/tenants', { text, limit });
+export function suggestTenants(session: Session, text: string) {
+  return suggest(session, '/suggestions/tenants', text);
 }
 
 async function suggest(
   session: Session,
   path: string,
-  body: SuggestLabelsOptions & { readonly text: string },
+  text: string,
+  tenant?: string,
 ): Promise<readonly string[]> {
-  if (body.text.length > LABEL_BYTES_MAX) return [];
-  const names = fieldOf(await session.caller.callJson(postJson(path, body), deadline(session)), 'names');
+  if (text.length > LABEL_BYTES_MAX) return [];
+  const names = fieldOf(
+    await session.caller.callJson(postJson(path, { text, tenant }), deadline(session)),
+    'names',
+  );
   if (Array.isArray(names) && names.every((name) => typeof name === 'string'))
-    return names.slice(0, body.limit ?? 20);
+    return names.slice(0, NAMES_MAX);
   throw new QedError('server-failed', 'malformed response: expected a list of names');
 }

@@ -66,11 +66,7 @@ it('proves a tenant empty until the log has a tenant secret', async () => {
   await client.add('default', { labels: ['a'] });
   const found = client.find('a', { tenant: 'acme' });
   expect(await collect(found)).toEqual([]);
-  expect([found.count, found.verdict.status, found.proven]).toEqual([
-    0,
-    'verified',
-    { from: 0, to: 0, events: 0, verified: true },
-  ]);
+  expect([found.count, found.verdict.status, found.proven]).toEqual([0, 'verified', { from: 0, to: 0 }]);
   await client.add('first', { labels: ['a'], tenant: 'acme' });
   expect(await collect(found)).toMatchObject([{ text: 'first' }]);
 });

@@ -9,7 +9,7 @@
 import { SKEW_MS } from '../protocol/limits.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { checkCosignatures, type Primitives } from '../protocol/proofs/verify.ts';
-import { QedError } from '../base/errors.ts';
+import { hasCode, QedError } from '../base/errors.ts';
 import { openSnapshot } from '../verify/snapshot-head.ts';
 import { type TrustRoot } from '../verify/trust.ts';
 
@@ -76,7 +76,7 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
     try {
       return checkCosignatures(note, { log: key, policy: trust.policy }, primitives.verify).quorumTime;
     } catch (error) {
-      if (error instanceof QedError && error.code === 'cosignatures-missing') return undefined;
+      if (hasCode(error, 'cosignatures-missing')) return undefined;
       throw error;
     }
   }

@@ -79,5 +79,5 @@ function nameOf(value: unknown): string {
 }
 
 function invalidValue(path: string, reason: string, hint?: string): QedError {
-  return new QedError('bad-request', `${path} ${reason}`, hint === undefined ? {} : { hint });
+  return new QedError('bad-request', `${path} ${reason}`, { hint });
 }

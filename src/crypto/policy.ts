@@ -9,7 +9,7 @@
 // and belong to at most one group, so the quorum is a tree and no witness counts twice.
 //
 // Browser-compatible.
-import { QedError } from '../base/errors.ts';
+import { QedError, usage } from '../base/errors.ts';
 import { openCosignatures, type Cosignature } from './checkpoint.ts';
 import { portableVerify, type Verify } from './ed25519.ts';
 import { decodeDecimal, equalBytes, isUnicode } from './encoding.ts';
@@ -90,7 +90,7 @@ class PolicyParser {
     else if (keyword === 'witness') this.#parseWitness(words);
     else if (keyword === 'group') this.#parseGroup(words);
     else if (keyword === 'quorum') this.#parseQuorum(words);
-    else throw lineError(`unknown keyword ${quoted(keyword)}: expected log, witness, group or quorum`);
+    else throw usage(`unknown keyword ${quoted(keyword)}: expected log, witness, group or quorum`);
   }
 
   finish(): Policy {
@@ -99,12 +99,12 @@ class PolicyParser {
   }
 
   #parseKey(keys: PolicyKey[], type: KeyType, [vkey, url, ...more]: readonly string[]): Verifier {
-    if (vkey === undefined || more.length > 0) throw lineError('expected a vkey and an optional URL');
+    if (vkey === undefined || more.length > 0) throw usage('expected a vkey and an optional URL');
     const verifier = parseVkey(vkey);
-    if (verifier.type !== type) throw lineError(`the key of ${quoted(verifier.name)} has the wrong key type`);
+    if (verifier.type !== type) throw usage(`the key of ${quoted(verifier.name)} has the wrong key type`);
     if (keys.some((one) => equalBytes(one.verifier.publicKey, verifier.publicKey)))
-      throw lineError(`duplicate key for ${quoted(verifier.name)}`);
-    if (keys.length >= KEYS_MAX) throw lineError(`there are more than ${KEYS_MAX} keys`);
+      throw usage(`duplicate key for ${quoted(verifier.name)}`);
+    if (keys.length >= KEYS_MAX) throw usage(`there are more than ${KEYS_MAX} keys`);
     keys.push({ verifier, url });
     return verifier;
   }
@@ -118,9 +118,9 @@ class PolicyParser {
   #parseGroup([name, count, ...names]: readonly string[]): void {
     const free = this.#freeName(name);
     const threshold = thresholdOf(count, names.length);
-    if (++this.#groups > GROUPS_MAX) throw lineError(`there are more than ${GROUPS_MAX} groups`);
+    if (++this.#groups > GROUPS_MAX) throw usage(`there are more than ${GROUPS_MAX} groups`);
     const members = names.map((member) => {
-      if (this.#members.has(member)) throw lineError(`${quoted(member)} already belongs to a group`);
+      if (this.#members.has(member)) throw usage(`${quoted(member)} already belongs to a group`);
       this.#members.add(member);
       return this.#resolve(member);
     });
@@ -128,20 +128,20 @@ class PolicyParser {
   }
 
   #parseQuorum([name, ...more]: readonly string[]): void {
-    if (this.#quorum !== undefined) throw lineError('duplicate quorum line');
-    if (name === undefined || more.length > 0) throw lineError('expected exactly one quorum name');
+    if (this.#quorum !== undefined) throw usage('duplicate quorum line');
+    if (name === undefined || more.length > 0) throw usage('expected exactly one quorum name');
     this.#quorum = name === NONE ? { kind: 'none' } : this.#resolve(name);
   }
 
   #freeName(name: string | undefined): string {
-    if (name === undefined) throw lineError('missing name');
-    if (name === NONE || this.#names.has(name)) throw lineError(`the name ${quoted(name)} is taken`);
+    if (name === undefined) throw usage('missing name');
+    if (name === NONE || this.#names.has(name)) throw usage(`the name ${quoted(name)} is taken`);
     return name;
   }
 
   #resolve(name: string): Quorum {
     const found = this.#names.get(name);
-    if (found === undefined) throw lineError(`${quoted(name)} must be defined before use`);
+    if (found === undefined) throw usage(`${quoted(name)} must be defined before use`);
     return found;
   }
 }
@@ -151,7 +151,7 @@ const NONE = 'none';
 function thresholdOf(count: string | undefined, members: number): number {
   const given = count === 'all' ? members : count === 'any' ? 1 : decodeDecimal(count ?? '');
   if (given !== undefined && given >= 1 && given <= members) return given;
-  throw lineError(`invalid threshold ${quoted(count ?? '')} for a group of ${members}`);
+  throw usage(`invalid threshold ${quoted(count ?? '')} for a group of ${members}`);
 }
 
 /** A policy that requires any `threshold` of the cosigners. */
@@ -267,13 +267,8 @@ function quoted(word: string): string {
   return JSON.stringify(word.slice(0, 80));
 }
 
-/** The error for a line; `parsePolicy` adds its number. */
-function lineError(reason: string): QedError {
-  return new QedError('option-malformed', reason);
-}
-
 function malformed(reason: string, hint?: string): QedError {
-  return new QedError('option-malformed', `invalid policy: ${reason}`, hint === undefined ? {} : { hint });
+  return new QedError('option-malformed', `invalid policy: ${reason}`, { hint });
 }
 
 /** When the quorum cosigned the note, in Unix seconds. Undefined if it has no valid quorum. */

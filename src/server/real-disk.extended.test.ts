@@ -10,6 +10,7 @@ import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { whyNoTmpfs, withTmpfs, type Tmpfs } from '../../testutils/fixtures/tmpfs.ts';
 import { createClient, type Client } from '../client/client.ts';
 import { encodeHex } from '../crypto/encoding.ts';
+import { nativeDigest } from '../crypto/hash-node.ts';
 import { startServer, type Server, type ServerOptions } from './server.ts';
 import {
   add,
@@ -52,20 +53,21 @@ async function stop(server: Server): Promise<void> {
 
 const urlOf = ({ addresses }: Server): string => `http://${addresses.httpAddr!}`;
 
-function clientOf(server: Server): Client {
+function clientOf(server: Server, sendEvents = true): Client {
   const { vkey } = server.node.identity.signer;
-  return createClient({ endpoints: [urlOf(server)], trust: vkey, primitives: NATIVE });
+  return createClient({ endpoints: [urlOf(server)], trust: vkey, primitives: NATIVE, sendEvents });
 }
 
 interface Bulk {
   readonly key: Uint8Array;
+  readonly events: readonly Uint8Array[];
   readonly digests: readonly Uint8Array[];
 }
 
-const makeBulk = (): Bulk => ({
-  key: randomBytes(16),
-  digests: Array.from({ length: BULK }, () => randomBytes(32)),
-});
+function makeBulk(): Bulk {
+  const events = Array.from({ length: BULK }, () => randomBytes(32));
+  return { key: randomBytes(16), events, digests: events.map(nativeDigest) };
+}
 
 /**
  * Adds events until a request fails. Puts each acknowledged bulk into the map with its first
@@ -150,9 +152,9 @@ const reason = whyNoTmpfs();
         rmSync(ballast);
         const again = await start(path);
         expect(again.node.health.status().isReady).toBe(true);
-        const client = clientOf(again);
+        const client = clientOf(again, false);
         // The unacknowledged batch is retried with its key and logged once.
-        const { versionFirst } = await client.addDigests(last.digests, { idempotencyKey: last.key });
+        const { versionFirst } = await client.addBulk(last.events, { idempotencyKey: last.key });
         acknowledged.set(last, versionFirst);
         await client.add('one more');
         await checkAcknowledged(again, acknowledged);

@@ -18,7 +18,6 @@ import { HOUR_MS, LABEL, NOW, POLICY, TENANTS_API_KEY, type TrueEvent } from './
 import {
   appended,
   covers,
-  digestOf,
   eventsOf,
   findEvent,
   headOf,
@@ -138,10 +137,12 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     truth: appended(3),
   },
   {
-    operation: 'client.addDigests',
+    operation: 'client.addBulk',
+    variant: 'digests',
     log: 'writable',
     profiles: ['key'],
-    run: (c) => ifVerified(clientOf(c).addDigests(c.payloads.map(digestOf)), ({ versions }) => versions),
+    run: (c) =>
+      ifVerified(clientOf(c, { sendEvents: false }).addBulk(c.payloads), ({ versions }) => versions),
     truth: appended(3),
   },
   { ...membership('theft'), variant: 'present', profiles: ALL },

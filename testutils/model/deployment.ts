@@ -76,8 +76,8 @@ export class Deployment {
   }
 
   /** A client that uses only this node. */
-  client(name: NodeName, apiKey = OPERATOR_KEY): Client {
-    const id = `${name} ${apiKey}`;
+  client(name: NodeName, apiKey = OPERATOR_KEY, sendEvents = true): Client {
+    const id = `${name} ${apiKey} ${sendEvents}`;
     const client =
       this.#clients.get(id) ??
       createClient({
@@ -85,6 +85,7 @@ export class Deployment {
         discover: false,
         trust: this.trust,
         allowIncomplete: true,
+        sendEvents,
         deadlineMs: 30_000,
         apiKey,
         primitives: NATIVE,

@@ -11,7 +11,6 @@ import { EVICTING, NODES, SEGMENT_LENGTH, TIMEOUT_MS } from './deployment.ts';
 import { changeKeys, checkKeys } from './key-operations.ts';
 import { type ClientEvent, type Policy, type Tenant } from './model.ts';
 import { type CommandNode } from '../../cmd/cli/command.ts';
-import { nativeDigest } from '../../src/crypto/hash-node.ts';
 
 export interface Operation {
   readonly run: (context: Context) => Promise<void> | void;
@@ -74,13 +73,8 @@ export async function append(context: Context, count?: number): Promise<void> {
   const expected = { versions: model.append(events), verified: true };
   // A retry through any node must append nothing.
   for (let attempts = random.pick([1, 2]); attempts > 0; attempts--) {
-    const client = deployment.client(anyNode(context), key?.secret);
-    const { versions, verified } = await (isStored
-      ? client.addBulk(texts, options)
-      : client.addDigests(
-          texts.map((text) => nativeDigest(text)),
-          options,
-        ));
+    const client = deployment.client(anyNode(context), key?.secret, isStored);
+    const { versions, verified } = await client.addBulk(texts, options);
     assert.deepEqual({ versions, verified }, expected);
   }
 }

@@ -26,7 +26,6 @@ it.each<[string, () => unknown]>([
   ['record', () => Reflect.apply(client.record, client, [{}, extra]) as unknown],
   ['add', () => client.add('event', extra)],
   ['addBulk', () => client.addBulk(['event'], extra)],
-  ['addDigests', () => client.addDigests([eventDigest], extra)],
   ['membership', () => client.membership('event', extra)],
   ['the query of membership', () => client.membership({ eventDigest, ...extra })],
   ['memberships', () => client.memberships(['event'], extra)],
@@ -37,7 +36,6 @@ it.each<[string, () => unknown]>([
   ['event', () => client.event(0, extra)],
   ['createViewerToken', () => client.createViewerToken(extra)],
   ['suggestLabels', () => client.suggestLabels('a', extra)],
-  ['suggestTenants', () => client.suggestTenants('a', extra)],
   ['openLog', () => openLog({ path, ...extra })],
   ['createGateway', () => createGateway({ to: endpoints, spool: path, ...extra })],
   ['verifyMembership', () => qed.verifyMembership({}, { eventDigest, ...extra }, trust)],
@@ -76,7 +74,6 @@ it.each<[string, () => unknown]>([
   ['an event together with a digest', () => client.membership({ event: 'event', eventDigest })],
   ['one string as the tenants of a batch', () => client.addBulk(['a', 'b'], { tenants: untyped('hr') })],
   ['an unknown order', () => client.search('', { order: untyped('DESC') })],
-  ['an unknown detail', () => client.list({ label: 'label', detail: untyped('payload') })],
   [
     'a hidden option',
     () => client.membership('event', Object.defineProperty({}, 'tenant', { value: 'acme' })),

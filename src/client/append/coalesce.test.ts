@@ -104,14 +104,10 @@ it('logs binary, empty and large events and digests as sent', async () => {
   expect(await outcomes([hashing.add('a'), hashing.add('b')])).toEqual(['verified', 'verified']);
 });
 
-it('splits many calls into bounded requests, and can be disabled', async () => {
+it('splits many calls into bounded requests', async () => {
   const client = clientOf();
   await Promise.all(Array.from({ length: 70 }, (_, i) => client.add(`event ${i}`)));
   expect([size(), paths.filter((path) => path === MULTI).length]).toEqual([70, 3]);
-  paths = [];
-  const plain = clientOf(undefined, { coalesce: false });
-  await Promise.all([plain.add('a'), plain.add('b')]);
-  expect(paths).not.toContain(MULTI);
 });
 
 it('logs each event once when responses are lost', async () => {

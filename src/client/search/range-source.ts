@@ -39,7 +39,7 @@ export async function rangeSource(session: Session, request: SearchRequest, head
   const to = Math.min(bounds.to ?? Infinity, end - 1);
   const ownersOf = createOwnerLookup(session, heads, signal);
   const read = (direction?: 'asc' | 'desc') =>
-    runPages(session, rangeQuery({ from, to, order: direction }, 'payloads', context), { pinned, signal });
+    runPages(session, rangeQuery({ from, to, order: direction }, context), { pinned, signal });
 
   async function* pages() {
     for await (const page of read(order)) {

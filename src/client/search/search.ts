@@ -1,5 +1,5 @@
 // Searches a live log: pins a snapshot, reads a proven superset of the matches and evaluates it.
-import { QedError } from '../../base/errors.ts';
+import { hasCode, QedError } from '../../base/errors.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { Histogram, ValueCounter } from '../../search/folds.ts';
 import { IncompleteError, requireComplete } from '../../verify/checks.ts';
@@ -188,7 +188,7 @@ async function logSize(session: Session): Promise<number> {
   try {
     return (await latestSnapshot(session)).signedSnapshot.snapshot.version + 1;
   } catch (error) {
-    if (error instanceof QedError && error.code === 'log-empty') return 0;
+    if (hasCode(error, 'log-empty')) return 0;
     throw error;
   }
 }

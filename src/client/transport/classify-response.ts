@@ -1,9 +1,9 @@
 // Classifies the outcome of a request as success, retryable failure or permanent failure.
 //
 // A server-reported error never has kind `verification`, which is reserved for local verification.
-import { fieldOf } from '../../base/json.ts';
+import { fieldOf, fieldsOf } from '../../base/json.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
-import { errorTable, isErrorCode, QedError, reasonOf, tlsHint, type ErrorCode } from '../../base/errors.ts';
+import { errorTable, hasCode, isErrorCode, QedError, reasonOf, tlsHint } from '../../base/errors.ts';
 import { decodeResponse } from '../../protocol/proofs/page-events.ts';
 import { type TransportResponse } from './transport.ts';
 
@@ -73,16 +73,9 @@ export function classifyResponse(response: TransportResponse, url: string, isJso
   return { kind: 'invalid', error, maybeDone: false, rejectedWith: status };
 }
 
-const REJECTIONS: readonly ErrorCode[] = [
-  'bad-request',
-  'body-too-large',
-  'batch-too-large',
-  'digest-malformed',
-];
-
 /** True if an append failed because of its content, so that the same request can never succeed. */
 export function isRejection(error: unknown): error is QedError {
-  return error instanceof QedError && REJECTIONS.includes(error.code);
+  return hasCode(error, 'bad-request', 'body-too-large', 'batch-too-large', 'digest-malformed');
 }
 
 /** Accepts only delay-seconds. An HTTP date would be subject to clock skew. */
@@ -104,7 +97,7 @@ function serverError(response: TransportResponse, url: string): QedError {
       response.status === 404 ? 'not-found' : 'server-failed',
       `${where} without error details`,
     );
-  const options = reported.hint === undefined ? {} : { hint: reported.hint };
+  const options = { hint: reported.hint };
   const { kind } = errorTable[reported.code];
   if (kind === 'caller' || kind === 'unavailable')
     return new QedError(reported.code, reported.message, options);
@@ -113,14 +106,10 @@ function serverError(response: TransportResponse, url: string): QedError {
 
 const MESSAGE_CHARS_MAX = 1_000;
 
-function readError(bytes: Uint8Array): { code: ErrorCode; message: string; hint?: string } | undefined {
-  const json = decodeJson(bytes);
-  if (typeof json !== 'object' || json === null || !('code' in json) || !('message' in json))
-    return undefined;
-  const { code, message } = json;
+function readError(bytes: Uint8Array) {
+  const { code, message, hint } = fieldsOf(decodeJson(bytes));
   if (!isErrorCode(code) || typeof message !== 'string') return undefined;
-  const hint = 'hint' in json && typeof json.hint === 'string' ? { hint: printable(json.hint) } : {};
-  return { code, message: printable(message), ...hint };
+  return { code, message: printable(message), hint: typeof hint === 'string' ? printable(hint) : undefined };
 }
 
 /** Truncates untrusted text and strips control characters, for terminals and logs. */

@@ -12,10 +12,10 @@ import { fieldsOf } from '../../base/json.ts';
 import { backoffMs } from '../../base/retry.ts';
 
 /**
- * Read preference: round-robin (`any`), the leader, the followers, or the node that responded last
+ * Read preference: round-robin (`any`), the leader, or the node that responded last
  * (`stay`). The other nodes are fallbacks.
  */
-export type ReadFrom = 'any' | 'leader' | 'followers' | 'stay';
+export type ReadFrom = 'any' | 'leader' | 'stay';
 
 export interface KnownNode {
   readonly url: string;
@@ -61,9 +61,8 @@ export function createNodePool(
     if (kind === 'read' && readFrom === 'any') next = start + 1;
     const rotated = [...nodes.slice(start), ...nodes.slice(0, start)];
     const leads = ({ nodeId }: KnownNode): boolean => nodeId !== undefined && nodeId === leaderId;
-    if (kind === 'read' && (readFrom === 'any' || readFrom === 'stay')) return rotated;
-    const [leader, others] = [rotated.filter(leads), rotated.filter((node) => !leads(node))];
-    return kind === 'read' && readFrom === 'followers' ? [...others, ...leader] : [...leader, ...others];
+    if (kind === 'read' && readFrom !== 'leader') return rotated;
+    return [...rotated.filter(leads), ...rotated.filter((node) => !leads(node))];
   }
 
   return {

@@ -19,7 +19,7 @@ import {
 } from './classify-response.ts';
 
 export interface ApiRequest {
-  readonly method: 'GET' | 'HEAD' | 'POST';
+  readonly method: 'GET' | 'POST';
   /** Begins with a slash. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;

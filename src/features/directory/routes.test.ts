@@ -46,7 +46,6 @@ it('suggests given and derived labels of one tenant, as events arrive', () =>
     await postAs(api, 'root', '/rules', { rules: [{ name: 'user', pointer: '/user', type: 'value' }] });
     for (const _ of [1, 2]) await add(client, 'acme');
     expect(await client.suggestLabels('', { tenant: 'acme' })).toEqual(['user:carol', 'actor:Benjamin']);
-    expect(await client.suggestLabels('', { tenant: 'acme', limit: 1 })).toEqual(['user:carol']);
     expect(await client.suggestLabels('')).toEqual(['actor:dora']);
     await createKey(api, 'new', ['read'], 'initech');
     expect(await client.suggestTenants('')).toEqual(['acme', 'globex', 'initech']);
@@ -65,10 +64,14 @@ it('restricts a token to its tenant, and suggests nothing to a token for a label
   }));
 
 it('suggests a name only while an event with it is not erased', () =>
-  withLog(async (client, { node }) => {
+  withLog(async (client, api) => {
+    const { node } = api;
     const tenant = 'acme';
     const versions = [await add(client, tenant, 'both'), await add(client, tenant, 'both', 'newer')];
-    await client.addDigests([new Uint8Array(32)], { tenant, labels: [['both', 'not-stored']] });
+    await clientOf(api, { apiKey: 'root', sendEvents: false }).addBulk(['digest'], {
+      tenant,
+      labels: [['both', 'not-stored']],
+    });
     const suggested = async () => [
       ...(await client.suggestLabels('', { tenant })).toSorted(),
       ...(await client.suggestTenants('')),

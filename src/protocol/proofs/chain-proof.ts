@@ -1,14 +1,12 @@
 // The response to a chain query, and its JSON form.
-import { type PrunedTree } from '../../trees/hyper/multiproof.ts';
 import { CHAINS_MAX, PAGE_EVENTS_MAX } from './chain-query.ts';
 import { readListedEntry, type ListedEntry, type ListedEntryJson } from './listed-entry.ts';
 import { readTree } from './multiproof.ts';
 import { readPageEvents } from './page-events.ts';
-import { readErasures, type ErasuresJson, type ErasuresProof } from './payloads.ts';
+import { readErasures, type ErasuresJson } from './payloads.ts';
 import {
   malformed,
   readNumber,
-  type SignedSnapshot,
   type SignedSnapshotJson,
   historyProof,
   list,
@@ -24,26 +22,6 @@ import {
 export type ChainBounds<Event = ListedEntry> = Readonly<
   Record<'before' | 'first' | 'last' | 'after', Event | null>
 >;
-
-export interface ChainProof {
-  /** The label index, pruned to the keys of all chains. Null if pinned. */
-  readonly index: PrunedTree | null;
-  /** One per chain; none if pinned. Heads and bounds have headers, but no payloads. */
-  readonly heads: readonly (ListedEntry | null)[];
-  readonly read: number;
-  /** Null if the request has a position. */
-  readonly bounds: ChainBounds | null;
-  /** In the requested order. */
-  readonly events: readonly ListedEntry[];
-  readonly erasures: ErasuresProof | null;
-  /** One inclusion proof for the distinct versions of `entriesOf`. */
-  readonly history: readonly Uint8Array[];
-}
-
-export interface SignedChain {
-  readonly proof: ChainProof;
-  readonly signedSnapshot: SignedSnapshot;
-}
 
 export interface ChainJson {
   index: string[] | null;
@@ -80,15 +58,22 @@ export function mapBounds<From, To>(bounds: ChainBounds<From>, map: (event: From
 const point = nullable(readWithoutPayload);
 
 export const parseChain = signedProof({
+  /** The label index, pruned to the keys of all chains. Null if pinned. */
   index: nullable(readTree),
+  /** One per chain; none if pinned. Heads and bounds have headers, but no payloads. */
   heads: list(point, CHAINS_MAX),
   read: readNumber,
+  /** Null if the request has a position. */
   bounds: nullable(object('bounds', { before: point, first: point, last: point, after: point })),
+  /** In the requested order. */
   events: (json, what) => readPageEvents(json, what, PAGE_EVENTS_MAX),
   erasures: readErasures,
-  // The events, the heads and the four bounds.
+  /** One inclusion proof for the distinct versions of the events, heads and four bounds. */
   history: historyProof(PAGE_EVENTS_MAX + CHAINS_MAX + 4),
 });
+
+export type SignedChain = ReturnType<typeof parseChain>;
+export type ChainProof = SignedChain['proof'];
 
 function readWithoutPayload(json: unknown): ListedEntry {
   const entry = readListedEntry(json);

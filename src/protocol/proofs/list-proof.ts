@@ -2,29 +2,16 @@
 import { type Hash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { KIND } from '../entry-kinds.ts';
-import {
-  checkListedEntries,
-  headerOf,
-  type ListedEntry,
-  type ListedEntryJson,
-  type OpenedEvent,
-} from './listed-entry.ts';
+import { checkListedEntries, headerOf, type ListedEntryJson, type OpenedEvent } from './listed-entry.ts';
 import { readPageEvents, type PageEncoding } from './page-events.ts';
 import {
   accountPayloads,
   readErasures,
   type ErasuresJson,
-  type ErasuresProof,
   type PayloadClock,
   type VerifiedEvent,
 } from './payloads.ts';
-import {
-  type SignedSnapshot,
-  type SignedSnapshotJson,
-  type Snapshot,
-  historyProof,
-  signedProof,
-} from './proof.ts';
+import { type SignedSnapshotJson, type Snapshot, historyProof, signedProof } from './proof.ts';
 import { checkSignedSnapshot, PORTABLE, type Primitives, type Trust } from './verify.ts';
 import { checkVersion } from '../arguments.ts';
 
@@ -55,18 +42,6 @@ export interface ListRequest extends ListQuery {
   readonly encoding?: PageEncoding | undefined;
 }
 
-export interface ListProof {
-  readonly entries: readonly ListedEntry[];
-  readonly erasures: ErasuresProof | null;
-  /** A joint inclusion proof for all entries: see `checkInclusions`. */
-  readonly history: readonly Uint8Array[];
-}
-
-export interface SignedList {
-  readonly proof: ListProof;
-  readonly signedSnapshot: SignedSnapshot;
-}
-
 export interface ListJson {
   entries: ListedEntryJson[];
   erasures: ErasuresJson | null;
@@ -86,9 +61,12 @@ export function resolveListQuery({ from, limit = LIST_ENTRIES_DEFAULT, detail = 
 export const parseList = signedProof({
   entries: (json, what) => readPageEvents(json, what, LIST_ENTRIES_MAX),
   erasures: readErasures,
-  // A range proof has one path for each boundary.
+  /** A joint inclusion proof with one path for each boundary: see `checkInclusions`. */
   history: historyProof(2),
 });
+
+export type SignedList = ReturnType<typeof parseList>;
+export type ListProof = SignedList['proof'];
 
 export function verifyList(json: unknown, query: ListQuery, trust: Trust, primitives: Primitives = PORTABLE) {
   resolveListQuery(query);

@@ -12,16 +12,10 @@ import {
   type PrunedItem,
   type PrunedTree,
 } from '../../trees/hyper/multiproof.ts';
-import {
-  checkListedEntries,
-  readListedEntry,
-  type ListedEntry,
-  type ListedEntryJson,
-} from './listed-entry.ts';
+import { checkListedEntries, readListedEntry, type ListedEntryJson } from './listed-entry.ts';
 import {
   malformed,
   readDigest,
-  type SignedSnapshot,
   type SignedSnapshotJson,
   type Snapshot,
   historyProof,
@@ -35,22 +29,6 @@ export const MEMBERSHIPS_MAX = 1_000;
 
 /** The path to each key has at most 256 levels, with one node and one sibling at each. */
 const TREE_ITEMS_MAX = MEMBERSHIPS_MAX * 2 * DEPTH_MAX + 1;
-
-export interface MembershipsProof {
-  readonly tree: PrunedTree;
-  /** The first entry of each event that is in the log, newest first. */
-  readonly events: readonly ListedEntry[];
-  /**
-   * One proof that all these entries are in the history tree of the snapshot: see
-   * `checkInclusions`.
-   */
-  readonly history: readonly Uint8Array[];
-}
-
-export interface SignedMemberships {
-  readonly proof: MembershipsProof;
-  readonly signedSnapshot: SignedSnapshot;
-}
 
 // --- queries
 
@@ -87,9 +65,17 @@ export const readTree = list(readTreeItem, TREE_ITEMS_MAX);
 
 export const parseMemberships = signedProof({
   tree: readTree,
+  /** The first entry of each event that is in the log, newest first. */
   events: list(readListedEntry, MEMBERSHIPS_MAX),
+  /**
+   * One proof that all these entries are in the history tree of the snapshot: see
+   * `checkInclusions`.
+   */
   history: historyProof(MEMBERSHIPS_MAX),
 });
+
+export type SignedMemberships = ReturnType<typeof parseMemberships>;
+export type MembershipsProof = SignedMemberships['proof'];
 
 export function readTreeItem(item: unknown): PrunedItem {
   if (item === 'node' || item === 'empty') return item;

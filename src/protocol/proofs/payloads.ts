@@ -21,7 +21,6 @@ import {
 import {
   formatSignedSnapshot,
   readDigests,
-  type SignedSnapshot,
   type Snapshot,
   historyProof,
   list,
@@ -121,16 +120,6 @@ export function payloadsCheck(counts: PayloadCounts): CheckResult<'payloads'> {
 /** One for each event of a page. */
 const ERASURES_MAX = 1_000;
 
-export interface ErasuresProof {
-  /** With headers and payloads. */
-  readonly events: readonly ListedEntry[];
-  readonly history: readonly Uint8Array[];
-  /** The page's snapshot or a later one. */
-  readonly signedSnapshot: SignedSnapshot;
-  /** From the page's snapshot to this one. */
-  readonly consistency: readonly Uint8Array[];
-}
-
 export type ErasuresJson = ReturnType<typeof formatErasures>;
 
 export function formatErasures(proof: ErasuresProof) {
@@ -144,12 +133,17 @@ export function formatErasures(proof: ErasuresProof) {
 
 export const readErasures = nullable(
   object('erasures', {
+    /** With headers and payloads. */
     events: list(readListedEntry, ERASURES_MAX),
     history: historyProof(ERASURES_MAX),
+    /** The page's snapshot or a later one. */
     signedSnapshot: parseSignedSnapshot,
+    /** From the page's snapshot to this one. */
     consistency: readDigests,
   }),
 );
+
+export type ErasuresProof = NonNullable<ReturnType<typeof readErasures>>;
 
 export interface ProvenErasure extends LoggedErasure {
   readonly writer: string;

@@ -17,7 +17,7 @@ import {
   type QuorumResult,
 } from '../../crypto/policy.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
-import { verificationError, QedError } from '../../base/errors.ts';
+import { QedError } from '../../base/errors.ts';
 import { checkConsistency, checkInclusion } from '../../trees/history/verify.ts';
 import { encodeEntry } from '../../trees/history/entry.ts';
 import { leafHash } from '../../trees/history/merkle.ts';
@@ -98,7 +98,7 @@ export function verifyMembership(
   checkMembership(proof, query.eventDigest, verified.snapshot, primitives.hash);
   const requested = query.version ?? verified.snapshot.version;
   if (requested > verified.snapshot.version) {
-    throw verificationError(
+    throw new QedError(
       'query-mismatch',
       `the proof ends at version ${verified.snapshot.version}, before ${requested}`,
     );
@@ -128,7 +128,7 @@ export function verifyIncremental(
 export function incrementalHashes(json: unknown, start: number, end: number): readonly Uint8Array[] {
   const proof = parseIncremental(json);
   if (proof.start !== start || proof.end !== end) {
-    throw verificationError(
+    throw new QedError(
       'query-mismatch',
       `the proof is about versions ${proof.start} to ${proof.end}, not ${start} to ${end}`,
     );
@@ -137,7 +137,7 @@ export function incrementalHashes(json: unknown, start: number, end: number): re
 }
 
 export function notExtended(start: number, end: number): QedError {
-  return verificationError('consistency-mismatch', `version ${end} does not extend version ${start}`);
+  return new QedError('consistency-mismatch', `version ${end} does not extend version ${start}`);
 }
 
 /** Verifies the checkpoint signature, and the snapshot against the checkpoint. */
@@ -157,14 +157,14 @@ export function checkSnapshot(
   hash: Hash,
 ): void {
   if (size !== snapshot.version + 1 || !equalBytes(root, snapshot.historyDigest)) {
-    throw verificationError(
+    throw new QedError(
       'snapshot-mismatch',
       `the snapshot of version ${snapshot.version} does not match its checkpoint of size ${size}`,
     );
   }
   const leaf = leafHash(hash, encodeEntry(snapshot));
   if (!checkInclusion(hash, leaf, snapshot.version, size, audit, root)) {
-    throw verificationError(
+    throw new QedError(
       'snapshot-mismatch',
       `the last entry of version ${snapshot.version} is not under the signed root`,
     );
@@ -188,7 +188,7 @@ export function checkMembership(
   hash: Hash = portableHash,
 ): void {
   if (!equalBytes(proof.eventDigest, eventDigest)) {
-    throw verificationError(
+    throw new QedError(
       'query-mismatch',
       `the proof is about event ${encodeHex(proof.eventDigest)}, not ${encodeHex(eventDigest)}`,
     );
@@ -200,13 +200,13 @@ export function checkMembership(
 function checkPresence(proof: MembershipProof, snapshot: Snapshot, hash: Hash): void {
   const { eventDigest, version, entry, history, hyper } = proof;
   if (version === null || entry === null || history === null || hyper.leaf !== null) {
-    throw verificationError(
+    throw new QedError(
       'proof-malformed',
       'a proof of presence needs version, entry and history, and no other leaf',
     );
   }
   if (!checkMember(hash, eventDigest, version, hyper.path, snapshot.hyperDigest)) {
-    throw verificationError(
+    throw new QedError(
       'hyper-mismatch',
       `the hyper tree path does not prove the event at version ${version}`,
     );
@@ -214,7 +214,7 @@ function checkPresence(proof: MembershipProof, snapshot: Snapshot, hash: Hash): 
   const leaf = leafHash(hash, encodeEntry({ eventDigest, ...entry }));
   const size = snapshot.version + 1;
   if (!checkInclusion(hash, leaf, version, size, history, snapshot.historyDigest)) {
-    throw verificationError(
+    throw new QedError(
       'history-mismatch',
       `the entry of version ${version} is not under the signed root of size ${size}`,
     );
@@ -224,11 +224,11 @@ function checkPresence(proof: MembershipProof, snapshot: Snapshot, hash: Hash): 
 function checkAbsence(proof: MembershipProof, snapshot: Snapshot, hash: Hash): void {
   const { eventDigest, version, entry, history, hyper } = proof;
   if (version !== null || entry !== null || history !== null) {
-    throw verificationError('proof-malformed', 'a proof of absence has no version, entry or history');
+    throw new QedError('proof-malformed', 'a proof of absence has no version, entry or history');
   }
   const other = hyper.leaf && { key: hyper.leaf.eventDigest, version: hyper.leaf.version };
   if (!checkAbsent(hash, eventDigest, other, hyper.path, snapshot.hyperDigest)) {
-    throw verificationError('hyper-mismatch', 'the hyper tree path does not prove that the event is absent');
+    throw new QedError('hyper-mismatch', 'the hyper tree path does not prove that the event is absent');
   }
 }
 

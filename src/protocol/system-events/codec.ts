@@ -1,6 +1,6 @@
 // Payloads of system events: canonical JSON with bytes in hex, and a random salt because
 // their digests are public. One reader per type validates both directions.
-import { QedError } from '../../base/errors.ts';
+import { hasCode, QedError } from '../../base/errors.ts';
 import { createJsonReader, fieldsOf, type Fields } from '../../base/json.ts';
 import { canonicalJson } from '../../crypto/canonical.ts';
 import { decodeHex, decodeJson, encodeHex, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
@@ -28,7 +28,7 @@ export function saltedCodec<T extends object>(
         const value = readSalted(fieldsOf(decodeJson(payload)));
         return equalBytes(serialize(value), payload) ? value : undefined;
       } catch (error) {
-        if (error instanceof QedError && error.code === 'bad-request') return undefined;
+        if (hasCode(error, 'bad-request')) return undefined;
         throw error;
       }
     },

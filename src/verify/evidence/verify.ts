@@ -8,7 +8,7 @@
 // all parts are authentic but do not conflict.
 import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
-import { verificationError, QedError } from '../../base/errors.ts';
+import { QedError } from '../../base/errors.ts';
 import { checkConsistency, grownRoots } from '../../trees/history/verify.ts';
 import {
   ENTRY_HEADER_AT,
@@ -106,7 +106,7 @@ function verifyInconsistent(
     );
   }
   if (!leadsFrom(startRoot))
-    throw verificationError('consistency-mismatch', 'the proof does not match the newer checkpoint');
+    throw new QedError('consistency-mismatch', 'the proof does not match the newer checkpoint');
   return conclusive(
     `${where} begins with ${size} events of root ${encodeHex(startRoot)}, but for them it has signed ${encodeHex(older.root)}`,
   );
@@ -167,11 +167,10 @@ function checkBatchPosition(
     (later === null
       ? equalBytes(end, root)
       : later.size < size && checkConsistency(hash, later.size, end, size, root, later.hashes));
-  if (!isUnder)
-    throw verificationError('history-mismatch', 'the entries do not match the signed history digest');
+  if (!isUnder) throw new QedError('history-mismatch', 'the entries do not match the signed history digest');
   if (before === null && start === undefined) return;
   if (!start || before?.version !== versionFirst - 1)
-    throw verificationError('history-mismatch', 'the entry before the batch is not proven');
+    throw new QedError('history-mismatch', 'the entry before the batch is not proven');
   checkEntry(hash, before, { size: versionFirst, root: start });
 }
 

@@ -56,7 +56,6 @@ function pinnedPage(request: PageRequest, context: PinnedContext): Query<readonl
 
 export function* rangeQuery(
   { from, to, order }: Range & Pick<PageRequest, 'order'>,
-  detail: ListDetail,
   context: PinnedContext,
 ): Query<void, EventPage> {
   if (to > context.snapshot.version)
@@ -64,7 +63,7 @@ export function* rangeQuery(
   const requestAt = (offset: number, limit: number): PageRequest => ({
     from: order === 'desc' ? to - offset : from + offset,
     limit,
-    detail,
+    detail: 'payloads',
     order,
   });
   const count = to - from + 1;
@@ -113,7 +112,7 @@ export interface SavedRange extends Range, SavedEvents {
 export function* savedRange(json: unknown, context: SavedContext): SavedQuery<SavedRange> {
   const range = object('request', { from: readNumber, to: readNumber })(json);
   if (range.from > range.to) throw malformed('the range', 'is empty');
-  yield* rangeQuery(range, 'payloads', context);
+  yield* rangeQuery(range, context);
   const tally = context.tally();
   return {
     content: { kind: 'range', ...range, ...tally },

@@ -1,6 +1,6 @@
 // The signed heads of one file. All that the result uses are prefixes of the largest, so one head
 // of at least that size, with an unrevoked key and a quorum, authenticates the whole file.
-import { QedError, type ErrorCode } from '../../base/errors.ts';
+import { hasCode, type ErrorCode } from '../../base/errors.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { checkCosignatures, notExtended, type Primitives } from '../../protocol/proofs/verify.ts';
 import { checkConsistency } from '../../trees/history/verify.ts';
@@ -89,7 +89,7 @@ function unless<Result>(code: ErrorCode, run: () => Result): Result | undefined 
   try {
     return run();
   } catch (error) {
-    if (error instanceof QedError && error.code === code) return undefined;
+    if (hasCode(error, code)) return undefined;
     throw error;
   }
 }

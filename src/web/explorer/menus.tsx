@@ -60,7 +60,7 @@ function TenantForm({ close }: FormProps) {
   const { client, search } = useExplorer();
   const [text, setText] = useState('');
   // Unverified, like all suggestions.
-  const { latest: names } = useQuery(() => client.suggestTenants(text, { limit: 10 }), [text]);
+  const { latest: names } = useQuery(async () => (await client.suggestTenants(text)).slice(0, 10), [text]);
   function choose(tenant: Scope): void {
     close();
     search({ tenant });
