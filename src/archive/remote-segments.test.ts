@@ -80,7 +80,7 @@ async function openLog(bundles: number, segmentLength: number) {
   await append(state, payloadRequest(['last']), START + bundles);
   await state.sealed.seal();
   const sign = (version: number) => signSnapshot(state.balloon, version, signer);
-  const prover = createProver(state, { sign });
+  const prover = createProver(state, sign);
   const segments: EncodedObject[][] = [];
   let counter = 0;
 

@@ -70,12 +70,6 @@ export function createMetrics() {
       buckets: [1, 2, 3, 4, 5, 6, 7, 8, 9],
       registers,
     }),
-    cosignSeconds: new Histogram({
-      name: 'qed_cosign_seconds',
-      help: 'Time that a publication waited for the cosignatures of other nodes.',
-      buckets: SECONDS,
-      registers,
-    }),
     witnessRequests: counter(
       registry,
       'qed_witness_requests_total',

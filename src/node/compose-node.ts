@@ -14,10 +14,10 @@ import { createExpiryCutoff } from './safety/expiry-cutoff.ts';
 import { openGuardedClock } from './safety/guarded-clock.ts';
 import { type DiskReserve } from '../storage/disk-reserve.ts';
 import { createCosigning } from './publish/cosigning.ts';
-import { createReader } from './read/reader.ts';
+import { type Reader, createReader } from './read/reader.ts';
 import { startLeaderTasks, type LeaderTasks } from './leader-tasks.ts';
 import { createForkGuard, type ForkGuard } from './safety/fork-guard.ts';
-import { createNotifier } from './read/notifier.ts';
+import { createNotifier } from '../base/notifier.ts';
 import { watchHealth, type HealthWatch } from './health.ts';
 import { type Identity } from './startup/identity.ts';
 import { readOnlyError } from './startup/directory-state.ts';
@@ -37,7 +37,6 @@ import {
   type BackgroundTask,
   type Checkpoints,
   type NodeContext,
-  type Reader,
   type Service,
 } from './node.ts';
 import { clusterVersionService } from './cluster-version.ts';

@@ -7,33 +7,24 @@
 // After a failed write the node rejects appends but still serves reads. After detecting corruption
 // it rejects both.
 import { type ObjectStore } from '../archive/store/object-store.ts';
-import { type ListProof, type ListRequest } from '../protocol/proofs/list-proof.ts';
-import { type IncrementalProof, type MembershipProof, type Snapshot } from '../protocol/proofs/proof.ts';
-import { type MembershipsProof } from '../protocol/proofs/multiproof.ts';
 import type { QedError } from '../base/errors.ts';
-import { type Entry } from '../trees/history/entry.ts';
-import { type TileName } from '../trees/history/tlog-tiles.ts';
-import { type ClusterEngine, type MemberStatus } from '../consensus/cluster-engine.ts';
+import { type ClusterEngine } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { type Added, type AddRequest, type ProposerLimits } from './write/proposer.ts';
 import { type Cosigning } from './publish/cosigning.ts';
 import { type ForkGuard } from './safety/fork-guard.ts';
-import { type Notifier } from './read/notifier.ts';
 import { type HealthWatch } from './health.ts';
 import { type Identity } from './startup/identity.ts';
 import { type Metrics } from '../http/metrics.ts';
 import { type RollbackDetector } from './safety/disk-rollback-detector.ts';
-import { type Signed, type SnapshotSigner } from './read/snapshot-signer.ts';
+import { type SnapshotSigner } from './read/snapshot-signer.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { type Tracing } from './tracing.ts';
 import { type Pipeline } from './write/pipeline.ts';
-import { type SystemEvent, type LogView } from '../protocol/system-events/index.ts';
-import { type Receipt } from '../protocol/proofs/receipt.ts';
-import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
-import { type ChainProof } from '../protocol/proofs/chain-proof.ts';
+import { type SystemEvent } from '../protocol/system-events/index.ts';
 import { type DiskSpace } from '../storage/disk-reserve.ts';
-import { type StoredPayload } from '../storage/segments/types.ts';
 import { type Logger } from '../base/logger.ts';
+import { type Reader } from './read/reader.ts';
 
 export interface NodeOptions {
   /** The parts of features that run inside the node. */
@@ -131,77 +122,6 @@ export interface Writer {
   ) => Promise<Added & Pick<AddRequest, 'scope'>>;
 }
 
-export interface Proven<Proof> {
-  readonly proof: Proof;
-  readonly signed: Signed;
-}
-
-/** Performs no authorization. */
-export interface Reader {
-  /** The last version, or undefined while the log is empty. */
-  readonly version: number | undefined;
-  /**
-   * Resolves when this node has everything that any node had acknowledged before the call. Rejects
-   * with `no-leader` if the signal aborts first.
-   */
-  readonly linearize: (signal?: AbortSignal) => Promise<void>;
-  /** The time since local state was last known to be current. Infinite after a start. */
-  readonly stalenessMs: () => number;
-  /**
-   * Fetches these versions from the disk or the bucket, then runs the synchronous `read`. Call the
-   * synchronous methods below inside it, unless their versions were just appended.
-   */
-  readonly load: StateMachine['entries']['load'];
-  /** True if only the bucket has this version. */
-  readonly isEvicted: (version: number) => boolean;
-  /** The version that a membership proof reads. */
-  readonly firstVersion: (eventDigest: Uint8Array) => number | undefined;
-  /** The signed snapshot of the record that ends with `version`. */
-  readonly signed: (version: number) => Signed;
-  /** The unsigned snapshot, for comparisons. */
-  readonly snapshot: (version: number) => Snapshot;
-  /** The current signed snapshot. Throws `log-empty` if there is no event yet. */
-  readonly latest: () => Signed;
-  /** The first signed snapshot that covers `version`. */
-  readonly covering: (version: number) => Promise<Signed>;
-  /**
-   * Proves presence or absence. The proof contains the event's first version, which decides
-   * membership at any `version`, so `version` is only checked to exist.
-   */
-  readonly membership: (eventDigest: Uint8Array, version?: number) => Proven<MembershipProof>;
-  /** One proof for many events. */
-  readonly memberships: (eventDigests: readonly Uint8Array[]) => Proven<MembershipsProof>;
-  /** The events must be in one batch. */
-  readonly receipt: (added: Omit<Added, 'kind'>) => Proven<Receipt>;
-  /** A page of the events with a label, tenant or kind. */
-  readonly chain: (request: ChainRequest) => Promise<Proven<ChainProof>>;
-  /** Entries in order, proven against the latest snapshot or that of the batch ending at `at`. */
-  readonly list: (query: ListRequest, at?: number) => Promise<Proven<ListProof>>;
-  /** Resolves when the log grows or the signal is aborted. */
-  readonly nextAppend: Notifier['next'];
-  readonly incremental: (start: number, end: number) => IncrementalProof;
-  /** Whether payloads sent to this node are stored. */
-  readonly keepsEvents: boolean;
-  /** The configuration that system events have established. */
-  readonly view: LogView;
-  /**
-   * The payloads of client and system events, verified against their entries. Stops after the
-   * one that reaches `bytesMax`.
-   */
-  readonly payloads: (
-    versions: readonly number[],
-    bytesMax?: number,
-  ) => Promise<(StoredPayload | undefined)[]>;
-  readonly systemPayload: (version: number) => Uint8Array | undefined;
-  readonly erasedBy: (version: number) => number | undefined;
-  readonly header: (version: number) => Uint8Array;
-  /** The headers in [from, to). */
-  readonly headers: (from: number, to: number) => readonly Uint8Array[];
-  readonly entry: (version: number) => Entry;
-  readonly tile: (name: TileName) => Uint8Array;
-  readonly table: StateMachine['table'];
-}
-
 export interface Cluster extends Pick<
   ClusterEngine,
   'status' | 'leader' | 'members' | 'peers' | 'onChange' | 'isStandalone'
@@ -210,8 +130,6 @@ export interface Cluster extends Pick<
   readonly version: () => number;
   /** Admin commands, available on any node. */
   readonly admin: Pick<ClusterEngine, 'join' | 'checkRemoval' | 'remove' | 'transferLeadership' | 'setFault'>;
-  /** A member's lag in events. Available only on the leader, for peers that it has reached. */
-  readonly eventsBehind: (member: MemberStatus) => number | undefined;
   /** Sets the gossip address advertised to peers, once gossip has started. */
   readonly setGossipAddr: (address: string) => void;
   /** The gossip addresses of reachable peers. */

@@ -5,20 +5,17 @@ import { type Logger } from '../base/logger.ts';
 
 export type Tracing = Awaited<ReturnType<typeof openTracing>>;
 
-export async function openTracing(
-  path: string,
-  node: string,
-  { now, logger }: { readonly now: () => number; readonly logger: Logger },
-) {
+/** Monotonic, and finer than `Date.now`: a local message takes less than a millisecond. */
+const now = (): number => performance.timeOrigin + performance.now();
+
+export async function openTracing(path: string, node: string, logger: Logger) {
   const onFailure = (err: unknown) =>
     logger.warn({ err }, 'cannot write the --trace file; recording stopped');
   const file = await openTraceFile({ path, node, now, onFailure });
-  // Use the monotonic clock from here on, so that clock changes have no effect.
-  const ahead = now() - file.start - performance.now();
   const recorder = new Recorder({
     node,
     start: file.start,
-    now: () => Math.max(0, Math.round((performance.now() + ahead) * 100) / 100),
+    now: () => Math.max(0, Math.round((now() - file.start) * 100) / 100),
     onEvent: file.add,
   });
   return {

@@ -11,7 +11,7 @@ import { type Access } from '../http/auth.ts';
 import { type App } from '../http/create-server.ts';
 import { createMetrics } from '../http/metrics.ts';
 import { watchHealth } from '../node/health.ts';
-import { createNotifier } from '../node/read/notifier.ts';
+import { createNotifier } from '../base/notifier.ts';
 import { createReader } from '../node/read/reader.ts';
 import { signedOf, type Signed } from '../node/read/snapshot-signer.ts';
 import { labelRoutes } from '../server/label-routes.ts';
@@ -51,7 +51,6 @@ export async function openArchivedLog(options: Options) {
   const reader = createReader(
     {
       state,
-      hash,
       identity: { keepsEvents: true },
       signed: { at },
       health: watchHealth(() => undefined),

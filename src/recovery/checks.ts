@@ -6,7 +6,6 @@ import { readNote } from '../archive/signed-notes.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { type EtcdConfig, type Registration } from '../consensus/etcd/etcd-engine.ts';
 import { inspectEpoch } from '../consensus/etcd/registration.ts';
-import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { lastPublishedHead } from '../node/publish/outbox.ts';
 import { type Mirror } from '../node/publish/publishing.ts';
 import { payloadMatches } from '../node/read/payload-matches.ts';
@@ -140,7 +139,7 @@ export async function scanData(state: StateMachine, now: number): Promise<string
   for (let from = state.sealed.evictedEnd; from < balloon.size;) {
     const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
     entries.headerBytes(from, next);
-    const wrong = rows.find((row) => !payloadMatches({ hash, state }, row));
+    const wrong = rows.find((row) => !payloadMatches(state, row));
     if (wrong)
       throw new QedError(
         'store-corrupt',

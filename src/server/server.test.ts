@@ -137,7 +137,6 @@ it('exports metrics', () =>
     ]) {
       expect(lines).toContain(line);
     }
-    expect(lines.find((line) => line.startsWith('qed_applied_index'))).toMatch(/ [1-9]\d*$/);
     expect(lines.find((line) => line.startsWith('qed_storage_bytes{part="log"}'))).toMatch(/ [1-9]\d*$/);
     const documented = Array.from(
       readFileSync('docs/reference/metrics.md', 'utf8')

@@ -82,7 +82,8 @@ it('keeps held payloads past their expiry, until the hold is lifted', async () =
   await append(log, retentionRequest({ lifetimeMs: HOUR }));
   await append(log, payloadRequest(['a', 'b'], { tenants: ['acme', undefined] }));
   await append(log, retentionRequest({ hold: true }, 'acme'));
-  expect(await log.payloads.expire(START + HOUR - 1)).toBe(0);
+  await log.payloads.expire(START + HOUR - 1);
+  expect(await storedVersions(log)).toEqual([2, 3]);
   await log.payloads.expire(START + 2 * HOUR);
   expect(await storedVersions(log)).toEqual([2]);
   await append(log, retentionRequest({}, 'acme'));
@@ -96,10 +97,11 @@ it('applies a hold that is logged while expiry is in progress', async () => {
   await append(log, payloadRequest(['a']));
   const expiring = log.payloads.expire(START + 2 * HOUR);
   await append(log, retentionRequest({ hold: true }));
-  expect(await expiring).toBe(0);
+  await expiring;
   expect(await storedVersions(log)).toEqual([1]);
   await append(log, retentionRequest({}));
-  expect(await log.payloads.expire(START + 2 * HOUR)).toBe(1);
+  await log.payloads.expire(START + 2 * HOUR);
+  expect(await storedVersions(log)).toEqual([]);
 });
 
 it('deletes only one file after the signal has aborted', async () => {
@@ -108,8 +110,10 @@ it('deletes only one file after the signal has aborted', async () => {
     await append(log, retentionRequest({ lifetimeMs: hours * HOUR }));
     await append(log, payloadRequest([`${hours}`]));
   }
-  expect(await log.payloads.expire(START + 4 * HOUR, AbortSignal.abort())).toBe(1);
-  expect(await log.payloads.expire(START + 4 * HOUR)).toBe(2);
+  await log.payloads.expire(START + 4 * HOUR, AbortSignal.abort());
+  expect(await storedVersions(log)).toHaveLength(2);
+  await log.payloads.expire(START + 4 * HOUR);
+  expect(await storedVersions(log)).toEqual([]);
 });
 
 it('never expires an erasure, so a new node can still import the log', async () => {

@@ -103,13 +103,10 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
       return { rows: found.filter((row) => row !== undefined), next: from + found.length };
     },
     isExpiryDue: (before: number) => payloads.isExpiryDue(before, holds()),
-    /**
-     * Deletes payloads that expired by `before` and are not held, until the signal aborts. Returns
-     * their number.
-     */
+    /** Deletes payloads that expired by `before` and are not held, until the signal aborts. */
     expire(before: number, signal?: AbortSignal) {
       const held = holds();
-      if (!payloads.isExpiryDue(before, held)) return Promise.resolve(0);
+      if (!payloads.isExpiryDue(before, held)) return Promise.resolve();
       // First, so that the request survives a crash after the deletion.
       requestPurge();
       return payloads.expire(before, held, signal);

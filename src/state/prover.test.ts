@@ -24,7 +24,7 @@ import { formatReceipt } from '../protocol/proofs/receipt.ts';
 import { signSnapshot } from '../protocol/proofs/sign-snapshot.ts';
 import { seekKey } from './balloon-rows.ts';
 import { draftChain } from './chains/chain-prover.ts';
-import { createProver } from './prover.ts';
+import { proveReceipt, createProver } from './prover.ts';
 import { formatChain, formatList } from '../../testutils/fixtures/responses.ts';
 import { verifyChain } from '../../testutils/fixtures/run-query.ts';
 
@@ -37,7 +37,7 @@ async function openLog() {
   const log = await openState();
   await append(log, secretRequest);
   const sign = (version: number) => signSnapshot(log.balloon, version, signer);
-  const prover = createProver(log, { sign });
+  const prover = createProver(log, sign);
   async function chain(query: ChainQuery) {
     const { proof, snapshot } = await prover.chain(chainRequest(query));
     return verifyChain(
@@ -171,7 +171,7 @@ it('shortens a page of large payloads instead of omitting them', async () => {
 });
 
 it('returns the original receipt for a retry after a policy change', async () => {
-  const { log, prover, sign, acme } = await openLog();
+  const { log, sign, acme } = await openLog();
   const key = new Uint8Array(16).fill(3);
   const request = payloadRequest(repeated(40, 'x'), {
     key,
@@ -195,7 +195,7 @@ it('returns the original receipt for a retry after a policy change', async () =>
   ] as const) {
     const json = {
       versions: [1, 40],
-      receipt: formatReceipt(prover.receipt(outcome, at)),
+      receipt: formatReceipt(proveReceipt(log, outcome, at)),
       signedSnapshot: formatSignedSnapshot(sign(at)),
     };
     expect(verifyReceipt(json, query, trust, NATIVE).events).toHaveLength(40);

@@ -27,15 +27,11 @@ import { versionsFrom } from './payloads.ts';
 import { type Outcome } from './request.ts';
 import { headerAt } from './chains/chain.ts';
 
-export interface ProverOptions {
-  /** Signs the snapshot in which erasures are proven. */
-  readonly sign: Sign;
-}
-
 /** Events of one writer within one batch. */
 export type AppendedRange = Pick<Outcome, 'versionFirst' | 'count' | 'seed'>;
 
-export function createProver(source: ProofSource & Pick<StateMachine, 'entries'>, { sign }: ProverOptions) {
+/** `sign` signs the snapshot in which erasures are proven. */
+export function createProver(source: ProofSource & Pick<StateMachine, 'entries'>, sign: Sign) {
   const { entries, payloads } = source;
   async function prove<Proof>(at: number | undefined, draft: Reads<Draft<Proof>>) {
     const { wanted, proven, finish } = await runReads(entries, at === undefined ? [] : [at, at + 1], draft);
@@ -45,7 +41,6 @@ export function createProver(source: ProofSource & Pick<StateMachine, 'entries'>
     return entries.load([...proven, ...erasures], () => finish(rows, sign));
   }
   return {
-    receipt: (range: AppendedRange, snapshotVersion: number) => proveReceipt(source, range, snapshotVersion),
     list: (query: ListRequest, at?: number) => prove(at, draftList(source, query, at)),
     chain: (request: ChainRequest) => prove(request.at, draftChain(source, request)),
   };

@@ -73,9 +73,9 @@ function batchBoundary(view: HistoryView, size: number): number {
   return view.history.size;
 }
 
-export function rebuildHyper(view: HistoryView, onProgress?: (versions: number) => void): HyperTree {
+export function rebuildHyper(view: HistoryView): HyperTree {
   const tree = new HyperTree(view.hash);
-  replayAll(view, hyperReplay(view, tree), onProgress);
+  replayAll(view, hyperReplay(view, tree));
   return tree;
 }
 
@@ -85,11 +85,8 @@ export function rebuildIndex(view: HistoryView, readHeaders: ReadHeaders): Label
   return index;
 }
 
-function replayAll(view: HistoryView, replay: TreeReplay, onProgress?: (versions: number) => void): void {
-  while (replay.tree.version < view.history.size) {
-    replay.step();
-    onProgress?.(replay.tree.version);
-  }
+function replayAll(view: HistoryView, replay: TreeReplay): void {
+  while (replay.tree.version < view.history.size) replay.step();
   checkRoot(view, replay);
 }
 

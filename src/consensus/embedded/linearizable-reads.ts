@@ -1,5 +1,5 @@
-// Linearizable reads using ReadIndex. Reads from one event loop turn share one quorum round. A
-// round that times out is retried, because a message may be lost or the leader may have failed.
+// Linearizable reads using ReadIndex. A read that times out is retried, because a message may be
+// lost or the leader may have failed. node/read/read-barrier.ts batches requests.
 import { QedError } from '../../base/errors.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { type ReadState } from '../raft/read-index.ts';
@@ -7,11 +7,7 @@ import { type ReadState } from '../raft/read-index.ts';
 interface Read {
   readonly resolve: (index: number) => void;
   readonly reject: (error: QedError) => void;
-}
-
-interface Round {
   readonly context: Uint8Array;
-  readonly reads: Set<Read>;
   sentAt: number;
 }
 
@@ -30,76 +26,48 @@ const CONTEXT_BYTES = 16;
 
 export class ReadRequests {
   readonly #options: ReadRequestsOptions;
-  readonly #rounds = new Map<string, Round>();
-  #next: Round | undefined;
-  #count = 0;
+  /** By context, in hex. */
+  readonly #reads = new Map<string, Read>();
 
   constructor(options: ReadRequestsOptions) {
     this.#options = options;
   }
 
-  read(signal: AbortSignal | undefined): Promise<number> {
-    if (this.#count >= READS_MAX)
-      return Promise.reject(new QedError('busy', 'too many pending linearizable reads'));
-    const round = (this.#next ??= this.#begin());
-    return new Promise((resolve, reject) => {
-      const end = (): void => {
-        if (round.reads.delete(read)) this.#count -= 1;
-        signal?.removeEventListener('abort', abort);
-      };
-      const read: Read = {
-        resolve(index) {
-          end();
-          resolve(index);
-        },
-        reject(error) {
-          end();
-          reject(error);
-        },
-      };
-      const abort = (): void => read.reject(this.#timeoutError(signal));
-      round.reads.add(read);
-      this.#count += 1;
-      if (signal?.aborted) abort();
-      else signal?.addEventListener('abort', abort, { once: true });
-    });
+  async read(signal: AbortSignal | undefined): Promise<number> {
+    if (this.#reads.size >= READS_MAX) throw new QedError('busy', 'too many pending linearizable reads');
+    if (signal?.aborted) throw this.#timeoutError(signal);
+    const { random, ticks, request } = this.#options;
+    const context = random(CONTEXT_BYTES);
+    const key = encodeHex(context);
+    const abort = () => this.#reads.get(key)?.reject(this.#timeoutError(signal));
+    signal?.addEventListener('abort', abort);
+    try {
+      return await new Promise((resolve, reject) => {
+        this.#reads.set(key, { context, sentAt: ticks(), resolve, reject });
+        // Deferred, because the caller may be inside a callback of the driver.
+        queueMicrotask(() => request(context));
+      });
+    } finally {
+      this.#reads.delete(key);
+      signal?.removeEventListener('abort', abort);
+    }
   }
 
   complete(states: readonly ReadState[]): void {
-    for (const { index, context } of states) {
-      const key = encodeHex(context);
-      const reads = this.#rounds.get(key)?.reads ?? [];
-      this.#rounds.delete(key);
-      for (const { resolve } of [...reads]) resolve(index);
-    }
+    for (const { index, context } of states) this.#reads.get(encodeHex(context))?.resolve(index);
   }
 
   tick(): void {
     const { request, ticks, retryTicks } = this.#options;
-    for (const [key, round] of this.#rounds) {
-      if (round.reads.size === 0) this.#rounds.delete(key);
-      else if (ticks() - round.sentAt >= retryTicks) {
-        round.sentAt = ticks();
-        request(round.context);
-      }
+    for (const read of this.#reads.values()) {
+      if (ticks() - read.sentAt < retryTicks) continue;
+      read.sentAt = ticks();
+      request(read.context);
     }
   }
 
   end(error: QedError): void {
-    for (const { reads } of [...this.#rounds.values()]) for (const { reject } of [...reads]) reject(error);
-    this.#rounds.clear();
-  }
-
-  /** Sending is deferred, so that all reads in this turn can safely share the round. */
-  #begin(): Round {
-    const { random, ticks, request } = this.#options;
-    const round: Round = { context: random(CONTEXT_BYTES), reads: new Set(), sentAt: ticks() };
-    this.#rounds.set(encodeHex(round.context), round);
-    queueMicrotask(() => {
-      this.#next = undefined;
-      request(round.context);
-    });
-    return round;
+    for (const { reject } of this.#reads.values()) reject(error);
   }
 
   #timeoutError(signal: AbortSignal | undefined): QedError {

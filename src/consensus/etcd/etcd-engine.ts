@@ -8,7 +8,7 @@ import { type KeyObject } from 'node:crypto';
 import { RECORD_BYTES_MAX } from '../../state/record.ts';
 import { nodeClock as clock, timeoutSignal } from '../../base/clock.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
-import { encodeHex, encodeU64, equalBytes, readU64, U64_BYTES } from '../../crypto/encoding.ts';
+import { encodeHex, encodeU64, equalBytes } from '../../crypto/encoding.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { createCredentials } from '../peers/mutual-tls.ts';
 import { checkNode, sameRecord, type MemberRecord } from '../peers/members.ts';
@@ -25,7 +25,7 @@ import { openEtcdClient, type EtcdAccess, rangeResponse } from './client.ts';
 import { formatNode, isCreatedAt, LogKeys, one, put, type Epoch, type MacFunction } from './key-layout.ts';
 import { createAdminCommands } from './admin-commands.ts';
 import { createLeaderLease, leaderName } from './leader-lease.ts';
-import { coalesceReads } from './linearizable-reads.ts';
+import { retryReads } from './linearizable-reads.ts';
 import { dataLossError, readRecords } from './record-reader.ts';
 import { readClusterView, votersOf, type ClusterView } from './cluster-view.ts';
 import { quorumDurableRevision, compact } from './compaction.ts';
@@ -61,7 +61,6 @@ const STALLED_POLLS = 6;
 const PING_TICKS = 2;
 const ALARM_TICKS = 4;
 const TIMEOUT_MS = 10_000;
-const POSITION_PATH = 'position';
 
 export async function openEtcdEngine(options: EtcdEngineOptions): Promise<ClusterEngine> {
   const { etcd, origin, entered, mac, nodeKey, logger } = options;
@@ -71,8 +70,6 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   const logKeys = new LogKeys(etcd.prefix, origin);
   const keys = logKeys.of(epoch);
   const listeners = new Set<() => void>();
-  /** Applied index of each peer, by numeric id. */
-  const positions = new Map<number, number>();
   let view: ClusterView | undefined;
   let failure: QedError | undefined;
   let alarm: QedError | undefined;
@@ -234,7 +231,6 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     if (ticks % ALARM_TICKS === 0 && status().routeId !== undefined) void probeWrites();
     ticks += 1;
     if (ticks % PING_TICKS === 0) transport.ping();
-    if (ticks % PING_TICKS === 0 && status().isLeader) fetchPositions();
     void poll();
     notify();
   }
@@ -253,21 +249,6 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       if (error instanceof QedError && ['store-full', 'etcd-refused'].includes(error.code)) alarm = error;
     }
     isProbing = false;
-  }
-
-  /** Fetches each peer's applied index for status output. Runs only on the leader. */
-  function fetchPositions(): void {
-    for (const member of known()) {
-      if (member.id === ownId || !transport.isConnected(member.id)) continue;
-      const limits = { bytesMax: U64_BYTES, timeoutMs: POLL_MS, isFrequent: true };
-      transport
-        .peer(member)
-        .fetch(POSITION_PATH, limits)
-        .then(
-          (bytes) => void positions.set(member.id, readU64(bytes) ?? 0),
-          () => positions.delete(member.id),
-        );
-    }
   }
 
   /** Returns the applied index once it is durable: there is no WAL to apply it again. */
@@ -324,7 +305,6 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       isVoter: true,
       isLeader: member.nodeId === leader,
       roundTripMs: member.id === ownId ? undefined : transport.roundTripMs(member.id),
-      matchIndex: member.id === ownId ? records.applied : positions.get(member.id),
     }));
   }
 
@@ -341,7 +321,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     poll,
   });
 
-  const readIndex = coalesceReads(clock, async () => {
+  const readIndex = retryReads(clock, async () => {
     if (failure) throw failure;
     if (isClosed) throw new QedError('store-closed', 'the log is closed');
     const { kvs } = await client.call('kv/range', { ...one(keys.last), keys_only: true }, rangeResponse);
@@ -376,7 +356,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     async onFetch(path) {
       if (path === REVISION_PATH) return revisionGuard.respond();
       if (path === DURABLE_PATH) return encodeU64(await flush());
-      return path === POSITION_PATH ? encodeU64(records.applied) : options.serve(path);
+      return options.serve(path);
     },
     logger,
   }).catch(async (error: unknown) => {

@@ -1,5 +1,4 @@
-// Linearizable reads. Calls from one event loop turn share one etcd request, which is retried while
-// callers are still waiting.
+// Retries a linearizable read while its caller waits. node/read/read-barrier.ts batches requests.
 import { type Clock } from '../../base/clock.ts';
 import { QedError, hasCode } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
@@ -7,24 +6,14 @@ import { sleep } from '../../base/sleep.ts';
 const RETRY_MS = 100;
 
 /** Does not retry unless a signal is given. */
-export function coalesceReads(
+export function retryReads(
   clock: Clock,
   send: () => Promise<number>,
 ): (signal?: AbortSignal) => Promise<number> {
-  let next: Promise<number> | undefined;
-
-  function share(): Promise<number> {
-    next ??= new Promise<void>((resolve) => clock.soon(resolve)).then(() => {
-      next = undefined;
-      return send();
-    });
-    return next;
-  }
-
   async function repeat(signal: AbortSignal | undefined): Promise<number> {
     for (;;) {
       try {
-        return await share();
+        return await send();
       } catch (error) {
         if (!hasCode(error, 'unreachable')) throw error;
         if (!signal || signal.aborted) throw unconfirmed(error);

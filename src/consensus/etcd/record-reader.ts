@@ -20,6 +20,7 @@ import {
   textOf,
 } from './key-layout.ts';
 import { sleep } from '../../base/sleep.ts';
+import { createNotifier } from '../../base/notifier.ts';
 
 export interface RecordReaderOptions {
   readonly client: EtcdClient;
@@ -59,18 +60,11 @@ export function readRecords(options: RecordReaderOptions) {
   let missing = 0;
   let end: QedError | undefined;
   let isBlocked = false;
-  const waits = new Set<() => void>();
+  const { next: nextChange, notify: wake } = createNotifier();
 
   /** Resolves when the condition holds or the reader is closed. */
   async function until(condition: () => boolean): Promise<void> {
-    while (!condition() && !end) {
-      await new Promise<void>((resolve) => waits.add(resolve));
-    }
-  }
-
-  function wake(): void {
-    for (const resolve of waits) resolve();
-    waits.clear();
+    while (!condition() && !end) await nextChange();
   }
 
   async function run(): Promise<void> {

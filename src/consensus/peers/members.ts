@@ -7,31 +7,16 @@ import * as z from 'zod';
 import { decodeHex, decodeJson, encodeHex, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { PUBLIC_KEY_BYTES } from '../../crypto/ed25519.ts';
 import { QedError } from '../../base/errors.ts';
-import { type ConfChange, type Membership } from '../raft/membership.ts';
+import { type ConfChange } from '../raft/membership.ts';
 
 /** A node's identity and advertised addresses. */
-export interface NodeRecord {
-  readonly nodeId: string;
-  /** Its Ed25519 public key. */
-  readonly nodeKey: Uint8Array;
-  /** host:port under which other nodes and clients reach it. */
-  readonly raftAddr: string;
-  readonly httpAddr: string;
-  readonly mgmtAddr: string;
-}
-
-export interface MemberRecord extends NodeRecord {
-  /** Its numeric id in Raft. */
-  readonly id: number;
-}
-
-export interface MemberTable {
-  readonly members: readonly MemberRecord[];
-  /** The numeric id for the next member. */
-  readonly nextId: number;
-  /** Recently removed members, which are notified of their removal when they connect. */
-  readonly removed: readonly { readonly id: number; readonly nodeKey: Uint8Array }[];
-}
+export type NodeRecord = z.output<typeof nodeSchema>;
+/** With its numeric id in Raft. */
+export type MemberRecord = z.output<typeof memberSchema>;
+export type MemberTable = z.output<typeof tableSchema>;
+/** The cluster membership as of a log entry. Stored in the WAL. */
+export type MembershipSnapshot = Omit<z.output<typeof memberStateSchema>, 'format'>;
+export type JoinResponse = z.output<typeof joinedSchema>;
 
 export const MEMBERS_MAX = 31;
 const REMOVED_MAX = 31;
@@ -118,20 +103,30 @@ const key = z
 
 const nodeShape = {
   nodeId: z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/),
+  /** Its Ed25519 public key. */
   nodeKey: key,
+  /** host:port under which other nodes and clients reach it. */
   raftAddr: address,
   httpAddr: address,
   mgmtAddr: address,
 };
 const nodeSchema = z.strictObject(nodeShape);
 const memberSchema = z.strictObject({ ...nodeShape, id: number });
-const membersSchema = z.array(memberSchema).max(2 * MEMBERS_MAX);
+const membersSchema = z
+  .array(memberSchema)
+  .max(2 * MEMBERS_MAX)
+  .readonly();
 const tableSchema = z.strictObject({
   members: membersSchema,
+  /** The numeric id for the next member. */
   nextId: number,
+  /** Recently removed members, which are notified of their removal when they connect. */
   removed: z.array(z.strictObject({ id: number, nodeKey: key })).max(REMOVED_MAX),
 });
-const numbers = z.array(number).max(2 * MEMBERS_MAX);
+const numbers = z
+  .array(number)
+  .max(2 * MEMBERS_MAX)
+  .readonly();
 const membershipSchema = z.strictObject({
   voters: numbers,
   votersOutgoing: numbers,
@@ -141,41 +136,21 @@ const membershipSchema = z.strictObject({
 });
 const memberStateSchema = z.strictObject({
   format: z.literal('qed members v1'),
+  /** This node's own numeric id. */
   id: number,
+  /** The last entry that is included here. */
   index,
   term: index,
   membership: membershipSchema,
   table: tableSchema,
+  /** The members to accept connections from, for a node that has just joined and has no log yet. */
   seeds: membersSchema,
+  /** Nothing to apply lies between these: a database at `database` may continue after `log`. */
   floor: z.strictObject({ database: index, log: index }),
+  /** True while the database gets records from peers that this node's log does not have yet. */
   isCatchingUp: z.boolean(),
 });
 const joinedSchema = z.strictObject({ id: number, members: membersSchema });
-
-/** The cluster membership as of a log entry. Stored in the WAL. */
-export interface MembershipSnapshot {
-  /** This node's own numeric id. */
-  readonly id: number;
-  /** The last entry that is included here. */
-  readonly index: number;
-  readonly term: number;
-  readonly membership: Membership;
-  readonly table: MemberTable;
-  /** The members to accept connections from, for a node that has just joined and has no log yet. */
-  readonly seeds: readonly MemberRecord[];
-  /**
-   * There is nothing to apply between these two indexes: a database that has reached `database` may
-   * continue after `log`.
-   */
-  readonly floor: { readonly database: number; readonly log: number };
-  /** True while the database gets records from peers that this node's log does not have yet. */
-  readonly isCatchingUp: boolean;
-}
-
-export interface JoinResponse {
-  readonly id: number;
-  readonly members: readonly MemberRecord[];
-}
 
 /** Formats JSON with all bytes as hex. */
 export function formatJson(value: unknown): string {

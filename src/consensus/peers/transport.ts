@@ -20,20 +20,7 @@ export interface TransportOptions
   readonly onUnreachable?: (id: number) => void;
 }
 
-export interface Transport {
-  /** Replaces the set of peers. Streams to and connections from all others are closed. */
-  readonly setPeers: (peers: readonly MemberRecord[]) => void;
-  /** Returns false if the message was dropped. */
-  readonly send: (to: number, message: Uint8Array) => boolean;
-  readonly ping: () => void;
-  readonly roundTripMs: (id: number) => number | undefined;
-  readonly isConnected: (id: number) => boolean;
-  readonly peer: (record: MemberRecord) => Peer;
-  /** Sends an admin command to the leader. */
-  readonly sendCommand: (to: MemberRecord, command: unknown, signal?: AbortSignal) => Promise<unknown>;
-  readonly setFault: (nodeId: string, fault: Fault) => void;
-  readonly close: () => Promise<void>;
-}
+export type Transport = Awaited<ReturnType<typeof openTransport>>;
 
 const FETCH_BYTES_MAX = 16 * 1024 * 1024;
 const FETCH_MS = 30_000;
@@ -45,7 +32,7 @@ const REQUEST_CONNECT_MS = 5_000;
 /** Below the server's 15 s idle timeout, so that a request never races with a close. */
 const IDLE_MS = 12_000;
 
-export async function openTransport(options: TransportOptions): Promise<Transport> {
+export async function openTransport(options: TransportOptions) {
   const { credentials, ownId, tickMs } = options;
   const links = new Map<number, { record: MemberRecord; stream: PeerStream; pool: Agent }>();
   const faults = new Map<number, Fault>();
@@ -89,21 +76,24 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
   }
 
   return {
-    setPeers(peers) {
+    /** Replaces the set of peers. Streams to and connections from all others are closed. */
+    setPeers(peers: readonly MemberRecord[]) {
       const wanted = new Map(peers.filter(({ id }) => id !== ownId).map((record) => [record.id, record]));
       for (const [id, { record }] of links) if (wanted.get(id)?.raftAddr !== record.raftAddr) disconnect(id);
       for (const [id, record] of wanted)
         if (!links.has(id)) links.set(id, { record, stream: openStream(record), pool: openPool(record) });
       server.recheck();
     },
-    send: (to, message) => links.get(to)?.stream.send(message) ?? false,
+    /** Returns false if the message was dropped. */
+    send: (to: number, message: Uint8Array) => links.get(to)?.stream.send(message) ?? false,
     ping() {
       for (const { stream } of links.values()) stream.ping();
     },
-    roundTripMs: (id) => links.get(id)?.stream.roundTripMs,
-    isConnected: (id) => links.get(id)?.stream.isConnected ?? false,
-    peer: (record) => peerOf(record, (what) => sendRequest(record, what)),
-    async sendCommand(to, command, signal) {
+    roundTripMs: (id: number) => links.get(id)?.stream.roundTripMs,
+    isConnected: (id: number) => links.get(id)?.stream.isConnected ?? false,
+    peer: (record: MemberRecord) => peerOf(record, (what) => sendRequest(record, what)),
+    /** Sends an admin command to the leader. */
+    async sendCommand(to: MemberRecord, command: unknown, signal?: AbortSignal) {
       const body = JSON.stringify(command);
       const bytes = await sendRequest(to, {
         path: '/order',
@@ -113,10 +103,10 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
       });
       return JSON.parse(Buffer.from(bytes).toString('utf8')) as unknown;
     },
-    setFault(nodeId, fault) {
+    setFault: (nodeId: string, fault: Fault) => {
       for (const [id, { record }] of links) if (record.nodeId === nodeId) faults.set(id, fault);
     },
-    async close() {
+    close: async () => {
       for (const id of links.keys()) disconnect(id);
       await server.close();
     },

@@ -2,7 +2,6 @@
 // bounded number of headers, newest first, and reads a payload only if it has an unknown name.
 import { setImmediate } from 'node:timers/promises';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
-import { type Reader } from '../../node/node.ts';
 import { isOwed } from '../../node/read/withheld-payloads.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { decodeHeader, type Header, type Link } from '../../protocol/header.ts';
@@ -10,6 +9,7 @@ import { LABEL_BYTES_MAX } from '../../protocol/labels.ts';
 import { isDefaultTenant } from '../../protocol/tenant.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { Names, type Name } from './names.ts';
+import { type Reader } from '../../node/read/reader.ts';
 
 export type DirectorySource = Pick<Reader, 'load' | 'header' | 'entry' | 'payloads' | 'erasedBy' | 'view'>;
 

@@ -4,11 +4,11 @@ import { createKey } from '../../../testutils/fixtures/logged-keys.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { type Client } from '../../client/client.ts';
-import { type Reader } from '../../node/node.ts';
 import { eraseEvents } from '../erasure/service.ts';
 import { setRetention } from '../retention/service.ts';
 import { SCAN_EVENTS_MAX } from './directory.ts';
 import { createSuggestions } from './suggestions.ts';
+import { type Reader } from '../../node/read/reader.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -1,9 +1,9 @@
 // The directories of a node: one for the labels of each recently searched tenant, and one for
 // tenant names. They are caches, which a restart empties.
 import { Lru } from '../../base/lru.ts';
-import { type Reader } from '../../node/node.ts';
 import { Directory, LABELS, TENANTS } from './directory.ts';
 import { matching } from './names.ts';
+import { type Reader } from '../../node/read/reader.ts';
 
 const BYTES_MAX = 32 * 1024 * 1024;
 /** About 6,000 labels. */

@@ -3,14 +3,14 @@
 import { QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import { encodeArchiveFloor } from '../../state/record.ts';
-import { type ArchiveFloor, type NodeContext, type Reader } from '../node.ts';
+import { type ArchiveFloor, type NodeContext, type Node } from '../node.ts';
 
 const TIMEOUT_MS = 5_000;
 const POLL_MS = 10;
 
 export function createArchiveFloor(
   { log, state }: Pick<NodeContext, 'log' | 'state'>,
-  { linearize }: Pick<Reader, 'linearize'>,
+  { linearize }: Node['reader'],
 ): ArchiveFloor {
   return {
     async read() {

@@ -146,7 +146,7 @@ it('keeps a payload that the archive lacks, until the leader has added it', () =
         expiryCutoff: () => Promise.resolve(0),
         findPayloads: (versions) =>
           findPayloads(
-            { state: leader, hash, now },
+            { state: leader, now },
             (from, to) => peer.payloads.page(from, to, Infinity),
             versions,
           ),

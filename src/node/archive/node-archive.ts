@@ -37,7 +37,7 @@ export function createNodeArchive(options: NodeArchiveOptions) {
   const { store, everyMs, node, context } = options;
   const key = node.identity.signer.verifier;
   let newest = (): string | undefined => undefined;
-  const log = publishedLog(node, context, store, () => unlessBusy(newest));
+  const log = publishedLog(node, context.state, store, () => unlessBusy(newest));
   const publisher = new Publisher(store, log);
   const polled = pollManifest(options);
   const progress = (): Progress => publisher.contents ?? polled();

@@ -3,7 +3,7 @@
 import { CHUNK_BYTES } from '../../archive/chunks.ts';
 import { serveChunk, type PrivateReaders } from '../../archive/private-reader.ts';
 import { versionsFrom } from '../../state/payloads.ts';
-import { type Reader } from '../node.ts';
+import { type Reader } from '../read/reader.ts';
 
 /** Undefined unless the path names a chunk. */
 export function readPrivateFile(reader: Reader, path: string): Promise<Uint8Array | undefined> {

@@ -14,19 +14,17 @@ import {
   type VersionRange,
 } from '../../storage/sealed/object.ts';
 import { groupBy, pageOf } from '../../storage/segments/layout.ts';
-import { type Node, type NodeContext } from '../node.ts';
+import { type Node } from '../node.ts';
 import { verifiedPayloads } from '../read/payload-matches.ts';
 import { segmentOf } from '../repair/local-repair.ts';
-
-type Context = Pick<NodeContext, 'state' | 'hash'>;
+import { type StateMachine } from '../../state/state-machine.ts';
 
 export function publishedLog(
   { identity, reader, archiveFloor }: Node,
-  context: Context,
+  state: StateMachine,
   store: ObjectStore,
   checkpoint: () => string | undefined,
 ): PublishedLog {
-  const { state } = context;
   const { sealed, balloon } = state;
   return {
     signer: identity.signer,
@@ -39,10 +37,10 @@ export function publishedLog(
       if (size > balloon.size) return false;
       return reader.load([size - 1], () => equalBytes(reader.snapshot(size - 1).historyDigest, root));
     },
-    sealed: (range) => sealedObjects(context, range),
+    sealed: (range) => sealedObjects(state, range),
     render: (range) => sealed.render(range),
     revision: (range) => sealed.revision(range),
-    fillWithheld: (name) => fillWithheld(context, store, name),
+    fillWithheld: (name) => fillWithheld(state, store, name),
     async hasErasure({ first, end }) {
       for await (const { kind } of state.systemEvents(first, end)) if (kind === KIND.erasure) return true;
       return false;
@@ -55,7 +53,7 @@ export function publishedLog(
 }
 
 async function* sealedObjects(
-  { state: { sealed } }: Context,
+  { sealed }: StateMachine,
   { first, end }: VersionRange,
 ): AsyncGenerator<EncodedObject> {
   if (sealed.end < end || !sealed.isSettled(first)) await sealed.seal();
@@ -73,11 +71,11 @@ async function* sealedObjects(
     });
 }
 
-async function fillWithheld(context: Context, store: ObjectStore, name: string): Promise<void> {
-  const { payloads, sealed, flush } = context.state;
+async function fillWithheld(state: StateMachine, store: ObjectStore, name: string): Promise<void> {
+  const { payloads, sealed, flush } = state;
   const object = parseObjectName(name);
   if (object?.kind !== 'payloads') return;
-  const { end } = segmentOf(context.state, object.first);
+  const { end } = segmentOf(state, object.first);
   const withheld = (await payloads.withheld(object.first, sealed.segmentLength)).filter((one) => one < end);
   if (withheld.length === 0) return;
   const reads = [() => store.get(name)];
@@ -89,7 +87,7 @@ async function fillWithheld(context: Context, store: ObjectStore, name: string):
     const range = { first: wanted[0]!, end: wanted.at(-1)! + 1 };
     const rows = (await Promise.all(copies.map((copy) => copy.payloads(range)))).flat();
     const found = verifiedPayloads(
-      context,
+      state,
       rows.filter(({ version }) => wanted.includes(version)),
     );
     // A corrupt block is marked before it is dropped, and until then `add` ignores its versions.

@@ -31,7 +31,7 @@ const GRACE_MS = 10_000;
 export function startTiering(options: TieringOptions): BackgroundTask {
   const { node, context, store, publisher, everyMs } = options;
   const { state, health, now, cacheBytes, metrics, logger } = context;
-  const fetchPage = createPeerPayloads(context.log, () => performance.now());
+  const fetchPage = createPeerPayloads(context.log);
   const rewriter = new PayloadRewriter({
     state,
     store,

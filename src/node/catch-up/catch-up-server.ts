@@ -16,6 +16,7 @@ import {
 import { type HeaderItem } from '../../replay/log-source.ts';
 import { versionsFrom } from '../../state/payloads.ts';
 
+/** At least IMPORT_ENTRIES, which a catch-up requests at once. */
 const ENTRIES_MAX = 65_536;
 /** Bounds the time for which one step blocks the event loop. */
 const LOAD_VERSIONS = 8_192;

@@ -11,7 +11,7 @@ import { tableWrites } from '../../state/applied-records.ts';
 import { parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { createRowCheck } from '../../state/idempotency.ts';
 import { checkSignedSnapshot } from '../../protocol/proofs/verify.ts';
-import { concatAll, decodeJson } from '../../crypto/encoding.ts';
+import { decodeJson } from '../../crypto/encoding.ts';
 import { type Verify } from '../../crypto/ed25519.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
@@ -41,9 +41,6 @@ import {
 } from '../../replay/log-source.ts';
 import { replay } from '../../replay/replay.ts';
 import { IMPORT_ENTRIES, stateReplica } from '../../replay/replica.ts';
-
-/** Maximum entries per response. */
-const RESPONSE_ENTRIES = 65_536;
 
 export interface CatchUpOptions {
   /** Default: IMPORT_ENTRIES. */
@@ -183,15 +180,10 @@ function peerSource(peer: Peer, head: SignedHead, signal: AbortSignal): LogSourc
 }
 
 async function fetchEntries(peer: Peer, from: number, to: number, signal: AbortSignal): Promise<Uint8Array> {
-  const parts: Uint8Array[] = [];
-  for (let next = from; next < to; next += RESPONSE_ENTRIES) {
-    const end = Math.min(to, next + RESPONSE_ENTRIES);
-    const bytesMax = (end - next) * ENTRY_BYTES;
-    const entries = await peer.fetch(`entries/${next}/${end}`, { bytesMax, signal });
-    if (entries.length !== bytesMax) throw invalidResponse(peer, 'entry range');
-    parts.push(entries);
-  }
-  return concatAll(parts);
+  const bytesMax = (to - from) * ENTRY_BYTES;
+  const entries = await peer.fetch(`entries/${from}/${to}`, { bytesMax, signal });
+  if (entries.length !== bytesMax) throw invalidResponse(peer, 'entry range');
+  return entries;
 }
 
 async function fetchProof(

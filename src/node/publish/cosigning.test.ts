@@ -16,7 +16,7 @@ import { createCosigner, createLogSigner } from '../../crypto/signer.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { createCosigning, knownLines, verifierOf, withLines, type Cosigning } from './cosigning.ts';
-import { createNotifier } from '../read/notifier.ts';
+import { createNotifier } from '../../base/notifier.ts';
 
 const origin = 'example.org/log';
 const signer = createLogSigner(origin, keyOfSeed(1));

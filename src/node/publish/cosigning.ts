@@ -35,7 +35,7 @@ import { QedError, hasCode } from '../../base/errors.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
-import { type Notifier } from '../read/notifier.ts';
+import { type Notifier } from '../../base/notifier.ts';
 import { type Metrics } from '../../http/metrics.ts';
 
 export interface CosigningOptions {
@@ -152,7 +152,8 @@ export function createCosigning(options: CosigningOptions) {
    * Queries all peers. Waits up to `waitMs` for those that responded last time, or for all with
    * `waitForAll`.
    */
-  async function gather(checkpoint: string, head: Checkpoint, waitForAll: boolean): Promise<Collected> {
+  async function collect({ checkpoint }: SignedSnapshot, waitForAll = false): Promise<Collected> {
+    const head = parseCheckpoint(parseNote(checkpoint).text);
     let lines = cosign(head);
     let responded = 0;
     const peers = options.peers();
@@ -168,20 +169,12 @@ export function createCosigning(options: CosigningOptions) {
       responses.filter((_, at) => waitForAll || expected.includes(peers[at]!.nodeId)),
     );
     await waitAtMost(waitMs, timely);
+    options.metrics?.cosignatures.observe(lines.split('\n').length - 1);
     return { lines, isComplete: responded === expected.length };
   }
 
   return {
-    /** With `waitForAll`, also waits for peers that timed out last time. */
-    collect: async (signedSnapshot: SignedSnapshot, waitForAll = false): Promise<Collected> => {
-      const began = performance.now();
-      const { checkpoint } = signedSnapshot;
-      const head = parseCheckpoint(parseNote(checkpoint).text);
-      const collected = await gather(checkpoint, head, waitForAll);
-      options.metrics?.cosignSeconds.observe((performance.now() - began) / 1000);
-      options.metrics?.cosignatures.observe(collected.lines.split('\n').length - 1);
-      return collected;
-    },
+    collect,
     /** Fetches the leader's recent checkpoints from this version on, without verifying them. */
     fetchPublished: async (
       leaderId: string,

@@ -105,7 +105,7 @@ it('publishes only the newest, and not more often than its cadence, when busy', 
   await until('the newest', () => at.sent.includes(39));
   expect(at.sent).toEqual([0, 39]);
   expect(times[1]! - times[0]!).toBeGreaterThanOrEqual(45);
-  expect(outbox.stats()).toEqual({ published: 2, repeated: 0, version: 39 });
+  expect(outbox.version()).toBe(39);
 });
 
 it('increases the interval under sustained load', async () => {
@@ -196,9 +196,9 @@ it('only records publications as a follower, and skips none on becoming leader',
   at.version = 5;
   outbox.notify();
   at.received.push(2);
-  await until('the first is listed', () => outbox.stats().version === 2);
+  await until('the first is listed', () => outbox.version() === 2);
   at.received.push(5);
-  await until('the second is listed', () => outbox.stats().version === 5);
+  await until('the second is listed', () => outbox.version() === 5);
   expect(at.sent).toEqual([]);
   at.version = 6;
   at.isLeader = true;
@@ -213,7 +213,7 @@ it('refetches unsynced publications after a follower crash', async () => {
   Object.assign(at, { isLeader: false, version: 5, received: [2, 5] });
   const receiveAll = async (): Promise<void> => {
     const outbox = await open(at, { cadenceMs: 1 });
-    await until('all snapshots are listed', () => outbox.stats().version === 5);
+    await until('all snapshots are listed', () => outbox.version() === 5);
     expect(await versionsOf(outbox, 0, 9)).toEqual([2, 5]);
   };
   await receiveAll();
@@ -314,7 +314,7 @@ describe('the last publication', () => {
     expect(codeOf(() => outbox.newest())).toBe('busy');
     at.received.push(4);
     outbox.notify();
-    await until('it is fetched', () => outbox.stats().version === 4);
+    await until('it is fetched', () => outbox.version() === 4);
     expect(outbox.newest()).toEqual(signedAt(4));
     for (const version of [3, undefined]) {
       at.version = version;

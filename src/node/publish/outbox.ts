@@ -68,35 +68,7 @@ export interface OutboxOptions {
   readonly retained?: number;
 }
 
-export interface Outbox {
-  /** Call this when the log has grown or this node has become leader. */
-  readonly notify: () => void;
-  /**
-   * Published snapshots with their cosignatures, in order: at most `limit`, from version `from` on.
-   */
-  readonly published: (from: number, limit: number) => Promise<readonly SignedSnapshot[]>;
-  /** Recently published checkpoints from version `from` on, oldest first. Served to followers. */
-  readonly recent: (from: number) => Promise<readonly string[]>;
-  /**
-   * The last published snapshot with its cosignatures, or undefined if the log is empty. Throws
-   * `busy` if this node has no publication yet.
-   */
-  readonly newest: () => SignedSnapshot | undefined;
-  /**
-   * Throws `head-rollback` or `consistency-mismatch` if the log does not continue what was
-   * published. Call it on a leader after it has applied all committed records.
-   */
-  readonly check: () => void;
-  readonly stats: () => OutboxStats;
-  readonly close: () => Promise<void>;
-}
-
-export interface OutboxStats {
-  readonly published: number;
-  readonly repeated: number;
-  /** The last published version, or undefined if there is none. */
-  readonly version: number | undefined;
-}
+export type Outbox = Awaited<ReturnType<typeof openOutbox>>;
 
 /** How long to sleep, and whether `notify` ends the sleep early. */
 interface Pause {
@@ -116,7 +88,7 @@ const RECENT_MAX = 256;
 /** About a day under sustained load. */
 const RETAINED = 100_000;
 
-export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
+export async function openOutbox(options: OutboxOptions) {
   const { store, now, cadenceMs = CADENCE_MS, repeatMs = REPEAT_MS, retryMs = RETRY_MS } = options;
   let cursor = await lastPublished(store);
   if (cursor !== undefined && options.isLeader()) {
@@ -128,8 +100,6 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
     }
   }
   let untilTrim = 0;
-  let repeats = 0;
-  let publications = 0;
   let publishedAt = -Infinity;
   let pauseMs = cadenceMs;
   /** The version of the last attempt, if that was the first one for this version. */
@@ -196,7 +166,6 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
     if (version < cursor) return untilNotified(repeatMs);
     if (untilRepeat() > 0) return untilNotified(untilRepeat());
     await cosignAndSend(cursor);
-    repeats += 1;
     return untilNotified(Math.max(1, untilRepeat()));
   }
 
@@ -224,7 +193,6 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
     const again = missed !== undefined && missed > (cursor ?? -1) ? missed : undefined;
     missed = again === undefined ? newest : undefined;
     await cosignAndSend(again ?? newest);
-    publications += 1;
   }
 
   const untilRepeat = (): number => publishedAt + repeatMs - now();
@@ -297,13 +265,23 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
   const running = run();
 
   return {
+    /** Call this when the log has grown or this node has become leader. */
     notify,
-    published: (from, limit) => list({ from: encodeU64(from), limit }),
-    async recent(from) {
+    /**
+     * Published snapshots with their cosignatures, in order: at most `limit`, from version `from`
+     * on.
+     */
+    published: (from: number, limit: number) => list({ from: encodeU64(from), limit }),
+    /** Recently published checkpoints from version `from` on, oldest first. Served to followers. */
+    recent: async (from: number) => {
       const newestFirst = await list({ from: encodeU64(from), limit: RECENT_MAX, reverse: true });
       return newestFirst.reverse().map(({ checkpoint }) => checkpoint);
     },
-    newest() {
+    /**
+     * The last published snapshot with its cosignatures, or undefined if the log is empty. Throws
+     * `busy` if this node has no publication yet.
+     */
+    newest: () => {
       const version = options.version();
       if (cursor !== undefined && cursor <= (version ?? -1)) {
         return publishedAs(cursor, store.get(encodeU64(cursor)));
@@ -313,11 +291,16 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
         hint: 'Retry shortly, or use GET /snapshots/latest.',
       });
     },
-    check() {
+    /**
+     * Throws `head-rollback` or `consistency-mismatch` if the log does not continue what was
+     * published. Call it on a leader after it has applied all committed records.
+     */
+    check: () => {
       if (cursor !== undefined) checkContinues(cursor, options);
     },
-    stats: () => ({ published: publications, repeated: repeats, version: cursor }),
-    async close() {
+    /** The last published version, or undefined if there is none. */
+    version: () => cursor,
+    close: async () => {
       stop.abort();
       wake();
       await running;

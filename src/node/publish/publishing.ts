@@ -27,7 +27,7 @@ import {
   type WitnessClientOptions,
 } from './witness-client.ts';
 import { logThrottled } from '../../base/logger.ts';
-import { counters, gauge } from '../../base/metrics.ts';
+import { gauge } from '../../base/metrics.ts';
 
 export interface WitnessConfig {
   readonly policy: Policy;
@@ -168,18 +168,11 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     busyCadenceMs: options.publishIntervalMs,
   });
   const { registry } = metrics;
-  counters(
-    registry,
-    'qed_snapshots_published_total',
-    'Published snapshots by kind: new or repeated.',
-    'kind',
-    () => ({ new: outbox.stats().published, repeated: outbox.stats().repeated }),
-  );
   gauge(
     registry,
     'qed_published_events',
     'Log size at the last publication.',
-    () => (outbox.stats().version ?? -1) + 1,
+    () => (outbox.version() ?? -1) + 1,
   );
   node.checkpoints.startHandshakes(publishedBy(node, outbox));
 
@@ -188,7 +181,7 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     await sourcesChecked;
     await withTimeout(LEADER_READ_MS, stop.signal, node.reader.linearize);
     try {
-      await node.reader.load([outbox.stats().version ?? -1], outbox.check);
+      await node.reader.load([outbox.version() ?? -1], outbox.check);
     } catch (error) {
       if (error instanceof QedError && error.kind === 'verification') node.health.reportCorruption(error);
       throw error;
@@ -249,10 +242,10 @@ async function waitForGossipHeads(
  * Returns the latest published checkpoint with only the log's signature. Cached in case signing
  * becomes unavailable.
  */
-function publishedBy(node: Node, { stats }: Outbox): () => string | undefined {
+function publishedBy(node: Node, outbox: Outbox): () => string | undefined {
   let note: string | undefined;
   return () => {
-    const { version } = stats();
+    const version = outbox.version();
     if (version === undefined || version > (node.reader.version ?? -1)) return note;
     try {
       note = logNoteOf(node.reader.signed(version).signedSnapshot.checkpoint, node.identity.signer.verifier);

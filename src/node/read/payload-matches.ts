@@ -3,22 +3,21 @@ import { equalBytes } from '../../crypto/encoding.ts';
 import { decodeHeader } from '../../protocol/header.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type StoredPayload, type NewPayload } from '../../storage/segments/types.ts';
-import { type NodeContext } from '../node.ts';
 import { storedPayloadProblem } from '../../storage/cold/payload-loader.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
 
-type Context = Pick<NodeContext, 'hash' | 'state'>;
-
-export function payloadMatches({ hash, state }: Context, row: StoredPayload): boolean {
+export function payloadMatches(state: StateMachine, row: StoredPayload): boolean {
+  const { hash } = state.sealed.codec;
   return state.entries.kind(row.version) === KIND.client
     ? storedPayloadProblem(hash, state, row) === undefined
     : equalBytes(hash.digest(row.payload), state.entries.eventDigest(row.version));
 }
 
 /** The rows that match, ready to be stored. */
-export function verifiedPayloads(context: Context, rows: readonly StoredPayload[]): NewPayload[] {
-  const { entries } = context.state;
+export function verifiedPayloads(state: StateMachine, rows: readonly StoredPayload[]): NewPayload[] {
+  const { entries } = state;
   return rows.flatMap((row) => {
-    if (!payloadMatches(context, row)) return [];
+    if (!payloadMatches(state, row)) return [];
     const { expiresAt } = decodeHeader(entries.header(row.version))!;
     return { ...row, time: entries.time(row.version), expiresAt };
   });

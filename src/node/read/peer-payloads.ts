@@ -9,7 +9,10 @@ const LIMITS = { bytesMax: PAGE_BYTES_MAX, timeoutMs: 3_000 } as const;
 /** A hung peer is skipped for this long. */
 const BACKOFF_MS = 30_000;
 
-export function createPeerPayloads(log: Pick<ClusterEngine, 'peers'>, now: () => number): PeerPayloads {
+export function createPeerPayloads(
+  log: Pick<ClusterEngine, 'peers'>,
+  now = () => performance.now(),
+): PeerPayloads {
   const skipUntil = new Map<string, number>();
   return async (from, to) => {
     const started = now();

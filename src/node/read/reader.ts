@@ -1,42 +1,56 @@
-// Serves signed snapshots, proofs, entries and payloads.
+// Serves signed snapshots, proofs, entries and payloads. Performs no authorization.
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { QedError } from '../../base/errors.ts';
-import { tileBytes } from '../../trees/history/tlog-tiles.ts';
-import { type NodeContext, type Reader } from '../node.ts';
-import { createProver } from '../../state/prover.ts';
+import { type TileName, tileBytes } from '../../trees/history/tlog-tiles.ts';
+import { proveReceipt, type AppendedRange, createProver } from '../../state/prover.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { payloadMatches } from './payload-matches.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { type HealthWatch } from '../health.ts';
+import { type Metrics } from '../../http/metrics.ts';
+import { type SnapshotSigner } from './snapshot-signer.ts';
+import { type ListRequest } from '../../protocol/proofs/list-proof.ts';
+import { type ChainRequest } from '../../protocol/proofs/chain-query.ts';
 
-interface ReaderContext extends Pick<NodeContext, 'state' | 'hash' | 'health' | 'metrics'> {
-  readonly identity: Pick<Reader, 'keepsEvents'>;
-  readonly signed: Pick<NodeContext['signed'], 'at'>;
-  readonly pipeline: () => { readonly applier: Pick<Reader, 'linearize'> };
+interface ReaderContext {
+  readonly state: StateMachine;
+  readonly health: HealthWatch;
+  readonly metrics: Metrics;
+  readonly identity: { readonly keepsEvents: boolean };
+  readonly signed: Pick<SnapshotSigner, 'at'>;
+  readonly pipeline: () => { readonly applier: { linearize(signal?: AbortSignal): Promise<void> } };
 }
 
-export function createReader(context: ReaderContext, nextAppend: Reader['nextAppend']): Reader {
-  const { identity, state, hash, signed, health, metrics } = context;
+export type Reader = ReturnType<typeof createReader>;
+
+export function createReader(context: ReaderContext, nextAppend: (signal?: AbortSignal) => Promise<void>) {
+  const { identity, state, signed, health, metrics } = context;
   const { balloon, entries } = state;
-  const prover = createProver(state, { sign: (version) => signed.at(version).signedSnapshot });
+  const prover = createProver(state, (version) => signed.at(version).signedSnapshot);
   let linearizedAt = -Infinity;
 
   /** Throws if reads are disabled, and reports errors that indicate corruption. */
-  function guardedRead<Result>(query: () => Result): Result {
-    health.checkReadable();
-    try {
-      return query();
-    } catch (error) {
-      throw health.reportReadError(error);
-    }
+  function guarded<Args extends unknown[], Result>(query: (...args: Args) => Result) {
+    return (...args: Args): Result => {
+      health.checkReadable();
+      try {
+        return query(...args);
+      } catch (error) {
+        throw health.reportReadError(error);
+      }
+    };
   }
 
-  async function guardedAsync<Result>(query: () => Promise<Result>): Promise<Result> {
-    health.checkReadable();
-    try {
-      return await query();
-    } catch (error) {
-      throw health.reportReadError(error);
-    }
+  function guardedAsync<Args extends unknown[], Result>(query: (...args: Args) => Promise<Result>) {
+    return async (...args: Args): Promise<Result> => {
+      health.checkReadable();
+      try {
+        return await query(...args);
+      } catch (error) {
+        throw health.reportReadError(error);
+      }
+    };
   }
 
   /** Attaches the signed snapshot to a proof and updates the proof counter. */
@@ -54,7 +68,7 @@ export function createReader(context: ReaderContext, nextAppend: Reader['nextApp
     return entries.load([end], () => signed.at(end));
   }
 
-  function membership(eventDigest: Uint8Array, version: number | undefined) {
+  function membership(eventDigest: Uint8Array, version?: number) {
     if (version !== undefined) balloon.checkVersion(version);
     const found = balloon.membership(eventDigest);
     return proven(found.proof.exists ? 'presence' : 'absence', found);
@@ -77,7 +91,7 @@ export function createReader(context: ReaderContext, nextAppend: Reader['nextApp
     if (state.payloads.erasedBy(version) !== undefined) return undefined;
     const payload = state.entries.kind(version) === KIND.client ? undefined : state.systemPayload(version);
     const row = payload ? { version, payload, labels: [] } : stored;
-    if (!row || payloadMatches({ hash, state }, row)) return row;
+    if (!row || payloadMatches(state, row)) return row;
     throw new QedError(
       'store-corrupt',
       `the payload stored for version ${version} does not match its digest`,
@@ -85,50 +99,85 @@ export function createReader(context: ReaderContext, nextAppend: Reader['nextApp
   }
 
   return {
+    /** The last version, or undefined while the log is empty. */
     get version() {
       return balloon.snapshot?.version;
     },
+    /** The configuration that system events have established. */
     get view() {
       return state.view;
     },
+    /** Whether payloads sent to this node are stored. */
     keepsEvents: identity.keepsEvents,
     table: state.table,
+    /** Resolves when the log grows or the signal is aborted. */
     nextAppend,
-    async linearize(signal) {
+    /**
+     * Resolves when this node has everything that any node had acknowledged before the call.
+     * Rejects with `no-leader` if the signal aborts first.
+     */
+    linearize: async (signal?: AbortSignal) => {
       const startedAt = performance.now();
       await context.pipeline().applier.linearize(signal);
       linearizedAt = Math.max(linearizedAt, startedAt);
     },
+    /** The time since local state was last known to be current. Infinite after a start. */
     stalenessMs: () => performance.now() - linearizedAt,
-    load: (versions, read) => guardedAsync(() => entries.load(versions, read)),
-    isEvicted: (version) => entries.isEvicted(version),
-    firstVersion: (eventDigest) => guardedRead(() => balloon.firstVersion(eventDigest)),
-    signed: (version) => guardedRead(() => signed.at(version)),
-    snapshot: (version) => guardedRead(() => balloon.snapshotAt(version).snapshot),
-    latest: () => guardedRead(() => signed.at(balloon.current().version)),
-    covering: (version) => guardedAsync(() => covering(version)),
-    membership: (eventDigest, version) => guardedRead(() => membership(eventDigest, version)),
-    memberships: (eventDigests) =>
-      guardedRead(() => proven('memberships', balloon.memberships(eventDigests))),
-    receipt: (added) =>
-      guardedRead(() => ({
-        proof: prover.receipt(added, added.snapshotVersion),
-        signed: signed.at(added.snapshotVersion),
-      })),
-    chain: (request) => guardedAsync(async () => provenPage('label', await prover.chain(request))),
-    list: (query, at) => guardedAsync(async () => provenPage('list', await prover.list(query, at))),
-    incremental: (start, end) =>
-      guardedRead(() => {
-        const proof = balloon.incremental(start, end);
-        metrics.proofs.inc({ kind: 'incremental' });
-        return proof;
-      }),
-    entry: (version) => guardedRead(() => balloon.entry(version)),
-    header: (version) => guardedRead(() => headers(version, version + 1)[0]!),
-    headers: (from, to) => guardedRead(() => headers(from, to)),
-    payloads: (versions, bytesMax) => guardedAsync(() => payloads(versions, bytesMax)),
-    systemPayload: (version) => guardedRead(() => state.systemPayload(version)),
-    erasedBy: (version) => guardedRead(() => state.payloads.erasedBy(version)),
-    tile: (name) => guardedRead(() => tileBytes(balloon.view, name)),
+    /**
+     * Fetches these versions from the disk or the bucket, then runs the synchronous `read`. Call
+     * the synchronous methods below inside it, unless their versions were just appended.
+     */
+    load: guardedAsync(<Result>(versions: readonly number[], read: () => Result) =>
+      entries.load(versions, read),
+    ),
+    /** True if only the bucket has this version. */
+    isEvicted: (version: number) => entries.isEvicted(version),
+    /** The version that a membership proof reads. */
+    firstVersion: guarded((eventDigest: Uint8Array) => balloon.firstVersion(eventDigest)),
+    /** The signed snapshot of the record that ends with `version`. */
+    signed: guarded(signed.at),
+    /** The unsigned snapshot, for comparisons. */
+    snapshot: guarded((version: number) => balloon.snapshotAt(version).snapshot),
+    /** The current signed snapshot. Throws `log-empty` if there is no event yet. */
+    latest: guarded(() => signed.at(balloon.current().version)),
+    /** The first signed snapshot that covers `version`. */
+    covering: guardedAsync(covering),
+    /**
+     * Proves presence or absence. The proof contains the event's first version, which decides
+     * membership at any `version`, so `version` is only checked to exist.
+     */
+    membership: guarded(membership),
+    /** One proof for many events. */
+    memberships: guarded((eventDigests: readonly Uint8Array[]) =>
+      proven('memberships', balloon.memberships(eventDigests)),
+    ),
+    /** The events must be in one batch. */
+    receipt: guarded((added: AppendedRange & { readonly snapshotVersion: number }) => ({
+      proof: proveReceipt(state, added, added.snapshotVersion),
+      signed: signed.at(added.snapshotVersion),
+    })),
+    /** A page of the events with a label, tenant or kind. */
+    chain: guardedAsync(async (request: ChainRequest) => provenPage('label', await prover.chain(request))),
+    /** Entries in order, proven against the latest snapshot or that of the batch ending at `at`. */
+    list: guardedAsync(async (query: ListRequest, at?: number) =>
+      provenPage('list', await prover.list(query, at)),
+    ),
+    incremental: guarded((start: number, end: number) => {
+      const proof = balloon.incremental(start, end);
+      metrics.proofs.inc({ kind: 'incremental' });
+      return proof;
+    }),
+    entry: guarded((version: number) => balloon.entry(version)),
+    header: guarded((version: number) => headers(version, version + 1)[0]!),
+    /** The headers in [from, to). */
+    headers: guarded(headers),
+    /**
+     * The payloads of client and system events, verified against their entries. Stops after the
+     * one that reaches `bytesMax`.
+     */
+    payloads: guardedAsync(payloads),
+    systemPayload: guarded(state.systemPayload),
+    erasedBy: guarded(state.payloads.erasedBy),
+    tile: guarded((name: TileName) => tileBytes(balloon.view, name)),
   };
 }

@@ -3,9 +3,9 @@ import { encodeHex } from '../../crypto/encoding.ts';
 import { formatIncremental } from '../../protocol/proofs/proof.ts';
 import { formatReceipt } from '../../protocol/proofs/receipt.ts';
 import { versionsFrom } from '../../state/payloads.ts';
-import { type Reader } from '../node.ts';
 import { type Added } from '../write/proposer.ts';
 import { withSnapshot } from './snapshot-signer.ts';
+import { type Reader } from './reader.ts';
 
 /** Loads what a receipt needs: the events of a retry may be old. */
 export function loadReceipt<Result>(

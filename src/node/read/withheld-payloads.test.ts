@@ -1,6 +1,5 @@
 import { withApi } from '../../../testutils/fixtures/api-client.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { setRetention } from '../../features/retention/service.ts';
 import { readAll } from '../../ingest/http/append-bodies.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
@@ -16,11 +15,12 @@ it('accepts only matching payloads and names from peers, and retries until they 
     });
     const honest = (await node.reader.payloads([2]))[0]!;
     const later = Date.now() + 2 * lifetimeMs;
-    expect(await state.payloads.expire(later)).toBe(2);
+    await state.payloads.expire(later);
+    expect([2, 3].filter(state.payloads.has)).toEqual([]);
     state.payloads.markWithheld([2, 3]);
     const retry = (rows: readonly StoredPayload[], time = Date.now(), cutoff = time) =>
       fetchWithheld(
-        { state, hash, now: () => time, expiryCutoff: () => Promise.resolve(cutoff) },
+        { state, now: () => time, expiryCutoff: () => Promise.resolve(cutoff) },
         (_from, next) => Promise.resolve({ rows, next }),
         new AbortController().signal,
       );

@@ -5,10 +5,11 @@ import { decodeHeader } from '../../protocol/header.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { heldSince, outlivesExpiry } from '../../protocol/system-events/retention.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
-import { type Node, type NodeContext, type Reader, type Service } from '../node.ts';
+import { type Node, type NodeContext, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
 import { verifiedPayloads } from './payload-matches.ts';
 import { logThrottled } from '../../base/logger.ts';
+import { type Reader } from './reader.ts';
 
 const RETRY_MS = 10_000;
 const BACKOFF_MS_MAX = 3_600_000;
@@ -18,7 +19,7 @@ const FIND_BYTES = 16 * 1024 * 1024;
 
 export function withheldPayloadService({ expiryCutoff }: Node, context: NodeContext): Service {
   const { log, health, metrics, logger } = context;
-  const fetchPage = createPeerPayloads(log, () => performance.now());
+  const fetchPage = createPeerPayloads(log);
 
   async function retry(signal: AbortSignal): Promise<void> {
     if (!health.status().isStateUsable) return;
@@ -38,12 +39,7 @@ export function withheldPayloadService({ expiryCutoff }: Node, context: NodeCont
 
 /** Tries each withheld payload once, and returns how many are still missing. */
 export async function fetchWithheld(
-  {
-    state,
-    hash,
-    now,
-    expiryCutoff,
-  }: Pick<NodeContext, 'state' | 'hash' | 'now'> & Pick<Node, 'expiryCutoff'>,
+  { state, now, expiryCutoff }: Pick<NodeContext, 'state' | 'now'> & Pick<Node, 'expiryCutoff'>,
   fetchPage: PeerPayloads,
   signal: AbortSignal,
 ): Promise<number> {
@@ -58,7 +54,7 @@ export async function fetchWithheld(
     payloads.clearWithheld(marked.filter((version) => !versions.includes(version)));
     from = marked.at(-1)! + 1;
     if (versions.length === 0) continue;
-    const { rows, next } = await fetchSpan({ hash, state }, fetchPage, versions);
+    const { rows, next } = await fetchSpan(state, fetchPage, versions);
     payloads.add(rows);
     missing += versions.filter((version) => version < next).length - rows.length;
     await state.flush();
@@ -69,7 +65,7 @@ export async function fetchWithheld(
 
 /** Looks on this node and its peers for those of the ascending versions that are still owed. */
 export async function findPayloads(
-  { state, hash, now }: Pick<NodeContext, 'state' | 'hash' | 'now'>,
+  { state, now }: Pick<NodeContext, 'state' | 'now'>,
   fetchPage: PeerPayloads,
   versions: readonly number[],
 ): Promise<NewPayload[]> {
@@ -87,7 +83,7 @@ export async function findPayloads(
       now() - SKEW_MS,
     );
     const { rows, next } =
-      owed.length > 0 ? await fetchSpan({ state, hash }, fetchAnywhere, owed) : { rows: [], next: end };
+      owed.length > 0 ? await fetchSpan(state, fetchAnywhere, owed) : { rows: [], next: end };
     found.push(...rows);
     for (const { payload } of rows) bytes += payload.length;
     rest = rest.filter((version) => version >= next);
@@ -97,18 +93,17 @@ export async function findPayloads(
 
 /** Makes one request, and returns the verified payloads of the versions before `next`. */
 async function fetchSpan(
-  context: Pick<NodeContext, 'state' | 'hash'>,
+  state: NodeContext['state'],
   fetchPage: PeerPayloads,
   versions: readonly number[],
 ): Promise<{ readonly rows: NewPayload[]; readonly next: number }> {
-  const { entries } = context.state;
   const first = versions[0]!;
   const page = await fetchPage(first, versions.findLast((version) => version < first + SPAN)! + 1);
   const covered = versions.filter((version) => version < page.next);
-  const rows = await entries.loadHeaders(covered, () =>
+  const rows = await state.entries.loadHeaders(covered, () =>
     covered.flatMap((version) => {
       const copies = page.rows.filter((row) => row.version === version);
-      return verifiedPayloads(context, copies).slice(0, 1);
+      return verifiedPayloads(state, copies).slice(0, 1);
     }),
   );
   return { rows, next: page.next };

@@ -4,15 +4,10 @@
 import { QedError } from '../../base/errors.ts';
 import { repeat } from '../../base/sleep.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
-import { type NodeContext, type Service } from '../node.ts';
+import { type NodeContext } from '../node.ts';
 import { logStall } from '../readiness.ts';
 
-export interface DiskGuard extends Service {
-  /** Why client appends are rejected. */
-  readonly error: () => QedError | undefined;
-  /** Measures the free space now, and releases the reserve file if the next write needs it. */
-  readonly refresh: () => Promise<void>;
-}
+export type DiskGuard = ReturnType<typeof createDiskGuard>;
 
 const DISK_PATH = 'disk-full';
 const TICK_MS = 1_000;
@@ -23,7 +18,7 @@ const TIMEOUT_MS = 5_000;
 export function createDiskGuard(
   reserve: DiskReserve,
   { log, health, identity, logger, onReopenDue }: NodeContext,
-): DiskGuard {
+) {
   // The margin prevents flapping, and keeps appends from using a released reserve file.
   const resumeBytes = reserve.bytes / 2;
   let isFull = reserve.available() < resumeBytes;
@@ -70,9 +65,11 @@ export function createDiskGuard(
   }
 
   return {
+    /** Why client appends are rejected. */
     error,
+    /** Measures the free space now, and releases the reserve file if the next write needs it. */
     refresh,
-    handle: (path) => (path === DISK_PATH ? Uint8Array.of(isFull ? 1 : 0) : undefined),
+    handle: (path: string) => (path === DISK_PATH ? Uint8Array.of(isFull ? 1 : 0) : undefined),
     start() {
       // If the disk cannot be measured, the next append reports why.
       const loops = [repeat(TICK_MS, () => tick().catch(() => undefined)), repeat(TICK_MS, pollPeers)];

@@ -2,7 +2,7 @@
 // spare the cluster, or else from a peer. If there is none, its catch-up replays the whole log.
 import { openSnapshots, type ArchivedSnapshots } from '../../archive/snapshots.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
-import { QedError } from '../../base/errors.ts';
+import { hasCode } from '../../base/errors.ts';
 import { backoffMs } from '../../base/retry.ts';
 import { sleep } from '../../base/sleep.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
@@ -144,7 +144,7 @@ async function complete(
         onProgress: ({ versions, of }) => logger.debug(`fetched ${versions} of ${of} events`),
       });
     } catch (error) {
-      if (error instanceof QedError && ['store-closed', 'node-removed'].includes(error.code)) throw error;
+      if (hasCode(error, 'store-closed', 'node-removed')) throw error;
       report(error, sources);
       await sleep(backoffMs(attempt, BACKOFF), signal);
     }
@@ -154,11 +154,11 @@ async function complete(
 /** Those that the peer does not supply stay withheld, and the running node fetches them. */
 async function fetchTailPayloads(state: StateMachine, peer: Peer): Promise<void> {
   const { entries, payloads, sealed } = state;
-  const fetchPage = createPeerPayloads({ peers: () => [peer] }, () => performance.now());
+  const fetchPage = createPeerPayloads({ peers: () => [peer] });
   for (let from = sealed.end; from < entries.size;) {
     const { rows, next } = await fetchPage(from, entries.size);
     const page = rows.filter(({ version }) => version >= from && version < next);
-    payloads.add(verifiedPayloads({ hash: sealed.codec.hash, state }, page));
+    payloads.add(verifiedPayloads(state, page));
     await state.flush();
     from = next;
   }

@@ -5,14 +5,7 @@ import { createHmac, timingSafeEqual, type KeyObject } from 'node:crypto';
 import { decodeHex } from '../../crypto/encoding.ts';
 import { formatJson, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';
 
-export interface JoinMac {
-  /** Both return 64 hex digits. */
-  readonly ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) => string;
-  readonly ofResponse: (nonce: string, joined: JoinResponse) => string;
-}
-
-/** Returns a 32-byte MAC over a value stored in etcd. */
-export type ByteMac = (purpose: string, content: Uint8Array) => Uint8Array;
+export type JoinMac = ReturnType<typeof createJoinMac>;
 
 const MAC_BYTES = 32;
 
@@ -22,22 +15,24 @@ function secretOf(logKey: KeyObject): Uint8Array {
     .digest();
 }
 
-export function createByteMac(logKey: KeyObject): ByteMac {
+/** Authenticates the values in etcd. */
+export function createByteMac(logKey: KeyObject) {
   const secret = secretOf(logKey);
-  return (purpose, content) =>
+  return (purpose: string, content: Uint8Array) =>
     createHmac('sha256', secret).update(`etcd ${purpose}\n`).update(content).digest();
 }
 
-export function createJoinMac(logKey: KeyObject): JoinMac {
+export function createJoinMac(logKey: KeyObject) {
   const secret = secretOf(logKey);
   const mac = (what: string, nonce: string, content: unknown): string =>
     createHmac('sha256', secret)
       .update(`${what}\n${nonce}\n${formatJson(content)}`)
       .digest('hex');
   return {
-    ofRequest: (nonce, record, keepsEvents) =>
+    /** Both return 64 hex digits. */
+    ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) =>
       mac('request', nonce, [...fieldsOf(record), keepsEvents ?? null]),
-    ofResponse: (nonce, { id, members }) =>
+    ofResponse: (nonce: string, { id, members }: JoinResponse) =>
       mac('response', nonce, [id, members.map((member) => [member.id, ...fieldsOf(member)])]),
   };
 }

@@ -177,7 +177,7 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
     const tracing =
       options.tracePath === undefined
         ? undefined
-        : await keep(openTracing(options.tracePath, identity.nodeId, options));
+        : await keep(openTracing(options.tracePath, identity.nodeId, logger));
     const parts: NodeParts = {
       identity,
       state,

@@ -10,7 +10,7 @@ import type { Clock } from '../../base/clock.ts';
 import { type CommittedRecord, type Engine } from '../../consensus/engine.ts';
 import { QedError } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { createNotifier } from '../read/notifier.ts';
+import { createNotifier } from '../../base/notifier.ts';
 
 export type ApplierState = Pick<
   StateMachine,

@@ -15,10 +15,7 @@ import {
 import { openApplier, type Applier, type ApplierOptions } from './applier.ts';
 
 export interface PipelineOptions
-  extends
-    Omit<ApplierOptions, 'state'>,
-    Pick<ProposerOptions, 'admit'>,
-    Partial<Pick<ProposerOptions, 'onRecord'>> {
+  extends Omit<ApplierOptions, 'state'>, Pick<ProposerOptions, 'admit' | 'onRecord'> {
   readonly engine: ApplierOptions['engine'] & ProposerOptions['engine'];
   readonly state: StateMachine;
   readonly hash: Hash;
@@ -40,7 +37,6 @@ export async function openPipeline(options: PipelineOptions): Promise<Pipeline> 
   const { state, hash, random, now, onPrepared, ...rest } = options;
   let applier: Applier | undefined = undefined;
   const proposer = createProposer({
-    onRecord: () => undefined,
     ...rest,
     state: {
       find: state.find,

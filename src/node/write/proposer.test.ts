@@ -3,7 +3,6 @@ import { setImmediate as settled } from 'node:timers/promises';
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { MemoryState } from '../../../testutils/fakes/memory-state.ts';
 import { virtualClock } from '../../../testutils/fakes/virtual-clock.ts';
-import { requestBytes } from '../../state/record.ts';
 import { QedError } from '../../base/errors.ts';
 import { proposerLimits, createProposer, type ProposerOptions, type AddRequest } from './proposer.ts';
 
@@ -138,7 +137,7 @@ it('rejects with busy when the queue is full', async () => {
   void proposer.add(request(1));
   await turn();
   const second = proposer.add(request(2, 3));
-  expect(proposer.waiting).toEqual({ events: 3, bytes: requestBytes(request(2, 3)) });
+  expect(proposer.waitingEvents).toBe(3);
   expect(await codeOfPromise(proposer.add(request(3)))).toBe('busy');
   await apply();
   await turn();

@@ -62,7 +62,7 @@ export interface ProposerOptions {
    */
   readonly proposalError: () => QedError | undefined;
   /** Called when a record was applied. `seconds` is the time since it was first submitted. */
-  readonly onRecord: (record: { readonly events: number; readonly seconds: number }) => void;
+  readonly onRecord?: (record: { readonly events: number; readonly seconds: number }) => void;
 }
 
 export type Proposer = ReturnType<typeof createProposer>;
@@ -260,16 +260,15 @@ export function createProposer(options: ProposerOptions) {
       isNextLikely = state.count === record.since + 1;
       let at = requests.length - waiters.length;
       for (const { resolve } of waiters.splice(0)) resolve(addedOf(outcomes[at++]!, snapshot.version));
-      onRecord({ events: eventsOf(requests), seconds: (clock.now() - submittedAt) / 1000 });
+      onRecord?.({ events: eventsOf(requests), seconds: (clock.now() - submittedAt) / 1000 });
     } else if (state.isLate(record.since))
       rejectAll(waiters.splice(0), () => unknownOutcome('the proposal expired'));
   }
 
   return {
     add,
-    /** Total size of the queued requests. */
-    get waiting() {
-      return { events: queue.events, bytes: queue.bytes };
+    get waitingEvents() {
+      return queue.events;
     },
     /** Call this after the state has changed. */
     applied() {

@@ -3,9 +3,9 @@ import { rebuildHyper, rebuildIndex } from '../rebuild-hyper.ts';
 import type { OpenHyper } from './open-hyper.ts';
 
 /** Rebuilds both trees from all entries and headers on every open. */
-export const hyperInMemory: OpenHyper = (view, { onEvent, readHeaders }) =>
+export const hyperInMemory: OpenHyper = (view, { readHeaders }) =>
   Promise.resolve({
-    hyper: rebuildHyper(view, (versions) => onEvent({ kind: 'rebuilding', versions, of: view.history.size })),
+    hyper: rebuildHyper(view),
     index: readHeaders ? rebuildIndex(view, readHeaders) : new LabelIndex(view.hash),
     maintain: () => undefined,
     prefetch: () => undefined,

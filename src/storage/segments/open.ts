@@ -5,12 +5,12 @@
 // does not record, and the WAL supplies it again. So no tail is ever parsed, and a short file or a
 // wrong checksum is always corruption, never the result of a crash.
 import { type Hash } from '../../crypto/hash.ts';
-import { leafTileOf, type HistoryReader } from '../../trees/history/store-layout.ts';
+import { leafTileOf } from '../../trees/history/store-layout.ts';
 import { type TenantOf } from '../../protocol/tenant-cache.ts';
 import { NO_REMOTE, type RemoteSegments } from '../cold/fetch-blocks.ts';
 import { PayloadLoader } from '../cold/payload-loader.ts';
 import { type Store, corrupt, putNumber } from '../store.ts';
-import { createWriteBuffer, type WriteBuffer } from '../write-buffer.ts';
+import { createWriteBuffer } from '../write-buffer.ts';
 import { Changes } from './changes.ts';
 import { Entries } from './entries.ts';
 import { keyOf, ROW } from './layout.ts';
@@ -37,20 +37,7 @@ export interface SegmentsOptions {
   readonly systemPayload?: (version: number) => Uint8Array | undefined;
 }
 
-export interface Segments {
-  /**
-   * The only write buffer of the Store. A flush atomically covers its rows and everything added to
-   * `entries` and `payloads`. `bytes` counts all three: await a flush when it is large.
-   */
-  readonly writeBuffer: WriteBuffer;
-  readonly entries: Entries;
-  readonly payloads: Payloads;
-  readonly sealed: Sealer;
-  /** The rows of the history tree, including the level-0 tiles that sealing has moved. */
-  readonly history: HistoryReader;
-  /** Waits for work in flight and closes the files. Neither flushes nor closes the Store. */
-  close(): Promise<void>;
-}
+export type Segments = Awaited<ReturnType<typeof openSegments>>;
 
 export const SEGMENT_NAME = /^\d+(-\d+)?\.(entries|payloads)$/;
 
@@ -62,7 +49,7 @@ export async function openSegments({
   systemPayload = () => undefined,
   remote = NO_REMOTE,
   tenantOf = () => undefined,
-}: SegmentsOptions): Promise<Segments> {
+}: SegmentsOptions) {
   const codec = { ...files, hash };
   const pendingBytes = (): number => entries.pendingBytes + payloads.pendingBytes;
   const buffer = createWriteBuffer({ get: (key) => store.get(key), write }, pendingBytes);
@@ -110,7 +97,20 @@ export async function openSegments({
   }
 
   const history = { get, entries: (from: number, to: number) => entries.entries(from, to) };
-  return { writeBuffer: buffer, entries, payloads, sealed: sealer, history, close };
+  return {
+    /**
+     * The only write buffer of the Store. A flush atomically covers its rows and everything added
+     * to `entries` and `payloads`. `bytes` counts all three: await a flush when it is large.
+     */
+    writeBuffer: buffer,
+    entries,
+    payloads,
+    sealed: sealer,
+    /** The rows of the history tree, including the level-0 tiles that sealing has moved. */
+    history,
+    /** Waits for work in flight and closes the files. Neither flushes nor closes the Store. */
+    close,
+  };
 }
 
 function ownsFiles(store: Store): boolean {

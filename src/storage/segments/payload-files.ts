@@ -147,29 +147,24 @@ export class PayloadFiles {
     return this.#index([], files);
   }
 
-  /** Removes payloads from a file. Only within a rewrite. */
-  async remove(
-    id: number,
-    { drops, onLost, isDamaged = false }: Removal,
-  ): Promise<{ count: number; rest: PayloadFile | undefined }> {
+  /** Removes payloads from a file, and returns the file with the rest. Only within a rewrite. */
+  async remove(id: number, { drops, onLost, isDamaged = false }: Removal): Promise<PayloadFile | undefined> {
     const file = await this.#parts.rewrites.indexLock.run(() => this.#deactivate(this.#byId.get(id)!));
     const survivors = new Map<PayloadBlock, readonly number[]>();
     const changed: number[] = [];
-    let count = 0;
     for (const block of this.blocksOf([file])) {
       const kept = block.versions.filter((version) => !drops(version, file));
-      count += block.versions.length - kept.length;
       if (kept.length < block.versions.length) changed.push(block.first);
       if (kept.length > 0) survivors.set(block, kept);
     }
-    if (count === 0 && !isDamaged) return { count, rest: file };
+    if (changed.length === 0 && !isDamaged) return file;
     const copy = survivors.size > 0 ? await this.#copy(file, survivors, onLost) : undefined;
     await this.#parts.rewrites
       .commit(() => [this.#index(copy ? [copy] : [], [file])])
       .finally(() => {
         for (const version of changed) this.#parts.changes.record(version);
       });
-    return { count, rest: copy?.file };
+    return copy?.file;
   }
 
   async #writeGroup(deadline: number, rows: NewPayload[]): Promise<Appended> {

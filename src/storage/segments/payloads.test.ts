@@ -95,11 +95,12 @@ it('hides an erased payload immediately and never stores it again', async () => 
 it('expires each lifetime separately, without further appends', async () => {
   const { payloads, disk } = await openOnFakeDisk();
   payloads.add([...payloadsAt([0, 3]), ...payloadsAt([1, 4], HOUR), ...payloadsAt([2, 5], 2 * HOUR)]);
-  expect(await payloads.expire(HOUR - 1)).toBe(0);
-  expect(await payloads.expire(HOUR)).toBe(2);
+  await payloads.expire(HOUR - 1);
+  expect(sequence(0, 6).every((version) => payloads.has(version))).toBe(true);
+  await payloads.expire(HOUR);
   expect(await versionsOnDisk(disk)).toEqual([0, 2, 3, 5]);
   expect(payloads.isExpiryDue(2 * HOUR - 1)).toBe(false);
-  expect(await payloads.expire(Number.MAX_SAFE_INTEGER)).toBe(2);
+  await payloads.expire(Number.MAX_SAFE_INTEGER);
   expect(await versionsOnDisk(disk)).toEqual([0, 3]);
 });
 
@@ -116,7 +117,8 @@ it('preserves only the held payloads of an expired file, until the hold ends', a
   const { payloads, disk } = await openOnFakeDisk();
   payloads.add(payloadsAt(sequence(0, 4), HOUR));
   const holds = { revision: 1, isHeld: (version: number) => version % 2 === 1 };
-  expect(await payloads.expire(HOUR, holds)).toBe(2);
+  await payloads.expire(HOUR, holds);
+  expect(await versionsOnDisk(disk)).toEqual([1, 3]);
   expect(await payloads.read([1, 3])).toEqual([1, 3].map(storedAt));
   expect(payloads.isExpiryDue(HOUR, holds)).toBe(false);
   await payloads.expire(HOUR, { revision: 2, isHeld: (version) => version === 3 });

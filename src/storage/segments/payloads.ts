@@ -59,9 +59,6 @@ interface PurgePass {
   readonly versions: ReadonlySet<number>;
 }
 
-const countOf = ({ payloads }: SealedSegment): number =>
-  payloads.reduce((sum, { descriptor }) => sum + descriptor.count, 0);
-
 /** Payloads and names of client events. Reads see all changes immediately. */
 export class Payloads {
   readonly #store: Store;
@@ -206,21 +203,18 @@ export class Payloads {
   /**
    * Deletes the files whose payloads all have `expiresAt` <= `before`, preserving held payloads.
    * A file spans at most 1/16 of the lifetime (at least a second, at most a day). Omit `holds` if
-   * there are none. Stops after the current file once the signal aborts. Returns the number of
-   * payloads deleted.
+   * there are none. Stops after the current file once the signal aborts.
    */
-  async expire(before: number, holds?: Holds, signal?: AbortSignal): Promise<number> {
-    if (!this.isExpiryDue(before, holds)) return 0;
+  async expire(before: number, holds?: Holds, signal?: AbortSignal): Promise<void> {
+    if (!this.isExpiryDue(before, holds)) return;
     const revision = holds?.revision;
     // A flush may have extended the file since it was selected.
     const drops: Removal['drops'] = (version, file) => hasExpired(file, before) && !holds?.isHeld(version);
     return this.#parts.rewrites.run(async () => {
-      let deleted = 0;
       for (const { id } of this.#expiredFiles(before, holds)) {
-        const { count, rest } = await this.#remove(id, { drops });
+        const rest = await this.#remove(id, { drops });
         if (rest && revision !== undefined && hasExpired(rest, before)) this.#held.set(rest, revision);
-        deleted += count;
-        if (signal?.aborted) return deleted;
+        if (signal?.aborted) return;
       }
       let isStopped = false;
       await despiteDamage(this.#expiredSegments(before, holds), async (segment) => {
@@ -229,10 +223,8 @@ export class Payloads {
         const rest = this.#parts.sealed.at(segment.first)!;
         for (const file of rest.payloads)
           if (revision !== undefined && isExpired(file.descriptor, before)) this.#held.set(file, revision);
-        deleted += countOf(segment) - countOf(rest);
         isStopped = signal?.aborted ?? false;
       });
-      return deleted;
     });
   }
 

@@ -113,10 +113,12 @@ it('keeps tombstones and held payloads when a sealed file expires', async () => 
   log.payloads.erase([25], 599);
   await log.payloads.purge();
   expect(await versionsOnDisk(log.disk)).toEqual(without(25));
-  expect(await log.payloads.expire(EXPIRY - 1, HOLDS)).toBe(0);
-  expect(await log.payloads.expire(EXPIRY, HOLDS)).toBe(10);
+  await log.payloads.expire(EXPIRY - 1, HOLDS);
+  expect(await versionsOnDisk(log.disk)).toEqual(without(25));
+  await log.payloads.expire(EXPIRY, HOLDS);
+  expect(await versionsOnDisk(log.disk)).toHaveLength(without(25).length - 10);
   expect([log.payloads.has(75), log.payloads.isExpiryDue(EXPIRY, HOLDS)]).toEqual([true, false]);
-  expect(await log.payloads.expire(EXPIRY)).toBe(1);
+  await log.payloads.expire(EXPIRY);
   expect(await versionsOnDisk(log.disk)).toEqual(STORED.filter((version) => version % 2 === 0));
   expect(totalsOf(log, 0)).toEqual([6, 1, 0]);
 });

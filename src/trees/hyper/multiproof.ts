@@ -8,6 +8,7 @@ import { equalBytes } from '../../crypto/encoding.ts';
 import { BLOCK_BYTES, DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { assert } from '../../base/errors.ts';
 import { DEPTH_MAX, EMPTY_ROOT, type HyperLeaf, isTagged, keyBit, leafBlock } from './verify.ts';
+import { bisect } from '../../base/bisect.ts';
 
 /** After `node` come its left and then its right subtree. A hash stands for a whole subtree. */
 export type PrunedItem = 'node' | 'empty' | HyperLeaf | Uint8Array;
@@ -43,12 +44,7 @@ export function keysQuery(keys: readonly Uint8Array[]): KeyQuery {
 function amongSorted(keys: readonly Uint8Array[], from: number, to: number, depth: number): KeyQuery {
   return {
     half(bit) {
-      let [middle, end] = [from, to];
-      while (middle < end) {
-        const probe = (middle + end) >>> 1;
-        if (keyBit(keys[probe]!, depth) === 0) middle = probe + 1;
-        else end = probe;
-      }
+      const middle = bisect(from, to, (at) => keyBit(keys[at]!, depth) === 1);
       const [first, last] = bit === 0 ? [from, middle] : [middle, to];
       return first < last ? amongSorted(keys, first, last, depth + 1) : undefined;
     },

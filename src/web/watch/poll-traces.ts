@@ -1,6 +1,6 @@
 // Polls each node's trace and merges the events into a timeline. `qed cluster watch` serves them.
 import { parseTrace, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
-import { CommonClock } from '../../consensus/trace/merge.ts';
+import { alignEvents } from '../../consensus/trace/merge.ts';
 import { Timeline } from './timeline.ts';
 
 export interface PollOptions {
@@ -34,7 +34,6 @@ export async function pollTraces(options: PollOptions): Promise<LiveTrace> {
   const { nodes } = parseTrace(await fetchTrace(undefined, 0)).head;
   // Use Unix time, because each node's trace has a different start.
   const timeline = new Timeline({ head: { trace: 1, start: 0, nodes }, events: [] });
-  const clock = new CommonClock();
   const followed = new Set<string>();
   const lives = new Map<string, string>();
   let buffered: TraceEvent[] = [];
@@ -64,8 +63,7 @@ export async function pollTraces(options: PollOptions): Promise<LiveTrace> {
   }
 
   function take(trace: Trace): void {
-    clock.observe(trace);
-    buffered.push(...clock.align(trace, 0).filter(isNew));
+    buffered.push(...alignEvents(trace, 0).filter(isNew));
     buffered.sort((a, b) => a.at - b.at);
     const last = buffered.at(-1);
     if (last) behindMs = Math.min(behindMs, now() - last.at);

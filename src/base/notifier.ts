@@ -1,4 +1,4 @@
-// Lets readers wait for the log to advance.
+// Lets callers wait for the next change, like a condition variable.
 
 export type Notifier = ReturnType<typeof createNotifier>;
 
