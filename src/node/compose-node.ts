@@ -323,7 +323,6 @@ function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: ()
     clock: nodeClock,
     random: randomBytes,
     now: context.now,
-    limits: context.limits,
     onPrepared: signed.prepare,
     async admit(requests) {
       health.checkWritable();

@@ -87,6 +87,7 @@ it('rejects invalid records forwarded by a peer', async () => {
 
 it('skips malformed records on every node and raises a warning', async () => {
   const all = await startThree();
+  await until('all are ready', () => all.every(isCaughtUp));
   await add(all[0]);
   const leader = all.find(({ opened }) => opened!.node.cluster.status().isLeader)!;
   for (const [, bytes] of unreadable) leader.opened!.log.submit(bytes);

@@ -10,7 +10,7 @@ import { type ObjectStore } from '../archive/store/object-store.ts';
 import type { QedError } from '../base/errors.ts';
 import { type ClusterEngine } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
-import { type Added, type AddRequest, type ProposerLimits } from './write/proposer.ts';
+import { type Added, type AddRequest } from './write/proposer.ts';
 import { type Cosigning } from './publish/cosigning.ts';
 import { type ForkGuard } from './safety/fork-guard.ts';
 import { type HealthWatch } from './health.ts';
@@ -29,7 +29,6 @@ import { type Reader } from './read/reader.ts';
 export interface NodeOptions {
   /** The parts of features that run inside the node. */
   readonly features: readonly ((node: Node, context: NodeContext) => Service)[];
-  readonly limits?: Partial<ProposerLimits>;
   /** Client events per second and tenant that this node accepts. Default: no limit. */
   readonly tenantRateMax?: number | undefined;
   /** Supplies evicted segments. */
