@@ -310,10 +310,10 @@ describeInBrowser((browserPath) => {
 
   it('marks text, counts and excludes values, and shows surrounding events', async () => {
     await openSignedIn();
-    await waitForText(page, 'In 500 of 500 sampled events');
-    const sampled = EVENTS.slice(-500).filter(({ labels }) => labels.includes('actor:deploy'));
+    await press(page, 'Count all 600');
+    await waitForText(page, 'Counted in 600 events');
     const top = page.locator('.top-values li', { hasText: /^deploy\d+$/ });
-    expect(await top.locator('.quiet').innerText()).toBe(String(sampled.length));
+    expect(await top.locator('.quiet').innerText()).toBe(String(countOf('actor:deploy')));
 
     await search(page, 'DENIED or (');
     await page.locator('.invalid-query mark').waitFor();

@@ -95,7 +95,9 @@ function Console() {
         )}
         {log && page === 'lookup' && <LookUp key={tenant} client={log.client} tenant={tenant} />}
         {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
-        {log && page === 'trust' && <TrustPage log={log} onChoice={updatePinnedKey} />}
+        {log && page === 'trust' && (
+          <TrustPage log={log} onChoice={updatePinnedKey} onForget={() => updatePinnedKey(undefined)} />
+        )}
       </main>
       <footer>
         {log?.info.software} ·{' '}

@@ -10,11 +10,11 @@ import { formatInstant } from '../explorer/time.ts';
 
 interface Props {
   readonly log: LogConnection;
-  /** Undefined forgets the key and the head. */
-  readonly onChoice: (pinnedKey: PinnedKey | undefined) => void;
+  readonly onChoice: (pinnedKey: PinnedKey) => void;
+  readonly onForget: () => void;
 }
 
-export function TrustPage({ log, onChoice }: Props) {
+export function TrustPage({ log, onChoice, onForget }: Props) {
   const { pinnedKey, trust } = log;
   const vkey = formatVkey(trust.log);
   const [error, setError] = useState<QedError>();
@@ -69,14 +69,21 @@ export function TrustPage({ log, onChoice }: Props) {
               placeholder="example.org/log+1f2e3d4c+AR…"
             />
           </label>
-          <button type="submit" class="primary">
-            Trust only this
-          </button>
+          <div class="ask">
+            <button type="submit" class="primary">
+              Trust only this
+            </button>
+            <input
+              type="file"
+              aria-label="Key or trust file"
+              onChange={({ currentTarget: { files } }) => void files?.[0]?.text().then(take)}
+            />
+          </div>
         </form>
         {error && <ErrorNotice error={error} />}
         <p class="quiet">
           This browser stores the key and the latest verified snapshot to detect rollbacks.{' '}
-          <button type="button" class="link" onClick={() => onChoice(undefined)}>
+          <button type="button" class="link" onClick={onForget}>
             Forget both
           </button>
         </p>

@@ -48,9 +48,10 @@ export function Events({ events }: { readonly events: readonly EventView[] }) {
       <h2>Latest events</h2>
       <table>
         <tbody>
-          {events.map(({ version, text }) => (
+          {events.map(({ version, time, text }) => (
             <tr key={version}>
               <td>{version}</td>
+              <td class="quiet">{new Date(time).toLocaleTimeString()}</td>
               <td class="event">{text}</td>
             </tr>
           ))}

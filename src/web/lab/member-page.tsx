@@ -106,6 +106,7 @@ function exposeConsoleApi(tab: TabMember): void {
         }
       );
     },
+    members: () => viewOf(tab)?.members,
   };
   Object.assign(globalThis, { qed });
 }
@@ -208,10 +209,11 @@ function Members({ members, room }: { readonly members: readonly MemberView[]; r
               <th scope="col">Member</th>
               <th scope="col">Role</th>
               <th scope="col">Log</th>
+              <th scope="col">Key</th>
             </tr>
           </thead>
           <tbody>
-            {members.map(({ number, isSelf, role, agreement }) => (
+            {members.map(({ number, isSelf, role, agreement, key }) => (
               <tr key={number}>
                 <th scope="row">
                   {isSelf ? (
@@ -224,6 +226,9 @@ function Members({ members, room }: { readonly members: readonly MemberView[]; r
                 </th>
                 <td>{role}</td>
                 <td>{isSelf ? '' : agreement}</td>
+                <td>
+                  <code>{key}…</code>
+                </td>
               </tr>
             ))}
           </tbody>

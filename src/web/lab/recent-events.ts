@@ -4,12 +4,13 @@ import { type StateMachine } from '../../state/state-machine.ts';
 
 export interface EventView {
   readonly version: number;
+  readonly time: number;
   readonly text: string;
 }
 
 const EVENTS_SHOWN = 8;
 
-export function createRecentEvents({ balloon, payloads }: StateMachine, onChange: () => void) {
+export function createRecentEvents({ balloon, entries, payloads }: StateMachine, onChange: () => void) {
   let events: readonly EventView[] = [];
 
   async function read(): Promise<void> {
@@ -19,6 +20,7 @@ export function createRecentEvents({ balloon, payloads }: StateMachine, onChange
     if (size <= (events[0]?.version ?? -1)) return;
     events = versions.map((version, at) => ({
       version,
+      time: entries.time(version),
       text: (rows[at] && decodeUtf8(rows[at].payload)) ?? '',
     }));
   }

@@ -1,8 +1,9 @@
 // View model for the member page.
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
-import { equalBytes } from '../../crypto/encoding.ts';
+import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { numberOf, type Member } from './member.ts';
 import { type TabMember } from './tab-member.ts';
+import { type EventView } from './recent-events.ts';
 
 export interface MemberView {
   readonly number: number;
@@ -10,12 +11,28 @@ export interface MemberView {
   readonly isHere: boolean;
   readonly role: 'leader' | 'follower' | 'learner' | 'offline';
   readonly agreement: ReturnType<typeof compare>;
+  /** Public key prefix. */
+  readonly key: string;
 }
 
-export type View = NonNullable<ReturnType<typeof viewOf>>;
+export interface View {
+  readonly term: number;
+  /** Member number of the last known leader. */
+  readonly leader: number | undefined;
+  readonly size: number;
+  /** Undefined while the log is empty. */
+  readonly snapshot: Snapshot | undefined;
+  readonly members: readonly MemberView[];
+  /** The newest first. */
+  readonly events: readonly EventView[];
+  /** Member numbers claimed by peers with the wrong key. */
+  readonly refused: readonly number[];
+}
+
+const KEY_CHARS = 8;
 
 /** Undefined until the member has joined. */
-export function viewOf({ member, relay, states, publicKey }: TabMember) {
+export function viewOf({ member, relay, states, publicKey }: TabMember): View | undefined {
   if (!member) return undefined;
   const { log, state } = member;
   const { membership } = log.memberState();
@@ -40,11 +57,11 @@ export function viewOf({ member, relay, states, publicKey }: TabMember) {
           isHere,
           role: isHere ? role : 'offline',
           agreement: isSelf ? 'in sync' : compare(states.get(number), member),
+          key: encodeHex(one.nodeKey).slice(0, KEY_CHARS),
         };
       })
       .sort((a, b) => a.number - b.number),
     events: member.events(),
-    /** Member numbers claimed by peers with the wrong key. */
     refused: relay.peers
       .filter(({ number, key }) =>
         known.some((one) => numberOf(one) === number && !equalBytes(one.nodeKey, key)),

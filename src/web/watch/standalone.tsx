@@ -4,6 +4,7 @@ import { render } from 'preact';
 import { useState } from 'preact/hooks';
 import { QedError } from '../../base/errors.ts';
 import { parseTrace, type Trace } from '../../consensus/trace/format.ts';
+import { mergeTraces } from '../../consensus/trace/merge.ts';
 import { asQedError, useQuery } from '../console/hooks.tsx';
 import { ErrorNotice } from '../console/components.tsx';
 import { Timeline } from './timeline.ts';
@@ -41,12 +42,14 @@ async function wait(): Promise<void> {
 
 function Page() {
   // Without a choice, the page shows the trace that the server has.
-  const [chosen, choose] = useState<Trace | undefined>(isServed ? undefined : scenarios[0]);
+  const [chosen, choose] = useState<Trace | File[] | undefined>(isServed ? undefined : scenarios[0]);
   const [pollError, onError] = useState<unknown>();
   const { value, error = chosen ? undefined : pollError } = useQuery(load, [chosen]);
   async function load(signal: AbortSignal) {
     scrollTo(0, 0);
-    const trace = chosen ?? parseTrace(await fetchTrace(undefined, 0));
+    const trace = Array.isArray(chosen)
+      ? mergeTraces(await Promise.all(chosen.map(async (file) => parseTrace(await file.text()))))
+      : (chosen ?? parseTrace(await fetchTrace(undefined, 0)));
     const { title, next } = trace.head;
     if (chosen || next === undefined)
       return { title: title ?? 'Recorded', timeline: new Timeline(trace), speed: title ? SCENARIO_SPEED : 1 };
@@ -72,6 +75,14 @@ function Page() {
             </li>
           ))}
         </ul>
+        <label>
+          Or open and merge files recorded with <code>--trace</code>
+          <input
+            type="file"
+            multiple
+            onChange={({ currentTarget: { files } }) => files?.[0] && choose([...files])}
+          />
+        </label>
       </section>
     </main>
   );

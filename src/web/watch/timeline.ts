@@ -4,7 +4,6 @@ import { MessageSpans, type MessageSpan } from '../../consensus/trace/message-sp
 import { isMessage, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
 import { emptyView, fold, type ClusterView } from './cluster-view.ts';
 import { describeEvent } from './describe-events.ts';
-import { bisect } from '../../base/bisect.ts';
 
 /** An in-flight message at a point in time. */
 export interface FlightView {
@@ -62,7 +61,13 @@ export class Timeline {
 
   /** The index of the first moment later than `time`. */
   #after(time: number): number {
-    return bisect(0, this.#moments.length, (index) => this.#moments[index]!.at > time);
+    let [from, to] = [0, this.#moments.length];
+    while (from < to) {
+      const middle = (from + to) >>> 1;
+      if (this.#moments[middle]!.at <= time) from = middle + 1;
+      else to = middle;
+    }
+    return from;
   }
 
   #recent(time: number, ms: number): readonly Moment[] {

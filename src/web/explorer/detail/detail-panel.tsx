@@ -53,6 +53,8 @@ export function DetailPanel({ version, rows, link }: Props) {
       </div>
       {error && <ErrorNotice error={error} />}
       <div class="detail-actions">
+        {link !== undefined && <Copy text={link} name="link" />}
+        {event?.text !== undefined && <Copy text={event.text} name="payload" />}
         <button type="button" disabled={!proof} onClick={() => proof && saveProof(proof)}>
           {proof && proof.verdict.status !== 'verified' ? 'Download incomplete proof' : 'Download proof'}
         </button>
@@ -127,5 +129,23 @@ function EventDetails({ event }: { readonly event: Match }) {
       {tab === 'Payload' && <Payload event={event} />}
       {tab === 'Surrounding events' && <Surrounding event={event} />}
     </>
+  );
+}
+
+function Copy({ text, name }: { readonly text: string; readonly name: string }) {
+  const [result, setResult] = useState<string>();
+  async function copy(): Promise<void> {
+    try {
+      await navigator.clipboard.writeText(text);
+      setResult('Copied');
+    } catch {
+      // The clipboard needs a secure context, and in a frame also a permission.
+      setResult('Cannot copy here');
+    }
+  }
+  return (
+    <button type="button" aria-live="polite" onClick={() => void copy()} onBlur={() => setResult(undefined)}>
+      {result ?? `Copy ${name}`}
+    </button>
   );
 }

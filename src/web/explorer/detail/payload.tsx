@@ -1,15 +1,17 @@
 // The payload of an event, or who removed it, when and why.
 import { useMemo } from 'preact/hooks';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { encodeHex } from '../../../crypto/encoding.ts';
 import { ErrorNotice, Facts } from '../../console/components.tsx';
-import { formatNumber } from '../../console/format.ts';
+import { formatCount, formatNumber } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
 import { formatInstant } from '../time.ts';
 import { findRetention } from './event-proof.ts';
 import { formatJson } from './payload-tokens.ts';
 import { Marked } from '../fields/value.tsx';
 import { useExplorer } from '../context.tsx';
-import { Content } from '../../console/content.tsx';
+
+const HEX_BYTES_MAX = 1_024;
 
 export function Payload({ event }: { readonly event: LoggedEvent }) {
   const { utc } = useExplorer();
@@ -39,16 +41,13 @@ export function Payload({ event }: { readonly event: LoggedEvent }) {
     );
   }
   if (!bytes) return <p class="quiet">The payload was not stored. The log has only its digest.</p>;
-  if (!text)
-    return (
-      <p>
-        <Content event={event} chars={Infinity} />
-      </p>
-    );
+  if (text === '') return <p class="quiet">The payload is empty.</p>;
+  const hex = encodeHex(bytes.subarray(0, HEX_BYTES_MAX)) + (bytes.length > HEX_BYTES_MAX ? '…' : '');
   return (
-    <pre>
-      <Marked value={formatJson(text) ?? text} />
-    </pre>
+    <>
+      {text === undefined && <p class="quiet">{formatCount(bytes.length, 'byte')} of binary data</p>}
+      <pre>{text === undefined ? hex : <Marked value={formatJson(text) ?? text} />}</pre>
+    </>
   );
 }
 

@@ -1,6 +1,6 @@
 // Draws the path in the history tree from an event to the signed root.
 import { inclusionSpans } from '../../../trees/history/position.ts';
-import { formatCount } from '../../console/format.ts';
+import { formatCount, formatNumber } from '../../console/format.ts';
 
 const [START, END, MIDDLE] = [24, 376, 44];
 
@@ -19,6 +19,11 @@ export function RootPath({ version, size }: { readonly version: number; readonly
           const width = Math.min(height, gap - 1);
           return (
             <g key={from}>
+              <title>
+                {to - from === 1
+                  ? `Version ${formatNumber(from)}`
+                  : `Versions ${formatNumber(from)} to ${formatNumber(to - 1)}`}
+              </title>
               <path
                 class="root-path-subtree"
                 d={`M${x} ${MIDDLE}v${side * 12}l${width / 2} ${side * height}h${-width}l${width / 2} ${-side * height}`}

@@ -1,10 +1,13 @@
 // The fields of the loaded rows. Each can become a column, and expands to its top values.
 import { useState } from 'preact/hooks';
+import { ErrorNotice } from '../../console/components.tsx';
 import { formatCount, formatNumber } from '../../console/format.ts';
+import { useQuery } from '../../console/hooks.tsx';
 import { SAMPLE_ROWS, type FieldSummary } from '../columns.ts';
 import { revealControls } from '../detail/payload-tokens.ts';
-import { COLUMNS_MAX } from '../query.ts';
+import { COLUMNS_MAX, searchOptionsOf } from '../query.ts';
 import { type Results } from '../results.ts';
+import { type Progress } from '../worker/jobs.ts';
 import { Value } from './value.tsx';
 import { useExplorer } from '../context.tsx';
 
@@ -75,22 +78,58 @@ export function FieldList({ results, fields }: Props) {
   );
 }
 
-function TopValues({ results, field }: Pick<Props, 'results'> & { readonly field: FieldSummary }) {
+type FieldProps = Pick<Props, 'results'> & { readonly field: FieldSummary };
+
+function TopValues(props: FieldProps) {
+  const { field, results } = props;
+  const [wantsAll, setWantsAll] = useState(false);
   const sample = Math.min(SAMPLE_ROWS, results.rows.length);
+  if (wantsAll) return <AllValues {...props} />;
   return (
     <>
-      <ol class="top-values">
-        {field.values.map(({ value, count }) => (
-          <li key={value} style={{ '--share': `${(100 * count) / sample}%` }}>
-            <Value name={field.name} value={value} chars={VALUE_CHARS} />
-            <span class="quiet">{formatNumber(count)}</span>
-          </li>
-        ))}
-      </ol>
+      <Bars {...field} total={sample} />
       <p>
         In {formatNumber(field.events)} of{' '}
-        {formatCount(sample, sample < results.count ? 'sampled event' : 'event')}.
+        {formatCount(sample, sample < results.count ? 'sampled event' : 'event')}.{' '}
+        {sample < results.count && field.name !== 'label' && (
+          <button type="button" class="link" onClick={() => setWantsAll(true)}>
+            Count all {formatNumber(results.count)}
+          </button>
+        )}
       </p>
     </>
+  );
+}
+
+/** Reads the searched versions again. Collapsing the field cancels that. */
+function AllValues({ results: { from, to }, field: { name } }: FieldProps) {
+  const { runJob, query } = useExplorer();
+  const [counted, setCounted] = useState(0);
+  const request = { text: query.text, options: { ...searchOptionsOf(query), from, to }, field: name };
+  const onProgress = ({ matches }: Progress): void => setCounted(matches);
+  const { value, error } = useQuery((signal) => runJob('countValues', request, { signal, onProgress }), []);
+  if (error) return <ErrorNotice error={error} />;
+  if (!value) return <p>Counting: {formatCount(counted, 'event')} so far</p>;
+  return (
+    <>
+      <Bars name={name} values={value.values} total={value.status.matches} />
+      <p>
+        Counted in {formatCount(value.status.matches, 'event')}.
+        {value.overflow > 0 && ` ${formatCount(value.overflow, 'further value')} did not fit in memory.`}
+      </p>
+    </>
+  );
+}
+
+function Bars({ name, values, total }: Omit<FieldSummary, 'events'> & { readonly total: number }) {
+  return (
+    <ol class="top-values">
+      {values.map(({ value, count }) => (
+        <li key={value} style={{ '--share': `${(100 * count) / total}%` }}>
+          <Value name={name} value={value} chars={VALUE_CHARS} />
+          <span class="quiet">{formatNumber(count)}</span>
+        </li>
+      ))}
+    </ol>
   );
 }

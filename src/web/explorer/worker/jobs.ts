@@ -1,7 +1,8 @@
 // The operations that may read many events, and therefore run in the worker.
+import { type Client } from '../../../client/client.ts';
 import { type SearchStatus } from '../../../client/search/api.ts';
 import { exportCsv, exportVerifiable } from '../export/exports.ts';
-import { readPage } from '../results.ts';
+import { readPage, type PageRequest } from '../results.ts';
 
 export type Progress = Pick<SearchStatus, 'read' | 'total' | 'matches'>;
 
@@ -10,7 +11,19 @@ export interface JobControl {
   readonly onProgress?: (progress: Progress) => void;
 }
 
-export const JOBS = { readPage, exportCsv, exportVerifiable };
+const TOP_VALUES = 10;
+
+async function countValues(
+  client: Client,
+  { text, options, field }: PageRequest & { readonly field: string },
+  control: JobControl,
+) {
+  const search = client.search(text, { ...options, ...control });
+  const { values, overflow } = await search.countBy(field);
+  return { values: values.slice(0, TOP_VALUES), overflow, status: search.status };
+}
+
+export const JOBS = { readPage, countValues, exportCsv, exportVerifiable };
 
 export type JobName = keyof typeof JOBS;
 
