@@ -8,9 +8,7 @@
 // twice as large as the one before, up to a limit. A part is dropped when all of its rows are
 // deleted, and nothing is ever moved or rebuilt.
 //
-// Keys are SHA-256 outputs, so a client can choose only a few of their bits, by trial. Mixing all
-// bits with a secret prevents hash flooding.
-import { REQUEST_KEY_BYTES } from './request.ts';
+// Clients choose the keys, so a keyed hash (HalfSipHash-2-4) prevents hash flooding.
 
 /**
  * A slot holds 12 bits of the hash, never all zero, and 20 bits for the row, counted from the first
@@ -29,20 +27,18 @@ interface Part {
 }
 
 export class IdempotencyIndex {
-  readonly #seed: number;
+  readonly #secret: DataView;
   /** Ordered from oldest to newest. */
   readonly #parts: Part[] = [];
 
   /** `secret` has 8 bytes. It can differ between nodes, and after a restart. */
   constructor(secret: Uint8Array) {
-    this.#seed = secret.reduce(mix, 0);
+    this.#secret = new DataView(secret.buffer, secret.byteOffset, 8);
   }
 
   /** The hash of a key. Other keys may have the same one. */
   hashOf(key: Uint8Array, at = 0): number {
-    let mixed = this.#seed;
-    for (let i = 0; i < REQUEST_KEY_BYTES; i++) mixed = mix(mixed, key[at + i]!);
-    return mixed >>> 0;
+    return halfSipHash(this.#secret.getUint32(0), this.#secret.getUint32(4), key, at);
   }
 
   /**
@@ -95,7 +91,33 @@ function fingerprintOf(keyHash: number): number {
   return keyHash >>> ROW_BITS || 1;
 }
 
-function mix(state: number, byte: number): number {
-  const product = Math.imul(state ^ byte, 0x2c1b3c6d);
-  return product ^ (product >>> 15);
+/**
+ * The hash of the 16 bytes at `at`. All inputs have this length, so the length is not part of the
+ * hash.
+ */
+function halfSipHash(key0: number, key1: number, bytes: Uint8Array, at: number): number {
+  let [v0, v1, v2, v3] = [key0 | 0, key1 | 0, key0 ^ 0x6c796765, key1 ^ 0x74656462];
+  for (let word = 0; word < 5; word++) {
+    const offset = at + 4 * word;
+    const isLast = word === 4;
+    const input = isLast
+      ? 0
+      : bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16) | (bytes[offset + 3]! << 24);
+    if (isLast) v2 ^= 0xff;
+    v3 ^= input;
+    for (let round = isLast ? 4 : 2; round > 0; round--) {
+      v0 = (v0 + v1) | 0;
+      v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0;
+      v0 = (v0 << 16) | (v0 >>> 16);
+      v2 = (v2 + v3) | 0;
+      v3 = ((v3 << 8) | (v3 >>> 24)) ^ v2;
+      v0 = (v0 + v3) | 0;
+      v3 = ((v3 << 7) | (v3 >>> 25)) ^ v0;
+      v2 = (v2 + v1) | 0;
+      v1 = ((v1 << 13) | (v1 >>> 19)) ^ v2;
+      v2 = (v2 << 16) | (v2 >>> 16);
+    }
+    v0 ^= input;
+  }
+  return (v1 ^ v3) >>> 0;
 }
