@@ -94,6 +94,21 @@ func invalidRecord(cause error) error {
 	return fail("bad-request", "cannot record the event: %v", cause)
 }
 
+// Salted encodes a struct or map as JSON with a random "salt" field, so that guesses cannot be
+// tested against its digest after erasure. Use the same bytes for retries and membership proofs.
+func Salted(value any) ([]byte, error) {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return nil, fail("bad-request", "cannot salt the value: %v", err)
+	}
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(data, &fields) != nil || fields == nil || fields["salt"] != nil {
+		return nil, fail("bad-request", `cannot salt the value: expected an object without a "salt" field`)
+	}
+	fields["salt"] = fmt.Appendf(nil, "%q", randomKey())
+	return json.Marshal(fields)
+}
+
 const canonicalDepthMax = 64
 
 // canonicalJSON encodes a result of parseJSON by RFC 8785, like the other SDKs.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -33,6 +34,20 @@ func TestSDKVectors(t *testing.T) {
 	}
 	if _, _, err := readCredential(vectors.Credentials[0].Text, Tenant{Name: "other"}); err == nil {
 		t.Error("another tenant is accepted")
+	}
+}
+
+func TestSalted(t *testing.T) {
+	value := map[string]int64{"id": 9007199254740993}
+	first, _ := Salted(value)
+	second, _ := Salted(value)
+	if string(first) == string(second) || !regexp.MustCompile(`^{"id":9007199254740993,"salt":"[0-9a-f]{32}"}$`).Match(first) {
+		t.Errorf("%s, %s", first, second)
+	}
+	for _, invalid := range []any{nil, "text", []int{1}, map[string]any{"salt": nil}} {
+		if _, err := Salted(invalid); err == nil {
+			t.Errorf("%v is accepted", invalid)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ seen so far, and matches the request. `VerificationError` means that verificatio
 `IncompleteError` that a check could not be completed.
 """
 
+from .audit_event import salted
 from .client import Client
 from .errors import IncompleteError, QedError, VerificationError
 from .headers import Kind, Tenant
@@ -39,4 +40,5 @@ __all__ = [
     "VerificationError",
     "Verifier",
     "ViewerToken",
+    "salted",
 ]

@@ -32,9 +32,8 @@ def audit_payload(
         "outcome": None if outcome in (None, "") else _text(outcome, "outcome"),
         "context": None if context is None else _mapping(context, "context"),
         "metadata": None if metadata is None else _mapping(metadata, "metadata"),
-        "salt": secrets.token_hex(16),
     }
-    return canonical_json({name: value for name, value in fields.items() if value})
+    return salted({name: value for name, value in fields.items() if value})
 
 
 def _entity(value: object, path: str) -> Entity:
@@ -64,3 +63,10 @@ def _mapping(value: object, path: str) -> Mapping[str, object]:
 
 def _invalid(reason: str) -> QedError:
     return QedError("bad-request", f"cannot record the event: {reason}")
+
+
+def salted(value: Mapping[str, object]) -> str:
+    """JSON with a random `salt` field. Use the same text for retries and membership proofs."""
+    if not isinstance(value, Mapping) or "salt" in value:
+        raise QedError("bad-request", 'cannot salt the value: expected a mapping without "salt"')
+    return canonical_json({**value, "salt": secrets.token_hex(16)})

@@ -8,7 +8,7 @@ from pathlib import Path
 from unittest.mock import patch
 from urllib.parse import parse_qsl
 
-from qed_client import Client, QedError, Tenant
+from qed_client import Client, QedError, Tenant, salted
 from qed_client.credentials import read_credential
 from qed_client.headers import tenant_id
 from qed_client.viewer import read_viewer_token
@@ -18,6 +18,12 @@ VECTORS = json.loads((ROOT / "testutils/vectors/sdk.json").read_bytes())
 
 
 class TenantsTest(unittest.TestCase):
+    def test_salted(self) -> None:
+        self.assertRegex(salted({"id": 1}), r'^{"id":1,"salt":"[0-9a-f]{32}"}$')
+        self.assertNotEqual(salted({}), salted({}))
+        for invalid in "text", [1], {"salt": None}:
+            self.assertRaises(QedError, salted, invalid)
+
     def test_credentials(self) -> None:
         for case in VECTORS["credentials"]:
             tenant = Tenant(case["tenant"], bytes.fromhex(case["key"])) if case["key"] else None
@@ -30,7 +36,7 @@ class TenantsTest(unittest.TestCase):
     def test_bound_key(self) -> None:
         url, vkey, key = os.environ["QED_BOUND"].split()
         client = Client(url, vkey=vkey, api_key=key)
-        client.add("bound", labels=["python"])
+        client.add(salted({}), labels=["python"])
         self.assertEqual([event.tenant for event in client.find("python").events], ["acme"])
 
     @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
