@@ -94,10 +94,7 @@ describe('an honest log', () => {
     expect(first).toMatchObject({ version: 0, verified: true, eventDigest: digestOf('event 0') });
     const bulk = await client.addBulk(['event 1', encodeUtf8('event 2'), 'event 0']);
     expect(bulk).toMatchObject({ versionFirst: 1, versionLast: 3, verified: true });
-    expect(await clientOf(log, { sendEvents: false }).addBulk(['event 4'])).toMatchObject({
-      versionFirst: 4,
-      verified: true,
-    });
+    expect(await client.addDigests([digestOf('event 4')])).toMatchObject({ versionFirst: 4, verified: true });
 
     const there = await client.membership('event 0');
     expect(there).toMatchObject({ exists: true, version: 0, queryVersion: 4, verified: true });

@@ -13,7 +13,7 @@ import { type Primitives, PORTABLE } from '../protocol/proofs/verify.ts';
 import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 import { QedError } from '../base/errors.ts';
 import { copyArgument, rejectUnknownOptions, SCOPE, SWITCH, type OptionNames } from '../base/options.ts';
-import { add, addBulk, type AddOptions, type BulkOptions } from './append/append.ts';
+import { add, addBulk, addDigests, type AddOptions, type BulkOptions } from './append/append.ts';
 import { auditPayload, type AuditEvent } from './audit-event.ts';
 import { requireComplete, type Checked } from '../verify/checks.ts';
 import { type Added, type AddedBulk } from './append/send.ts';
@@ -126,6 +126,7 @@ export interface Client {
   readonly record: (event: AuditEvent) => Promise<Added>;
   readonly add: (event: Content, options?: AddOptions) => Promise<Added>;
   readonly addBulk: (events: readonly Content[], options?: BulkOptions) => Promise<AddedBulk>;
+  readonly addDigests: (eventDigests: readonly Uint8Array[], options?: BulkOptions) => Promise<AddedBulk>;
   readonly membership: (query: MembershipQuery, options?: TenantReadOptions) => Promise<Membership>;
   /** Proves membership of up to 1,000 events in one request. */
   readonly memberships: (events: EventsQuery, options?: TenantReadOptions) => Promise<Memberships>;
@@ -262,6 +263,8 @@ export function createClient(options: ClientOptions): Client {
       complete(await add(interactive, coalesce, one, known('add', given, ADD)), APPEND_HINT),
     addBulk: async (events, given) =>
       complete(await addBulk(session, events, known('addBulk', given, BULK)), APPEND_HINT),
+    addDigests: async (digests, given) =>
+      complete(await addDigests(session, digests, known('addDigests', given, BULK)), APPEND_HINT),
     membership: async (query, given) =>
       membership(session, query, known('membership', given, TENANT_READ)).then(complete),
     memberships: async (events, given) =>

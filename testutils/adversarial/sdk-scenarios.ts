@@ -18,6 +18,7 @@ import { HOUR_MS, LABEL, NOW, POLICY, TENANTS_API_KEY, type TrueEvent } from './
 import {
   appended,
   covers,
+  digestOf,
   eventsOf,
   findEvent,
   headOf,
@@ -137,12 +138,10 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     truth: appended(3),
   },
   {
-    operation: 'client.addBulk',
-    variant: 'digests',
+    operation: 'client.addDigests',
     log: 'writable',
     profiles: ['key'],
-    run: (c) =>
-      ifVerified(clientOf(c, { sendEvents: false }).addBulk(c.payloads), ({ versions }) => versions),
+    run: (c) => ifVerified(clientOf(c).addDigests(c.payloads.map(digestOf)), ({ versions }) => versions),
     truth: appended(3),
   },
   { ...membership('theft'), variant: 'present', profiles: ALL },

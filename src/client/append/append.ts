@@ -1,5 +1,6 @@
-// Validates and encodes appends.
+// Validates and encodes appends of events or precomputed digests.
 import { concatAll, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
+import { copyArgument } from '../../base/options.ts';
 import { QedError } from '../../base/errors.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';
 import {
@@ -17,6 +18,7 @@ import {
 import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
 import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
 import { idempotencyKeyFromText } from '../../protocol/salt.ts';
+import { checkDigest } from '../../protocol/arguments.ts';
 import { type Coalesce } from './coalesce.ts';
 import { sendAlone, type Added, type AddedBulk, type Call, type Item } from './send.ts';
 
@@ -54,8 +56,8 @@ export async function add(
 ): Promise<Added> {
   // Rest and spread syntax would take a twentieth of the call.
   const options = { idempotencyKey, labels: labels && [labels], tenant, keyCreatedAt };
-  const call = callOf(session, itemsOf(session, [event], options), options);
-  const added = await (call.item === undefined ? sendAlone(session, call) : coalesce(call));
+  const call = callOf(session, eventItems(session, [event], options), options);
+  const added = await (call.item !== undefined ? coalesce(call) : sendAlone(session, call));
   const { included, writer, time, signedSnapshot, save, verified, verdict } = added;
   const [eventDigest, version] = [added.eventDigests[0]!, added.versionFirst];
   return { eventDigest, version, included, writer, time, signedSnapshot, save, verified, verdict };
@@ -66,15 +68,32 @@ export async function addBulk(
   events: readonly Content[],
   options: BulkOptions = {},
 ): Promise<AddedBulk> {
-  return sendAlone(session, callOf(session, itemsOf(session, events, options), options));
+  return sendAlone(session, callOf(session, eventItems(session, events, options), options));
+}
+
+function eventItems(session: Session, events: readonly Content[], options: CallOptions): readonly Item[] {
+  const payloads = events.map(bytesOf);
+  const digests = payloads.map((payload) => session.primitives.hash.digest(payload));
+  return itemsOf(session, digests, session.sendEvents ? payloads : [], options);
+}
+
+/** Takes the SHA-256 of each payload, also for a named tenant. */
+export async function addDigests(
+  session: Session,
+  digests: readonly Uint8Array[],
+  options: BulkOptions = {},
+): Promise<AddedBulk> {
+  digests.forEach(checkDigest);
+  return sendAlone(session, callOf(session, itemsOf(session, copyArgument(digests), [], options), options));
 }
 
 function itemsOf(
   session: Session,
-  events: readonly Content[],
+  digests: readonly Uint8Array[],
+  payloads: readonly Uint8Array[],
   { labels, tenants, tenant = session.tenant }: CallOptions,
 ): readonly Item[] {
-  const count = events.length;
+  const count = digests.length;
   if (count === 0) throw new QedError('batch-empty', 'there is no event to add');
   if (count > BATCH_EVENTS_MAX)
     throw new QedError('batch-too-large', `batch has ${count} events; the maximum is ${BATCH_EVENTS_MAX}`);
@@ -89,9 +108,9 @@ function itemsOf(
     throw new QedError('bad-request', 'labels must be an array of strings', {
       hint: "Write labels: ['user:alice'].",
     });
-  return events.map(bytesOf).map((payload, i) => ({
-    payloadDigest: session.primitives.hash.digest(payload),
-    payload: session.sendEvents ? payload : undefined,
+  return digests.map((payloadDigest, i) => ({
+    payloadDigest,
+    payload: payloads[i],
     labels: labels?.[i]?.length ? [...labels[i]] : undefined,
     tenant: tenants?.[i] ?? tenant,
   }));
