@@ -13,6 +13,7 @@ export function registerNodeMetrics(context: NodeContext, storageBytes: StorageB
   gauge(registry, 'qed_leader', '1 if this node is the leader, else 0.', () =>
     log.status().isLeader ? 1 : 0,
   );
+  gauge(registry, 'qed_has_leader', '1 if this node has a leader, else 0.', () => (log.leader() ? 1 : 0));
   gauge(registry, 'qed_term', 'The current election term.', () => log.status().term);
   gauge(registry, 'qed_diverged', '1 if the state of this node has diverged from the cluster, else 0.', () =>
     state.divergence ? 1 : 0,

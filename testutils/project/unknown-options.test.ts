@@ -26,6 +26,7 @@ it.each<[string, () => unknown]>([
   ['record', () => Reflect.apply(client.record, client, [{}, extra]) as unknown],
   ['add', () => client.add('event', extra)],
   ['addBulk', () => client.addBulk(['event'], extra)],
+  ['addDigests', () => client.addDigests([eventDigest], extra)],
   ['membership', () => client.membership('event', extra)],
   ['the query of membership', () => client.membership({ eventDigest, ...extra })],
   ['memberships', () => client.memberships(['event'], extra)],

@@ -8,9 +8,10 @@ import { type Node } from '../../node/node.ts';
 import { LABEL_BYTES_MAX } from '../../protocol/labels.ts';
 import { createSuggestions } from './suggestions.ts';
 
+const NAMES_MAX = 20;
+
 const search = {
   text: z.string().max(LABEL_BYTES_MAX).default('').describe('a substring, in any case'),
-  limit: z.int().min(1).max(100).default(20),
 };
 
 const labelsBody = z
@@ -40,9 +41,9 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
     },
     async (request) => {
       const { credential } = request;
-      const { text, limit, tenant: requested } = jsonBody(labelsBody, request);
+      const { text, tenant: requested } = jsonBody(labelsBody, request);
       const tenant = tenantFor(credential, requested);
-      const names = credential.label === undefined ? await suggestions.labels(tenant, text, limit) : [];
+      const names = credential.label === undefined ? await suggestions.labels(tenant, text, NAMES_MAX) : [];
       if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/labels');
       return { names };
     },
@@ -60,8 +61,8 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
       },
     },
     async (request) => {
-      const { text, limit } = jsonBody(tenantsBody, request);
-      const names = await suggestions.tenants(text, limit);
+      const { text } = jsonBody(tenantsBody, request);
+      const names = await suggestions.tenants(text, NAMES_MAX);
       if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/tenants');
       return { names };
     },

@@ -14,6 +14,7 @@ import { type RepairContext } from './sources.ts';
 export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health' | 'logger'> {
   readonly path: string;
   readonly archive: Pick<ArchiveContext, 'store' | 'publisher'> | undefined;
+  readonly onRepaired: () => void;
 }
 
 const DAY_MS = 86_400_000;
@@ -35,7 +36,7 @@ export class Scrubber {
 
   /** Never rejects. */
   async step(): Promise<void> {
-    const { health, state, logger } = this.#options;
+    const { health, state } = this.#options;
     await this.save();
     for (const damage of health.status().damage)
       await this.#attempt(damage, `repair ${damage.name}`, () => this.#repair(damage));
@@ -49,8 +50,7 @@ export class Scrubber {
     const writer = this.#writer();
     if (!writer) return;
     await this.#scrub('archive', { first: 0, end: writer.size }, async (segment) => {
-      if (segment.first === 0 && (await repairDerived(writer)))
-        logger.warn('repaired the catalog, tail or state of the archive');
+      if (segment.first === 0 && (await repairDerived(writer))) this.#options.onRepaired();
       return checkObjects(writer, segment);
     });
   }
@@ -80,7 +80,9 @@ export class Scrubber {
     else if (leader) await leader.fetch(DAMAGED_PATH + damage.name, { ...REPORT_LIMITS, signal });
     else if (this.#options.archive) return;
     health.clearDamage(damage);
-    if (isRepaired) logger.warn(`repaired the missing or corrupt ${damage.name}`);
+    if (!isRepaired) return;
+    logger.warn(`repaired the missing or corrupt ${damage.name}`);
+    this.#options.onRepaired();
   }
 
   async #scrub(

@@ -5,10 +5,10 @@ import { parseObjectName } from '../../archive/object-names.ts';
 import { openStore } from '../../archive/store/open-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
-import { gauge } from '../../base/metrics.ts';
+import { counter, gauge } from '../../base/metrics.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { repeat } from '../../base/sleep.ts';
-import { type Node, type NodeContext } from '../node.ts';
+import { type Node, type NodeContext, type Service } from '../node.ts';
 import { repairAll, type RepairProgress } from './full-repair.ts';
 import { segmentOf } from './local-repair.ts';
 import { DAMAGED_PATH, Scrubber, type ScrubberOptions } from './scrubber.ts';
@@ -25,7 +25,12 @@ interface RepairJob extends RepairProgress {
   error?: QedError;
 }
 
-export type RepairService = ReturnType<typeof createRepairService>;
+export interface RepairService extends Service {
+  /** Starts a repair in the background. */
+  readonly request: (request: RepairRequest) => RepairJob;
+  /** The latest repair, after waiting briefly for its end. */
+  readonly poll: () => Promise<RepairJob | undefined>;
+}
 
 const STEP_MS = 1_000;
 const POLL_MS = 1_000;
@@ -36,10 +41,16 @@ export function createRepairService(
   { expiryCutoff }: Node,
   context: NodeContext,
   { path, archive }: Pick<ScrubberOptions, 'path' | 'archive'>,
-) {
+): RepairService {
   const { health, state } = context;
+  const { registry } = context.metrics;
+  const repairs = counter(
+    registry,
+    'qed_repairs_total',
+    'Segments that this node has repaired by itself, on its disk or in the archive.',
+  );
   gauge(
-    context.metrics.registry,
+    registry,
     'qed_damaged_files',
     'Missing or corrupt segment files and archive objects that await repair.',
     () => health.status().damage.length,
@@ -52,14 +63,14 @@ export function createRepairService(
     store: archive?.store,
     path: join(path, 'scrub.json'),
     signal: stop.signal,
+    onRepaired: () => repairs.inc(),
   };
   const scrubber = new Scrubber(options);
   const turns = new Mutex();
   let latest: { readonly job: RepairJob; readonly done: Promise<void> } | undefined;
 
   return {
-    /** Starts a repair in the background. */
-    request(request: RepairRequest): RepairJob {
+    request(request) {
       if (latest?.job.isDone === false)
         throw new QedError(
           'bad-request',
@@ -80,12 +91,11 @@ export function createRepairService(
       latest = { job, done: turns.run(() => runJob(options, request, job)) };
       return job;
     },
-    /** The latest repair, after waiting briefly for its end. */
     async poll() {
       if (latest) await waitAtMost(POLL_MS, latest.done);
       return latest?.job;
     },
-    handle(requested: string) {
+    handle(requested) {
       const name = requested.startsWith(DAMAGED_PATH) ? requested.slice(DAMAGED_PATH.length) : '';
       const object = parseObjectName(name);
       if (!object || !('first' in object)) return undefined;
