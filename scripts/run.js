@@ -1,7 +1,10 @@
 // Implements `npm run bench|chaos|generate <name> [-- options]`. Lists the names if none is given.
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import process from 'node:process';
+
+const ROOT = join(import.meta.dirname, '..');
 
 /** Paths are relative to testutils/. */
 const TOOLS = {
@@ -57,16 +60,38 @@ const NO_BUILD = [
 ];
 
 function run(program, args) {
-  const { status, error } = spawnSync(program, args, {
-    cwd: join(import.meta.dirname, '..'),
-    stdio: 'inherit',
-  });
+  const { status, error } = spawnSync(program, args, { cwd: ROOT, stdio: 'inherit' });
   if (error) throw error;
   if (status !== 0) process.exit(status ?? 1);
 }
 
-const runTool = (path, options) =>
-  run(process.execPath, ['--import', 'tsx', join('testutils', path), ...options]);
+const toolArguments = (path, options) => ['--import', 'tsx', join('testutils', path), ...options];
+
+/** Runs two tools at a time, because many mostly wait. A failure does not stop the others. */
+async function runAllChaos() {
+  const queue = [...ON_ETCD, ...Object.keys(TOOLS.chaos).map((tool) => [tool])];
+  const results = [];
+  async function work() {
+    while (queue.length > 0) {
+      const [tool, ...flags] = queue.shift();
+      const command = `npm run chaos -- ${[tool, ...flags].join(' ')}`;
+      process.stdout.write(`RUNS ${command}\n`);
+      const start = process.uptime();
+      const child = spawn(process.execPath, toolArguments(TOOLS.chaos[tool], flags), { cwd: ROOT });
+      let output = '';
+      for (const stream of [child.stdout, child.stderr])
+        stream.setEncoding('utf8').on('data', (text) => (output += text));
+      const [status] = await once(child, 'close');
+      if (status !== 0) process.exitCode = 1;
+      results.push(
+        `${status === 0 ? 'PASS' : 'FAIL'} ${command} (${Math.round(process.uptime() - start)} s)`,
+      );
+      process.stdout.write(`\n${results.at(-1)}\n${output}\n`);
+    }
+  }
+  await Promise.all([work(), work()]);
+  process.stdout.write(`${results.join('\n')}\n`);
+}
 
 const [group, name, ...options] = process.argv.slice(2);
 const tools = TOOLS[group];
@@ -76,9 +101,5 @@ if (!names.includes(name)) {
   process.exit(2);
 }
 if (!NO_BUILD.includes(name)) run('npm', ['run', '--silent', 'build']);
-if (name === 'all') {
-  for (const [one, ...flags] of [...Object.keys(tools).map((tool) => [tool]), ...ON_ETCD]) {
-    process.stderr.write(`\nnpm run chaos -- ${[one, ...flags].join(' ')}\n`);
-    runTool(tools[one], flags);
-  }
-} else runTool(tools[name], options);
+if (name === 'all') await runAllChaos();
+else run(process.execPath, toolArguments(tools[name], options));
