@@ -1,4 +1,5 @@
 // Tests add, find, list, follow and export with labelled events against an in-memory node.
+import { sleep } from '../base/sleep.ts';
 import { editPages } from '../../testutils/reference/compact.ts';
 import { administrators, postAs } from '../../testutils/fixtures/api-client.ts';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
@@ -235,13 +236,7 @@ it('follows the log from the start, retries after errors and stops when aborted'
 
 /** Shortens retry delays to speed up the test. */
 function fiftyTimesFaster(milliseconds: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, milliseconds / 50);
-    signal?.addEventListener('abort', () => {
-      clearTimeout(timer);
-      resolve();
-    });
-  });
+  return sleep(milliseconds / 50, signal);
 }
 
 describe('an export', () => {
