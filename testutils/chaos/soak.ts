@@ -1,10 +1,10 @@
-// `npm run chaos soak`: runs a real server under a mixed load for some minutes, and measures its
-// memory. The last fifth of the run is read-only, to distinguish leaks from growth due to log size.
+// `npm run chaos soak`: runs a real server under a mixed load, and measures its memory. The last
+// fifth of the run is read-only, to distinguish leaks from growth due to log size.
 //
-//   --minutes 10 --rate 2000 --connections 16 --seed 1
+//   --requests 800000 --rate 2000 --connections 16 --seed 1
 //
-// The test passes if memory grows only by a certain number of bytes for each event. Runs of less
-// than five minutes mostly show how caches fill.
+// The test passes if memory grows only by a certain number of bytes for each event. Its length is
+// in requests, because a run of fixed duration on a slow machine would only show how caches fill.
 import { parseArgs } from 'node:util';
 import { nodeTransport, type NodeTransport } from '../../src/client/transport/transport-node.ts';
 import { formatTilePath } from '../../src/trees/history/tlog-tiles.ts';
@@ -13,6 +13,7 @@ import { withProcesses } from '../e2e/harness/processes.ts';
 import { seededRandom, type Random } from '../fixtures/random.ts';
 
 const SAMPLES = 120;
+const EXPECTED_STATUSES = [200, 201, 400, 404];
 /**
  * The hyper tree takes about 120 bytes for each event. Its arrays grow in steps, and caches fill.
  */
@@ -36,19 +37,19 @@ interface Sample {
 interface Load {
   /** Request counts by status; 0 means no response. */
   readonly statuses: Map<number, number>;
+  sent: number;
   isAdding: boolean;
   readonly stop: () => Promise<void>;
 }
 
 const { values } = parseArgs({
   options: {
-    minutes: { type: 'string', default: '10' },
+    requests: { type: 'string', default: '800000' },
     rate: { type: 'string', default: '2000' },
     connections: { type: 'string', default: '16' },
     seed: { type: 'string', default: '1' },
   },
 });
-const runMs = Number(values.minutes) * 60_000;
 console.log(describeMachine());
 await withProcesses(async ({ start }, directory) => {
   const ports = ['http', 'mgmt', 'metrics', 'raft'].flatMap((name) => [`--${name}-addr`, '127.0.0.1:0']);
@@ -65,7 +66,11 @@ async function run(endpoint: string, metrics: string, pid: number): Promise<read
   const samples: Sample[] = [];
   console.log('seconds     events   own MB   rss MB  heap MB  external MB');
   while (samples.length < SAMPLES) {
-    await wait(runMs / SAMPLES);
+    while (load.sent < ((samples.length + 1) * Number(values.requests)) / SAMPLES) {
+      const unexpected = [...load.statuses.keys()].find((status) => !EXPECTED_STATUSES.includes(status));
+      if (unexpected !== undefined) throw new Error(`a request ended with status ${unexpected}`);
+      await wait(100);
+    }
     if (samples.length >= SAMPLES * ADDING_SHARE) load.isAdding = false;
     const sample = await takeSample(metrics, pid, (performance.now() - start) / 1000);
     samples.push(sample);
@@ -84,7 +89,6 @@ function startLoad(endpoint: string, { transport }: NodeTransport): Load {
   const statuses = new Map<number, number>();
   const start = performance.now();
   const paceMs = 1000 / Number(values.rate);
-  let sent = 0;
   let size = 0;
   let isStopped = false;
 
@@ -98,7 +102,7 @@ function startLoad(endpoint: string, { transport }: NodeTransport): Load {
 
   async function work(): Promise<void> {
     while (!isStopped) {
-      const due = start + paceMs * sent++;
+      const due = start + paceMs * load.sent++;
       const early = due - performance.now();
       if (early > 1) await wait(early);
       await send(
@@ -109,15 +113,16 @@ function startLoad(endpoint: string, { transport }: NodeTransport): Load {
     }
   }
 
-  const workers = Array.from({ length: Number(values.connections) }, work);
   const load: Load = {
     statuses,
+    sent: 0,
     isAdding: true,
     async stop() {
       isStopped = true;
       await Promise.all(workers);
     },
   };
+  const workers = Array.from({ length: Number(values.connections) }, work);
   return load;
 }
 
