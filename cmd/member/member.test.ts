@@ -24,16 +24,18 @@ const member = (nodeId: string, more: Record<string, unknown>) => ({
   isVoter: true,
   isLeader: false,
   roundTripMs: null,
+  matchIndex: null,
   ...more,
 });
 const cluster = {
   nodeId: 'a',
   leaderId: 'a',
   term: 3,
+  committedIndex: 120,
   version: 99,
   members: [
-    member('a', { isLeader: true }),
-    member('b', { roundTripMs: 1.23 }),
+    member('a', { isLeader: true, matchIndex: 120, eventsBehind: 0 }),
+    member('b', { roundTripMs: 1.23, matchIndex: 119, eventsBehind: 500 }),
     member('longer-name', { isVoter: false }),
   ],
 };

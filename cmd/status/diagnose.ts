@@ -14,6 +14,7 @@ export const reportSchema = z.object({
       httpAddr: z.string(),
       mgmtAddr: z.string(),
       isVoter: z.boolean(),
+      eventsBehind: z.int().nullable(),
     }),
   ),
 });
@@ -27,7 +28,6 @@ export type Responses = ReadonlyMap<string, Report | Fault>;
 export interface NodeSummary extends Omit<Member, 'isVoter'> {
   readonly role: 'leader' | 'follower' | 'learner';
   readonly state: 'ready' | 'not ready' | 'joining' | 'catching up' | 'unreachable';
-  readonly eventsBehind: number | null;
   readonly status: NodeStatus | null;
 }
 
@@ -102,8 +102,7 @@ function summarize(
   events: number,
 ): NodeSummary {
   const role = member.nodeId === leaderId ? 'leader' : isVoter ? 'follower' : 'learner';
-  if (!('status' in response))
-    return { ...member, role, state: 'unreachable', eventsBehind: null, status: null };
+  if (!('status' in response)) return { ...member, role, state: 'unreachable', status: null };
   const { status } = response;
   return { ...member, role, state: stateOf(response, isVoter), eventsBehind: events - status.events, status };
 }

@@ -13,6 +13,7 @@ const member = (nodeId: string, isVoter = true) => ({
   httpAddr: `${nodeId}:8800`,
   mgmtAddr: `${nodeId}:8700`,
   isVoter,
+  eventsBehind: 7,
 });
 
 const report = (nodeId: string, status: Partial<NodeStatus> = {}, more: Partial<Report> = {}): Report => ({
@@ -49,7 +50,7 @@ it('prints each node, and the next step for each problem', () => {
     'NODE  ADDRESS  ROLE      STATE          VERSION  DISK FREE     EVENTS BEHIND',
     'a     a:8800   leader    ready          1.0.0    5.0 GB (50%)  0',
     'b     b:8800   learner   joining (42%)  1.0.0    5.0 GB (50%)  58',
-    'c     c:8800   follower  unreachable    -        -             -',
+    'c     c:8800   follower  unreachable    -        -             7',
     '',
     'Origin:  example.org/log',
     'Cluster: degraded',

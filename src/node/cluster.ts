@@ -22,6 +22,11 @@ export function createCluster(context: NodeContext, isReadOnly = false): Cluster
     ...log,
     version: () => state.clusterVersion,
     admin: isReadOnly ? { ...log, join: () => Promise.reject(readOnlyError('add a member')) } : log,
+    eventsBehind({ matchIndex = 0 }) {
+      // A new leader initialises every match index to 0, meaning unknown.
+      const size = matchIndex === 0 ? undefined : state.eventsBy(matchIndex);
+      return size === undefined ? undefined : state.balloon.size - size;
+    },
     setGossipAddr: (address) => void (gossipAddr = encodeUtf8(address)),
     gossipOfPeers: () => gossipOfPeers(identity.nodeId, log),
     trace: tracing && ((since) => tracing.recorder.since(since, nodeIds())),

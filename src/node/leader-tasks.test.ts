@@ -32,6 +32,7 @@ const memberOf = (nodeId: string, at: number): MemberStatus => ({
   isVoter: true,
   isLeader: at === 0,
   roundTripMs: undefined,
+  matchIndex: undefined,
 });
 
 const opened: (() => Promise<void>)[] = [];

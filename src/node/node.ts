@@ -8,7 +8,7 @@
 // it rejects both.
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import type { QedError } from '../base/errors.ts';
-import { type ClusterEngine } from '../consensus/cluster-engine.ts';
+import { type ClusterEngine, type MemberStatus } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { type Added, type AddRequest } from './write/proposer.ts';
 import { type Cosigning } from './publish/cosigning.ts';
@@ -129,6 +129,8 @@ export interface Cluster extends Pick<
   readonly version: () => number;
   /** Admin commands, available on any node. */
   readonly admin: Pick<ClusterEngine, 'join' | 'checkRemoval' | 'remove' | 'transferLeadership' | 'setFault'>;
+  /** A member's lag in events. Available only on the leader, for peers that it has reached. */
+  readonly eventsBehind: (member: MemberStatus) => number | undefined;
   /** Sets the gossip address advertised to peers, once gossip has started. */
   readonly setGossipAddr: (address: string) => void;
   /** The gossip addresses of reachable peers. */

@@ -79,6 +79,6 @@ it('restricts members to admins', async () => {
     expect((await app.inject({ url: '/members' })).statusCode).toBe(401);
     const headers = { 'api-key': 'secret' };
     const { members } = (await app.inject({ url: '/members', headers })).json<{ members: unknown[] }>();
-    expect(members).toMatchObject([{ nodeId: 'node0', isLeader: true }]);
+    expect(members).toMatchObject([{ nodeId: 'node0', isLeader: true, eventsBehind: 0 }]);
   });
 });

@@ -13,6 +13,7 @@ const membersResponse = z
     nodeId: z.string(),
     leaderId: z.string().nullable(),
     term: z.int(),
+    committedIndex: z.int(),
     version: version.nullable(),
     status: nodeStatus,
     members: z.array(
@@ -25,6 +26,8 @@ const membersResponse = z
         isVoter: z.boolean(),
         isLeader: z.boolean(),
         roundTripMs: z.number().nullable().describe('null for the node itself and without a connection'),
+        matchIndex: z.int().nullable().describe('reported only by the leader'),
+        eventsBehind: z.int().nullable().describe('reported only by the leader'),
       }),
     ),
   })
@@ -46,16 +49,20 @@ export function membersRoute(app: App, node: Node, options: StatusOptions): void
 }
 
 function describeMembers(node: Node, status: NodeStatus): unknown {
-  const describe = ({ id: _id, ...member }: MemberStatus) => ({
+  const describe = ({ id, ...member }: MemberStatus) => ({
     ...member,
     nodeKey: encodeHex(member.nodeKey),
     roundTripMs: member.roundTripMs ?? null,
+    matchIndex: member.matchIndex ?? null,
+    eventsBehind: node.cluster.eventsBehind({ id, ...member }) ?? null,
   });
   const members = node.cluster.members().map(describe);
+  const { term, committed } = node.cluster.status();
   return {
     nodeId: node.identity.nodeId,
     leaderId: node.cluster.leader()?.nodeId ?? null,
-    term: node.cluster.status().term,
+    term,
+    committedIndex: committed,
     version: node.reader.version ?? null,
     status,
     members,

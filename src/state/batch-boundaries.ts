@@ -34,3 +34,21 @@ export function findBatchBoundaries(
     batchEnd: (version) => search(version, balloon.size - 1),
   };
 }
+
+const SIZES_MAX = 16_384;
+
+/** The size of the log after the records since the start. It only serves to report lag. */
+export class SizesByIndex {
+  #samples: { readonly index: number; readonly size: number }[] = [];
+
+  add(index: number, size: number): void {
+    if (this.#samples.length === SIZES_MAX)
+      this.#samples = this.#samples.filter((_, at) => at >= SIZES_MAX / 2 || at % 2 === 0);
+    this.#samples.push({ index, size });
+  }
+
+  /** Exact for recent records, and a lower bound for older ones. */
+  at(index: number): number | undefined {
+    return this.#samples.findLast((sample) => sample.index <= index)?.size;
+  }
+}

@@ -28,7 +28,7 @@ import { encodeHex, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { assert, QedError } from '../base/errors.ts';
 import { checkClusterVersion, PEER_VERSION_MIN } from '../base/versions.ts';
 import { importInto, loadEarlierScopes } from './import-batches.ts';
-import { findBatchBoundaries } from './batch-boundaries.ts';
+import { findBatchBoundaries, SizesByIndex } from './batch-boundaries.ts';
 import {
   type Applied,
   type StateMachine,
@@ -91,6 +91,8 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
   let divergence = readDivergence(store.get(DIVERGED_KEY));
   // An import advances the trees before it stores the position.
   let position = Math.max(balloon.appliedIndex, storedPosition(store));
+  const sizes = new SizesByIndex();
+  sizes.add(balloon.appliedIndex, balloon.size);
   let last: readonly Step[] = [];
   let expiryCutoff = 0;
   let archiveFloor = readNumber(store, FLOOR_KEY) ?? 0;
@@ -268,6 +270,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
           if (outcome.kind !== 'logged') payloads.noteDuplicates([record.requests[i]!], outcome);
         writeBuffer.add(records.writes(row));
         if (plan) balloon.commit(plan);
+        sizes.add(index, balloon.size);
         requests.commit(deduplicated);
         update.commit();
         if (systemEvent) storage.setView(systemEvent.view);
@@ -414,7 +417,10 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     importBatches,
     flush,
     importRequests,
-    importLastIndex: (index) => writeImported(balloon.renumber(index)),
+    importLastIndex(index) {
+      writeImported(balloon.renumber(index));
+      sizes.add(index, balloon.size);
+    },
     finishImport,
     get isImporting() {
       return isImporting;
@@ -440,6 +446,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
       return found;
     },
     ...findBatchBoundaries(balloon, entries),
+    eventsBy: (index) => sizes.at(index),
     close: storage.close,
   };
 }

@@ -105,6 +105,8 @@ describe('StateMachine', () => {
     for (const [version, end] of ends.entries()) expect(await log.batchEnd(version)).toBe(end);
     for (const [version, end] of ends.entries())
       expect(await log.batchStart(version)).toBe(ends.indexOf(end));
+    const eventsBy = [0, 1, 2, 3, 4, 9].map((index) => log.eventsBy(index));
+    expect(eventsBy).toEqual([0, 3, 4, 304, 306, 306]);
     await expect(log.batchEnd(ends.length)).rejects.toMatchObject({ code: 'version-unknown' });
     await expect(log.batchEnd(-1)).rejects.toMatchObject({ code: 'version-malformed' });
     await log.close();

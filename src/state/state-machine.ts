@@ -174,6 +174,8 @@ export interface StateMachine extends Pick<
    * it.
    */
   readonly batchEnd: (version: number) => Promise<number>;
+  /** How many events the records up to `index` have added. Unknown before the start. */
+  readonly eventsBy: (index: number) => number | undefined;
   /** All rows of the database, as of one record. */
   readonly rows: () => ReturnType<Store['range']>;
   readonly close: () => Promise<void>;

@@ -143,12 +143,14 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
   }
 
   function members(): readonly MemberStatus[] {
+    const { progress } = driver.status;
     const { table, membership } = memberState();
     return table.members.map((member) => ({
       ...member,
       isVoter: membership.voters.includes(member.id),
       isLeader: driver.leader === member.id,
       roundTripMs: member.id === ownId ? undefined : transport.roundTripMs(member.id),
+      matchIndex: progress.get(member.id)?.match,
     }));
   }
 

@@ -8,7 +8,7 @@ import { type KeyObject } from 'node:crypto';
 import { RECORD_BYTES_MAX } from '../../state/record.ts';
 import { nodeClock as clock, timeoutSignal } from '../../base/clock.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
-import { encodeHex, encodeU64, equalBytes } from '../../crypto/encoding.ts';
+import { encodeHex, encodeU64, equalBytes, readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { createCredentials } from '../peers/mutual-tls.ts';
 import { checkNode, sameRecord, type MemberRecord } from '../peers/members.ts';
@@ -61,6 +61,7 @@ const STALLED_POLLS = 6;
 const PING_TICKS = 2;
 const ALARM_TICKS = 4;
 const TIMEOUT_MS = 10_000;
+const POSITION_PATH = 'position';
 
 export async function openEtcdEngine(options: EtcdEngineOptions): Promise<ClusterEngine> {
   const { etcd, origin, entered, mac, nodeKey, logger } = options;
@@ -70,6 +71,8 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   const logKeys = new LogKeys(etcd.prefix, origin);
   const keys = logKeys.of(epoch);
   const listeners = new Set<() => void>();
+  /** Applied index of each peer, by numeric id. */
+  const positions = new Map<number, number>();
   let view: ClusterView | undefined;
   let failure: QedError | undefined;
   let alarm: QedError | undefined;
@@ -231,6 +234,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     if (ticks % ALARM_TICKS === 0 && status().routeId !== undefined) void probeWrites();
     ticks += 1;
     if (ticks % PING_TICKS === 0) transport.ping();
+    if (ticks % PING_TICKS === 0 && status().isLeader) fetchPositions();
     void poll();
     notify();
   }
@@ -249,6 +253,21 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       if (error instanceof QedError && ['store-full', 'etcd-refused'].includes(error.code)) alarm = error;
     }
     isProbing = false;
+  }
+
+  /** Fetches each peer's applied index for status output. Runs only on the leader. */
+  function fetchPositions(): void {
+    for (const member of known()) {
+      if (member.id === ownId || !transport.isConnected(member.id)) continue;
+      const limits = { bytesMax: U64_BYTES, timeoutMs: POLL_MS, isFrequent: true };
+      transport
+        .peer(member)
+        .fetch(POSITION_PATH, limits)
+        .then(
+          (bytes) => void positions.set(member.id, readU64(bytes) ?? 0),
+          () => positions.delete(member.id),
+        );
+    }
   }
 
   /** Returns the applied index once it is durable: there is no WAL to apply it again. */
@@ -305,6 +324,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       isVoter: true,
       isLeader: member.nodeId === leader,
       roundTripMs: member.id === ownId ? undefined : transport.roundTripMs(member.id),
+      matchIndex: member.id === ownId ? records.applied : positions.get(member.id),
     }));
   }
 
@@ -356,7 +376,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     async onFetch(path) {
       if (path === REVISION_PATH) return revisionGuard.respond();
       if (path === DURABLE_PATH) return encodeU64(await flush());
-      return options.serve(path);
+      return path === POSITION_PATH ? encodeU64(records.applied) : options.serve(path);
     },
     logger,
   }).catch(async (error: unknown) => {

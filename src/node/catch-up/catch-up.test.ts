@@ -36,7 +36,7 @@ const blankMember = {
   id: 1,
   nodeKey: new Uint8Array(32),
   ...{ raftAddr: '', httpAddr: '', mgmtAddr: '' },
-  ...{ isLeader: false, roundTripMs: undefined },
+  ...{ isLeader: false, roundTripMs: undefined, matchIndex: undefined },
 };
 
 const label = 'user:alice';

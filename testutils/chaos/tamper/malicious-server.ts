@@ -292,6 +292,7 @@ function nodeOf(served: ServedState): Node {
       members: () => [],
       isStandalone: () => false,
       version: () => PEER_VERSION,
+      eventsBehind: () => undefined,
       onChange: () => () => undefined,
       admin: { join: none, checkRemoval: none, remove: none, transferLeadership: none, setFault: none },
       setGossipAddr: () => undefined,
