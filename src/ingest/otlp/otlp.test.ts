@@ -1,5 +1,5 @@
 // Tests the readers against a reference protobuf encoder built from the same table.
-// ingest/http/otlp-route.test.ts covers real exporters.
+// ingest/http/otlp-route.extended.test.ts covers real exporters.
 import fc from 'fast-check';
 import { concat, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
