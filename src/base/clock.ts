@@ -1,6 +1,6 @@
 // Monotonic time and timers, injected so that tests and the simulator can use virtual time.
 // Wall-clock time is provided separately.
-import { startTimer } from './timer.ts';
+import { startTimer } from './sleep.ts';
 
 export interface Clock {
   /** Milliseconds since an arbitrary start. They never go backwards. */

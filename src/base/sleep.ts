@@ -1,9 +1,14 @@
-// Abortable sleep and periodic loops. Browser-safe.
-import type { Clock } from './clock.ts';
-import { startTimer } from './timer.ts';
+// Timers, abortable sleep and periodic loops. Unlike clock.ts, this loads in a browser.
+
+/** Calls `run` once, after `ms`. Returns a function that cancels the call. */
+export function startTimer(ms: number, run: () => void): () => void {
+  // Node 21 and later print a warning for a negative or NaN delay, as a passed deadline can give.
+  const timer = setTimeout(run, ms > 0 ? ms : 0);
+  return () => clearTimeout(timer);
+}
 
 /** Resolves after `ms`, or as soon as `signal` is aborted. Never rejects. */
-export function sleep(ms: number, signal?: AbortSignal, clock?: Pick<Clock, 'after'>): Promise<void> {
+export function sleep(ms: number, signal?: AbortSignal, clock?: { after: typeof startTimer }): Promise<void> {
   if (signal?.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const wake = (): void => {

@@ -6,8 +6,7 @@
 //
 // Retried appends are logged once. A withheld payload, an inconclusive receipt or a denied tenant
 // check makes a result incomplete. It is returned only with `allowIncomplete`.
-import { startTimer } from '../base/timer.ts';
-import { sleep as defaultSleep } from '../base/sleep.ts';
+import { sleep as defaultSleep, startTimer } from '../base/sleep.ts';
 import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
 import { type Primitives, PORTABLE } from '../protocol/proofs/verify.ts';
 import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
