@@ -17,7 +17,7 @@ export interface HyperTuning {
   readonly movedLeaves: number;
   /**
    * An image is written once a quarter of the log is newer than the last one, clamped to these
-   * limits. This bounds crash replay to a few seconds. Images are delayed if they would take over
+   * limits. This bounds the replay after a crash. Images are delayed if they would take over
    * 10% of the time, unless obsolete leaf files waste too much space.
    */
   readonly imageAfter: readonly [min: number, max: number];
