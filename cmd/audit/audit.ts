@@ -12,7 +12,7 @@ import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
-import { readTrust, trustOption } from '../cli/trust-flag.ts';
+import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { software } from '../version/version.ts';
 import { printVerdict } from '../archive/print-verdict.ts';
@@ -28,6 +28,7 @@ const options = {
     describe: 'URL of a node or of a mirror, s3://bucket/prefix, or a directory',
   },
   trust: { ...trustOption, demandOption: true },
+  ...headOptions,
   compare: {
     ...listOption,
     describe: 'Sources to compare: node or store URLs, archives, or sinks (file:PATH, sqlite:PATH)',
@@ -47,7 +48,7 @@ const options = {
   wait: {
     type: 'number',
     default: 10,
-    describe: 'Seconds to wait for the target to reach the largest compared checkpoint',
+    describe: 'Seconds to wait for the target to reach the stored head and the compared checkpoints',
   },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
   ...locationOptions,
@@ -78,6 +79,8 @@ export const auditCommand: Command<typeof options> = {
     const waitMs = readSeconds(flags.wait, '--wait', 0);
     const { audit } = await import('../../agents/auditor/one-shot/audit.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
+    const { openStoredHeads } = await import('../archive/stored-heads.ts');
+    const heads = openStoredHeads(target, trust, flags, context);
     const open = (location: string, flag: string) => openFiles(location, flag, flags, context);
     const scope = readScope(flags);
     const files = await open(target, 'TARGET');
@@ -94,6 +97,7 @@ export const auditCommand: Command<typeof options> = {
       trust,
       hash,
       others,
+      heads,
       ...scope,
       waitMs,
       sleep: context.network?.sleep,

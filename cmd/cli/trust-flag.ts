@@ -10,6 +10,16 @@ export const trustOption = {
   describe: "The log's trust file, .pub file or vkey",
 } as const;
 
+/** The flags of every command that compares a history with the stored head. */
+export const headOptions = {
+  heads: {
+    type: 'string',
+    describe: 'File of the latest verified heads; requires --trust',
+    defaultDescription: '~/.config/qed/heads.json',
+  },
+  forget: { type: 'boolean', default: false, describe: 'First clear the stored head of this log' },
+} as const;
+
 export const TRUST_HINT =
   'Get the trust file or vkey, such as example.org/audit+1a2b3c4d+AbCd…, from the log operator and pass it with --trust.';
 

@@ -16,7 +16,7 @@ import { isLoopbackUrl } from '../../src/base/address.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
 import { readCa, readSeconds, readUrls, usage, listOption } from '../cli/flags.ts';
-import { readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
+import { headOptions, readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Cursor } from '../search/cursor.ts';
 import { forgetHeads, openHeads } from './heads-file.ts';
@@ -39,12 +39,7 @@ export const trustOptions = {
     describe: 'Log nodes, repeated or comma-separated',
   },
   trust: { group: CHECKS, ...trustOption },
-  heads: {
-    group: CHECKS,
-    type: 'string',
-    describe: 'File of the latest verified heads; requires --trust',
-    defaultDescription: '~/.config/qed/heads.json',
-  },
+  heads: { group: CHECKS, ...headOptions.heads },
   json: { type: 'boolean', default: false, describe: 'Print one JSON document' },
 } as const satisfies Record<string, Options>;
 
@@ -62,12 +57,7 @@ export const connectionOptions = {
     default: true,
     describe: 'Verify responses; disable with --no-verify',
   },
-  forget: {
-    group: CHECKS,
-    type: 'boolean',
-    default: false,
-    describe: 'First clear the stored head of this log',
-  },
+  forget: { group: CHECKS, ...headOptions.forget },
   'max-age': {
     group: CHECKS,
     type: 'number',
@@ -223,7 +213,7 @@ export async function checkGivenTrust(flags: ConnectionFlags, context: ProcessCo
 }
 
 /** Saves the signed statements so that the user can prove tampering to third parties. */
-function saveEvidence(evidence: Evidence, context: ProcessContext): void {
+export function saveEvidence(evidence: Evidence, context: ProcessContext): void {
   try {
     const path = writeEvidence(`evidence-${evidence.kind}`, evidence, context);
     context.err(`Evidence saved to ${path}\nVerify it with qed verify.`);
@@ -233,7 +223,7 @@ function saveEvidence(evidence: Evidence, context: ProcessContext): void {
 }
 
 /** If this fails, the head stays in its store. */
-function saveLostHead(head: unknown, context: ProcessContext): Promise<void> {
+export function saveLostHead(head: unknown, context: ProcessContext): Promise<void> {
   const path = writeEvidence('lost-head', head, context);
   context.err(`The lost head is saved in ${path}. This is reported once: repeat the command to continue.`);
   return Promise.resolve();
@@ -279,7 +269,7 @@ function hasHeadConditions(trust: TrustRoot | undefined, flags: ConnectionFlags)
   return (trust?.policy ?? flags['max-age']) !== undefined;
 }
 
-function headsPath({ heads }: TrustFlags, { configHome }: ProcessContext): string {
+export function headsPath({ heads }: Pick<TrustFlags, 'heads'>, { configHome }: ProcessContext): string {
   return heads ?? join(configHome, 'qed', 'heads.json');
 }
 

@@ -26,7 +26,7 @@ type Heads = Map<string, unknown>;
  * for local logs, which are often recreated with a new key.
  */
 export function openHeads(path: string, trust: TrustRoot, mayReuseOrigin = false): HeadStore {
-  const vkeys = keysOf(trust).map(formatVkey).reverse();
+  const vkeys = vkeysOf(trust);
   // A bare vkey names no earlier key, so one log can have several heads. Each is compared in turn.
   const compared = new Set<string>();
   function firstUncompared(heads: Heads): unknown {
@@ -42,15 +42,51 @@ export function openHeads(path: string, trust: TrustRoot, mayReuseOrigin = false
       compared.add(JSON.stringify(previous));
       editHeads(path, (heads) => {
         checkUnchanged(firstUncompared(heads), previous);
-        for (const [vkey, old] of heads) if (compared.has(JSON.stringify(old))) heads.set(vkey, head);
-        const own = vkeys.indexOf(formatVkey(liveKey(trust, head)));
-        for (const vkey of vkeys.slice(0, own + 1)) heads.set(vkey, head);
+        setHead(heads, trust, head, compared);
       });
       compared.clear();
       return Promise.resolve();
     },
   };
 }
+
+/** The distinct heads of a log. See `openHeads`. */
+export function listHeads(path: string, trust: TrustRoot, mayReuseOrigin: boolean): unknown[] {
+  const heads = readHeads(path);
+  if (!mayReuseOrigin) rejectOtherKeys(heads, vkeysOf(trust));
+  return [...headsByText(heads, trust).values()];
+}
+
+/** Replaces the heads that `listHeads` returned. False if another command has saved one since. */
+export function replaceHeads(
+  path: string,
+  trust: TrustRoot,
+  head: unknown,
+  listed: readonly unknown[],
+): boolean {
+  const compared = new Set(listed.map((one) => JSON.stringify(one)));
+  let isUnchanged = false;
+  editHeads(path, (heads) => {
+    isUnchanged = [...headsByText(heads, trust).keys()].every((text) => compared.has(text));
+    if (isUnchanged) setHead(heads, trust, head, compared);
+  });
+  return isUnchanged;
+}
+
+function headsByText(heads: Heads, trust: TrustRoot): Map<string, unknown> {
+  const stored = vkeysOf(trust).flatMap((vkey) => (heads.has(vkey) ? [heads.get(vkey)] : []));
+  return new Map(stored.map((head) => [JSON.stringify(head), head]));
+}
+
+function setHead(heads: Heads, trust: TrustRoot, head: unknown, compared: ReadonlySet<string>): void {
+  for (const [vkey, old] of heads) if (compared.has(JSON.stringify(old))) heads.set(vkey, head);
+  const vkeys = vkeysOf(trust);
+  const own = vkeys.indexOf(formatVkey(liveKey(trust, head)));
+  for (const vkey of vkeys.slice(0, own + 1)) heads.set(vkey, head);
+}
+
+/** Oldest first. */
+const vkeysOf = (trust: TrustRoot): string[] => keysOf(trust).map(formatVkey).reverse();
 
 /** The standby key if it signed this verified head, or else the `log` key. */
 export function liveKey({ log, next }: TrustRoot, head: unknown): Verifier {
@@ -81,7 +117,7 @@ function rejectOtherKeys(heads: Heads, vkeys: readonly string[]): void {
     const other = [...heads.keys()].find((one) => originOf(one) === originOf(vkey));
     if (other === undefined) continue;
     throw new QedError('vkey-unknown', `the stored head is for the key ${other}, not ${vkey}`, {
-      hint: 'An origin never changes its key. If the log was recreated on purpose, run qed client get with --forget.',
+      hint: 'An origin never changes its key. If the log was recreated on purpose, run qed client get or qed audit with --forget.',
     });
   }
 }

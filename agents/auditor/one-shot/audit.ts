@@ -4,6 +4,7 @@
 // The options alone decide which checks are required. Nothing that the log serves can remove one.
 import { setTimeout } from 'node:timers/promises';
 import { decideVerdict, type VerdictStatus } from '../../../src/base/verdict.ts';
+import { hasCode } from '../../../src/base/errors.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { equalBytes } from '../../../src/crypto/encoding.ts';
@@ -22,7 +23,8 @@ import {
 } from './external-checkpoints.ts';
 import { comparePublished } from './published-snapshots.ts';
 import { readSavedAudit, setAsideSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
-import { checkQuorum, signed } from './target.ts';
+import { type StoredHeads } from '../../../src/replay/stored-head.ts';
+import { checkQuorum, checkStoredHead, signed } from './target.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
 import { type PayloadCounts } from '../../../src/replay/payload-rules.ts';
@@ -64,6 +66,8 @@ export interface AuditOptions extends AuditScope {
   readonly hash: Hash;
   /** Other sources of checkpoints: nodes, stores, sinks and archives. */
   readonly others: readonly ExternalSource[];
+  /** The audited history must agree with these, and then replaces them. */
+  readonly heads?: StoredHeads | undefined;
   /** State directory for incremental audits. */
   readonly statePath?: string | undefined;
   /** Without `statePath`: a directory for the trees of a log of this size. Default: memory. */
@@ -79,6 +83,8 @@ export interface AuditOptions extends AuditScope {
 interface Findings {
   target?: Head;
   manifest?: Manifest;
+  /** What could not be compared with the stored head. */
+  uncompared?: readonly string[];
   before?: SavedAudit | undefined;
   walked?: ReplayResult;
   /** The first version that was read. */
@@ -124,7 +130,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     !found.checks.some(({ evidence }) => evidence) &&
     decide().checks.every(
       ({ name, status }) =>
-        status === 'verified' || !['signature', 'entries', 'since', 'policy'].includes(name),
+        status === 'verified' || !['signature', 'entries', 'head', 'since', 'policy'].includes(name),
     );
   if (options.statePath !== undefined && target && (isResumable || isHistoryVerified)) {
     const progress = isResumable
@@ -170,11 +176,12 @@ function requiredChecks({ publicOnly, skipsPayloads, trust, statePath, others }:
 }
 
 async function runChecks(options: AuditOptions, found: Findings): Promise<void> {
-  const { files, trust, hash, statePath } = options;
+  const { files, trust, hash, statePath, heads } = options;
   const { policy } = trust;
   const { checks } = found;
   const observations = await observe(options.others, trust);
   const sizes = observations.map((one) => ('checkpoint' in one ? one.checkpoint.size : 0));
+  if (heads && !options.isArchive) sizes.push(heads.size);
 
   /** Runs a check whose failure does not prevent the others. */
   async function attempt(name: CheckName, run: () => readonly Check[] | Promise<readonly Check[]>) {
@@ -200,6 +207,12 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     const tree = await openTree({ files, hash, checkpoint: target });
     const adopted = { hash, target, tree };
     for (const one of observations) checks.push(await compareCheckpoint(one, adopted));
+    if (heads)
+      await attempt('head', async () => {
+        const comparison = await heads.compare(adopted);
+        found.uncompared = comparison.notChecked;
+        return checkStoredHead(comparison, target, options.isArchive ? 0 : heads.size);
+      });
     checks.push(...kept);
     return adopted;
   }
@@ -208,7 +221,9 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   const isBlocked = (): boolean =>
     checks.some(
       ({ name, status, evidence }) =>
-        evidence ?? (['since', 'policy'].includes(name) && status !== 'verified'),
+        evidence ??
+        ((['since', 'policy'].includes(name) && status !== 'verified') ||
+          (name === 'head' && status === 'failed')),
     );
 
   async function extend(trees: readonly Tree[]): Promise<CompareOptions | undefined> {
@@ -231,6 +246,10 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   const replayed: ReplayContext = { ...options, ...context, extend };
   const isReplayed = !options.publicOnly && (await replayPrivate(replayed, found));
   if (!isReplayed) await replayWith({ publicOnly: true }, replayed, found);
+  if (!heads || isBlocked() || !found.walked?.isValid) return;
+  await heads.advance(replayed).catch((error: unknown) => {
+    checks.push(errorCheck(hasCode(error, 'history-lost') ? 'recovery' : 'head', error));
+  });
 }
 
 /** `extend` replaces its `target` and `tree`. */
@@ -342,11 +361,11 @@ async function resume(
 /** What a reader must not conclude from the verdict. */
 function limitsOf(
   options: AuditOptions,
-  { first, walked, target, manifest }: Findings,
+  { first, walked, target, manifest, uncompared = [] }: Findings,
   skipped: readonly CheckName[],
 ): readonly string[] {
   const { trust } = options;
-  const limits: string[] = [];
+  const limits = [...uncompared];
   if (skipped.length > 0) limits.push(`${skipped.join(', ')}, because an earlier check did not pass`);
   if (target && pastOf(trust, target))
     limits.push(`later events and erasures, because ${trust.log.name} has replaced ${target.origin}`);

@@ -7,6 +7,7 @@ export type CheckName =
   | 'signature'
   | 'policy'
   | 'manifest'
+  | 'head'
   | 'since'
   | 'recovery'
   | 'entries'

@@ -1,9 +1,10 @@
 // Checks the audited checkpoint.
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { formatVkey } from '../../../src/crypto/vkey.ts';
-import { type Check } from './check-result.ts';
-import { dateOf } from './format.ts';
+import { errorCheck, type Check } from './check-result.ts';
+import { count, dateOf } from './format.ts';
 import { checkPolicy, type Policy } from '../../../src/crypto/policy.ts';
+import { type HeadComparison } from '../../../src/replay/stored-head.ts';
 import { type Head } from '../../../src/verify/head.ts';
 
 export function checkQuorum({ note }: Head, policy: Policy): Check {
@@ -14,6 +15,23 @@ export function checkQuorum({ note }: Head, policy: Policy): Check {
       ? 'The policy requires no cosignatures.'
       : `The policy's quorum cosigned the checkpoint on ${dateOf(quorumTime * 1000)}: ${names}.`;
   return { name: 'policy', status: 'verified', message };
+}
+
+/** `sizeMin` is 0 for a source that may lag. */
+export function checkStoredHead(
+  { conflict, matched }: HeadComparison,
+  { size }: Head,
+  sizeMin: number,
+): Check[] {
+  const name = 'head';
+  if (conflict) return [{ ...errorCheck(name, conflict.error), evidence: conflict.evidence }];
+  if (size < sizeMin) {
+    // An address does not show whether it is a node, which must be current, or a mirror.
+    const message = `The stored head has ${count(sizeMin, 'entry')}, but this server has ${size}: it lags or was rolled back. If it mirrors an archive, audit that archive.`;
+    return [{ name, status: 'incomplete', code: 'head-rollback', message }];
+  }
+  const message = `The history matches the stored head up to version ${matched - 1}.`;
+  return matched > 0 ? [{ name, status: 'verified', message }] : [];
 }
 
 export function signed({ key }: Head): Check {

@@ -1,0 +1,137 @@
+// Applies the heads file of the client commands to commands that read tiles, so that no source can
+// show a history that contradicts what another one has shown.
+import { type InferredOptionTypes } from 'yargs';
+import { isLoopbackUrl } from '../../src/base/address.ts';
+import { hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
+import { nativeVerify as verify } from '../../src/crypto/ed25519-node.ts';
+import { equalBytes } from '../../src/crypto/encoding.ts';
+import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
+import { checkPolicy } from '../../src/crypto/policy.ts';
+import { formatSignedSnapshot, parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
+import {
+  compareWithStored,
+  survivingSize,
+  type HeadComparison,
+  type SignedTree,
+  type StoredHeads,
+} from '../../src/replay/stored-head.ts';
+import { decodeEntry, ENTRY_BYTES } from '../../src/trees/history/entry.ts';
+import { TILE_WIDTH } from '../../src/trees/history/position.ts';
+import { historyLost, pastOf } from '../../src/verify/head.ts';
+import { openSnapshot, type OpenedSnapshot } from '../../src/verify/snapshot-head.ts';
+import { type TrustRoot } from '../../src/verify/trust.ts';
+import { splitList } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { type headOptions } from '../cli/trust-flag.ts';
+import { headsPath, saveEvidence, saveLostHead } from '../client/connect.ts';
+import { forgetHeads, listHeads, replaceHeads } from '../client/heads-file.ts';
+import { isUrl } from './locations.ts';
+
+export interface HeadsFile extends StoredHeads {
+  /** Like `compare`, but saves the evidence of a conflict and throws. */
+  readonly check: (signed: SignedTree) => Promise<void>;
+  /** What the last `check` could not compare. */
+  readonly notChecked: () => readonly string[];
+}
+
+/** `location` is the source that the command reads. Throws if the file cannot be used. */
+export function openStoredHeads(
+  location: string,
+  trust: TrustRoot,
+  flags: InferredOptionTypes<typeof headOptions>,
+  context: ProcessContext,
+): HeadsFile {
+  const path = headsPath(flags, context);
+  if (flags.forget) forgetHeads(path, trust);
+  const list = () => listHeads(path, trust, flags.heads === undefined && isLocal(location));
+  const open = (json: unknown) => openSnapshot(trust, parseSignedSnapshot(json), 'stored', { hash, verify });
+  // Read before the source, so that growth cannot look like a rollback.
+  const initial = list().map(open);
+  let notChecked: readonly string[] = [];
+
+  async function compare(signed: SignedTree, heads = initial): Promise<HeadComparison> {
+    const all = await Promise.all(heads.map((head) => compareWithStored(trust, head, signed, hash)));
+    return {
+      conflict: all.find(({ conflict }) => conflict)?.conflict,
+      matched: Math.max(0, ...all.map(({ matched }) => matched)),
+      notChecked: all.flatMap((one) => one.notChecked),
+    };
+  }
+
+  async function check(signed: SignedTree, heads = initial): Promise<readonly string[]> {
+    const { conflict, notChecked: rest } = await compare(signed, heads);
+    if (!conflict) return rest;
+    if (conflict.evidence) saveEvidence(conflict.evidence, context);
+    throw conflict.error;
+  }
+
+  async function advance(signed: SignedTree): Promise<void> {
+    if (!(await isStorable(trust, signed))) return;
+    // Repeats if another command stores a head in between.
+    for (;;) {
+      const stored = list();
+      const heads = stored.map(open);
+      await check(signed, heads);
+      if (!heads.every((head) => supersedes(trust, signed, head))) return;
+      const latest = await signedSnapshotOf(signed);
+      const lost = heads.filter((head) => survivingSize(trust, head) < head.size);
+      for (const head of lost) await saveLostHead(formatSignedSnapshot(head.signed), context);
+      if (!replace(latest, stored)) continue;
+      if (lost[0]) throw historyLost(lost[0], pastOf(trust, lost[0])!);
+      return;
+    }
+  }
+
+  /** An audit must work on a read-only machine, and its verdict does not depend on this write. */
+  function replace(...change: [head: unknown, compared: readonly unknown[]]): boolean {
+    try {
+      return replaceHeads(path, trust, ...change);
+    } catch (error) {
+      if (!hasCode(error, 'store-failed')) throw error;
+      context.err(`Warning: ${reasonOf(error)}. Specify a writable file with --heads.`);
+      return true;
+    }
+  }
+
+  return {
+    size: Math.max(0, ...initial.map((head) => survivingSize(trust, head))),
+    compare: (signed) => compare(signed),
+    check: async (signed) => void (notChecked = await check(signed)),
+    notChecked: () => notChecked,
+    advance,
+  };
+}
+
+/** As for nodes on loopback, local logs are often recreated with a new key. */
+function isLocal(location: string): boolean {
+  return isUrl(location) ? splitList([location]).every(isLoopbackUrl) : !location.startsWith('s3://');
+}
+
+/** Whether a client would accept the checkpoint from a node. Others must not displace its head. */
+async function isStorable(trust: TrustRoot, { target, tree }: SignedTree): Promise<boolean> {
+  if (tree.size === 0 || pastOf(trust, target)) return false;
+  const [cut] = trust.past;
+  if (cut && (cut.size > tree.size || !equalBytes(await tree.rootAt(cut.size), cut.root))) return false;
+  try {
+    if (trust.policy) checkPolicy(target.note, trust.policy, verify);
+    return true;
+  } catch (error) {
+    if (error instanceof QedError) return false;
+    throw error;
+  }
+}
+
+/** The head must be consistent with the tree. It never moves back to an earlier size or origin. */
+function supersedes(trust: TrustRoot, { target }: SignedTree, head: OpenedSnapshot): boolean {
+  if (head.origin === target.origin) return target.size > head.size;
+  return head.origin !== trust.next?.name && target.size >= survivingSize(trust, head);
+}
+
+async function signedSnapshotOf({ target, tree }: SignedTree) {
+  const version = tree.size - 1;
+  let last: Uint8Array = new Uint8Array(0);
+  for await (const { entries } of tree.bundles(Math.floor(version / TILE_WIDTH)))
+    last = entries.subarray(-ENTRY_BYTES);
+  const snapshot = { ...decodeEntry(last)!, version, historyDigest: tree.root };
+  return formatSignedSnapshot({ snapshot, audit: await tree.inclusion(version), checkpoint: target.note });
+}
