@@ -131,7 +131,7 @@ export const OCTETS = 'application/octet-stream';
 const MEDIA_TYPES = [JSON_TYPE, NDJSON, OCTETS];
 
 /** Defaults. Pages and cacheable responses set their own. */
-const plainHeaders = {
+export const plainHeaders = {
   'cache-control': 'no-store',
   'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
   'x-content-type-options': 'nosniff',

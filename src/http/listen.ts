@@ -1,7 +1,7 @@
 // Parses listen addresses, reserves ports and starts listeners.
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer, type Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { FastifyInstance } from 'fastify';
 import { fieldOf } from '../base/json.ts';
@@ -52,22 +52,30 @@ export interface ReservedPort {
   readonly release: () => Promise<void>;
 }
 
-/** The time after which a connection to a reserved port is closed. */
+/** The time after which a connection is closed if nothing will respond to it. */
 const CLOSE_DELAY_MS = 200;
+/** The time that a placeholder has to finish its responses after the port is released. */
+const DRAIN_MS = 1_000;
 
 const TRIES = 100;
 
 /**
- * Reserves a port so that it can be advertised before the server listens. Early connections are
- * closed after a delay, so that reconnecting peers do not slow down startup.
+ * Reserves a port so that it can be advertised before the server listens. Until then, `placeholder`
+ * handles the connections. Without one they are closed after a delay, so that reconnecting peers do
+ * not slow down startup.
  */
-export async function reserve({ address, flag, allowPortFallback }: ListenConfig): Promise<ReservedPort> {
+export async function reserve(
+  { address, flag, allowPortFallback }: ListenConfig,
+  placeholder?: Server,
+): Promise<ReservedPort> {
   const early = new Set<Socket>();
-  const server = createServer({ pauseOnConnect: true }, (socket) => {
+  const server = placeholder ?? createServer({ pauseOnConnect: true });
+  server.on('connection', (socket) => {
     early.add(socket);
     socket.on('error', () => undefined).once('close', () => early.delete(socket));
-    socket.setTimeout(CLOSE_DELAY_MS, () => socket.destroy());
+    if (!placeholder) socket.setTimeout(CLOSE_DELAY_MS, () => socket.destroy());
   });
+  const closeEarly = (): void => early.forEach((socket) => socket.destroy());
   const listenAt = async ({ host, port }: Address, tries = TRIES): Promise<void> => {
     server.listen(port === 0 ? randomInt(...PORT_RANGES.listeners) : port, host);
     await once(server, 'listening').catch((error: unknown) => {
@@ -86,11 +94,13 @@ export async function reserve({ address, flag, allowPortFallback }: ListenConfig
   const port = boundPort(server) ?? address.port;
   return {
     config: { address: { ...address, port }, flag, allowPortFallback: false },
-    release: () =>
-      new Promise((resolve) => {
-        server.close(() => resolve());
-        for (const socket of early) socket.destroy();
-      }),
+    release() {
+      // This frees the port at once. Its callback would also wait for the open connections.
+      server.close();
+      if (placeholder) setTimeout(closeEarly, DRAIN_MS).unref();
+      else closeEarly();
+      return Promise.resolve();
+    },
   };
 }
 

@@ -6,7 +6,10 @@ import { text } from 'node:stream/consumers';
 import tls from 'node:tls';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { anyPort, serverOptions } from '../../testutils/fixtures/servers.ts';
-import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { directTransport, httpRequest } from '../base/http-client.ts';
+import { decodeJson } from '../crypto/encoding.ts';
 import { singleKey } from '../http/auth.ts';
 import { makeCertificates } from '../http/certificates.ts';
 import { formatAddress, isLoopback, parseAddress } from '../http/listen.ts';
@@ -175,6 +178,38 @@ describe('TLS', () => {
       await once(net.connect(portOf(addresses.httpAddr), '127.0.0.1').resume(), 'close');
     });
   });
+
+  it('responds to probes as not ready while it waits to join', () =>
+    withTempDir(async (path) => {
+      const { ca, pem } = await certificate(10);
+      const onFreePort = async () => ({ ...anyPort, address: { host: '127.0.0.1', port: await freePort() } });
+      const [http, management, metrics] = [await onFreePort(), await onFreePort(), await onFreePort()];
+      const join = { addresses: [`127.0.0.1:${await freePort()}`], isTls: true };
+      const stop = new AbortController();
+      const starting = startServer(
+        serverOptions(path, { http, management, metrics, join, tls: pem, signal: stop.signal }),
+      ).catch(() => undefined);
+      const get = async (url: string) => {
+        const { status, bytes } = await httpRequest(url, { transport: directTransport({ ca }) });
+        return { http: status, ...(decodeJson(bytes) as object) };
+      };
+      const urls = [http, management, metrics].map(
+        (one) => `${one === metrics ? 'http' : 'https'}://${formatAddress(one.address)}`,
+      );
+      try {
+        await until('it responds', () => get(`${urls[2]}/livez`).then(Boolean, () => false));
+        for (const url of urls) {
+          expect(await get(`${url}/livez`)).toEqual({ http: 200, status: 'alive' });
+          for (const probe of ['/readyz', '/healthcheck?x'])
+            expect(await get(url + probe)).toMatchObject({ http: 503, status: 'not ready', code: 'busy' });
+          expect(await get(`${url}/info`)).toMatchObject({ http: 503, code: 'busy' });
+        }
+      } finally {
+        stop.abort();
+        await starting;
+      }
+      await expect(get(`${urls[0]}/livez`)).rejects.toThrow();
+    }));
 
   it('renews the certificate at runtime', async () => {
     const [first, second] = [await certificate(10), await certificate(20)];

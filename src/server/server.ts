@@ -1,6 +1,7 @@
 // The server behind `qed start`: a node and its three listeners. A failed start stops the
 // components already started. Shutdown stops accepting connections, finishes in-flight requests,
 // then closes the node.
+import { type Server as HttpServer } from 'node:http';
 import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
@@ -17,6 +18,7 @@ import {
   type ReservedPort,
   type ListenConfig,
 } from '../http/listen.ts';
+import { createStartingServer } from '../http/starting-server.ts';
 import { registerHostMetrics } from './host-metrics.ts';
 import { reopenable, type Reopenable } from './reopenable.ts';
 import { buildManagement, buildMetrics } from './management.ts';
@@ -238,20 +240,20 @@ async function openServer(options: ServerOptions): Promise<Server> {
 
 /**
  * Reserves all ports before opening the node, to advertise the actual ports and to fail early on
- * invalid settings.
+ * invalid settings. The HTTP ports respond to probes from then on.
  */
 async function reservePorts(options: ServerOptions): Promise<Ports> {
   const reservations: ReservedPort[] = [];
-  async function reservePort(config: ListenConfig): Promise<ReservedPort> {
-    const reserved = await reserve(config);
+  async function reservePort(config: ListenConfig, placeholder?: HttpServer): Promise<ReservedPort> {
+    const reserved = await reserve(config, placeholder);
     reservations.push(reserved);
     warnPortFallback(config, reserved.config.address, options.logger);
     return reserved;
   }
   try {
-    const http = await reservePort(options.http);
-    const management = await reservePort(options.management);
-    const metrics = await reservePort(options.metrics);
+    const http = await reservePort(options.http, createStartingServer(options.tls));
+    const management = await reservePort(options.management, createStartingServer(options.tls));
+    const metrics = await reservePort(options.metrics, createStartingServer(undefined));
     return { http, management, metrics, raft: await reservePort(options.raft ?? anyPort) };
   } catch (error) {
     await Promise.all(reservations.map(({ release }) => release()));

@@ -66,8 +66,8 @@ securityContext:
 {{- end }}
 
 {{- /*
-A node listens only after it has joined its cluster and replayed its log, so the startup probe allows
-a day. Only readiness depends on a quorum; peers connect through a service that ignores readiness.
+A node is alive but not ready while it joins its cluster and replays its log, however long that takes.
+Only readiness depends on a quorum; peers connect through a service that ignores readiness.
 */}}
 {{- define "qed.probes" -}}
 startupProbe:
