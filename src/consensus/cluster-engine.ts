@@ -23,6 +23,11 @@ export interface NodeHooks {
   readonly accepts?: ((record: Uint8Array) => boolean) | undefined;
   /** False while this node must neither vote nor acknowledge records. */
   readonly canParticipate?: (() => boolean) | undefined;
+  /**
+   * True while this node loads state that it lacks. The etcd engine then does not lead. In Raft,
+   * the election restriction decides.
+   */
+  readonly isCatchingUp?: (() => boolean) | undefined;
   readonly logger: Logger;
   /** Records the messages between nodes. The etcd engine has none. */
   readonly recorder?: Recorder | undefined;

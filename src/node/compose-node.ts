@@ -92,6 +92,10 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     accepts: (record) => !!runtime.clocks && acceptsForwarded(runtime.clocks, record),
     canParticipate: () =>
       !!runtime.rollbackDetector?.mayParticipate() && performance.now() < runtime.leavesAt,
+    isCatchingUp() {
+      const applier = runtime.pipeline?.applier;
+      return !applier || (applier.lagError() ?? applier.proposalError()) !== undefined;
+    },
     logger: options.logger,
     recorder: tracing?.recorder,
   });

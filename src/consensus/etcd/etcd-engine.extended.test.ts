@@ -129,6 +129,41 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     expect(a.records.map(textOf)).toEqual(texts);
   });
 
+  it('does not elect a node that needs compacted records', async () => {
+    const a = await openOne('a');
+    await addSome(a, 'compacted', 3);
+    const upTo = a.records.at(-1)!.index;
+    await a.log.compact(upTo);
+    await until('the records are compacted', async () => (await readView()).compacted > 0);
+    await a.log.close();
+    const log = await nodes.open('b', { appliedIndex: 0, serve: noBytes, logger: loggerTo(() => undefined) });
+    try {
+      expect(await log.committed(0)).toEqual({ missing: upTo });
+      // Each command awaits a poll, in which the node would campaign.
+      for (let polls = 0; polls < 3; polls++) await log.remove('unknown');
+      expect((await readView()).leader).toBeUndefined();
+      void log.committed(upTo).catch(() => undefined);
+      await until('it leads after catching up', () => log.status().isLeader);
+    } finally {
+      await log.close();
+    }
+  });
+
+  it('steps down while the node is catching up', async () => {
+    let isCatchingUp = false;
+    const hooks = { appliedIndex: 0, serve: noBytes, logger: loggerTo(() => undefined) };
+    const log = await nodes.open('a', { ...hooks, isCatchingUp: () => isCatchingUp });
+    try {
+      await until('it leads', () => log.status().isLeader);
+      isCatchingUp = true;
+      await until('there is no leader', async () => (await readView()).leader === undefined);
+      isCatchingUp = false;
+      await until('it leads again', () => log.status().isLeader);
+    } finally {
+      await log.close();
+    }
+  });
+
   it('resumes after etcd hangs', async () => {
     const a = await openOne('a');
     await addSome(a, 'before');

@@ -103,8 +103,8 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   const leaderLease = createLeaderLease({
     ...session,
     nodeId: self.nodeId,
-    mayLead: () => !failure && (options.canParticipate?.() ?? true),
-    isCaughtUp: () => records.behind === 0,
+    mayLead: () => !failure && (options.canParticipate?.() ?? true) && !options.isCatchingUp?.(),
+    hasApplied: (revision) => records.applied >= epoch.base + revision,
   });
   const send = createWriter({
     ...session,

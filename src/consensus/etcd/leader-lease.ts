@@ -1,5 +1,8 @@
 // Leader election using a lease on the `leader` key. The leader publishes snapshots and compares
 // digests. Safety does not depend on it: two overlapping leaders publish identical snapshots.
+//
+// A leader that is behind publishes nothing, and keeps the others from doing so. So a node
+// campaigns only once it has applied what was committed when it saw that there is no leader.
 import { z } from 'zod';
 import { timeoutSignal, type Clock } from '../../base/clock.ts';
 import { type EtcdClient } from './client.ts';
@@ -11,10 +14,10 @@ export interface LeaderLeaseOptions {
   readonly keys: EpochKeys;
   readonly nodeId: string;
   readonly clock: Clock;
-  /** False while this node is ineligible for leadership. */
+  /** False while this node is ineligible for leadership. A leader then steps down. */
   readonly mayLead: () => boolean;
-  /** False while this node is so far behind that it would repeat old work. */
-  readonly isCaughtUp: () => boolean;
+  /** True if this node has applied all records up to the revision. */
+  readonly hasApplied: (revision: number) => boolean;
 }
 
 export type LeaderLease = ReturnType<typeof createLeaderLease>;
@@ -30,9 +33,11 @@ const MARGIN_MS = 500;
 /** Timeout for revoking the lease. On failure, the lease expires. */
 const LEAVE_MS = 1_000;
 
-export function createLeaderLease({ client, keys, nodeId, clock, mayLead, isCaughtUp }: LeaderLeaseOptions) {
+export function createLeaderLease({ client, keys, nodeId, clock, mayLead, hasApplied }: LeaderLeaseOptions) {
   let lease: string | undefined;
   let leadsUntil = -Infinity;
+  /** The last record at the start of this vacancy. Under load, no node is ever at the newest one. */
+  let required: number | undefined;
 
   async function grant(): Promise<string> {
     return (await client.call('lease/grant', { TTL: String(LEASE_S) }, grantResponse)).ID;
@@ -72,10 +77,11 @@ export function createLeaderLease({ client, keys, nodeId, clock, mayLead, isCaug
     maintain: async (view: ClusterView) => {
       const { transferee, leader } = view;
       const isAnother = transferee !== undefined && transferee !== nodeId;
+      required = leader === undefined ? (required ?? view.last) : undefined;
       if (isOurs(view)) {
         if (isAnother || !mayLead()) await release();
         else if (!(await renew(lease!))) lease = undefined;
-      } else if (leader === undefined && !isAnother && mayLead() && isCaughtUp()) await campaign();
+      } else if (required !== undefined && !isAnother && mayLead() && hasApplied(required)) await campaign();
     },
     release,
     /** Requests a leadership transfer. Can be called on any node. */
