@@ -215,7 +215,7 @@ function createCheckpoints(
   parts: NodeParts,
   runtime: Runtime,
 ): Checkpoints {
-  const { identity, state, log, health, metrics, logger } = context;
+  const { identity, state, log, health, logger } = context;
   const { balloon } = state;
   const rootAt = (size: number): Promise<Uint8Array> =>
     reader.load([size - 1], () => balloon.snapshotAt(size - 1).snapshot.historyDigest);
@@ -233,7 +233,6 @@ function createCheckpoints(
       logger.error(`history digest mismatch at size ${size} between this node and ${nodeId ?? 'the leader'}`);
       runtime.leaderTasks?.requestComparison();
     },
-    metrics,
     published: async (from) => (await context.published?.(from)) ?? [],
     grown: reader.nextAppend,
     now: context.now,

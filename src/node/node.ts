@@ -140,7 +140,7 @@ export interface Cluster extends Pick<
 }
 
 export interface Checkpoints {
-  readonly cosigning: Pick<Cosigning, 'collect' | 'fetchPublished' | 'verifiedLines'>;
+  readonly cosigning: Omit<Cosigning, 'handle'>;
   readonly attachCosignatures: SnapshotSigner['cosigned'];
   /** Compares externally observed checkpoints with the local log. */
   readonly forkGuard: Pick<ForkGuard, 'checkCheckpoint' | 'checkReport' | 'querySources'>;

@@ -18,8 +18,9 @@ import {
   type TestCluster,
 } from '../../../testutils/fixtures/servers.ts';
 
-function withThree(work: (servers: Server[], stop: TestCluster['stop']) => Promise<void>): Promise<void> {
-  return withTestCluster(async ({ start, stop }) => {
+function withThree(work: (servers: Server[], cluster: TestCluster) => Promise<void>): Promise<void> {
+  return withTestCluster(async (cluster) => {
+    const { start } = cluster;
     const servers = [await start('a')];
     for (const name of ['b', 'c']) servers.push(await start(name, joining(...servers)));
     await until('all are voters', () =>
@@ -28,7 +29,7 @@ function withThree(work: (servers: Server[], stop: TestCluster['stop']) => Promi
           server.node.cluster.members().filter(({ isVoter }) => isVoter).length === 3 && isReady(server),
       ),
     );
-    await work(servers, stop);
+    await work(servers, cluster);
   });
 }
 
@@ -47,8 +48,8 @@ async function fetchText(server: Server, path: string): Promise<string> {
   return (await fetch(`http://${server.addresses.httpAddr}${path}`)).text();
 }
 
-it('publishes and serves three cosignatures, or two when a node is down', () =>
-  withThree(async (servers, stop) => {
+it('publishes and serves three cosignatures despite latency, or two while a node is down', () =>
+  withThree(async (servers, { start, stop }) => {
     const [a, b, c] = servers as [Server, Server, Server];
     const verifiers = servers.map(({ node }) => node.identity.cosigner.verifier);
     const log = parseVkey(a.node.identity.signer.vkey);
@@ -59,17 +60,18 @@ it('publishes and serves three cosignatures, or two when a node is down', () =>
     const latestCheckpoint = async (server: Server): Promise<string> =>
       parseSignedSnapshot(JSON.parse(await fetchText(server, '/snapshots/latest'))).checkpoint;
 
-    // A late cosignature misses its publication. Another append is faster than the periodic repeat.
     let [newest, size] = ['', 0];
-    await until('all have cosigned', async () => {
+    async function publishNext(): Promise<string[]> {
       await add(a, `event ${(size += 1)}`);
       await until('the event is published', async () =>
         (newest = await fetchText(a, '/checkpoint')).startsWith(`log\n${size}\n`),
       );
-      return size >= 3 && cosignersOf(newest).length === 3;
-    });
+      return cosignersOf(newest);
+    }
+    for (const { node } of servers)
+      for (const nodeId of ['a', 'b', 'c']) node.cluster.admin.setFault(nodeId, { delayMs: 120 });
+    for (let count = 0; count < 3; count++) expect(await publishNext()).toEqual(['a', 'b', 'c']);
     const listPath = `/snapshots?from=${size - 1}`;
-    expect(cosignersOf(newest)).toEqual(['a', 'b', 'c']);
     // There is no gossip here, so followers learn about it from the leader.
     for (const follower of [b, c]) {
       await until('a follower serves it too', async () => {
@@ -90,8 +92,7 @@ it('publishes and serves three cosignatures, or two when a node is down', () =>
     expect(vouched.quorumTime).toBeGreaterThan(Date.now() / 1000 - 60);
 
     await stop(c);
-    await add(a, 'last');
-    await until('it continues with two', async () => cosignersOf(await latestCheckpoint(a)).length === 2);
+    expect(await publishNext()).toEqual(['a', 'b']);
     const now = parseSignedSnapshot(JSON.parse(await fetchText(a, '/snapshots/latest')));
     const check = (count: number) =>
       codeOfPromise(
@@ -103,4 +104,11 @@ it('publishes and serves three cosignatures, or two when a node is down', () =>
     expect(await check(3)).toBe('cosignatures-missing');
     // A node signs only what it has applied itself. The followers have the same root.
     expect(b.node.reader.signed(now.snapshot.version).signedSnapshot.snapshot).toEqual(now.snapshot);
+
+    await start('c');
+    await until(
+      'it has cosigned what it missed',
+      async () => cosignersOf(await latestCheckpoint(a)).length === 3,
+    );
+    expect(await publishNext()).toEqual(['a', 'b', 'c']);
   }));

@@ -16,6 +16,8 @@ import { createCosigner, createLogSigner } from '../../crypto/signer.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { createCosigning, knownLines, verifierOf, withLines, type Cosigning } from './cosigning.ts';
+import { createCollector } from './collector.ts';
+import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { createNotifier } from '../../base/notifier.ts';
 
 const origin = 'example.org/log';
@@ -26,13 +28,21 @@ const batches = [['a', 'b'], ['c'], ['d', 'e', 'f']].map((names) => names.map(di
 interface TestMember {
   readonly nodeId: string;
   readonly cosigning: Cosigning;
+  readonly collect: (signed: SignedSnapshot) => Promise<{ readonly lines: string }>;
+  /** How often an absent peer has returned. */
+  readonly returns: () => number;
   readonly grow: () => void;
   readonly signed: (version: number) => SignedSnapshot;
   readonly disagreements: (string | undefined)[];
 }
 
-/** Long enough for responses that must arrive in time even on a busy machine. */
-const PATIENT_MS = 1_000;
+let stop: AbortController;
+let isLeader: boolean;
+beforeEach(() => {
+  stop = new AbortController();
+  isLeader = true;
+});
+afterEach(() => stop.abort());
 
 type Way = (peer: TestMember, path: string) => Promise<Uint8Array>;
 
@@ -41,7 +51,7 @@ function cluster(
   count: number,
   way: Way = straight,
   logs: readonly (readonly Uint8Array[])[][] = [],
-  waitMs = 50,
+  waitMs?: number,
 ): readonly TestMember[] {
   const places: TestMember[] = [];
   const names = Array.from({ length: count }, (_, at) => `node${at}`);
@@ -76,6 +86,15 @@ function cluster(
       now: () => NOW,
       waitMs,
     });
+    let returns = 0;
+    const collect = createCollector({
+      cosigning,
+      isLeader: () => isLeader,
+      onReturn: () => (returns += 1),
+      signal: stop.signal,
+      retryMs: 1,
+      ...(waitMs === undefined ? {} : { timeoutMs: waitMs }),
+    });
     function grow(): void {
       apply(batchOf(applied + 1, log[applied]!));
       applied += 1;
@@ -85,6 +104,8 @@ function cluster(
     places.push({
       nodeId,
       cosigning,
+      collect: async ({ checkpoint }) => ({ lines: (await collect(checkpoint)).join('') }),
+      returns: () => returns,
       grow,
       disagreements,
       signed: (version) => signSnapshot(balloon, version, signer),
@@ -109,7 +130,7 @@ it('collects all cosignatures and satisfies a verifier policy', async () => {
   const places = cluster(3);
   growAll(places, 3);
   const signed = places[0]!.signed(5);
-  const collected = await places[0]!.cosigning.collect(signed);
+  const collected = await places[0]!.collect(signed);
   const { lines } = collected;
   expect(namesIn(collected)).toEqual(['node0', 'node1', 'node2']);
   const verifiers = [0, 1, 2].map((at) =>
@@ -130,57 +151,58 @@ it('collects all cosignatures and satisfies a verifier policy', async () => {
 it('returns its own cosignature on a single node', async () => {
   const places = cluster(1);
   growAll(places);
-  expect(namesIn(await places[0]!.cosigning.collect(places[0]!.signed(1)))).toEqual(['node0']);
+  expect(namesIn(await places[0]!.collect(places[0]!.signed(1)))).toEqual(['node0']);
 });
 
-it('waits for a peer that is a moment behind, not for one that stays behind', async () => {
-  const [a, b, c] = cluster(3, straight, [], PATIENT_MS) as [TestMember, TestMember, TestMember];
-  growAll([a, b, c]);
+it('waits for a peer in another region that is also behind', async () => {
+  const [a, b] = cluster(2, async (peer, path) => {
+    const response = straight(peer, path);
+    await wait(150);
+    peer.grow();
+    return response;
+  }) as [TestMember, TestMember];
   a.grow();
-  const collecting = a.cosigning.collect(a.signed(2));
-  b.grow();
-  expect(namesIn(await collecting)).toEqual(['node0', 'node1']);
+  expect(namesIn(await a.collect(a.signed(1)))).toEqual(['node0', 'node1']);
+  expect([a.returns(), b.disagreements]).toEqual([0, []]);
+});
+
+it('does not wait for a peer that stays behind', async () => {
+  const [a, b, c] = cluster(3, straight, [], 50) as [TestMember, TestMember, TestMember];
+  growAll([a, b]);
+  expect(namesIn(await a.collect(a.signed(1)))).toEqual(['node0', 'node1']);
   expect(
-    await codeOfPromise(c.cosigning.handle(`cosign/3/${encodeHex(a.signed(2).snapshot.historyDigest)}`)),
+    await codeOfPromise(c.cosigning.handle(`cosign/2/${encodeHex(a.signed(1).snapshot.historyDigest)}`)),
   ).toBe('busy');
 });
 
-it('stops waiting for an unresponsive peer until it responds again', async () => {
-  let isSilent = true;
-  const places = cluster(3, (peer, path) =>
-    isSilent && peer.nodeId === 'node2' ? new Promise(() => undefined) : straight(peer, path),
-  );
+it.each<[string, () => Promise<never>]>([
+  ['hangs', () => new Promise(() => undefined)],
+  ['refuses connections', () => Promise.reject(new QedError('unreachable', 'connection refused'))],
+])('skips a peer that %s, and includes it in the first publication after its return', async (_how, fail) => {
+  let isDown = true;
+  const way: Way = (peer, path) => (isDown && peer.nodeId === 'node2' ? fail() : straight(peer, path));
+  const places = cluster(3, way, [], 50);
   growAll(places, 3);
-  const collect = async () => {
-    const from = performance.now();
-    const collected = await places[0]!.cosigning.collect(places[0]!.signed(5));
-    const took = performance.now() - from;
-    return { names: namesIn(collected), isComplete: collected.isComplete, took };
-  };
-  const first = await collect();
-  expect(first.names).toEqual(['node0', 'node1']);
-  expect(first.took).toBeGreaterThan(40);
-  expect(first.isComplete).toBe(false);
-  const second = await collect();
-  expect(second.names).toEqual(['node0', 'node1']);
-  expect(second.isComplete).toBe(true);
-  isSilent = false;
-  await collect();
-  expect((await collect()).names).toEqual(['node0', 'node1', 'node2']);
+  const [{ collect, signed, returns }] = places as [TestMember];
+  expect(namesIn(await collect(signed(1)))).toEqual(['node0', 'node1']);
+  // It resolves before any timer can fire.
+  expect(await Promise.race([collect(signed(2)).then(namesIn), wait(0)])).toEqual(['node0', 'node1']);
+  isDown = false;
+  await until('the peer has returned', () => returns() === 1);
+  expect(namesIn(await collect(signed(5)))).toEqual(['node0', 'node1', 'node2']);
 });
 
-it('waits for an unresponsive peer when its cosignature is required', async () => {
-  let isSilent = true;
-  const way: Way = async (peer, path) => {
-    await (isSilent ? new Promise(() => undefined) : wait(5));
-    return straight(peer, path);
-  };
-  const places = cluster(2, way, [], PATIENT_MS);
-  growAll(places, 3);
-  const [{ cosigning, signed }] = places as [TestMember];
-  expect(namesIn(await cosigning.collect(signed(5)))).toEqual(['node0']);
-  isSilent = false;
-  expect(namesIn(await cosigning.collect(signed(5), true))).toEqual(['node0', 'node1']);
+it('stops retrying an absent peer when it is no longer the leader', async () => {
+  let requests = 0;
+  const [a] = cluster(2, () => {
+    isLeader = (requests += 1) < 3;
+    return Promise.reject(new QedError('unreachable', 'connection refused'));
+  }) as [TestMember];
+  a.grow();
+  await a.collect(a.signed(1));
+  await until('it has retried', () => !isLeader);
+  await wait(20);
+  expect([requests, a.returns()]).toEqual([3, 0]);
 });
 
 it('fetches publications only from the leader', async () => {
@@ -199,18 +221,20 @@ it('reports a root mismatch, and neither side cosigns', async () => {
   const other = [batches[0]!, [digestOf('x')], batches[2]!];
   const [a, b, c] = cluster(3, straight, [batches, other, batches]) as [TestMember, TestMember, TestMember];
   growAll([a, b, c], 2);
-  expect(namesIn(await a.cosigning.collect(a.signed(2)))).toEqual(['node0', 'node2']);
+  expect(namesIn(await a.collect(a.signed(2)))).toEqual(['node0', 'node2']);
   expect(a.disagreements).toEqual(['node1']);
   expect(b.disagreements).toEqual([undefined]);
   // Each disagreement is reported only once.
-  await a.cosigning.collect(a.signed(2));
+  await a.collect(a.signed(2));
   expect([a.disagreements.length, b.disagreements.length]).toEqual([1, 1]);
   // They continue to cosign the sizes on which they agree.
-  expect(namesIn(await a.cosigning.collect(a.signed(1)))).toEqual(['node0', 'node1', 'node2']);
+  await a.collect(a.signed(1));
+  await until('the peer has returned', () => a.returns() === 1);
+  expect(namesIn(await a.collect(a.signed(1)))).toEqual(['node0', 'node1', 'node2']);
 });
 
 it('never cosigns two roots of one size, nor what is not the end of a batch', async () => {
-  const [a, b] = cluster(2) as [TestMember, TestMember];
+  const [a, b] = cluster(2, straight, [], 5) as [TestMember, TestMember];
   growAll([a, b], 3);
   const cosigned = new Map<number, Set<string>>();
   for (let size = 1; size <= 7; size++) {
@@ -273,7 +297,7 @@ describe('a peer response', () => {
       encodeUtf8(forgery(decodeUtf8(await straight(peer, path))!, peer)),
     );
     growAll(places, 3);
-    expect(namesIn(await places[0]!.cosigning.collect(places[0]!.signed(5)))).toEqual(['node0']);
+    expect(namesIn(await places[0]!.collect(places[0]!.signed(5)))).toEqual(['node0']);
     expect(places[0]!.disagreements).toEqual(['node1']);
   });
 });

@@ -3,8 +3,8 @@
 // machines have arrived at the same log, not just that they have copied one message.
 //
 // A node never cosigns two roots for one size, because it only cosigns the ends of applied batches.
-// Collection has a timeout and never delays appends: a peer that timed out last time is queried but
-// not awaited. Each response is verified against the peer's key and the checkpoint.
+// Each response is verified against the peer's key and the checkpoint. Appends wait for none of
+// this; collector.ts decides how long a publication does.
 //
 // Followers fetch publications from the leader over the peer connection, because third parties can
 // relay unpublished snapshots over gossip.
@@ -30,13 +30,12 @@ import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { addSignatures, formatSignature, parseNote } from '../../crypto/note.ts';
 import { type Cosigner } from '../../crypto/signer.ts';
 import { COSIGNER_KEY, createVerifier, type Verifier } from '../../crypto/vkey.ts';
-import { waitAtMost, timeoutSignal } from '../../base/clock.ts';
+import { timeoutSignal } from '../../base/clock.ts';
 import { QedError, hasCode } from '../../base/errors.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type Notifier } from '../../base/notifier.ts';
-import { type Metrics } from '../../http/metrics.ts';
 
 export interface CosigningOptions {
   readonly origin: string;
@@ -54,35 +53,39 @@ export interface CosigningOptions {
   readonly onDisagreement: (nodeId: string | undefined, size: number) => void;
   /** The checkpoints that this node published last, from this version on, oldest first. */
   readonly published: (from: number) => Promise<readonly string[]>;
-  readonly metrics?: Metrics;
   /** Milliseconds since 1970. */
   readonly now: () => number;
   /** Resolves when the log grows or the signal is aborted. */
   readonly grown: Notifier['next'];
-  /** How long a publication waits for its cosignatures. */
+  /** How long this node may take to reach the size that a peer asks it to cosign. */
   readonly waitMs?: number | undefined;
 }
 
-export interface Collected {
-  /** The cosignatures of this node and all peers that responded in time, one per line. */
-  readonly lines: string;
-  /**
-   * True if every node that cosigned the previous checkpoint has cosigned this one too. If false,
-   * the missing ones may still come in a moment.
-   */
-  readonly isComplete: boolean;
+export interface Cosigning {
+  readonly peerIds: () => readonly string[];
+  /** This node's cosignature line for a checkpoint that it has computed itself. */
+  readonly sign: (checkpoint: string) => string;
+  /** A peer's verified cosignature line, or undefined if it gave none. Never rejects. */
+  readonly request: (nodeId: string, checkpoint: string, signal?: AbortSignal) => Promise<string | undefined>;
+  /** Fetches the leader's recent checkpoints from this version on, without verifying them. */
+  readonly fetchPublished: (
+    leaderId: string,
+    from: number,
+    signal?: AbortSignal,
+  ) => Promise<readonly string[]>;
+  /** Handles a peer request. Undefined for other paths. */
+  readonly handle: (path: string) => Promise<Uint8Array | undefined>;
+  /** Extracts a note's valid cosignatures by cluster members and `others`. */
+  readonly verifiedLines: (note: string, others?: readonly Verifier[]) => string;
 }
 
-export type Cosigning = ReturnType<typeof createCosigning>;
-
-const WAIT_MS = 100;
-const LINE_BYTES_MAX = 1_024;
+/** Enough for a peer in another region to accept a new connection and apply the record. */
+export const COSIGN_TIMEOUT_MS = 2_000;
+const COSIGN_LIMITS = { bytesMax: 1_024, timeoutMs: COSIGN_TIMEOUT_MS, isFrequent: true } as const;
 const PUBLISHED_LIMITS = { timeoutMs: 2_000, isFrequent: true } as const;
 
-export function createCosigning(options: CosigningOptions) {
-  const { origin, cosigner, rootAt, now, waitMs = WAIT_MS } = options;
-  /** Peers whose last request timed out. */
-  const unresponsive = new Set<string>();
+export function createCosigning(options: CosigningOptions): Cosigning {
+  const { origin, cosigner, rootAt, now, waitMs = COSIGN_TIMEOUT_MS } = options;
   const disagreeing = new Set<string | undefined>();
   /** A follower of an idle log fetches the same note repeatedly. */
   let verified = { input: '', lines: '' };
@@ -107,7 +110,6 @@ export function createCosigning(options: CosigningOptions) {
     }
   }
 
-  /** Handles a peer request. Undefined for other paths. */
   async function handle(path: string): Promise<Uint8Array | undefined> {
     const [what, decimal = '', hex, ...more] = path.split('/');
     const number = decodeDecimal(decimal);
@@ -130,64 +132,33 @@ export function createCosigning(options: CosigningOptions) {
     throw new QedError('diverged', `this node has a different history digest at size ${size}`);
   }
 
-  async function requestCosignature(
-    peer: Peer,
-    checkpoint: string,
-    { size, root }: Checkpoint,
-  ): Promise<string | undefined> {
-    const member = options.members().find(({ nodeId }) => nodeId === peer.nodeId);
+  async function request(nodeId: string, checkpoint: string, signal?: AbortSignal) {
+    const { size, root } = headOf(checkpoint);
+    const peer = options.peers().find((one) => one.nodeId === nodeId);
+    const member = options.members().find((one) => one.nodeId === nodeId);
+    if (!peer || !member) return undefined;
     try {
-      const limits = { bytesMax: LINE_BYTES_MAX, timeoutMs: 10 * waitMs, isFrequent: true };
-      const bytes = await peer.fetch(`cosign/${size}/${encodeHex(root)}`, limits);
-      const line = member && checkedLine(bytes, checkpoint, verifierOf(member));
-      for (const set of [unresponsive, disagreeing]) set.delete(peer.nodeId);
+      const bytes = await peer.fetch(`cosign/${size}/${encodeHex(root)}`, { ...COSIGN_LIMITS, signal });
+      const line = checkedLine(bytes, checkpoint, verifierOf(member));
+      disagreeing.delete(nodeId);
       return line;
     } catch (error) {
-      if (hasCode(error, 'diverged', 'signature-invalid')) noteDisagreement(peer.nodeId, size);
+      if (hasCode(error, 'diverged', 'signature-invalid')) noteDisagreement(nodeId, size);
       return undefined;
     }
   }
 
-  /**
-   * Queries all peers. Waits up to `waitMs` for those that responded last time, or for all with
-   * `waitForAll`.
-   */
-  async function collect({ checkpoint }: SignedSnapshot, waitForAll = false): Promise<Collected> {
-    const head = parseCheckpoint(parseNote(checkpoint).text);
-    let lines = cosign(head);
-    let responded = 0;
-    const peers = options.peers();
-    const expected = peers.filter(({ nodeId }) => !unresponsive.has(nodeId)).map(({ nodeId }) => nodeId);
-    for (const { nodeId } of peers) unresponsive.add(nodeId);
-    const responses = peers.map(async (peer) => {
-      const line = await requestCosignature(peer, checkpoint, head);
-      if (line === undefined) return;
-      lines += line;
-      if (expected.includes(peer.nodeId)) responded += 1;
-    });
-    const timely = Promise.all(
-      responses.filter((_, at) => waitForAll || expected.includes(peers[at]!.nodeId)),
-    );
-    await waitAtMost(waitMs, timely);
-    options.metrics?.cosignatures.observe(lines.split('\n').length - 1);
-    return { lines, isComplete: responded === expected.length };
-  }
-
   return {
-    collect,
-    /** Fetches the leader's recent checkpoints from this version on, without verifying them. */
-    fetchPublished: async (
-      leaderId: string,
-      from: number,
-      signal?: AbortSignal,
-    ): Promise<readonly string[]> => {
+    peerIds: () => options.peers().map(({ nodeId }) => nodeId),
+    sign: (checkpoint) => cosign(headOf(checkpoint)),
+    request,
+    async fetchPublished(leaderId, from, signal) {
       const leader = options.peers().find(({ nodeId }) => nodeId === leaderId);
       if (!leader) return [];
       return parseNotes(await leader.fetch(`published/${from}`, { ...PUBLISHED_LIMITS, signal }));
     },
     handle,
-    /** Extracts a note's valid cosignatures by cluster members and `others`. */
-    verifiedLines: (note: string, others: readonly Verifier[] = []): string => {
+    verifiedLines(note, others = []) {
       const members = options.members();
       const input = JSON.stringify([note, members.map(({ nodeId, nodeKey }) => [nodeId, nodeKey]), others]);
       if (input !== verified.input)
@@ -196,6 +167,8 @@ export function createCosigning(options: CosigningOptions) {
     },
   };
 }
+
+const headOf = (note: string): Checkpoint => parseCheckpoint(parseNote(note).text);
 
 /** Adds signature lines to the checkpoint of a signed snapshot. */
 export function withLines(signedSnapshot: SignedSnapshot, lines: string): SignedSnapshot {

@@ -42,7 +42,7 @@ async function open(at: Fixture, options: Partial<OutboxOptions> = {}, of: Signe
     signed: (version) => parseSignedSnapshot(of.signedSnapshot(version)),
     snapshot: (version) => of.snapshots.find((one) => one.version === version)!,
     isLeader: () => at.isLeader,
-    cosign: () => Promise.resolve({ lines: '', isComplete: true }),
+    cosign: () => Promise.resolve(''),
     publish: ({ snapshot }: SignedSnapshot) => Promise.resolve(at.sent.push(snapshot.version)),
     fetchPublished: (from) =>
       Promise.resolve(
@@ -251,7 +251,7 @@ it('publishes cosignatures and serves them afterwards', async () => {
   const options = {
     cadenceMs: 1,
     repeatMs: 5,
-    cosign: () => Promise.resolve({ lines: cosignatures(lines.shift() ?? ''), isComplete: true }),
+    cosign: () => Promise.resolve(cosignatures(lines.shift() ?? '')),
     publish: ({ checkpoint, snapshot }: SignedSnapshot) => {
       sent.push(checkpoint.split('\n\n')[1]!.split('\n').slice(1, -1).join(' '));
       return Promise.resolve(at.sent.push(snapshot.version));
@@ -277,7 +277,7 @@ it('keeps the newest cosignature of each, so that an idle log shows how fresh it
       time += 1;
       const head = { origin: 'example.org/log', size: version + 1, root: historyDigest };
       const once = time === 1 ? witness(6).cosign(head, time) : '';
-      return Promise.resolve({ lines: cosigner.cosign(head, time) + once, isComplete: true });
+      return Promise.resolve(cosigner.cosign(head, time) + once);
     },
   });
   await grow(at, outbox, 2);
@@ -294,8 +294,7 @@ describe('the last publication', () => {
     let isUp = true;
     const outbox = await open(at, {
       cadenceMs: 1,
-      cosign: () =>
-        isUp ? Promise.resolve({ lines: '', isComplete: true }) : Promise.reject(new Error('no quorum')),
+      cosign: () => (isUp ? Promise.resolve('') : Promise.reject(new Error('no quorum'))),
       onFailure: () => undefined,
     });
     expect(outbox.newest()).toBeUndefined();
@@ -343,9 +342,7 @@ it('obtains cosignatures under steady load from cosigners that always lag', asyn
       at.version = Math.min(39, at.version! + 1);
       const isKnown = requested.includes(version);
       requested.push(version);
-      return isKnown
-        ? Promise.resolve({ lines: '', isComplete: true })
-        : Promise.reject(new Error('no quorum'));
+      return isKnown ? Promise.resolve('') : Promise.reject(new Error('no quorum'));
     },
     onFailure: () => undefined,
   });
@@ -354,17 +351,23 @@ it('obtains cosignatures under steady load from cosigners that always lag', asyn
   expect(outbox.newest()!.snapshot.version).toBeGreaterThan(0);
 });
 
-it('republishes soon when expected cosignatures are missing', async () => {
+it('repeats a publication on request, even one that is in progress', async () => {
   const at = fixture();
-  const complete = [false, true];
-  const outbox = await open(at, {
+  const outbox: Outbox = await open(at, {
     cadenceMs: 1,
+    retryMs: 1,
     repeatMs: 600_000,
-    cosign: () => Promise.resolve({ lines: '', isComplete: complete.shift() ?? true }),
+    cosign() {
+      if (at.sent.length === 0) outbox.repeatSoon();
+      return Promise.resolve('');
+    },
   });
   await grow(at, outbox, 2);
   await until('it is repeated', () => at.sent.length === 2);
-  expect(complete).toEqual([]);
+  outbox.repeatSoon();
+  await until('it is repeated again', () => at.sent.length === 3);
+  await grow(at, outbox, 3);
+  expect(at.sent).toEqual([2, 2, 2, 3]);
 });
 
 it('publishes nothing while cosigning fails, then resumes', async () => {
@@ -373,8 +376,7 @@ it('publishes nothing while cosigning fails, then resumes', async () => {
   let isUp = false;
   const outbox = await open(at, {
     cadenceMs: 1,
-    cosign: () =>
-      isUp ? Promise.resolve({ lines: '', isComplete: true }) : Promise.reject(new Error('no quorum')),
+    cosign: () => (isUp ? Promise.resolve('') : Promise.reject(new Error('no quorum'))),
     onFailure: (error) => failures.push(error),
   });
   at.version = 2;

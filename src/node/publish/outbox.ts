@@ -21,7 +21,7 @@ import { mergeLines } from '../../crypto/note.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { type Range, type Store, type Write } from '../../storage/store.ts';
 import { type TreeHead } from '../safety/fork-guard.ts';
-import { withLines, type Collected } from './cosigning.ts';
+import { withLines } from './cosigning.ts';
 
 /** A follower's record of a publication by the leader. */
 export interface Publication {
@@ -44,10 +44,10 @@ export interface OutboxOptions {
   /** True on the one node of the cluster that publishes. */
   readonly isLeader: () => boolean;
   /**
-   * Collects cosignatures for a snapshot, which is then published with them. If some are missing,
-   * it is published again soon. If this rejects, nothing is published.
+   * Collects the cosignature lines with which a snapshot is then published. If this rejects,
+   * nothing is published.
    */
-  readonly cosign: (signedSnapshot: SignedSnapshot) => Promise<Collected>;
+  readonly cosign: (signedSnapshot: SignedSnapshot) => Promise<string>;
   readonly publish: (signedSnapshot: SignedSnapshot) => Promise<unknown>;
   /**
    * Only used on followers: the snapshots that the leader published last, from this version on,
@@ -101,6 +101,8 @@ export async function openOutbox(options: OutboxOptions) {
   }
   let untilTrim = 0;
   let publishedAt = -Infinity;
+  /** True if the last publication failed, or lacks cosignatures that are available now. */
+  let isRepeatDue = false;
   let pauseMs = cadenceMs;
   /** The version of the last attempt, if that was the first one for this version. */
   let missed: number | undefined;
@@ -195,19 +197,20 @@ export async function openOutbox(options: OutboxOptions) {
     await cosignAndSend(again ?? newest);
   }
 
-  const untilRepeat = (): number => publishedAt + repeatMs - now();
+  const untilRepeat = (): number =>
+    publishedAt + (isRepeatDue ? Math.min(retryMs, repeatMs) : repeatMs) - now();
 
   /**
    * Collects new cosignatures and stores them before publishing. So a repetition also shows that
    * the log is still alive.
    */
   async function cosignAndSend(version: number): Promise<void> {
+    isRepeatDue = false;
     const signedSnapshot = await options.load([version], () => options.signed(version));
-    const { lines, isComplete } = await options.cosign(signedSnapshot);
+    const lines = await options.cosign(signedSnapshot);
     if (isStopped()) return;
     await record({ snapshot: signedSnapshot.snapshot, lines }, true);
     send(withLines(signedSnapshot, lines));
-    if (!isComplete) repeatSoon();
   }
 
   /** Publishes without waiting for the network. If that fails, the snapshot is repeated soon. */
@@ -216,12 +219,12 @@ export async function openOutbox(options: OutboxOptions) {
     options.publish(signedSnapshot).catch((error: unknown) => {
       options.onFailure(error);
       repeatSoon();
-      notify();
     });
   }
 
   function repeatSoon(): void {
-    publishedAt = Math.min(publishedAt, now() - repeatMs + retryMs);
+    isRepeatDue = true;
+    notify();
   }
 
   async function run(): Promise<void> {
@@ -233,6 +236,7 @@ export async function openOutbox(options: OutboxOptions) {
       } catch (error) {
         if (isStopped()) return;
         options.onFailure(error);
+        isRepeatDue = true;
         await sleep(fixedPause(retryMs));
       }
     }
@@ -267,6 +271,8 @@ export async function openOutbox(options: OutboxOptions) {
   return {
     /** Call this when the log has grown or this node has become leader. */
     notify,
+    /** Collects cosignatures and publishes again within `retryMs`, even if the log is idle. */
+    repeatSoon,
     /**
      * Published snapshots with their cosignatures, in order: at most `limit`, from version `from`
      * on.

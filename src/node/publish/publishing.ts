@@ -1,4 +1,5 @@
 // Wires a node to its outbox, witnesses and gossip.
+import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { type FastifyBaseLogger } from 'fastify';
@@ -10,6 +11,7 @@ import { type Policy } from '../../crypto/policy.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
+import { MEMBERS_MAX } from '../../consensus/peers/members.ts';
 import { emptyRoot } from '../../trees/history/merkle.ts';
 import { openLevelStore } from '../../storage/level.ts';
 import { startGossip, urlsOf, type ServerGossip, type GossipConfig } from './gossip.ts';
@@ -17,6 +19,7 @@ import { formatAddress, type Address } from '../../http/listen.ts';
 import { type Metrics } from '../../http/metrics.ts';
 import { type Node } from '../node.ts';
 import { type CheckpointSource } from '../safety/fork-guard.ts';
+import { createCollector } from './collector.ts';
 import { createLeaderGate } from './leader-gate.ts';
 import { openOutbox, type Publication, type Outbox } from './outbox.ts';
 import {
@@ -74,6 +77,8 @@ const OUTBOX_BYTES = 1024 * 1024;
 export async function openPublishing({ node, path, ...options }: PublishingOptions) {
   const { logger, metrics } = options;
   const stop = new AbortController();
+  // A request to each peer listens, and its successor after a timeout.
+  setMaxListeners(3 * MEMBERS_MAX, stop.signal);
   let gossip: ServerGossip | undefined;
   if (options.witnesses) checkWitnessPolicy(options.witnesses.policy, node.identity.signer.verifier);
   const witnesses =
@@ -144,6 +149,12 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
       logThrottled(logger, 'error', 'cannot start publishing as the leader; retrying', error),
     signal: stop.signal,
   });
+  const collect = createCollector({
+    cosigning: node.checkpoints.cosigning,
+    isLeader: gate.isOpen,
+    onReturn: () => outbox.repeatSoon(),
+    signal: stop.signal,
+  });
   const outbox: Outbox = await openOutbox({
     store: await openLevelStore(join(path, 'outbox'), {
       cacheBytes: OUTBOX_BYTES,
@@ -155,10 +166,13 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     load: node.reader.load,
     isLeader: gate.isOpen,
     async cosign(signedSnapshot) {
-      const own = await node.checkpoints.cosigning.collect(signedSnapshot, witnesses !== undefined);
-      const lines = witnesses ? await witnesses.cosign(signedSnapshot, own.lines) : own.lines;
+      const own = await collect(signedSnapshot.checkpoint);
+      // Closing cancels the requests, and sinks would keep a copy without their cosignatures.
+      stop.signal.throwIfAborted();
+      metrics.cosignatures.observe(own.length);
+      const lines = witnesses ? await witnesses.cosign(signedSnapshot, own.join('')) : own.join('');
       node.checkpoints.attachCosignatures(signedSnapshot.snapshot.version, lines);
-      return { lines, isComplete: own.isComplete };
+      return lines;
     },
     publish: async (signedSnapshot) => gossip?.publish(signedSnapshot),
     fetchPublished,

@@ -300,7 +300,9 @@ function nodeOf(served: ServedState): Node {
     },
     checkpoints: {
       cosigning: {
-        collect: () => Promise.resolve({ lines: '', isComplete: true }),
+        peerIds: () => [],
+        sign: () => '',
+        request: () => Promise.resolve(undefined),
         fetchPublished: () => Promise.resolve([]),
         verifiedLines: () => '',
       },
