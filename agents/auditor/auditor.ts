@@ -255,7 +255,7 @@ async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, c
     (head) => offer(head, 'gossip'),
     () => [tracker.head],
   );
-  return { audit, tracker, recheck, limiter };
+  return { audit, replica, tracker, recheck, stores, limiter };
 }
 
 function describe(event: BalloonEvent): string {
@@ -273,6 +273,9 @@ function registerMetrics({ registry }: Agent, getRunning: () => Running | undefi
     'qed_agent_verified_events',
     'Log size in the latest verified snapshot.',
     () => getRunning()?.audit.size,
+  );
+  gauge(registry, 'qed_auditor_behind_events', 'Events that are signed and not verified yet.', () =>
+    getRunning()?.audit.behindEvents(),
   );
   gauge(registry, 'qed_auditor_behind_seconds', 'Age of the oldest unverified snapshot.', () => {
     const running = getRunning();
@@ -301,18 +304,25 @@ function registerMetrics({ registry }: Agent, getRunning: () => Running | undefi
   };
 }
 
-function statusOf({ audit, tracker }: Running, scope: AuditScope) {
+function statusOf({ audit, replica, tracker, stores, limiter }: Running, scope: AuditScope) {
+  const snapshot = tracker.head?.snapshot;
   return {
     verified: {
       version: audit.size === 0 ? null : audit.size - 1,
       coverage: scope.publicOnly ? 'public' : scope.skipsPayloads ? 'headers' : 'full',
+      checkpoint: audit.head?.checkpoint ?? null,
       events: audit.size,
+      distinct: replica.distinct,
       stopped: audit.stopped ?? null,
     },
     behind: {
       events: audit.behindEvents(),
       seconds: Math.round(audit.behindMs() / 100) / 10,
       unproven: tracker.unproven(),
+      skipped: tracker.drops.total(),
     },
+    head: snapshot ? { version: snapshot.version, time: snapshot.time } : null,
+    stores: stores.map((one) => one.stats()),
+    fetchWidth: limiter.width,
   };
 }

@@ -7,7 +7,7 @@ import { type Agent } from '../runtime/agent.ts';
 import { followTiming, type FollowTiming } from '../runtime/log/follower.ts';
 import { startRole } from '../runtime/role.ts';
 import { openJournal } from '../runtime/snapshots/journal.ts';
-import { subscribeToLog } from '../runtime/snapshots/subscription.ts';
+import { subscribeToLog, registerSubscriptionMetrics } from '../runtime/snapshots/subscription.ts';
 import { type SignedCheckpoint } from '../witness/witness.ts';
 import { trackHeartbeat } from './heartbeat.ts';
 import { watchNodes } from './node-checks.ts';
@@ -41,6 +41,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions) {
   const { logger, registry, conditions } = agent;
   const { now } = options;
   const journal = await openJournal(agent.state, options.keep);
+  const metrics = registerSubscriptionMetrics(registry);
   const timing = { ...monitorTiming, ...options.timing };
   let parts: MonitorComponents | undefined;
   registerMetrics(registry, () => parts);
@@ -55,12 +56,16 @@ export async function startMonitor(agent: Agent, options: MonitorOptions) {
       agent,
       journal,
       log,
+      metrics,
       now,
       timing,
       nodes: nodes.discover,
       onPolled(poll) {
         nodes.watch(poll);
-        heartbeat.watch(poll, nodes.gossips());
+        heartbeat.watch(
+          poll,
+          nodes.list().some((node) => node.gossips),
+        );
       },
       onAdded: (added) => added.forEach(stores.expect),
       onGossip: heartbeat.onGossip,
@@ -74,7 +79,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions) {
       apiKey: options.storeKey,
       onFailure: (error) => logger.error({ err: error }, 'cannot save a snapshot'),
     });
-    parts = { ...subscription, conditions, journal, heartbeat };
+    parts = { ...subscription, conditions, journal, nodes, stores, heartbeat };
     logger.info(`watching ${log.verifier.name}`);
     return () => Promise.all([subscription.close(), stores.close()]);
   });

@@ -27,6 +27,8 @@ export interface NodesOptions extends Omit<WatchContext, 'raise'>, FollowTiming 
 
 export interface WatchedNode extends LogNode {
   readonly source: SnapshotSource;
+  /** The current log size, or undefined while the node is unreachable. */
+  size: number | undefined;
   /** The largest size reported, or undefined before the first response. */
   sizeMax: number | undefined;
   /** True if the node advertises a gossip address. */
@@ -52,6 +54,7 @@ export function watchNodes(options: NodesOptions) {
         url,
         source: own,
         client,
+        size: undefined,
         sizeMax: undefined,
         gossips: false,
       });
@@ -73,17 +76,18 @@ export function watchNodes(options: NodesOptions) {
     const isRolledBack = (polled[0]?.head?.size ?? 0) < expected;
     for (const { url, head, error } of polled) {
       const node = nodes.get(url)!;
+      node.size = error ? undefined : (head?.size ?? 0);
+      if (node.size !== undefined) node.sizeMax = Math.max(node.sizeMax ?? 0, node.size);
       if (head) checks.get(url)?.pass();
       const mustRespond = isLogUp && (node.sizeMax !== undefined || checks.has(url));
       const failure = error && { message: `${url} is unavailable: ${error.message}`, code: error.code };
       conditions.set('outage', `node ${url}`, mustRespond ? failure : undefined, maxOutageMs);
-      if (!error) watchSize(node, head?.size ?? 0, isRolledBack ? 0 : expected);
+      watchSize(node, isRolledBack ? 0 : expected);
     }
   }
 
-  function watchSize(node: WatchedNode, size: number, expected: number): void {
-    const { url, sizeMax = 0 } = node;
-    node.sizeMax = Math.max(sizeMax, size);
+  function watchSize({ url, size, sizeMax }: WatchedNode, expected: number): void {
+    if (size === undefined || sizeMax === undefined) return;
     const isBack = size < sizeMax;
     const back = `${url} reports ${size} events, down from ${sizeMax}; it was rebuilt from its peers or rolled back to an older copy`;
     conditions.set(
@@ -97,7 +101,8 @@ export function watchNodes(options: NodesOptions) {
   }
 
   return {
-    gossips: () => [...nodes.values()].some((node) => node.gossips),
+    /** Reachable nodes come first. */
+    list: () => [...nodes.values()].sort((a, b) => (b.size ?? -1) - (a.size ?? -1)),
     discover: async () => {
       addNewNodes();
       await Promise.all([...nodes.values()].map(learnFrom));

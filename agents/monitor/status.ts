@@ -1,19 +1,23 @@
 // The monitor's GET /status fields and metrics.
 import { type Registry } from 'prom-client';
-import { gauge } from '../../src/base/metrics.ts';
+import { gauge, gauges } from '../../src/base/metrics.ts';
 import { type Journal } from '../runtime/snapshots/journal.ts';
 import { type Conditions } from '../runtime/alerts/conditions.ts';
+import { type WatchedNode } from './node-checks.ts';
 import { type Heartbeat } from './heartbeat.ts';
+import { type StoreStats } from '../store/cross-check.ts';
 import { type Subscription } from '../runtime/snapshots/subscription.ts';
 
 export interface MonitorComponents extends Subscription {
+  readonly nodes: { readonly list: () => readonly WatchedNode[] };
+  readonly stores: { readonly stats: () => readonly StoreStats[] };
   readonly heartbeat: Heartbeat;
   readonly conditions: Conditions;
   readonly journal: Journal;
 }
 
 export function statusOf(parts: MonitorComponents): Readonly<Record<string, unknown>> {
-  const { tracker, heartbeat, journal, worker } = parts;
+  const { tracker, nodes, stores, heartbeat, journal, worker } = parts;
   const version = tracker.head?.snapshot.version ?? -1;
   const heardMs = heartbeat.heardMs();
   return {
@@ -25,8 +29,12 @@ export function statusOf(parts: MonitorComponents): Readonly<Record<string, unkn
       events: Math.max(0, tracker.knownSize() - version - 1),
       snapshots: worker.stats().waiting,
       unproven: tracker.unproven(),
+      skipped: tracker.drops.total(),
       heardSecondsAgo: heardMs === undefined ? null : Math.round(heardMs / 1000),
     },
+    intake: parts.intake.stats(),
+    nodes: nodes.list().map(({ url, size }) => ({ url, size: size ?? null })),
+    stores: stores.stats(),
     wrong: parts.conditions.open(),
   };
 }
@@ -46,4 +54,23 @@ export function registerMetrics(
     const heardMs = getComponents()?.heartbeat.heardMs();
     return heardMs === undefined ? undefined : heardMs / 1000;
   });
+  gauge(registry, 'qed_monitor_unproven', 'Signed snapshots awaiting a consistency proof.', () =>
+    getComponents()?.tracker.unproven(),
+  );
+  gauges(registry, 'qed_monitor_node_events', 'Log size reported by a node.', 'node', () =>
+    (getComponents()?.nodes.list() ?? []).flatMap(({ url, size }) =>
+      size === undefined ? [] : [[url, size]],
+    ),
+  );
+  const stores = () => getComponents()?.stores.stats() ?? [];
+  gauges(registry, 'qed_monitor_store_events', 'Log size reported by a store.', 'store', () =>
+    stores().map(({ url, versionLast }) => [url, versionLast + 1]),
+  );
+  gauges(
+    registry,
+    'qed_monitor_store_missing',
+    'Snapshots found missing from a store since the monitor started.',
+    'store',
+    () => stores().map(({ url, missing }) => [url, missing]),
+  );
 }

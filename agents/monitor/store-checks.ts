@@ -77,6 +77,7 @@ export function watchStores(options: StoresOptions) {
 
   return {
     expect,
+    stats: () => watches.map((one) => one.stats()),
     close: () => Promise.all(watches.map((one) => one.close())),
   };
 }

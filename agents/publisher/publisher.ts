@@ -5,11 +5,12 @@ import { reasonOf } from '../../src/base/errors.ts';
 import { Mutex } from '../../src/base/mutex.ts';
 import { repeat } from '../../src/base/sleep.ts';
 import { type Agent } from '../runtime/agent.ts';
-import { gauge, gauges } from '../../src/base/metrics.ts';
+import { counter, gauge, gauges } from '../../src/base/metrics.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
-import { subscribeToLog } from '../runtime/snapshots/subscription.ts';
+import { subscribeToLog, registerSubscriptionMetrics } from '../runtime/snapshots/subscription.ts';
+import { type Ingester } from '../runtime/snapshots/ordered-ingest.ts';
 import { openJournal, type Journal } from '../runtime/snapshots/journal.ts';
 import { type TrustedLog } from '../runtime/log/resolve-trust.ts';
 import { startRole } from '../runtime/role.ts';
@@ -50,7 +51,8 @@ export async function startPublisher(agent: Agent, options: PublisherOptions) {
     if (sink.kind === 'ws') servers.push(await openWsServer({ ...sink, journal }));
   }
   const workers: DeliveryWorker[] = [];
-  registerMetrics(agent, journal, workers);
+  let ingester: Ingester | undefined;
+  const metrics = registerMetrics(agent, journal, workers);
 
   const stop = await startRole(agent, 'publisher', async (log) => {
     // The list of snapshots is unsigned, so the journal must reach every signed head. An omission
@@ -60,16 +62,18 @@ export async function startPublisher(agent: Agent, options: PublisherOptions) {
       agent,
       journal,
       log,
+      metrics: metrics.follow,
       now: () => performance.now(),
       timing: { everyMs },
       onPolled(_poll, tracker) {
         if (tracker.head) published.progress(journal.versionLast + 1, tracker.knownSize());
       },
     });
+    ingester = subscription.intake;
     const sinks = openSinks(agent, options, log, (found) =>
       agent.alert(conflictAlert(log.verifier, found)),
     ).map(serialised);
-    workers.push(...sinks.map((sink) => deliver(agent, journal, sink)));
+    workers.push(...sinks.map((sink) => deliver(agent, journal, sink, metrics)));
     const all = [...sinks, ...servers];
     const stopChecks = all.map((sink, at) => repeat(everyMs, sinkCheck(agent, journal, sink, workers[at])));
     agent.logger.info(
@@ -90,6 +94,7 @@ export async function startPublisher(agent: Agent, options: PublisherOptions) {
       version: journal.versionLast < 0 ? null : journal.versionLast,
       complete: journal.complete < 0 ? null : journal.complete,
     },
+    intake: ingester?.stats() ?? null,
     sinks: [
       ...workers.map((one) => ({ name: sinkOf(one), ...one.stats() })),
       ...servers.map((one) => ({ name: one.name, ...one.stats() })),
@@ -138,7 +143,9 @@ function sinkCheck(
   };
 }
 
-function registerMetrics({ registry }: Agent, journal: Journal, workers: readonly DeliveryWorker[]): void {
+type Metrics = ReturnType<typeof registerMetrics>;
+
+function registerMetrics({ registry }: Agent, journal: Journal, workers: readonly DeliveryWorker[]) {
   gauge(
     registry,
     'qed_agent_verified_events',
@@ -148,6 +155,16 @@ function registerMetrics({ registry }: Agent, journal: Journal, workers: readonl
   gauges(registry, 'qed_sink_waiting', 'Snapshots awaiting delivery to a sink.', 'sink', () =>
     workers.map((one) => [sinkOf(one), one.stats().waiting]),
   );
+  return {
+    follow: registerSubscriptionMetrics(registry),
+    delivered: counter(
+      registry,
+      'qed_sink_delivered_total',
+      'Snapshots durably delivered to a sink.',
+      'sink',
+    ),
+    failures: counter(registry, 'qed_sink_failures_total', 'Failed delivery attempts.', 'sink'),
+  };
 }
 
 function openSinks(
@@ -170,10 +187,10 @@ function openSinks(
   return [...stores, ...others];
 }
 
-function deliver(agent: Agent, journal: Journal, sink: Sink): DeliveryWorker {
+function deliver(agent: Agent, journal: Journal, sink: Sink, metrics: Metrics): DeliveryWorker {
   const { name } = sink;
   let hasWarned = false;
-  return startDeliveryWorker({
+  const worker = startDeliveryWorker({
     name: `sink ${name}`,
     queue: journal.queue,
     store: agent.state,
@@ -181,11 +198,13 @@ function deliver(agent: Agent, journal: Journal, sink: Sink): DeliveryWorker {
     async send(items, signal) {
       const entries = items.map(journal.lineOf);
       await sink.send(entries, await journal.versionBefore(entries[0]!.version), signal);
+      metrics.delivered.inc({ sink: name }, entries.length);
       agent.logger.debug(
         `${name}: delivered ${entries.length} snapshots, up to version ${entries.at(-1)!.version}`,
       );
     },
     onFailure(error) {
+      metrics.failures.inc({ sink: name });
       if (!hasWarned) agent.logger.warn({ err: error }, `${name}: delivery failed; retrying`);
       hasWarned = true;
     },
@@ -199,6 +218,10 @@ function deliver(agent: Agent, journal: Journal, sink: Sink): DeliveryWorker {
     },
     jitter: Math.random,
   });
+  // Prometheus does not see the first increase of a series that starts above zero.
+  metrics.delivered.inc({ sink: name }, 0);
+  metrics.failures.inc({ sink: name }, 0);
+  return worker;
 }
 
 function sinkOf({ name }: DeliveryWorker): string {

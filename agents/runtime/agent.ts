@@ -174,7 +174,14 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
     vkey: identity.vkey,
     log: trustResolver.log ? describeLog(trustResolver.log) : null,
     qedUrls: source.urls,
-    gossip: { peers: gossip.peers() },
+    gossip: {
+      id: gossip.id,
+      addresses: gossip.addresses(),
+      peers: gossip.peers().map(({ id, address }) => {
+        return { id, address, name: members.members().find((one) => one.id === id)?.name ?? null };
+      }),
+      messages: gossip.stats(),
+    },
     alerts: alerts.stats(),
     health: health(),
     unmet: readiness.unmet(),

@@ -63,6 +63,7 @@ export function createStoreMetrics(database: SnapshotDatabase) {
     'Snapshots that contradict stored ones.',
     () => database.stats().conflicts,
   );
+  gauge(registry, 'qed_store_alerts', 'Alerts in the store.', () => database.stats().alerts);
   return {
     registry,
     requestSeconds: requestSeconds([registry]),

@@ -64,6 +64,16 @@ const rangeFrom = (from: number): Range => ({ from, count: 0, digest: new Uint8A
 
 type State = Pick<SignedSnapshot, 'snapshot'>;
 
+export interface StoreStats {
+  readonly url: string;
+  /** Snapshots read from the store since startup. */
+  readonly read: number;
+  /** The newest version that the store has served, or -1. */
+  readonly versionLast: number;
+  /** Snapshots found missing since startup, although the store had newer ones. */
+  readonly missing: number;
+}
+
 export function watchStore(options: StoreWatchOptions) {
   const { url, store, journal, log, primitives, conditions, now } = options;
   const timing = { ...storeTiming, ...options.timing };
@@ -83,6 +93,7 @@ export function watchStore(options: StoreWatchOptions) {
   const ranges: Range[] = [rangeFrom(0)];
   let relisted = 0;
   let polls = 0;
+  let read = 0;
   let missing = 0;
 
   function extend(range: Range, signed: SignedSnapshot): Range {
@@ -116,6 +127,7 @@ export function watchStore(options: StoreWatchOptions) {
     versionFirst ??= version;
     versionLast = Math.max(versionLast, version);
     if (!served.has(version)) served.set(version, { snapshot });
+    read += 1;
     if (verify(signed)) options.onSigned(signed);
   }
 
@@ -258,5 +270,9 @@ export function watchStore(options: StoreWatchOptions) {
     }
   });
 
-  return { expect, close };
+  return {
+    expect,
+    stats: (): StoreStats => ({ url, read, versionLast, missing }),
+    close,
+  };
 }

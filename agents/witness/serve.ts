@@ -10,7 +10,7 @@ import { createLogClient } from '../runtime/log/log-client.ts';
 import { createCosignedCheck } from './cosigned-check.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Agent } from '../runtime/agent.ts';
-import { gauge } from '../../src/base/metrics.ts';
+import { counter, gauge } from '../../src/base/metrics.ts';
 import { openWitness, type WitnessOptions, type Witness, type WitnessResponse } from './witness.ts';
 import { bytesOf } from '../../src/http/request-body.ts';
 
@@ -49,7 +49,15 @@ export async function serveWitness(options: ServeWitnessOptions) {
   };
   const witness = openWitness(parts);
   gauge(registry, 'qed_witness_cosigned_events', 'Log size in the last cosigned checkpoint.', witness.size);
-  const app = await buildWitness(options.agent, witness, cosigner.vkey);
+  const responses = counter(
+    registry,
+    'qed_witness_responses_total',
+    'Responses to add-checkpoint, by status.',
+    'status',
+  );
+  const app = await buildWitness(options.agent, witness, cosigner.vkey, (status) =>
+    responses.inc({ status }),
+  );
   const address = formatAddress(await listen(app, options.wanted));
   logger.info(`witness at http://${address}, its vkey is ${cosigner.vkey}`);
   const client = createLogClient(source, Date.now);
@@ -72,6 +80,7 @@ export async function buildWitness(
   agent: Pick<Agent, 'logger'>,
   witness: Witness,
   vkey: string,
+  count: (status: number) => void,
 ): Promise<App> {
   const app = await createApp({
     access: () => ({ keys: [] }),
@@ -87,6 +96,7 @@ export async function buildWitness(
   const config = { scope: 'anyone' } as const;
   app.post('/add-checkpoint', { config }, async (request, reply) => {
     const response = await witness.addCheckpoint(bytesOf(request.body));
+    count(response.status);
     if (response.status !== 200) agent.logger.info({ response }, 'a checkpoint was not cosigned');
     const { type, body } = formatResponse(response);
     if (response.status === 503) reply.header('retry-after', '1');

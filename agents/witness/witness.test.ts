@@ -320,8 +320,9 @@ it.each([
 });
 
 it('implements the tlog-witness HTTP protocol', async () => {
+  const statuses: number[] = [];
   const at = world();
-  const app = await buildWitness(silent, open(at), cosigner.vkey);
+  const app = await buildWitness(silent, open(at), cosigner.vkey, (status) => statuses.push(status));
   const post = (payload: Uint8Array, headers = {}) =>
     app.inject({ method: 'POST', url: '/add-checkpoint', payload: Buffer.from(payload), headers });
   const cosigned = await post(grow(0, 5));
@@ -338,13 +339,14 @@ it('implements the tlog-witness HTTP protocol', async () => {
   expect((await app.inject({ method: 'GET', url: '/add-checkpoint' })).statusCode).toBe(404);
   const vkey = (await app.inject({ method: 'GET', url: '/vkey' })).body;
   expect(parseVkey(vkey.trim())).toEqual(cosigner.verifier);
+  expect(statuses).toEqual([200, 409, 409]);
   await app.close();
 });
 
 it('gives the witness client a quorum at each size and after either side restarts', async () => {
   const at = world();
   const outcomes: string[] = [];
-  let app = await buildWitness(silent, open(at), cosigner.vkey);
+  let app = await buildWitness(silent, open(at), cosigner.vkey, () => undefined);
   const post: Post = async (url, body) => {
     const sent = { method: 'POST', url: new URL(url).pathname, payload: Buffer.from(body) } as const;
     const { statusCode, rawPayload } = await app.inject(sent);
@@ -368,7 +370,7 @@ it('gives the witness client a quorum at each size and after either side restart
     expect(await first.cosign(signed(size), '')).toMatch(/^— example.net.witness9 /);
   at.disk.holder = undefined;
   await app.close();
-  app = await buildWitness(silent, open(at), cosigner.vkey);
+  app = await buildWitness(silent, open(at), cosigner.vkey, () => undefined);
   expect(await client().cosign(signed(20), '')).toMatch(/^— example.net.witness9 /);
   expect(new Set(outcomes)).toEqual(new Set(['cosigned', 'reached']));
   await app.close();

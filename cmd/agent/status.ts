@@ -71,7 +71,7 @@ function describe(url: string, status: unknown): string {
       'log',
       log['origin'] === undefined ? 'not known yet' : `${textOf(log['origin'])}, ${textOf(log['how'])}`,
     ],
-    ...['verified', 'behind', 'witness'].flatMap((key): [string, string][] =>
+    ...['verified', 'behind', 'intake', 'witness'].flatMap((key): [string, string][] =>
       fields[key] ? [[key, flat(fields[key])]] : [],
     ),
     ['peers', String(itemsOf(fieldsOf(fields['gossip'])['peers']).length)],
@@ -80,6 +80,8 @@ function describe(url: string, status: unknown): string {
     ...itemsOf(fields['tampering']).map((file): [string, string] => ['evidence', textOf(file)]),
     ['alerts', flat(fieldsOf(fields['alerts'])['raised'])],
     ...itemsOf(fields['wrong']).map((what): [string, string] => ['wrong', textOf(what)]),
+    ...itemsOf(fields['nodes']).map((node): [string, string] => ['node', flat(node)]),
+    ...itemsOf(fields['stores']).map((store): [string, string] => ['store', flat(store)]),
     ...itemsOf(fields['sinks']).map((sink): [string, string] => ['sink', flat(sink)]),
   ];
   return [head, ...rows.map(([name, text]) => `  ${name.padEnd(10)}${text}`)].join('\n');

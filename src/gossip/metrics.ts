@@ -16,6 +16,12 @@ export function registerGossipMetrics(registry: Registry, gossip: Gossip): void 
       return { published, accepted, ignored, rejected, dropped };
     },
   );
+  gauge(
+    registry,
+    'qed_gossip_muted_peers',
+    'Peers disconnected for repeatedly sending invalid messages.',
+    () => gossip.stats().muted,
+  );
 }
 
 /** Returns a log line, or undefined to suppress repeated dial failures. */

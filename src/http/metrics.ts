@@ -70,6 +70,17 @@ export function createMetrics() {
       buckets: [1, 2, 3, 4, 5, 6, 7, 8, 9],
       registers,
     }),
+    cosignSeconds: new Histogram({
+      name: 'qed_cosign_seconds',
+      help: 'Time that a publication waited for the cosignatures of other nodes.',
+      buckets: SECONDS,
+      registers,
+    }),
+    published: counter(
+      registry,
+      'qed_snapshots_published_total',
+      'Snapshots that this node has published as the leader, including repeats.',
+    ),
     witnessRequests: counter(
       registry,
       'qed_witness_requests_total',

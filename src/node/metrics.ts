@@ -7,7 +7,7 @@ export type StorageBytes = () => Promise<Readonly<Record<string, number>>>;
 export function registerNodeMetrics(context: NodeContext, storageBytes: StorageBytes): void {
   const { log, state, health } = context;
   const { registry } = context.metrics;
-  const { proposer } = context.pipeline();
+  const { proposer, applier } = context.pipeline();
   const { balloon } = state;
 
   gauge(registry, 'qed_leader', '1 if this node is the leader, else 0.', () =>
@@ -15,6 +15,13 @@ export function registerNodeMetrics(context: NodeContext, storageBytes: StorageB
   );
   gauge(registry, 'qed_has_leader', '1 if this node has a leader, else 0.', () => (log.leader() ? 1 : 0));
   gauge(registry, 'qed_term', 'The current election term.', () => log.status().term);
+  gauge(
+    registry,
+    'qed_committed_index',
+    'The commit index of the replicated log on this node.',
+    () => log.status().committed,
+  );
+  gauge(registry, 'qed_applied_index', 'Last applied index of the replicated log.', () => applier.position);
   gauge(registry, 'qed_diverged', '1 if the state of this node has diverged from the cluster, else 0.', () =>
     state.divergence ? 1 : 0,
   );
@@ -42,6 +49,7 @@ export function registerNodeMetrics(context: NodeContext, storageBytes: StorageB
     state.keysPerGib,
   );
   gauge(registry, 'qed_waiting_events', 'Events queued for the next record.', () => proposer.waitingEvents);
+  gauge(registry, 'qed_waiting_bytes', 'Bytes queued for the next record.', () => proposer.waitingBytes);
   gauge(registry, 'qed_ready', '1 if the node can serve appends and reads, else 0.', () =>
     health.status().isReady ? 1 : 0,
   );

@@ -131,6 +131,7 @@ it('exports metrics', () =>
       'qed_distinct_events 2',
       'qed_ready 1',
       'qed_waiting_events 0',
+      'qed_waiting_bytes 0',
       'qed_batch_events_sum 3',
       'qed_commit_seconds_count 1',
       'qed_proofs_total{kind="presence"} 1',
@@ -141,6 +142,8 @@ it('exports metrics', () =>
       expect(lines).toContain(line);
     }
     expect(lines.find((line) => line.startsWith('qed_storage_bytes{part="log"}'))).toMatch(/ [1-9]\d*$/);
+    for (const name of ['qed_applied_index', 'qed_committed_index'])
+      expect(lines.find((line) => line.startsWith(name))).toMatch(/ [1-9]\d*$/);
     const documented = Array.from(
       readFileSync('docs/reference/metrics.md', 'utf8')
         .split('\n## Gossip\n')[0]!

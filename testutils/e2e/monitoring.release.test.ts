@@ -33,6 +33,9 @@ const healthy: Readonly<Record<string, string>> = {
   'qed_log_events{instance="a"}': '1000+60x30',
   'qed_log_events{instance="b"}': '990+60x30',
   'qed_term{instance="a"}': '3x30',
+  'qed_committed_index{instance="a"}': '100+60x30',
+  'qed_applied_index{instance="a"}': '98+60x30',
+  'qed_sink_failures_total{instance="c"}': '0x27 1x2',
   'qed_disk_size_bytes{instance="a"}': '100000x30',
   'qed_disk_free_bytes{instance="a"}': '80000-10x30',
   // Sample timestamps start at 0.
@@ -77,6 +80,8 @@ const cases: readonly (readonly [alerts: string, series: string | readonly strin
   ['', 'qed_ready{instance="a"}', '1x28 0x2'],
   ['QedDiverged', 'qed_diverged{instance="a"}', '0x29 1'],
   ['QedNodeBehind', 'qed_log_events{instance="b"}', '900+60x30'],
+  ['QedApplyStalled', 'qed_applied_index{instance="a"}', '98+60x20 1298x9'],
+  ['QedSinkFailing', 'qed_sink_failures_total{instance="c"}', '0x20 6+6x9'],
   ['QedElections', 'qed_term{instance="a"}', '3x20 4+1x10'],
   ['QedDiskNearlyFull', 'qed_disk_free_bytes{instance="a"}', '9000x30'],
   ['QedDiskNearlyFull', 'qed_disk_free_bytes{instance="a"}', '80000-100x30'],

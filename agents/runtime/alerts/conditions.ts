@@ -34,7 +34,7 @@ export function trackDrops(conditions: Pick<Conditions, 'set'>, now: () => numbe
     watch();
   }
 
-  return { add, watch };
+  return { add, watch, total: () => total };
 }
 
 export function watchConditions({ raise, clear, now }: ConditionsOptions) {

@@ -102,10 +102,10 @@ it('retries a failed batch without blocking other receivers', async () => {
   );
   await append(at.queue, words(0, 5));
   await until('the healthy sink catches up', () => good.received.length === 5);
-  expect(broken.stats()).toMatchObject({ waiting: 5, failure: 'full' });
+  expect(broken.stats()).toMatchObject({ delivered: 0, failure: 'full' });
   await until('the failed sink catches up', () => late.received.length === 5);
   expect(late.received).toEqual(words(0, 5));
-  expect(broken.stats()).toMatchObject({ failure: undefined, waiting: 0 });
+  expect(broken.stats()).toMatchObject({ delivered: 5, failures: 3, failure: undefined, waiting: 0 });
 });
 
 it('bounds the queue and reports how many items a slow receiver lost', async () => {
@@ -114,7 +114,7 @@ it('bounds the queue and reports how many items a slow receiver lost', async () 
   const slow = ear();
   let free: () => void = () => undefined;
   const active = new Promise<void>((resolve) => (free = resolve));
-  deliver(at, 'slow', async (items, signal) => {
+  const delivery = deliver(at, 'slow', async (items, signal) => {
     await active;
     await slow.send(items, signal);
   });
@@ -125,4 +125,5 @@ it('bounds the queue and reports how many items a slow receiver lost', async () 
   const lost = at.holes.reduce((sum, count) => sum + count, 0);
   expect(slow.received.length + lost).toBe(40);
   expect(lost).toBeGreaterThan(10);
+  expect(delivery.stats().lost).toBe(lost);
 });

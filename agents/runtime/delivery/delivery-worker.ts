@@ -39,6 +39,7 @@ export function startDeliveryWorker(options: DeliveryWorkerOptions) {
   let attempts = 0;
   /** The last error, or undefined while healthy. */
   let failure: string | undefined;
+  const counts = { delivered: 0, failures: 0, lost: 0 };
 
   async function deliverNext(): Promise<void> {
     const items = await queue.read(cursor, options.batchMax);
@@ -47,11 +48,13 @@ export function startDeliveryWorker(options: DeliveryWorkerOptions) {
     if (first === undefined || last === undefined) return queue.wait(cursor, stop.signal);
     const lost = first.number - cursor - 1;
     if (lost > 0) onGap(lost);
+    counts.lost += lost;
     // A retry must not count the gap again.
     cursor += lost;
     await options.send(items, stop.signal);
     await store.write([{ type: 'put', key, value: encodeU64(last.number) }]);
     cursor = last.number;
+    counts.delivered += items.length;
     if (failure === undefined) return;
     failure = undefined;
     attempts = 0;
@@ -60,6 +63,7 @@ export function startDeliveryWorker(options: DeliveryWorkerOptions) {
 
   async function fail(error: unknown): Promise<void> {
     if (isStopped()) return;
+    counts.failures += 1;
     failure = error instanceof Error ? error.message : String(error);
     options.onFailure(error);
     await sleep(backoffMs(attempts++, BACKOFF, options.jitter), stop.signal);
@@ -73,7 +77,7 @@ export function startDeliveryWorker(options: DeliveryWorkerOptions) {
 
   return {
     name,
-    stats: () => ({ waiting: queue.next - 1 - cursor, failure }),
+    stats: () => ({ ...counts, waiting: queue.next - 1 - cursor, failure }),
     /** The numbers of the last delivered item and the last queued one. */
     position: () => [cursor, queue.next - 1] as const,
     close: async () => {

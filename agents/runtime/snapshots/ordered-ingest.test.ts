@@ -289,6 +289,6 @@ it.each(['store-full', 'store-failed', 'store-closed'] as const)(
       ingester.offer(snapshotOf(version));
       await until('the snapshot is dropped', () => dropped === version + 1);
     }
-    expect(dropped).toBe(2);
+    expect(ingester.stats().dropped).toBe(2);
   },
 );

@@ -21,7 +21,7 @@ export interface IngesterOptions {
   readonly source: Pick<SnapshotSource, 'published' | 'urls'>;
   readonly trust: TrustRoot;
   readonly primitives: Primitives;
-  readonly onAdded?: ((added: readonly SignedSnapshot[]) => void) | undefined;
+  readonly onAdded?: ((added: readonly SignedSnapshot[], from: 'gossip' | 'log') => void) | undefined;
   /** Called when the log has signed two histories. */
   readonly onContradiction: (found: Contradiction) => void;
   /** Called when the log is unreachable or returns an invalid snapshot. */
@@ -46,18 +46,23 @@ const RECHECK_MS = 10_000;
 const WRITE_FAILURES = new Set(['store-full', 'store-failed', 'store-closed']);
 
 export function startIngester(options: IngesterOptions) {
-  const { journal, source, trust, primitives } = options;
+  const { journal, source, trust, primitives, onAdded = () => undefined } = options;
   const { recheckMs = RECHECK_MS } = options;
   const stop = new AbortController();
   const waiting = new Map<number, SignedSnapshot>();
   let wake = new AbortController();
+  let dropped = 0;
   let checkedAt = -Infinity;
   let lastFetchFailed = false;
 
-  async function ingest(list: readonly SignedSnapshot[], complete: number | undefined): Promise<void> {
+  async function ingest(
+    list: readonly SignedSnapshot[],
+    from: 'gossip' | 'log',
+    complete: number | undefined,
+  ): Promise<void> {
     const bounded = list.map((one) => withoutPadding(one, trust.log));
     const { added, contradictions } = await journal.add(bounded, complete);
-    options.onAdded?.(added);
+    if (added.length > 0) onAdded(added, from);
     contradictions.forEach(options.onContradiction);
   }
 
@@ -70,11 +75,11 @@ export function startIngester(options: IngesterOptions) {
       } catch (error) {
         // An invalid snapshot must not hide a fork beside it.
         const valid = page.filter((one) => isSignedBy(one, trust.log, primitives));
-        await ingest(valid, undefined);
+        await ingest(valid, 'log', undefined);
         throw error;
       }
       const last = page.at(-1);
-      if (last !== undefined) await ingest(page, last.snapshot.version);
+      if (last !== undefined) await ingest(page, 'log', last.snapshot.version);
       if (page.length < PAGE || stop.signal.aborted) return;
     }
   }
@@ -95,6 +100,11 @@ export function startIngester(options: IngesterOptions) {
     }
   }
 
+  function drop(): void {
+    dropped += 1;
+    options.onDropped?.();
+  }
+
   async function step(): Promise<void> {
     const offered = [...waiting.values()].sort((a, b) => a.snapshot.version - b.snapshot.version);
     waiting.clear();
@@ -107,11 +117,11 @@ export function startIngester(options: IngesterOptions) {
         shouldFetch = false;
       }
       try {
-        await ingest([one], version === journal.complete + 1 ? version : undefined);
+        await ingest([one], 'gossip', version === journal.complete + 1 ? version : undefined);
       } catch (error) {
         // The agent must keep running to report the failed disk and any tampering.
         if (!(error instanceof QedError && WRITE_FAILURES.has(error.code))) throw error;
-        options.onDropped?.();
+        drop();
       }
     }
   }
@@ -148,7 +158,7 @@ export function startIngester(options: IngesterOptions) {
       }
       if (waiting.size >= WAITING_MAX && !waiting.has(version)) {
         // The backfill recovers a dropped snapshot only if the log lists it, which a fork is not.
-        options.onDropped?.();
+        drop();
       } else waiting.set(version, signedSnapshot);
       wake.abort();
     },
@@ -157,6 +167,7 @@ export function startIngester(options: IngesterOptions) {
       checkedAt = -Infinity;
       wake.abort();
     },
+    stats: () => ({ dropped, waiting: waiting.size }),
     close: async () => {
       stop.abort();
       wake.abort();

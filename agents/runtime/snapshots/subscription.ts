@@ -1,10 +1,12 @@
 // Subscribes a journal to published snapshots, using gossip with backfill from the log, and passes
 // every one of them to the head tracker.
+import { Histogram, type Registry } from 'prom-client';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { verifiedAt } from '../../../src/verify/tracker.ts';
 import { parseLine, type Received } from '../../../src/gossip/snapshots.ts';
 import { type Agent } from '../agent.ts';
+import { counter } from '../../../src/base/metrics.ts';
 import { conflictAlert, splitViewAlert } from './fork-alert.ts';
 import { type Contradiction } from './snapshot-index.ts';
 import { startIngester } from './ordered-ingest.ts';
@@ -19,6 +21,7 @@ export interface SubscriptionOptions extends FollowOptions {
   readonly agent: Agent;
   readonly journal: Journal;
   readonly log: TrustedLog;
+  readonly metrics: SubscriptionMetrics;
   /** Called with the snapshots that are new in the journal. */
   readonly onAdded?: (added: readonly SignedSnapshot[]) => void;
   /** Called for every snapshot from gossip, including known ones. */
@@ -29,8 +32,28 @@ export type Subscription = Awaited<ReturnType<typeof subscribeToLog>>;
 
 const BATCH = 64;
 
-export async function subscribeToLog({ agent, journal, log, ...options }: SubscriptionOptions) {
+type SubscriptionMetrics = ReturnType<typeof registerSubscriptionMetrics>;
+
+export function registerSubscriptionMetrics(registry: Registry) {
+  return {
+    snapshots: counter(
+      registry,
+      'qed_agent_snapshots_total',
+      'Snapshots verified and stored, by first source: gossip or log.',
+      'from',
+    ),
+    lag: new Histogram({
+      name: 'qed_agent_gossip_lag_seconds',
+      help: "Latency from a snapshot's timestamp (log clock) to its arrival over gossip.",
+      buckets: [0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 60],
+      registers: [registry],
+    }),
+  };
+}
+
+export async function subscribeToLog({ agent, journal, log, metrics, ...options }: SubscriptionOptions) {
   const { source, primitives, logger } = agent;
+  const { onAdded = () => undefined, onGossip = () => undefined } = options;
   const reportTampering = (found: Contradiction): void => agent.alert(conflictAlert(log.verifier, found));
   function journaled(version: number | null): SignedSnapshot | undefined {
     const line = version === null ? undefined : journal.line(version);
@@ -68,7 +91,12 @@ export async function subscribeToLog({ agent, journal, log, ...options }: Subscr
     source,
     trust: log.trust,
     primitives,
-    onAdded: options.onAdded,
+    onAdded(added, from) {
+      metrics.snapshots.inc({ from }, added.length);
+      if (from === 'gossip')
+        for (const { snapshot } of added) metrics.lag.observe(Math.max(0, Date.now() - snapshot.time) / 1000);
+      onAdded(added);
+    },
     onDropped: () => tracker.drops.add(1),
     onContradiction: reportTampering,
     onListed(invalid) {
@@ -80,7 +108,7 @@ export async function subscribeToLog({ agent, journal, log, ...options }: Subscr
   agent.onUrls(() => ingester.recheck());
   function receive(received: Received): void {
     const { kind, signedSnapshot, other } = received;
-    options.onGossip?.(received);
+    onGossip(received);
     if (other) reportTampering({ known: other, other: signedSnapshot });
     if (kind !== 'new') return;
     // Does not wait for the journal, because the log can stall a backfill.
@@ -101,6 +129,7 @@ export async function subscribeToLog({ agent, journal, log, ...options }: Subscr
   agent.listen(log, receive, receiveHead, () => [journal.head, tracker.head]);
   return {
     tracker,
+    intake: ingester,
     /** Passes the journal to the tracker. */
     worker,
     /** Compares a signed checkpoint with the known snapshot of its size, which needs no node. */

@@ -47,6 +47,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} lacks events that another node had a minute ago'
           runbook: docs/guides/operations.md#qednodebehind
+      - alert: QedApplyStalled
+        expr: qed_applied_index < qed_committed_index offset 1m
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has not applied records that it committed a minute ago'
+          runbook: docs/guides/operations.md#qedapplystalled
       - alert: QedElections
         expr: delta(qed_term[15m]) > 5
         labels: { severity: warning }
@@ -200,6 +207,13 @@ groups:
         annotations:
           summary: '{{ $labels.sink }} lacks {{ $value }} snapshots'
           runbook: docs/guides/operations.md#qedpublisherbehind
+      - alert: QedSinkFailing
+        expr: increase(qed_sink_failures_total[2m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot deliver snapshots to {{ $labels.sink }}'
+          runbook: docs/guides/operations.md#qedsinkfailing
       - alert: QedAuditorBehind
         expr: qed_auditor_behind_seconds > 300
         for: 5m

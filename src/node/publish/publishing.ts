@@ -166,7 +166,9 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     load: node.reader.load,
     isLeader: gate.isOpen,
     async cosign(signedSnapshot) {
+      const stopTimer = metrics.cosignSeconds.startTimer();
       const own = await collect(signedSnapshot.checkpoint);
+      stopTimer();
       // Closing cancels the requests, and sinks would keep a copy without their cosignatures.
       stop.signal.throwIfAborted();
       metrics.cosignatures.observe(own.length);
@@ -174,7 +176,10 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
       node.checkpoints.attachCosignatures(signedSnapshot.snapshot.version, lines);
       return lines;
     },
-    publish: async (signedSnapshot) => gossip?.publish(signedSnapshot),
+    async publish(signedSnapshot) {
+      metrics.published.inc();
+      return gossip?.publish(signedSnapshot);
+    },
     fetchPublished,
     onFailure: (error) => logThrottled(logger, 'error', 'cannot publish a snapshot; retrying', error),
     now: () => performance.now(),

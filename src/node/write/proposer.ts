@@ -270,6 +270,9 @@ export function createProposer(options: ProposerOptions) {
     get waitingEvents() {
       return queue.events;
     },
+    get waitingBytes() {
+      return queue.bytes;
+    },
     /** Call this after the state has changed. */
     applied() {
       if (inFlight) resolveIfApplied(inFlight);
