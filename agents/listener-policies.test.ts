@@ -27,7 +27,13 @@ const LISTENERS: readonly [name: string, build: () => Promise<App>, open: string
   [
     'mirror',
     () => buildMirror({ files: unused, eventKeys: keys, logger }),
-    '/checkpoint /next /log.vkey /format /tile/*',
+    '',
+    '/checkpoint /tile/* /private/*',
+  ],
+  [
+    'public mirror',
+    () => buildMirror({ files: unused, eventKeys: keys, publicProofs: true, logger }),
+    '/checkpoint /tile/*',
     '/private/*',
   ],
   [

@@ -1,16 +1,22 @@
 // Starts the HTTP server of an archive, for qed archive serve and qed search --from.
 import { join } from 'node:path';
-import { buildMirror, type MirrorOptions } from '../../src/archive/mirror-server.ts';
+import { buildMirror, mirrorAccess, type MirrorOptions } from '../../src/archive/mirror-server.ts';
+import { signedArchiveFiles } from '../../src/archive/open-archive.ts';
 import { readHead } from '../../src/archive/signed-notes.ts';
 import { formatAddress, listen, ownHost, reachableHost, type ListenConfig } from '../../src/http/listen.ts';
+import { type CheckHistory } from '../../src/replay/stored-head.ts';
+import { openTree } from '../../src/replay/tile-reader.ts';
+import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { openArchivedLog, type ArchivedLog } from '../../src/recovery/archived-log.ts';
 import { consoleRoutes, readConsole } from '../../src/server/console-routes.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
+import { openFiles, isUrl, openStoreAt } from './locations.ts';
 import { software } from '../version/version.ts';
 
-interface Options extends Pick<MirrorOptions, 'files' | 'logger'> {
+interface Options extends MirrorOptions {
+  readonly checkHistory: CheckHistory;
   readonly eventKeys: NonNullable<MirrorOptions['eventKeys']>;
   readonly trust: TrustRoot;
   readonly listener: ListenConfig;
@@ -24,26 +30,40 @@ interface ArchiveServer {
   readonly scratch: string;
 }
 
+/** The manifest decides which erasures are applied, so its signature is checked on every read. */
+export async function openServedFiles(
+  location: string,
+  flag: string,
+  trust: TrustRoot,
+  context: ProcessContext,
+): Promise<MirrorOptions['files']> {
+  if (isUrl(location)) return openFiles(location, flag, {}, context);
+  const files = signedArchiveFiles(await openStoreAt(location, flag), trust);
+  context.defer(() => files.close());
+  return files;
+}
+
 /** Runs until the command ends. Events are served only with a key. */
 export async function startArchiveServer(options: Options, context: ProcessContext): Promise<ArchiveServer> {
-  const { files, trust, listener, eventKeys, logger } = options;
+  const { files, trust, listener, eventKeys, checkHistory } = options;
   const scratch = temporaryDirectory('qed-archive-', context);
-  const app = await buildMirror({ files, logger, eventKeys });
+  const app = await buildMirror(options);
   let archived: ArchivedLog | undefined;
   context.defer(() => app.close().finally(() => archived?.close()));
-  const { key: log } = await readHead(files, trust, 'saved');
+  const target = await readHead(files, trust, 'saved');
   if (eventKeys.length > 0) {
     archived = await openArchivedLog({
       files,
-      log,
+      log: target.key,
+      checkHistory,
       software,
       path: join(scratch, 'data'),
       now: context.now,
       onProgress: ({ events, of }) => context.progress(events, of),
     });
-    archived.addRoutes(app, () => ({ keys: eventKeys }));
+    archived.addRoutes(app, () => mirrorAccess(options));
     consoleRoutes(app, readConsole() ?? new Map());
-  }
+  } else await checkHistory({ target, tree: await openTree({ files, hash, checkpoint: target }) });
   const address = await listen(app, listener);
   const url = `http://${formatAddress({ ...address, host: reachableHost(address, ownHost()) })}`;
   return { url, scratch, extent: archived && extentOf(archived) };

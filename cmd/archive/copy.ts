@@ -2,7 +2,7 @@
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { type CheckResult } from '../../src/base/verdict.ts';
 import { type Command } from '../cli/command.ts';
-import { readTrust, trustOption } from '../cli/trust-flag.ts';
+import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
 import { openStoreAt } from './locations.ts';
 import { printVerdict } from './print-verdict.ts';
 
@@ -10,6 +10,7 @@ const options = {
   from: { type: 'string', demandOption: true, describe: 'The archive: a directory or s3://bucket/prefix' },
   to: { type: 'string', demandOption: true, describe: 'The backup: an empty location or an earlier copy' },
   trust: { ...trustOption, demandOption: true },
+  ...headOptions,
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
 } as const;
 
@@ -24,20 +25,36 @@ export const copyCommand: Command<typeof options> = {
   async run(flags, context) {
     const trust = readTrust(flags.trust);
     const { copyArchive } = await import('../../src/archive/copy/copy-archive.ts');
+    const { openStoredHeads } = await import('./stored-heads.ts');
+    const heads = openStoredHeads(flags.from, trust, flags, context);
     const [from, to] = [await openStoreAt(flags.from, '--from'), await openStoreAt(flags.to, '--to')];
     context.defer(() => Promise.all([from.close(), to.close()]));
-    const result = await copyArchive({ from, to, trust, now: context.now, onProgress: context.progress });
+    const result = await copyArchive({
+      from,
+      to,
+      trust,
+      checkHistory: heads.check,
+      now: context.now,
+      onProgress: context.progress,
+    });
     const { copied, deleted, locked } = result.objects;
     const skipped = result.skipped.map((name): CheckResult => ({
       name: 'checkpoints',
       status: 'incomplete',
       message: `${name} of ${from.name} is corrupt and was not copied.`,
     }));
-    printVerdict(context, flags.json, copyVerdict(result, 'payloads', skipped), {
-      json: { archive: to.name, ...result },
-      heading: `${to.name} holds ${result.size} events of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
-      footer:
-        locked > 0 ? [`Object Lock retains ${locked} replaced objects, which may hold erased payloads.`] : [],
-    });
+    printVerdict(
+      context,
+      flags.json,
+      copyVerdict({ ...result, uncompared: heads.notChecked() }, 'payloads', skipped),
+      {
+        json: { archive: to.name, ...result },
+        heading: `${to.name} holds ${result.size} events of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
+        footer:
+          locked > 0
+            ? [`Object Lock retains ${locked} replaced objects, which may hold erased payloads.`]
+            : [],
+      },
+    );
   },
 };

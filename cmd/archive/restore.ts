@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { payloadOptions, locationOptions, openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
-import { readTrust, trustOption } from '../cli/trust-flag.ts';
+import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
 import { TABLES } from '../../src/features/tables.ts';
@@ -17,6 +17,7 @@ const options = {
   },
   path: { alias: 'p', type: 'string', default: './qed-data', describe: 'New data directory' },
   trust: { ...trustOption, demandOption: true },
+  ...headOptions,
   replay: {
     type: 'boolean',
     default: false,
@@ -37,7 +38,10 @@ export const restoreCommand: Command<typeof options> = {
     'Exit codes: 0 restored, 1 rejected, 2 incomplete, 64 usage error.',
   examples: [['$0 archive restore --from s3://backups/audit --trust log.pub -p ./qed-data', 'test a backup']],
   async run(flags, context) {
-    const { log } = readTrust(flags.trust);
+    const trust = readTrust(flags.trust);
+    const { log } = trust;
+    const { openStoredHeads } = await import('./stored-heads.ts');
+    const heads = openStoredHeads(flags.from, trust, flags, context);
     const { restore } = await import('../../src/recovery/restore.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
     const files = await openFiles(flags.from, '--from', flags, context);
@@ -52,6 +56,7 @@ export const restoreCommand: Command<typeof options> = {
       path,
       log,
       hash,
+      checkHistory: heads.check,
       onProgress: ({ events, of }) => context.progress(events, of),
       onDamage: ({ message }) => context.err(`Warning: ${message}`),
     });
@@ -64,7 +69,14 @@ export const restoreCommand: Command<typeof options> = {
       context,
       flags.json,
       copyVerdict(
-        { from: before, size, payloads, isReplayed: true, knownSize: discovered?.knownSize },
+        {
+          from: before,
+          size,
+          payloads,
+          isReplayed: true,
+          knownSize: discovered?.knownSize,
+          uncompared: heads.notChecked(),
+        },
         flags.events ? 'payloads' : 'headers',
       ),
       {

@@ -18,3 +18,11 @@ it.each([
   expect(err).toContain('not bound to a tenant');
   expect(exitCode).toBe(64);
 });
+
+it('serves nothing to other machines without a key or --public-proofs', async () => {
+  const { err, exitCode } = await runCommand(
+    archiveCommand,
+    'archive serve none --trust=unused --http-addr :0'.split(' '),
+  );
+  expect([exitCode, err]).toEqual([64, expect.stringContaining('--public-proofs')]);
+});

@@ -3,22 +3,38 @@ import { randomUUID } from 'node:crypto';
 import { isLoopback } from '../../src/http/listen.ts';
 import { parseBoundCredential, tokenClaims } from '../../src/client/bound-credential.ts';
 import { type ApiKey, singleKey } from '../../src/http/auth.ts';
-import { openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
-import { usage } from '../cli/flags.ts';
-import { readTrust, trustOption } from '../cli/trust-flag.ts';
+import { listOption, usage } from '../cli/flags.ts';
+import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
+import { readAllowedHosts, readOrigins } from '../start/flags.ts';
 import { software } from '../version/version.ts';
 
 const options = {
   archive: { type: 'string', demandOption: true, describe: 'A directory, or s3://bucket/prefix' },
   trust: { ...trustOption, demandOption: true },
+  ...headOptions,
   'http-addr': { type: 'string', describe: 'Listen address', defaultDescription: '127.0.0.1:8900' },
   'api-key': {
     alias: 'k',
     type: 'string',
     describe: 'API key for reading events; prefer QED_API_KEY',
     defaultDescription: 'random on loopback; elsewhere, no events are served',
+  },
+  'public-proofs': {
+    type: 'boolean',
+    default: false,
+    describe: 'Serve the checkpoint, tiles and membership proofs without an API key',
+  },
+  'cors-origin': {
+    ...listOption,
+    describe: 'Origins allowed read-only CORS access, comma-separated, or * for all',
+    defaultDescription: 'none',
+  },
+  'allowed-host': {
+    ...listOption,
+    describe: 'Host headers accepted besides localhost without an API key, comma-separated, or * for all',
+    defaultDescription: 'none',
   },
   ...logOption,
 } as const;
@@ -29,7 +45,10 @@ export const serve: Command<typeof options> = {
   options,
   examples: [
     ['$0 archive serve /mnt/nas/audit --trust log.pub', 'then open the printed link'],
-    ['$0 archive serve s3://audit/log --trust log.pub --http-addr :8900', 'a public mirror, without events'],
+    [
+      '$0 archive serve s3://audit/log --trust log.pub --http-addr :8900 --public-proofs',
+      'a public mirror, without events',
+    ],
   ],
   async run(flags, context) {
     const listener = readListenAddress('--http-addr', flags['http-addr'], 8900);
@@ -37,14 +56,26 @@ export const serve: Command<typeof options> = {
     const generated =
       flags['api-key'] === undefined && isLoopback(listener.address) ? randomUUID() : undefined;
     const fragment = generated === undefined ? '' : `#api-key=${generated}`;
+    const eventKeys = readEventKeys(flags['api-key'] ?? generated);
+    if (eventKeys.length === 0 && !flags['public-proofs'])
+      throw usage('--http-addr is not a loopback address, and requires an API key or --public-proofs', {
+        hint: 'Set QED_API_KEY to serve events to its holders, or pass --public-proofs to serve tiles to anyone.',
+      });
+    const trust = readTrust(flags.trust);
+    const { openServedFiles, startArchiveServer } = await import('./archive-server.ts');
+    const { openStoredHeads } = await import('./stored-heads.ts');
+    const heads = openStoredHeads(flags.archive, trust, flags, context);
     const settings = {
       listener,
-      eventKeys: readEventKeys(flags['api-key'] ?? generated),
-      trust: readTrust(flags.trust),
+      eventKeys,
+      publicProofs: flags['public-proofs'],
+      corsOrigins: readOrigins(flags['cors-origin']),
+      allowedHosts: readAllowedHosts(flags),
+      trust,
+      checkHistory: heads.check,
       logger: createLogger(flags.log),
-      files: await openFiles(flags.archive, 'ARCHIVE', {}, context),
+      files: await openServedFiles(flags.archive, 'ARCHIVE', trust, context),
     };
-    const { startArchiveServer } = await import('./archive-server.ts');
     const { url, extent } = await startArchiveServer(settings, context);
     context.out(`${software} serves the archive ${settings.files.name} at ${url}`);
     context.out(
@@ -52,6 +83,7 @@ export const serve: Command<typeof options> = {
         ? 'Only tiles are served. To serve events at this address, set QED_API_KEY.'
         : `${extent} Restart for later events and erasures.\nOpen the explorer: ${url}/${fragment}`,
     );
+    for (const limit of heads.notChecked()) context.err(`Not checked: ${limit}.`);
     await waitForShutdown();
   },
 };

@@ -11,6 +11,7 @@ import { formatSignedSnapshot, parseSignedSnapshot } from '../../src/protocol/pr
 import {
   compareWithStored,
   survivingSize,
+  type CheckHistory,
   type HeadComparison,
   type SignedTree,
   type StoredHeads,
@@ -29,7 +30,7 @@ import { isUrl } from './locations.ts';
 
 export interface HeadsFile extends StoredHeads {
   /** Like `compare`, but saves the evidence of a conflict and throws. */
-  readonly check: (signed: SignedTree) => Promise<void>;
+  readonly check: CheckHistory;
   /** What the last `check` could not compare. */
   readonly notChecked: () => readonly string[];
 }
@@ -44,7 +45,7 @@ export function openStoredHeads(
   const path = headsPath(flags, context);
   if (flags.forget) forgetHeads(path, trust);
   const list = () => listHeads(path, trust, flags.heads === undefined && isLocal(location));
-  const open = (json: unknown) => openSnapshot(trust, parseSignedSnapshot(json), 'stored', { hash, verify });
+  const open = (json: unknown) => openStored(trust, json);
   // Read before the source, so that growth cannot look like a rollback.
   const initial = list().map(open);
   let notChecked: readonly string[] = [];
@@ -100,6 +101,18 @@ export function openStoredHeads(
     notChecked: () => notChecked,
     advance,
   };
+}
+
+function openStored(trust: TrustRoot, json: unknown): OpenedSnapshot {
+  try {
+    return openSnapshot(trust, parseSignedSnapshot(json), 'stored', { hash, verify });
+  } catch (cause) {
+    if (!hasCode(cause, 'trust-outdated')) throw cause;
+    throw new QedError('trust-outdated', `cannot compare with the stored head: ${reasonOf(cause)}`, {
+      cause,
+      hint: 'The log has changed its key. Use its new trust file, or read an old archive with a separate --heads file.',
+    });
+  }
 }
 
 /** As for nodes on loopback, local logs are often recreated with a new key. */

@@ -1,11 +1,12 @@
 // qed recover: continues the log under a new key and origin, from a stopped node or an archive.
 import { join } from 'node:path';
 import type { RecoveryReport } from '../../src/recovery/recover.ts';
+import type { SignedTree } from '../../src/replay/stored-head.ts';
 import { openFiles } from '../archive/locations.ts';
 import { type Command } from '../cli/command.ts';
 import { restrictNewFiles } from '../cli/daemon.ts';
 import { readText, usage } from '../cli/flags.ts';
-import { readTrust, readTrustText, trustOption } from '../cli/trust-flag.ts';
+import { headOptions, readTrust, readTrustText, trustOption } from '../cli/trust-flag.ts';
 import { startOptions, readNodeOptions } from '../start/flags.ts';
 
 /** Accepted but not listed, so that the node's configuration file can be used. */
@@ -23,6 +24,7 @@ const options = {
   from: { type: 'string', describe: 'Archive to restore into an empty data directory; it is only read' },
   revoke: { type: 'boolean', default: false, describe: 'Mark the old key as stolen' },
   head: { type: 'string', describe: 'File with a checkpoint from your own auditor; --from stops there' },
+  ...headOptions,
   'accept-data-loss': {
     type: 'boolean',
     default: false,
@@ -58,6 +60,13 @@ export const recoverCommand: Command<typeof options> = {
     const head =
       flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
     const from = flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context);
+    /** For --from. The checkpoint of --head takes precedence: a thief may have signed the stored one. */
+    async function checkHistory(signed: SignedTree): Promise<void> {
+      const { openStoredHeads } = await import('../archive/stored-heads.ts');
+      const heads = openStoredHeads(flags.from!, readTrust(flags.trust), flags, context);
+      await heads.check(signed);
+      for (const limit of heads.notChecked()) context.err(`Not checked: ${limit}.`);
+    }
     const report = await recover({
       ...node,
       archive: node.archive?.store,
@@ -65,6 +74,7 @@ export const recoverCommand: Command<typeof options> = {
       signer,
       from,
       head,
+      checkHistory: head === undefined ? checkHistory : undefined,
       isRevoked: flags.revoke,
       acceptsDataLoss: flags['accept-data-loss'],
       isDryRun: flags['dry-run'],

@@ -90,7 +90,6 @@ const CONFLICTS: readonly (readonly [readonly Name[], readonly Name[]])[] = [
   [['count'], ['count-by', 'save']],
   [['count-by'], ['save']],
   [['format'], ['count', 'save', 'post', 'json']],
-  [['from'], ['heads', 'forget']],
   [['tenant'], ['default-tenant']],
 ];
 

@@ -71,6 +71,8 @@ it('serves events only with a key, and leaves no copy', () =>
         files: await openFiles(archive, '', {}, context),
         trust: parseTrust(trust),
         eventKeys: keys.map(singleKey),
+        publicProofs: keys.length === 0,
+        checkHistory: () => Promise.resolve(),
         listener: { address: { host: '127.0.0.1', port: 0 }, flag: '', allowPortFallback: false },
         logger: pino({ level: 'silent' }),
       };

@@ -6,8 +6,10 @@ import { classifyResponse } from '../../src/client/transport/classify-response.t
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { singleKey } from '../../src/http/auth.ts';
-import { startArchiveServer } from '../archive/archive-server.ts';
-import { isUrl, openFiles } from '../archive/locations.ts';
+import { type SignedTree } from '../../src/replay/stored-head.ts';
+import { openServedFiles, startArchiveServer } from '../archive/archive-server.ts';
+import { isUrl } from '../archive/locations.ts';
+import { openStoredHeads } from '../archive/stored-heads.ts';
 import { createLogger } from '../cli/daemon.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -18,7 +20,7 @@ export async function searchArchive(
   from: string,
   flags: Flags,
   context: ProcessContext,
-  search: (flags: Flags, context: ProcessContext) => Promise<void>,
+  search: (flags: Flags, context: ProcessContext, uncompared: readonly string[]) => Promise<void>,
 ): Promise<void> {
   if (isUrl(from))
     throw usage('--from takes a directory or s3://bucket/prefix', { hint: 'Pass a URL as --endpoint.' });
@@ -26,23 +28,32 @@ export async function searchArchive(
     throw usage('--from names an archive, and requires --trust', {
       hint: `${TRUST_HINT} For a time, use --since.`,
     });
+  const trust = readTrust(flags.trust);
+  const stored = flags.verify ? openStoredHeads(from, trust, flags, context) : undefined;
+  let served: SignedTree | undefined;
   // Other users of this machine can reach the port.
   const key = randomUUID();
   const options = {
-    trust: readTrust(flags.trust),
-    files: await openFiles(from, '--from', {}, context),
+    trust,
+    checkHistory: async (signed: SignedTree) => stored?.check((served = signed)),
+    files: await openServedFiles(from, '--from', trust, context),
     eventKeys: [singleKey(key)],
     listener: { address: { host: '127.0.0.1', port: 0 }, flag: '--from', allowPortFallback: false },
     logger: createLogger('silent'),
   };
   const { url, extent, scratch } = await startArchiveServer(options, context);
+  await stored?.advance(served!);
   if (!flags.json) context.err(extent!);
-  // An archive may lag behind the head that a node has shown, which is not a rollback.
+  // The stored head is compared above. The client would take a lagging archive for a rollback.
   const heads = join(scratch, 'heads.json');
   const { transport, close } = nodeTransport({});
   context.defer(close);
   const local = { ...context, network: { transport: failOnDamage(transport) } };
-  await search({ ...flags, endpoint: [url], 'api-key': key, discover: false, heads }, local);
+  await search(
+    { ...flags, endpoint: [url], 'api-key': key, discover: false, heads },
+    local,
+    stored?.notChecked() ?? [],
+  );
 }
 
 /** Unlike a node, an archive does not repair itself, so a retry is pointless. */

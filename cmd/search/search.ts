@@ -37,14 +37,20 @@ export const searchCommand: Command<typeof options> = {
   },
 };
 
-async function searchEndpoint(request: SearchRequest, flags: Flags, context: ProcessContext): Promise<void> {
+/** `uncompared` is what an archive leaves unchecked against the stored head. */
+async function searchEndpoint(
+  request: SearchRequest,
+  flags: Flags,
+  context: ProcessContext,
+  uncompared: readonly string[] = [],
+): Promise<void> {
   // Its schema library takes as long to load as a short search.
   const cursor =
     flags.cursor === undefined ? undefined : (await import('./cursor.ts')).openCursor(flags.cursor);
   // A feed stops at an event that it cannot verify, because it would never return to it.
   const connection = await connect(flags, context, { allowIncomplete: !isFeed(flags) }, cursor);
   if (isFeed(flags)) await runFeed({ ...connection, ...request, cursor }, flags, context);
-  else await searchOnce(connection.client, request, flags, context);
+  else await searchOnce(connection.client, request, flags, context, uncompared);
 }
 
 async function searchOnce(
@@ -52,6 +58,7 @@ async function searchOnce(
   { query, scope }: SearchRequest,
   flags: Flags,
   context: ProcessContext,
+  uncompared: readonly string[],
 ): Promise<void> {
   await checkVersions(client, scope);
   const output = new Batches(printer(context));
@@ -67,14 +74,20 @@ async function searchOnce(
   const search = client.search(query, { ...scope, limit, order, onProgress, signal: output.failed });
   try {
     if (flags.save !== undefined) await writeOutputParts(flags.save, '--save', search.save());
-    if (flags.json) await output.add(await resultDocument(search, flags));
+    if (flags.json) await output.add(await resultDocument(search, flags, uncompared));
     else if (flags.save === undefined)
       for await (const line of resultLines(search, flags, context)) await output.add(line);
   } finally {
     await output.drain();
   }
   exitWith(search.status.verdict, flags, context);
-  if (!flags.json) printStatus(search.status, flags, context);
+  if (!flags.json) printStatus(statusOf(search, uncompared), flags, context);
+}
+
+/** The summary repeats these limits, because the verdict's list is printed only with --verbose. */
+function statusOf({ status }: Search, uncompared: readonly string[]): SearchStatus {
+  const verdict = { ...status.verdict, notChecked: [...uncompared, ...status.verdict.notChecked] };
+  return { ...status, verdict, summary: [status.summary, ...uncompared].join('; not checked: ') };
 }
 
 async function* resultLines(search: Search, flags: Flags, context: ProcessContext): AsyncGenerator<string> {
@@ -98,12 +111,12 @@ async function topValues(search: Search, field: string, { limit }: Flags): Promi
   return { ...counts, values: counts.values.slice(0, limit) };
 }
 
-async function resultDocument(search: Search, flags: Flags): Promise<string> {
+async function resultDocument(search: Search, flags: Flags, uncompared: readonly string[]): Promise<string> {
   let result = {};
   if (flags.count === true) await search.count();
   else if (flags['count-by'] !== undefined) result = await topValues(search, flags['count-by'], flags);
   else if (flags.save === undefined) result = { events: await collect(search) };
-  const { verdict, matches: count, unknown, searched, next = null } = search.status;
+  const { verdict, matches: count, unknown, searched, next = null } = statusOf(search, uncompared);
   return formatJson({ ...verdictJson(verdict), count, unknown, searched, next, ...result });
 }
 

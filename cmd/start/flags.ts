@@ -397,7 +397,9 @@ export function readGossip(flags: StartFlags): ServerOptions['gossip'] {
   return { ...readListenAddress('--gossip-addr', text, 8400, { allowPortFallback: true }), join };
 }
 
-export function readAllowedHosts(flags: StartFlags): readonly string[] {
+export function readAllowedHosts(
+  flags: Partial<Pick<StartFlags, 'allowed-host' | 'advertise-host'>>,
+): readonly string[] {
   const hosts = [...(flags['allowed-host'] ?? []), flags['advertise-host'] ?? ''];
   return splitList(hosts).map((host) => host.toLowerCase());
 }

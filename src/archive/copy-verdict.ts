@@ -11,6 +11,8 @@ export interface CopyResult {
   /** Exceeds `size` if the source has traces of later entries. */
   readonly knownSize?: number | undefined;
   readonly payloads: PayloadCounts;
+  /** What could not be compared with the stored head. */
+  readonly uncompared?: readonly string[] | undefined;
   /** The log was replayed, as by a restore. */
   readonly isReplayed?: boolean | undefined;
 }
@@ -24,7 +26,7 @@ const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
 };
 
 export function copyVerdict(
-  { from, size, knownSize = size, payloads, isReplayed }: CopyResult,
+  { from, size, knownSize = size, payloads, isReplayed, uncompared = [] }: CopyResult,
   scope: CopyScope,
   additional: readonly CheckResult[] = [],
 ): ScopedVerdict {
@@ -42,6 +44,7 @@ export function copyVerdict(
     ...additional,
   ]);
   const notChecked = [
+    ...uncompared,
     ...(from > 0
       ? [`the first ${from} entries and their payloads, which an earlier run or a state snapshot supplied`]
       : []),

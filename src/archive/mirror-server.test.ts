@@ -18,7 +18,13 @@ it('serves immutable files like a node, and private files only with a key', asyn
   const node = filesOfLog(log);
   const key = 'a key that is long enough for everybody';
   for (const eventKeys of [undefined, [], [singleKey(key)]]) {
-    const app = await buildMirror({ files, eventKeys, logger: silent });
+    const app = await buildMirror({
+      files,
+      eventKeys,
+      publicProofs: true,
+      allowedHosts: ['mirror.example'],
+      logger: silent,
+    });
     const get = (url: string, headers = {}) =>
       app.inject({ url, headers: { host: 'mirror.example', ...headers } });
     for (const path of ['checkpoint', 'tile/0/000', 'tile/entries/001.p/244', 'tile/entries/000.p/200']) {

@@ -1,29 +1,36 @@
-// Serves an archive over HTTP on the same paths as a node.
+// Serves an archive over HTTP on the same paths as a node, and with its rules for hosts and origins.
 import { type FastifyBaseLogger } from 'fastify';
 import { QedError } from '../base/errors.ts';
-import { type ApiKey, type Permission } from '../http/auth.ts';
-import { createApp, OCTETS, type App } from '../http/create-server.ts';
+import { type Access, type ApiKey, type Permission } from '../http/auth.ts';
+import { createApp, OCTETS, type App, type AppOptions } from '../http/create-server.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { PRIVATE } from './chunks.ts';
 import { CHECKPOINT } from './signed-notes.ts';
 
-export interface MirrorOptions {
+export interface MirrorOptions extends Pick<AppOptions, 'allowedHosts' | 'corsOrigins'> {
   readonly files: Files;
   /** API keys that may read the private files. Without one, these are not served. */
   readonly eventKeys?: readonly ApiKey[] | undefined;
+  /** True if the checkpoint, tiles and membership proofs need no key. */
+  readonly publicProofs?: boolean | undefined;
   readonly logger: FastifyBaseLogger;
 }
 
 const TEXT = 'text/plain; charset=utf-8';
-const CACHE_IMMUTABLE = 'public, max-age=31536000, immutable';
+const CACHE_IMMUTABLE = 'max-age=31536000, immutable';
 
-export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptions): Promise<App> {
-  const app = await createApp({
-    access: () => ({ keys: eventKeys }),
-    logger,
-    allowedHosts: ['*'],
-    corsOrigins: ['*'],
-  });
+/** Entries can confirm a guessed payload, so they are private even if no key could read them. */
+export function mirrorAccess({
+  eventKeys = [],
+  publicProofs = false,
+}: Pick<MirrorOptions, 'eventKeys' | 'publicProofs'>): Access {
+  return { keys: eventKeys, hasKeyFile: true, readsNeedKey: !publicProofs };
+}
+
+export async function buildMirror(options: MirrorOptions): Promise<App> {
+  const { files, eventKeys = [], publicProofs, logger, allowedHosts, corsOrigins } = options;
+  const access = mirrorAccess(options);
+  const app = await createApp({ access: () => access, logger, allowedHosts, corsOrigins });
 
   function serve(route: string, scope: Permission, type: string, caching: string): void {
     app.get(route, { config: { scope } }, async (request, reply) => {
@@ -35,7 +42,7 @@ export async function buildMirror({ files, eventKeys = [], logger }: MirrorOptio
   }
 
   serve(`/${CHECKPOINT}`, 'read', TEXT, 'no-cache');
-  serve('/tile/*', 'read', OCTETS, CACHE_IMMUTABLE);
+  serve('/tile/*', 'read', OCTETS, `${publicProofs ? 'public' : 'private'}, ${CACHE_IMMUTABLE}`);
   if (eventKeys.length > 0) serve(`/${PRIVATE}/*`, 'read-private', OCTETS, 'no-store');
   return app;
 }

@@ -10,6 +10,7 @@ import { type PayloadItem } from '../replay/log-source.ts';
 import { corruptFile, missingFile, type Files } from '../storage/archive-files.ts';
 import { DamageError, type Damage } from '../storage/sealed/damage.ts';
 import { parseTilePath } from '../trees/history/tlog-tiles.ts';
+import { type TrustRoot } from '../verify/trust.ts';
 import { type Contents, type Manifest } from './manifest.ts';
 import { MANIFEST } from './object-names.ts';
 import { serveChunk, type PrivateReaders } from './private-reader.ts';
@@ -36,7 +37,16 @@ export const isArchiveFiles = (files: Files): files is ArchiveFiles => 'store' i
 /** Follows the manifest, unless `contents` are given. Closing it closes the store. */
 export function archiveFiles(store: ObjectStore, contents?: Omit<Contents, 'snapshots'>): ArchiveFiles {
   const fixed = contents && fixedLayout(contents);
-  const { reload, read } = followLayout(store, fixed ? () => Promise.resolve(fixed) : manifestLoader(store));
+  return filesOf(store, fixed ? () => Promise.resolve(fixed) : manifestLoader(store));
+}
+
+/** Like `archiveFiles`, but every manifest that it follows must be signed by the log. */
+export function signedArchiveFiles(store: ObjectStore, trust: TrustRoot): ArchiveFiles {
+  return filesOf(store, manifestLoader(store, trust));
+}
+
+function filesOf(store: ObjectStore, load: LoadLayout): ArchiveFiles {
+  const { reload, read } = followLayout(store, load);
   const pending = new PendingErasures();
 
   function readAt<Result>(version: number, work: (view: View) => Promise<Result>): Promise<Result> {

@@ -80,7 +80,7 @@ export function rejectUnknownHost(
     'host-unknown',
     `host ${JSON.stringify(host.slice(0, 80))} is not allowed without an API key`,
     {
-      hint: 'Connect to localhost or 127.0.0.1, use an API key, or allow the host with qed start --allowed-host.',
+      hint: 'Connect to localhost or 127.0.0.1, use an API key, or allow the host with --allowed-host.',
     },
   );
 }

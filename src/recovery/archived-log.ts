@@ -25,7 +25,7 @@ import { stateOnDisk } from '../node/startup/data-directory.ts';
 
 export type ArchivedLog = Awaited<ReturnType<typeof openArchivedLog>>;
 
-type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'onProgress'> & {
+type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'checkHistory' | 'onProgress'> & {
   readonly software: string;
 };
 

@@ -65,7 +65,9 @@ import { readCheckpoint, restore, type RestoreOptions } from './restore.ts';
 import { withScratchCopy } from './scratch-copy.ts';
 
 export interface RecoverOptions
-  extends Omit<HeadSources, 'archive'>, Pick<RestoreOptions, 'onProgress' | 'segmentLength'> {
+  extends
+    Omit<HeadSources, 'archive'>,
+    Pick<RestoreOptions, 'checkHistory' | 'onProgress' | 'segmentLength'> {
   readonly raftPath?: string | undefined;
   /** The text of the current trust file. */
   readonly trust: string;

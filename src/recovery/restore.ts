@@ -22,6 +22,9 @@ import { openLevelStore } from '../storage/level.ts';
 import { makeDirectory } from '../base/make-directory.ts';
 import { missingFile, type Files } from '../storage/archive-files.ts';
 import { openTree, type Tree } from '../replay/tile-reader.ts';
+import { type CheckHistory } from '../replay/stored-head.ts';
+import { openHead } from '../verify/head.ts';
+import { trustKey } from '../verify/trust.ts';
 import { replay, payloadRows } from '../replay/replay.ts';
 import { IMPORT_ENTRIES, stateReplica } from '../replay/replica.ts';
 import { tileSource } from '../replay/tile-source.ts';
@@ -50,6 +53,8 @@ export interface RestoreOptions extends StateOptions {
   readonly replays?: boolean | undefined;
   /** The segments of a state snapshot stay in the archive, which the node then requires. */
   readonly leavesSegments?: boolean | undefined;
+  /** Rejects the history, by throwing, before anything is written. */
+  readonly checkHistory?: CheckHistory | undefined;
   readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
   readonly onDamage?: ((error: QedError) => void) | undefined;
 }
@@ -72,6 +77,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
   checkOwner(path);
   const target = await readTarget(given);
   const tree = await openTree({ files, hash, checkpoint: target });
+  await given.checkHistory?.({ target: openHead(trustKey(log), target.note, 'live', nativeVerify), tree });
   const source = {
     // One bad block must not prevent a recovery. Its payloads count as withheld.
     ...(isArchiveFiles(files)

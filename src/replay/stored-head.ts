@@ -20,6 +20,9 @@ export interface SignedTree {
   readonly tree: Tree;
 }
 
+/** Throws if the history must not be used. */
+export type CheckHistory = (signed: SignedTree) => Promise<void>;
+
 export interface HeadComparison {
   /** Set if the tree contradicts a stored head. */
   readonly conflict?: { readonly error: QedError; readonly evidence: Evidence | undefined } | undefined;

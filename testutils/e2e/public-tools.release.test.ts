@@ -22,7 +22,7 @@ run_log() {
   curl -sf http://127.0.0.1:8800/checkpoint
   '${fsck}' --storage_url=http://127.0.0.1:8800/ --public_key=key-$1.pem.pub --ui=false
   kill $(jobs -p); wait
-  qed archive serve archive-$1 --trust key-$1.pem.pub --http-addr 127.0.0.1:8800 &
+  qed archive serve archive-$1 --trust key-$1.pem.pub --http-addr 127.0.0.1:8800 --public-proofs &
   until curl -sf -o /dev/null http://127.0.0.1:8800/checkpoint; do kill -0 $!; sleep 0.1; done
   '${fsck}' --storage_url=http://127.0.0.1:8800/ --public_key=key-$1.pem.pub --ui=false
   kill $!; wait

@@ -8,6 +8,7 @@ import { QedError, reasonOf } from '../../base/errors.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { decodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
+import { type CheckHistory } from '../../replay/stored-head.ts';
 import { openTree, type Tree } from '../../replay/tile-reader.ts';
 import { corruptFile, type Files } from '../../storage/archive-files.ts';
 import { openHead } from '../../verify/head.ts';
@@ -26,6 +27,8 @@ export interface CopyOptions {
   readonly trust: TrustRoot;
   /** The copier's own clock, which decides what has expired. */
   readonly now: () => number;
+  /** Rejects the history of the source, by throwing, before anything is written. */
+  readonly checkHistory?: CheckHistory | undefined;
   readonly onProgress?: (events: number, of: number) => void;
 }
 
@@ -117,7 +120,8 @@ async function transferNewest(run: Run): Promise<SignedArchive> {
   }
 }
 
-async function checkExtends({ from, to, trust, destination }: Run, archive: SignedArchive): Promise<void> {
+async function checkExtends(run: Run, archive: SignedArchive): Promise<void> {
+  const { from, to, trust, destination } = run;
   const old = destination.archive;
   // A new key may publish to a new location, where the sequence starts again.
   const isOlder = old && (old.key === archive.key ? archive.sequence < old.sequence : old.key === trust.next);
@@ -140,6 +144,7 @@ async function checkExtends({ from, to, trust, destination }: Run, archive: Sign
           hint: 'Keep both archives, and run qed audit --compare. After a recovery with data loss, copy to a new location.',
         },
       );
+  await run.checkHistory?.({ target: openHead(trust, archive.checkpoint, 'stored', nativeVerify), tree });
 }
 
 async function transfer(run: Run, { tail, catalog, segments, snapshots }: SignedArchive): Promise<void> {

@@ -1,9 +1,13 @@
 // Finds the objects that hold a version, according to one manifest.
 import { QedError } from '../../base/errors.ts';
 import { Lru, shared } from '../../base/lru.ts';
+import { nativeVerify } from '../../crypto/ed25519-node.ts';
+import { openNote } from '../../crypto/note.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { missingFile } from '../../storage/archive-files.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
+import { openHead } from '../../verify/head.ts';
+import { keysOf, type TrustRoot } from '../../verify/trust.ts';
 import {
   decodeCatalogPage,
   openManifest,
@@ -60,17 +64,35 @@ export function catalogReader(store: PageSource) {
   };
 }
 
-/** Checks no signature. */
-export function manifestLoader(store: ObjectStore): LoadLayout {
+/** Checks signatures only with `trust`. */
+export function manifestLoader(store: ObjectStore, trust?: TrustRoot): LoadLayout {
   const segmentAt = catalogReader(store);
   return async () => {
     const found = await store.get(MANIFEST);
     if (!found) return undefined;
     const manifest = parseManifest(found.bytes);
+    if (trust) checkSigner(store, found.bytes, manifest, trust);
     const partAt = async (version: number): Promise<Part> =>
       (await segmentAt(manifest.catalog, version)) ?? covering(manifest.tail, version)!;
     return { ...manifest, partAt };
   };
+}
+
+/** After a recovery, the new key signs for the old key's checkpoint, but never the reverse. */
+function checkSigner(
+  { name }: PageSource,
+  bytes: Uint8Array,
+  { checkpoint }: Manifest,
+  trust: TrustRoot,
+): void {
+  const keys = keysOf(trust);
+  try {
+    const { key } = openHead(trust, checkpoint, 'stored', nativeVerify);
+    openNote(bytes, keys.slice(0, keys.indexOf(key) + 1), nativeVerify);
+  } catch (cause) {
+    if (!(cause instanceof QedError)) throw cause;
+    throw new QedError(cause.code, `the manifest of ${name}: ${cause.message}`, { cause, hint: cause.hint });
+  }
 }
 
 export function fixedLayout(contents: Omit<Contents, 'snapshots'>): Layout {
