@@ -51,6 +51,9 @@ it('neither loses nor duplicates snapshots when killed', () =>
     const isDone = ({ verified, sinks }: Status): boolean =>
       verified.complete === 399 && sinks.length === 2 && sinks.every(({ waiting }) => waiting === 0);
     await waitForResponse(`http://${metrics}/status`, isStatus(isDone));
+    const scraped = await (await fetch(`http://${metrics}/metrics`)).text();
+    expect(scraped.match(/^qed_sink_delivered_total\{.*\} \d+$/gm)).toHaveLength(2);
+    expect(scraped.match(/^qed_sink_failures_total\{.*\} 0$/gm)).toHaveLength(2);
     await publisher.kill('SIGTERM');
     const whole = Array.from({ length: 400 }, (_, version) => version);
     expect(await sinkVersions({ kind: 'sqlite', path: database }, log.trust)).toEqual(whole);

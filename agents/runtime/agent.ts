@@ -13,7 +13,7 @@ import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../src/gossip/metrics.ts';
 import { type Gossip } from '../../src/gossip/gossip.ts';
-import { startMembership, type Member } from '../../src/gossip/members.ts';
+import { startMembership, type AgentState, type Member } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
 import { joinSnapshots, subscribeHeads, type Heads, type Received } from '../../src/gossip/snapshots.ts';
 import { nodeTransport } from '../../src/client/transport/transport-node.ts';
@@ -145,10 +145,23 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
   registerAgentMetrics(registry, alerts, evidence);
   let urlListener: (() => void) | undefined;
   const onUrls = (): void => urlListener?.();
-  const members = joinMembers({ options, gossip, source, trustResolver, conditions, onUrls });
+  const readiness = trackReadiness(() => performance.now());
+  function health(): Health {
+    if (evidence.tampering().length > 0) return 'tampering';
+    const isChecking =
+      readiness.unmet().length === 0 && !DEGRADED_KINDS.some((kind) => alerts.stats().open[kind] > 0);
+    return isChecking ? 'ready' : 'degraded';
+  }
+  function ownState(): Omit<AgentState, 'time'> {
+    const open = Object.entries(alerts.stats().open).flatMap(([kind, count]) => (count > 0 ? [kind] : []));
+    // A tampering alert is never cleared, but its case can be acknowledged.
+    const cases = evidence.tampering().length > 0 ? ['tampering'] : [];
+    return { role, health: health(), open: [...cases, ...open.filter((kind) => kind !== 'tampering')] };
+  }
+  const members = joinMembers({ options, gossip, source, trustResolver, conditions, onUrls, ownState });
   defer(members.close);
   const statusParts: (() => object)[] = [];
-  const readiness = trackReadiness(() => performance.now());
+  let announced = '';
   function watch(): void {
     evidence.flush();
     reportUnmet(readiness.unmet(), conditions);
@@ -159,14 +172,11 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
       trustResolver.log ? undefined : { code: 'vkey-unknown', message },
       UNKNOWN_MS,
     );
+    const current = JSON.stringify(ownState());
+    if (current !== announced) members.announce();
+    announced = current;
   }
   defer(repeat(WATCH_MS, () => Promise.resolve().then(watch)));
-  function health(): Health {
-    if (evidence.tampering().length > 0) return 'tampering';
-    const isChecking =
-      readiness.unmet().length === 0 && !DEGRADED_KINDS.some((kind) => alerts.stats().open[kind] > 0);
-    return isChecking ? 'ready' : 'degraded';
-  }
   const status = (): unknown => ({
     role,
     name,
@@ -280,13 +290,22 @@ interface MembershipContext {
   readonly trustResolver: TrustResolver;
   readonly conditions: Conditions;
   readonly onUrls: () => void;
+  readonly ownState: () => Omit<AgentState, 'time'>;
 }
 
 /**
  * Joins gossip through configured and advertised addresses, and discovers the log's vkey and
  * endpoints.
  */
-function joinMembers({ options, gossip, source, trustResolver, conditions, onUrls }: MembershipContext) {
+function joinMembers({
+  options,
+  gossip,
+  source,
+  trustResolver,
+  conditions,
+  onUrls,
+  ownState,
+}: MembershipContext) {
   const { logger, role, name } = options;
 
   function observeVkey(
@@ -328,6 +347,7 @@ function joinMembers({ options, gossip, source, trustResolver, conditions, onUrl
       name,
       vkeys: trustResolver.log === undefined ? [] : [trustResolver.log.vkey],
       qedUrls: source.urls.slice(0, 8),
+      agent: { ...ownState(), time: Date.now() },
     }),
     onEvent(event) {
       const line = describeMembersEvent(event);

@@ -63,7 +63,8 @@ export const startOptions = {
   },
   'mirror-url': {
     ...listOption,
-    describe: 'Stores and mirrors, comma-separated; URL/checkpoint is checked before the log signs',
+    describe:
+      'Stores and mirrors, comma-separated; URL/checkpoint is checked before the log signs, and qed status shows their alerts',
   },
   'store-events': {
     type: 'boolean',
@@ -295,6 +296,10 @@ async function readMirrors(flags: StartFlags): Promise<ServerOptions['mirrors']>
   return urls.map((url) => ({
     name: url,
     checkpoint: (signal) => read(`${url}/checkpoint`, signal),
+    async alerts(signal): Promise<unknown> {
+      const text = await read(`${url}/alert`, signal);
+      return text === undefined ? undefined : JSON.parse(text);
+    },
   }));
 }
 

@@ -10,7 +10,7 @@ import { manifestIn } from '../../testutils/fixtures/store-contents.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { archiveCommand } from '../archive/archive.ts';
 import { eraseCommand } from '../erase/erase.ts';
-import { type Diagnosis } from './diagnose.ts';
+import { type Diagnosis } from '../../src/server/status/diagnose.ts';
 import { statusCommand } from './status.ts';
 
 const flagsOf = ({ addresses }: Server) => ['-k', OPERATOR_KEY, '--mgmt-endpoint', addresses.mgmtAddr!];

@@ -1,14 +1,21 @@
 import { QedError } from '../../src/base/errors.ts';
 import { type NodeStatus } from '../../src/server/node-status.ts';
+import { diagnose, type Diagnosis, type Fault, type Report } from '../../src/server/status/diagnose.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
-import { isReady, joining, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import {
+  anyPort,
+  isReady,
+  joining,
+  OPERATOR_KEY,
+  withTestCluster,
+} from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { diagnose, type Diagnosis, type Fault, type Report } from './diagnose.ts';
 import { statusCommand, formatDiagnosis } from './status.ts';
 
 const member = (nodeId: string, isVoter = true) => ({
   nodeId,
+  nodeKey: `key of ${nodeId}`,
   raftAddr: `${nodeId}:8500`,
   httpAddr: `${nodeId}:8800`,
   mgmtAddr: `${nodeId}:8700`,
@@ -17,7 +24,9 @@ const member = (nodeId: string, isVoter = true) => ({
 });
 
 const report = (nodeId: string, status: Partial<NodeStatus> = {}, more: Partial<Report> = {}): Report => ({
+  vkey: 'example.org/log+0+A',
   nodeId,
+  nodeKey: `key of ${nodeId}`,
   leaderId: 'a',
   term: 2,
   members: [member('a'), member('b')],
@@ -37,7 +46,10 @@ const report = (nodeId: string, status: Partial<NodeStatus> = {}, more: Partial<
 });
 
 const diagnosisOf = (responses: Record<string, Report | Fault>) =>
-  diagnose(new Map(Object.entries(responses)));
+  diagnose(new Map(Object.entries(responses)), {
+    agents: [{ name: 'auditor0', role: 'auditor', health: 'ready', open: [], time: 0 }],
+    stores: [{ url: 'store', error: null, total: 0, alerts: [] }],
+  });
 const fault = (code: string): Fault => ({ code, message: 'cause', hint: 'own hint' });
 
 it('prints each node, and the next step for each problem', () => {
@@ -46,7 +58,7 @@ it('prints each node, and the next step for each problem', () => {
     b: report('b', { events: 42, isCatchingUp: true, error: fault('busy'), peerVersion: 2 }),
     c: fault('unreachable'),
   });
-  expect(formatDiagnosis(diagnosis, 'example.org/log').split('\n')).toEqual([
+  expect(formatDiagnosis(diagnosis).split('\n')).toEqual([
     'NODE  ADDRESS  ROLE      STATE          VERSION  DISK FREE     EVENTS BEHIND',
     'a     a:8800   leader    ready          1.0.0    5.0 GB (50%)  0',
     'b     b:8800   learner   joining (42%)  1.0.0    5.0 GB (50%)  58',
@@ -55,6 +67,7 @@ it('prints each node, and the next step for each problem', () => {
     'Origin:  example.org/log',
     'Cluster: degraded',
     'Events:  100 (10 not archived yet)',
+    'Agents:  auditor0 (ready)',
     'Upgrade: the cluster stays at version 1 until all members are upgraded',
     '',
     'b: the node is joining (catching-up)',
@@ -110,6 +123,7 @@ it.each([
       `http://${addresses[address]}`,
     ]);
     expect(out).toContain('DISK FREE');
+    expect(out).toMatch(/^warning: agents were not checked[^]*^warning: stored alerts were not checked/m);
   }),
 );
 
@@ -140,6 +154,26 @@ it('prefers the newest membership to that of a former leader', () => {
   });
 });
 
+it.each([
+  ['another log', { origin: 'example.org/other' }, 'another log'],
+  ['a copy of the log', {}, 'another key'],
+])('does not take a node of %s for the member with its ID and address', (_name, options, reason) =>
+  withTestCluster(async (cluster) => {
+    const a = await cluster.start('a');
+    const b = await cluster.start('b', joining(a));
+    await cluster.stop(b);
+    const port = Number(b.addresses.mgmtAddr!.split(':')[1]);
+    const management = { ...anyPort, address: { ...anyPort.address, port } };
+    await cluster.start('stranger', { ...options, nodeId: 'b', management });
+    const flags = ['--json', '-k', OPERATOR_KEY, '-e', a.addresses.mgmtAddr!];
+    const { nodes, problems } = JSON.parse(
+      (await runCommand(statusCommand, ['status', ...flags])).out,
+    ) as Diagnosis;
+    expect(nodes.find(({ nodeId }) => nodeId === 'b')?.state).toBe('unreachable');
+    expect(problems.find(({ nodeId }) => nodeId === 'b')?.message).toContain(reason);
+  }),
+);
+
 it(
   'asks every member, with and without a leader',
   () =>
@@ -164,10 +198,17 @@ it(
         return states.join() === 'ready,ready' && exitCode === Math.min(problems.length, 1);
       });
       await until('b votes', () => b.node.cluster.members().every(({ isVoter }) => isVoter));
+      async function fromPeers() {
+        const headers = { 'api-key': OPERATOR_KEY };
+        const response = await fetch(`http://${b.addresses.httpAddr}/status`, { headers });
+        return ((await response.json()) as Diagnosis).nodes.map(({ state }) => state).join();
+      }
+      await until('the console shows the same', async () => (await fromPeers()) === 'ready,ready');
       await cluster.stop(a);
       await until('b has no leader', () => !isReady(b) && !b.node.cluster.leader());
       const { exitCode, states, problems } = await status();
       expect([exitCode, ...states]).toEqual([2, 'unreachable', 'not ready']);
+      expect(await fromPeers()).toBe('unreachable,not ready');
       expect(problems.at(-1)).toMatchObject({ nodeId: null, code: 'no-leader' });
     }),
   40_000,

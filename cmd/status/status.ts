@@ -1,27 +1,26 @@
 // qed status: asks every member for its own state, so it works without a leader.
 import { type InferredOptionTypes } from 'yargs';
-import { QedError } from '../../src/base/errors.ts';
+import { type z } from 'zod';
 import { get } from '../../src/client/session.ts';
+import { agentsReport } from '../../src/server/status/agents.ts';
+import { collectReports, faultOf } from '../../src/server/status/collect.ts';
+import {
+  diagnose,
+  reportSchema,
+  type Diagnosis,
+  type NodeSummary,
+} from '../../src/server/status/diagnose.ts';
+import { formatDisk, formatState } from '../../src/server/status/format.ts';
 import { mgmtOptions, parseResponse } from '../cli/admin.ts';
 import { print, type Command } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
-import { configuredEndpoint, infoResponse, mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
-import {
-  diagnose,
-  newestReport,
-  reportSchema,
-  type Diagnosis,
-  type Fault,
-  type Member,
-  type NodeSummary,
-  type Report,
-  type Responses,
-} from './diagnose.ts';
+import { configuredEndpoint, mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
 
-const MEMBERS_MAX = 64;
-const EXIT_CODES = { healthy: 0, degraded: 1, unavailable: EXIT_INCOMPLETE };
+const EXIT_CODES = { healthy: 0, degraded: 1, tampering: 1, unavailable: EXIT_INCOMPLETE };
+/** The rest are in --json. */
+const ALERTS_SHOWN = 5;
 
 const options = {
   ...mgmtOptions,
@@ -36,18 +35,17 @@ const options = {
 
 export const statusCommand: Command<typeof options> = {
   command: 'status',
-  describe: 'Show the state of each node, and the next step for each problem',
+  describe: 'Show the state of each node and agent, and the next step for each problem',
   options,
   epilogue:
-    'Without a leader, use a local key.\nExit codes: 0 healthy, 1 degraded, 2 unavailable or unknown, 64 usage error.',
+    'Without a leader, use a local key.\nExit codes: 0 healthy (even with warnings), 1 degraded or tampering, 2 unavailable or unknown, 64 usage error.',
   examples: [
     ['$0 status -k "$KEY"', 'show the cluster of the node at 127.0.0.1:8700'],
     ['$0 status -k "$KEY" --mgmt-endpoint 10.0.0.1:8700,10.0.0.2:8700', 'use the first reachable node'],
   ],
   async run(flags, context) {
-    const { origin, responses } = await collect(flags, context);
-    const diagnosis = diagnose(responses);
-    print(context, flags.json, { origin, ...diagnosis }, formatDiagnosis(diagnosis, origin));
+    const diagnosis = await collect(flags, context);
+    print(context, flags.json, diagnosis, formatDiagnosis(diagnosis));
     context.exit(EXIT_CODES[diagnosis.health]);
   },
 };
@@ -55,75 +53,65 @@ export const statusCommand: Command<typeof options> = {
 async function collect(
   flags: InferredOptionTypes<typeof mgmtOptions>,
   context: ProcessContext,
-): Promise<{ origin: string; responses: Responses }> {
+): Promise<Diagnosis> {
   const seeds = await mgmtTarget(flags, context, configuredEndpoint());
   const scheme = seeds.endpoints.some((url) => url.startsWith('https:')) ? 'https' : 'http';
 
-  async function fetchReport(endpoints: readonly string[], once: boolean): Promise<Report> {
-    const target = { ...seeds, endpoints, once };
-    return parseResponse(reportSchema, await sendAdminRequest(target, flags, context, get('/members')));
+  async function request<Schema extends z.ZodType>(schema: Schema, path: string, target = seeds) {
+    return parseResponse(schema, await sendAdminRequest(target, flags, context, get(path)));
   }
 
-  async function ask({ nodeId, mgmtAddr }: Member): Promise<Report | Fault> {
-    try {
-      const report = await fetchReport([`${scheme}://${mgmtAddr}`], true);
-      if (report.nodeId === nodeId) return report;
-      return { code: 'unreachable', message: `${mgmtAddr} now belongs to ${report.nodeId}` };
-    } catch (error) {
-      if (!(error instanceof QedError)) throw error;
-      return { code: error.code, message: error.message, hint: error.hint };
-    }
-  }
-
-  const first = await fetchReport(seeds.endpoints, false);
-  const { origin } = parseResponse(infoResponse, await sendAdminRequest(seeds, flags, context, get('/info')));
-  const responses = new Map<string, Report | Fault>([[first.nodeId, first]]);
-  // The first node may have missed membership changes.
-  for (;;) {
-    const missing = newestReport(responses).members.filter(({ nodeId }) => !responses.has(nodeId));
-    if (missing.length === 0) return { origin, responses };
-    if (responses.size + missing.length > MEMBERS_MAX)
-      throw new QedError('server-failed', `the nodes report more than ${MEMBERS_MAX} members`);
-    const received = await Promise.all(missing.map(ask));
-    for (const [at, { nodeId }] of missing.entries()) responses.set(nodeId, received[at]!);
-  }
+  const first = await request(reportSchema, '/members');
+  const responses = collectReports(first, ({ mgmtAddr }) =>
+    request(reportSchema, '/members', { ...seeds, endpoints: [`${scheme}://${mgmtAddr}`], once: true }),
+  );
+  return diagnose(...(await Promise.all([responses, request(agentsReport, '/alerts').catch(faultOf)])));
 }
 
-export function formatDiagnosis(
-  { health, events, clusterVersion, archiveLag, nodes, problems }: Diagnosis,
-  origin: string,
-): string {
+export function formatDiagnosis(diagnosis: Diagnosis): string {
+  const { origin, health, events, clusterVersion, archiveLag, nodes, agents, problems, warnings } = diagnosis;
   const head = ['NODE', 'ADDRESS', 'ROLE', 'STATE', 'VERSION', 'DISK FREE', 'EVENTS BEHIND'];
   const lines = [
     formatTable([head, ...nodes.map((node) => rowOf(node, events))]),
     '',
     `Origin:  ${origin}`,
-    `Cluster: ${health}`,
+    `Cluster: ${health}${health === 'healthy' && warnings.length > 0 ? ', with warnings' : ''}`,
     `Events:  ${events}${archiveLag === null ? '' : ` (${archiveLag} not archived yet)`}`,
   ];
+  if (agents.length > 0)
+    lines.push(`Agents:  ${agents.map((one) => `${one.name} (${one.health})`).join(', ')}`);
   if (nodes.some(({ status }) => status && status.peerVersion > clusterVersion))
     lines.push(`Upgrade: the cluster stays at version ${clusterVersion} until all members are upgraded`);
   for (const { nodeId, code, message, next } of problems)
     lines.push('', `${nodeId ?? 'cluster'}: ${message} (${code})`, `  Next: ${next}`);
+  for (const { code, message, next } of warnings)
+    lines.push('', `warning: ${message} (${code})`, `  Next: ${next}`);
   // Reports must not control the terminal.
-  return lines.join('\n').replaceAll(/(?!\n)\p{Control}/gu, ' ');
+  return [...lines, ...alertLines(diagnosis)].join('\n').replaceAll(/(?!\n)\p{Control}/gu, ' ');
 }
 
-function rowOf(
-  { nodeId, httpAddr, role, state, eventsBehind, status }: NodeSummary,
-  events: number,
-): string[] {
-  const hasProgress = status && events > 0 && (state === 'joining' || state === 'catching up');
-  const disk = status?.disk;
+function alertLines({ alerts, alertsOmitted }: Diagnosis): string[] {
+  if (!alerts?.length) return [];
+  const shown = alerts.slice(0, ALERTS_SHOWN);
+  return [
+    '',
+    `Latest alerts, open or resolved (${shown.length} of ${alerts.length + alertsOmitted}):`,
+    ...shown.map(({ time, agent, kind, message }) =>
+      `  ${new Date(time).toISOString()}  ${agent}  ${kind}: ${message}`.replaceAll('\n', ' '),
+    ),
+  ];
+}
+
+function rowOf(node: NodeSummary, events: number): string[] {
+  const { nodeId, httpAddr, role, eventsBehind, status } = node;
+  const state = formatState(node, events);
   return [
     nodeId,
     httpAddr,
     role,
-    hasProgress ? `${state} (${percent(status.events, events)})` : state,
+    state,
     status?.software ?? '-',
-    disk ? `${(disk.free / 1e9).toFixed(1)} GB (${percent(disk.free, disk.total)})` : '-',
+    formatDisk(node) ?? '-',
     String(eventsBehind ?? '-'),
   ];
 }
-
-const percent = (part: number, whole: number): string => `${Math.floor((100 * part) / whole)}%`;

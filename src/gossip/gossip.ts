@@ -55,6 +55,8 @@ export interface GossipStats {
 export interface Gossip {
   /** This member's peer id. */
   readonly id: string;
+  /** The peer id of the member with this Ed25519 public key. */
+  readonly idOf: (publicKey: Uint8Array) => string;
   /** Sends to all peers subscribed to the topic. Resolves with their count, which may be 0. */
   readonly publish: (topic: string, data: Uint8Array) => Promise<number>;
   /** Each topic has one subscriber. Returns a function that ends the subscription. */

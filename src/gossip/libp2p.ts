@@ -3,7 +3,7 @@
 // file, and only if gossip is wanted, because libp2p takes a second to load and 75 to 135 MB of
 // memory.
 import { type KeyObject } from 'node:crypto';
-import { privateKeyFromRaw } from '@libp2p/crypto/keys';
+import { privateKeyFromRaw, publicKeyFromRaw } from '@libp2p/crypto/keys';
 import { gossipsub, TopicValidatorResult } from '@libp2p/gossipsub';
 import { identify } from '@libp2p/identify';
 import { noise } from '@libp2p/noise';
@@ -137,6 +137,7 @@ export async function openLibp2pGossip(options: Libp2pOptions): Promise<Gossip> 
       );
       return Array.from(seen, ([id, address]) => ({ id, address }));
     },
+    idOf: (publicKey) => publicKeyFromRaw(publicKey).toString(),
     addresses: () => node.getMultiaddrs().map((address) => address.toString()),
     onListener(listener) {
       pubsub.addEventListener('subscription-change', ({ detail }) => listener(detail.peerId.toString()));

@@ -18,6 +18,18 @@ const text = z
   .regex(/^\P{Control}*$/u);
 const texts = z.array(text).max(LIST_MAX).readonly();
 
+/** What an agent says about itself. Announcements are public, so it has no text of an alert. */
+export const agentState = z.strictObject({
+  role: z.enum(['auditor', 'monitor', 'publisher']),
+  health: z.enum(['ready', 'degraded', 'tampering']),
+  /** The kinds of its unresolved alerts. */
+  open: texts,
+  /** By the agent's clock, like the times of its alerts. The maximum keeps it a valid date. */
+  time: z.int().min(0).max(8e15),
+});
+
+export type AgentState = z.output<typeof agentState>;
+
 /** The metadata that a member broadcasts. */
 const announcementSchema = z.strictObject({
   /** A display name, such as `qed start` or `publisher0`. */
@@ -27,6 +39,7 @@ const announcementSchema = z.strictObject({
   vkeys: texts,
   /** URLs of the log that it queries, or its own if it is a node. */
   qedUrls: texts,
+  agent: agentState.optional(),
 });
 
 export type Announcement = Readonly<z.output<typeof announcementSchema>>;

@@ -1010,6 +1010,7 @@ describe('API documentation', () => {
       Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
     );
     expect(described.sort()).toEqual([
+      'GET /alerts',
       'GET /checkpoint',
       'GET /events',
       'GET /events/{version}',
@@ -1026,6 +1027,7 @@ describe('API documentation', () => {
       'GET /snapshots',
       'GET /snapshots/latest',
       'GET /snapshots/{version}',
+      'GET /status',
       'GET /tile/{*}',
       'GET /trace',
       'GET /whoami',

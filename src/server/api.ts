@@ -10,6 +10,8 @@ import { labelRoutes } from './label-routes.ts';
 import { listRoutes } from './list-routes.ts';
 import { type StatusOptions } from './node-status.ts';
 import { membersRoute } from './members-route.ts';
+import { type AgentSources } from './status/agents.ts';
+import { statusRoutes } from './status/routes.ts';
 import { type Node } from '../node/node.ts';
 import { documentApi } from '../http/openapi.ts';
 import { type Outbox } from '../node/publish/outbox.ts';
@@ -28,7 +30,7 @@ import { gatewayRoutes } from '../features/gateway-ranges/routes.ts';
 import { tokenRoute } from '../features/viewer-tokens/routes.ts';
 import { adminRoutes } from '../features/admin-routes.ts';
 
-export interface ApiOptions extends AppOptions, InfoOptions, StatusOptions {
+export interface ApiOptions extends AppOptions, InfoOptions, StatusOptions, AgentSources {
   readonly outbox: Pick<Outbox, 'published' | 'newest'>;
   readonly readersMax?: number | undefined;
   /** The pages at /. Default: none. */
@@ -63,6 +65,7 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   directoryRoutes(app, node);
   infoRoutes(app, node, options);
   membersRoute(app, node, options);
+  statusRoutes(app, node, options);
   traceRoute(app, node);
   if (options.console) consoleRoutes(app, options.console, embeddable(options.embedOrigins));
   privateRoutes(app, node, schedule);

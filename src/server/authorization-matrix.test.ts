@@ -56,7 +56,7 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
   { allowed: [...ADMINS, 'erase', 'acme', 'globex'], post: '/erasures' },
   {
     allowed: ADMINS,
-    get: '/keys /members /alerts /trace /repair',
+    get: '/keys /members /status /alerts /trace /repair',
     post: `/keys /keys/:name/rotate /keys/:name/revoke /keys/confirm /retention /rules
       /retention/confirm-clock /join /leave /transfer-leadership /drills/delay /drills/cut /repair`,
   },

@@ -7,6 +7,8 @@ import { createApp, sendJson, type App, type AppOptions } from '../http/create-s
 import { healthRoutes, infoRoutes, type InfoOptions } from './info-routes.ts';
 import { type StatusOptions } from './node-status.ts';
 import { membersRoute } from './members-route.ts';
+import { type AgentSources } from './status/agents.ts';
+import { statusRoutes } from './status/routes.ts';
 import { repairRoutes } from './repair-routes.ts';
 import { checkLogKey } from '../node/startup/identity.ts';
 import { macEquals } from '../node/startup/join-mac.ts';
@@ -21,7 +23,7 @@ import { logMembership } from '../features/usage/membership-log.ts';
 import { adminRoutes } from '../features/admin-routes.ts';
 import { pollUntil } from '../base/sleep.ts';
 
-export interface ManagementOptions extends AppOptions, InfoOptions, StatusOptions {
+export interface ManagementOptions extends AppOptions, InfoOptions, StatusOptions, AgentSources {
   /** Enables network fault injection between this node and its peers. */
   readonly hasDrills?: boolean | undefined;
   readonly repair?: Parameters<typeof repairRoutes>[1] | undefined;
@@ -55,6 +57,7 @@ export async function buildManagement(node: Node, given: ManagementOptions): Pro
   });
   infoRoutes(app, node, options);
   membersRoute(app, node, options);
+  statusRoutes(app, node, options);
   memberRoutes(app, node);
   if (options.repair) repairRoutes(app, options.repair);
   adminRoutes(app, node, options);

@@ -1,16 +1,19 @@
-// Lists cluster members and their status. Served on the management port and, for the console, on
-// the API port. Both require the admin scope.
+// Lists cluster members and their status. Served on the management port and on the API port.
+// Both require the admin scope.
 import { z } from 'zod';
+import { publicKeyOf } from '../crypto/ed25519-node.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { type MemberStatus } from '../consensus/cluster-engine.ts';
 import { type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { version } from '../http/schemas.ts';
-import { nodeStatus, statusOf, type NodeStatus, type StatusOptions } from './node-status.ts';
+import { nodeStatus, statusOf, type StatusOptions } from './node-status.ts';
 
 const membersResponse = z
   .strictObject({
+    vkey: z.string().describe('the key of the log'),
     nodeId: z.string(),
+    nodeKey: z.string(),
     leaderId: z.string().nullable(),
     term: z.int(),
     committedIndex: z.int(),
@@ -44,11 +47,12 @@ export function membersRoute(app: App, node: Node, options: StatusOptions): void
         response: { 200: membersResponse },
       },
     },
-    async () => describeMembers(node, await statusOf(node, options)),
+    async () => describeMembers(node, options),
   );
 }
 
-function describeMembers(node: Node, status: NodeStatus): unknown {
+export async function describeMembers(node: Node, options: StatusOptions): Promise<unknown> {
+  const status = await statusOf(node, options);
   const describe = ({ id, ...member }: MemberStatus) => ({
     ...member,
     nodeKey: encodeHex(member.nodeKey),
@@ -59,7 +63,9 @@ function describeMembers(node: Node, status: NodeStatus): unknown {
   const members = node.cluster.members().map(describe);
   const { term, committed } = node.cluster.status();
   return {
+    vkey: node.identity.signer.vkey,
     nodeId: node.identity.nodeId,
+    nodeKey: encodeHex(publicKeyOf(node.identity.nodeKey)),
     leaderId: node.cluster.leader()?.nodeId ?? null,
     term,
     committedIndex: committed,

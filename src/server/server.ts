@@ -26,6 +26,8 @@ import { createMetrics, registerProcessMetrics } from '../http/metrics.ts';
 import { type Node, type NodeContext, type Service } from '../node/node.ts';
 import { openNode, type OpenNodeOptions } from '../node/startup/open-node.ts';
 import { openPublishing, type Publishing, type PublishingOptions } from '../node/publish/publishing.ts';
+import { type StatusOptions } from './node-status.ts';
+import { reportService } from './status/routes.ts';
 import { startAccessLog } from '../features/usage/access-log.ts';
 import { TABLES } from '../features/tables.ts';
 import { logThrottled } from '../base/logger.ts';
@@ -129,6 +131,8 @@ async function openServer(options: ServerOptions): Promise<Server> {
   let publishing: Publishing | undefined;
   let archive: NodeArchive | undefined;
   let repair: RepairService | undefined;
+  let statusOptions: StatusOptions | undefined = undefined;
+  const reporting = (opened: Node): Service => reportService(opened, () => statusOptions);
   const ports = await reservePorts(options);
   function archiving(opened: Node, context: NodeContext): Service {
     archive = options.archive && createNodeArchive({ ...options.archive, node: opened, context });
@@ -139,7 +143,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
   const node = await openNode({
     tables: TABLES,
     ...options,
-    features: [purgeService, archiving, ...(unconfigured ? [unconfigured.service] : [])],
+    features: [reporting, purgeService, archiving, ...(unconfigured ? [unconfigured.service] : [])],
     metrics,
     listeners: {
       raft: ports.raft,
@@ -171,7 +175,9 @@ async function openServer(options: ServerOptions): Promise<Server> {
     archivedSize: archive?.size ?? unconfigured?.progress,
     archivePurged: archive?.purged ?? unconfigured?.progress,
     archiveWarning: (archive ?? unconfigured)?.warning,
+    gossipView: () => publishing?.gossipView(),
   };
+  statusOptions = shared;
 
   async function start(name: Listener, app: App, { config, release }: ReservedPort): Promise<Address> {
     apps.push(app);

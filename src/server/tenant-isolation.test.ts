@@ -29,7 +29,7 @@ const [A, B, ABSENT] = [textsOf('Alpha'), textsOf('Bravo'), textsOf('Delta')];
 const UNBLINDED = 'an event of the default tenant';
 const IDEMPOTENT = { 'idempotency-key': '2'.repeat(32) };
 const GATEWAY_SECRET = '1'.repeat(32);
-const UNDOCUMENTED = ['/', '/docs', '/openapi.json', '/metrics', '/trace', '/members'];
+const UNDOCUMENTED = ['/', '/docs', '/openapi.json', '/metrics', '/trace', '/members', '/alerts', '/status'];
 
 type Caller = ReturnType<typeof callerOf>;
 type Probe = readonly [path: string, body?: object | undefined, headers?: Record<string, string>];

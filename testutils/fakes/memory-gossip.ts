@@ -114,6 +114,8 @@ function openMember(
       return other.id;
     },
     peers: () => [...links.values()].map((link) => ({ id: link.id, address: link.address })),
+    // These members have no keys, so this is the id of none of them.
+    idOf: (publicKey) => Buffer.from(publicKey).toString('hex'),
     addresses: () => [address],
     onListener: (notify) => void listeners.push(notify),
     stats: inbox.stats,

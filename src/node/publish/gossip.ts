@@ -87,6 +87,8 @@ export async function startGossip(options: ServerGossipOptions) {
   return {
     address: { host, port: portOf(gossip) },
     publish: snapshots.publish,
+    members: members.members,
+    idOf: gossip.idOf,
     /**
      * * Resolves once a member in `join` has had time to send its latest snapshot, and that is
      * checked. Other peers do not count, because anyone can connect.

@@ -60,6 +60,8 @@ export interface Mirror {
   readonly name: string;
   /** The newest checkpoint, or undefined if there is none. */
   readonly checkpoint: (signal: AbortSignal) => Promise<string | undefined>;
+  /** The alerts that agents have stored. Undefined unless this is a snapshot store. */
+  readonly alerts?: ((signal: AbortSignal) => Promise<unknown>) | undefined;
 }
 
 export type Publishing = Awaited<ReturnType<typeof openPublishing>>;
@@ -212,6 +214,7 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
 
   return {
     outbox,
+    gossipView: () => gossip,
     /** Joins gossip. Resolves with the address on which it listens. */
     join: async (wanted: GossipConfig, api: Address, scheme: 'http' | 'https'): Promise<Address> => {
       gossip = await startGossip({ node, wanted, qedUrls: urlsOf(api, scheme), logger, registry });

@@ -2,7 +2,9 @@
 // the browser.
 import { parseTrust } from '../../verify/trust.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
-import { createClient, type ClientOptions } from '../../client/client.ts';
+import { createClient, openSession, type ClientOptions } from '../../client/client.ts';
+import { get } from '../../client/session.ts';
+import type { Diagnosis } from '../../server/status/diagnose.ts';
 import { chooseKey, createHeadStore, type BrowserStorage } from './trust.ts';
 import { createJobRunner } from '../explorer/worker/worker.tsx';
 
@@ -28,6 +30,16 @@ type UpdateFindings = (change: (before: Findings) => Findings) => void;
 
 /** Needs no API key, and index.html preloads it. */
 export const fetchInfo = () => createClient({ ...THIS_NODE, trust: 'none' }).info();
+
+/** The node waits up to three seconds for each of its peers. */
+const STATUS_MS = 8_000;
+
+/** Requires the admin scope. The response is not signed, so there is nothing to verify. */
+export async function fetchClusterStatus(apiKey: string | undefined): Promise<Diagnosis> {
+  const { caller, now } = openSession({ ...THIS_NODE, apiKey, trust: 'none', attemptMs: STATUS_MS });
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- this node also serves the page
+  return (await caller.callJson(get('/status'), now() + STATUS_MS)) as Diagnosis;
+}
 
 export function openClients(
   given: Pick<ClientOptions, 'apiKey' | 'transport'> & { readonly trust: string },

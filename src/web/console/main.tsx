@@ -2,6 +2,7 @@
 // routes between the explorer and the other pages.
 import { render } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { ClusterPage } from './cluster-page.tsx';
 import { connect, type LogConnection, type Findings, storage } from './connect.tsx';
 import { parseRoute, useCounter, useQuery } from './hooks.tsx';
 import { EventsPage } from './events-page.tsx';
@@ -21,6 +22,7 @@ const PAGES = [
   ['', 'Events'],
   ['admin', 'Administration'],
   ['lookup', 'Exact lookup'],
+  ['cluster', 'Cluster'],
   ['trust', 'Trust'],
 ] as const;
 
@@ -63,7 +65,7 @@ function Console() {
           {isArchive && ' (archive)'}
         </a>
         <nav aria-label="Pages">
-          {PAGES.map(([path, title]) => (
+          {PAGES.filter(([path]) => path !== 'cluster' || !isArchive).map(([path, title]) => (
             <a key={path} href={`#/${path}${suffix}`} aria-current={page === path ? 'page' : undefined}>
               {title}
             </a>
@@ -94,6 +96,7 @@ function Console() {
           />
         )}
         {log && page === 'lookup' && <LookUp key={tenant} client={log.client} tenant={tenant} />}
+        {page === 'cluster' && !isArchive && <ClusterPage key={apiKey} apiKey={apiKey} />}
         {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
         {log && page === 'trust' && (
           <TrustPage log={log} onChoice={updatePinnedKey} onForget={() => updatePinnedKey(undefined)} />

@@ -70,11 +70,14 @@ const status = z.looseObject({ verified: z.looseObject({ version: z.int().nullab
 const QUIET_MS = 6_000;
 const DEADLINE_MS = 45_000;
 
-/** Lets the agents verify an honest log, starts the attack, and waits for the expected alerts. */
-export async function runAttack(attack: ServerAttack | 'nothing'): Promise<Outcome> {
+/**
+ * Lets the agents verify an honest log, starts the attack, and waits for the expected alerts. They
+ * go to the store at the address `store`, or else to a temporary one.
+ */
+export async function runAttack(attack: ServerAttack | 'nothing', store?: string): Promise<Outcome> {
   const server = await startMaliciousServer();
   try {
-    return await withProcesses((processes, directory) => watch(attack, server, processes, directory));
+    return await withProcesses((processes, directory) => watch(attack, server, processes, directory, store));
   } finally {
     await server.close();
   }
@@ -85,14 +88,17 @@ async function watch(
   server: Awaited<ReturnType<typeof startMaliciousServer>>,
   processes: Processes,
   directory: string,
+  givenStore: string | undefined,
 ): Promise<Outcome> {
   const ports = new Set<number>();
   while (ports.size < 6) ports.add(await freePort());
-  const [store, storeMetrics, auditor, auditorMetrics, monitor, monitorMetrics] = Array.from(
+  const [ownStore, storeMetrics, auditor, auditorMetrics, monitor, monitorMetrics] = Array.from(
     ports,
     (port) => `127.0.0.1:${port}`,
   );
-  processes.start(`notifierstore --http-addr ${store} --metrics-addr ${storeMetrics}`);
+  const store = givenStore ?? ownStore!;
+  if (store === ownStore)
+    processes.start(`notifierstore --http-addr ${store} --metrics-addr ${storeMetrics}`);
   const agent = `agent --alertsUrls http://${store}`;
   const common = (role: Role): string =>
     `-k my-key --vkey ${server.vkey} --node ${role}0 -l error --state ${join(directory, role)}`;
@@ -106,7 +112,7 @@ async function watch(
   for (const address of [auditorMetrics, monitorMetrics])
     await waitForResponse(`http://${address}/status`, hasVerified);
 
-  const raised = (): Promise<ReceivedAlert[]> => fetchAlerts(store!);
+  const raised = (): Promise<ReceivedAlert[]> => fetchAlerts(store);
   const early = await raised();
   if (attack === 'nothing') await wait(QUIET_MS);
   else {

@@ -1,15 +1,21 @@
 // Combines the reports of all members into the state of the cluster, its problems and remedies.
+// This is the only judgement: qed status and the console both display its result.
 import { z } from 'zod';
-import { nodeStatus, type NodeStatus } from '../../src/server/node-status.ts';
+import { nodeStatus, type NodeStatus } from '../node-status.ts';
+import { diagnoseAgents, type AgentsDiagnosis, type Finding } from './diagnose-agents.ts';
+import { type AgentsReport } from './agents.ts';
 
 export const reportSchema = z.object({
+  vkey: z.string(),
   nodeId: z.string(),
+  nodeKey: z.string(),
   leaderId: z.string().nullable(),
   term: z.int(),
   status: nodeStatus,
   members: z.array(
     z.object({
       nodeId: z.string(),
+      nodeKey: z.string(),
       raftAddr: z.string(),
       httpAddr: z.string(),
       mgmtAddr: z.string(),
@@ -31,16 +37,15 @@ export interface NodeSummary extends Omit<Member, 'isVoter'> {
   readonly status: NodeStatus | null;
 }
 
-export interface Problem {
+export interface Problem extends Finding {
   /** Null for the whole cluster. */
   readonly nodeId: string | null;
-  readonly code: string;
-  readonly message: string;
-  readonly next: string;
 }
 
-export interface Diagnosis {
-  readonly health: 'healthy' | 'degraded' | 'unavailable';
+export interface Diagnosis extends Omit<AgentsDiagnosis, 'tampering'> {
+  readonly origin: string;
+  /** `healthy` covers only what was checked. The `warnings` name the rest. */
+  readonly health: 'healthy' | 'degraded' | 'unavailable' | 'tampering';
   readonly leaderId: string | null;
   readonly events: number;
   readonly clusterVersion: number;
@@ -61,8 +66,9 @@ export function newestReport(responses: Responses): Report {
 }
 
 /** Needs a response for every member of the newest report. */
-export function diagnose(responses: Responses): Diagnosis {
-  const { members, leaderId, status } = newestReport(responses);
+export function diagnose(responses: Responses, agentsReport: AgentsReport | Fault): Diagnosis {
+  const { tampering, ...agents } = diagnoseAgents(agentsReport);
+  const { vkey, members, leaderId, status } = newestReport(responses);
   const events = Math.max(...[...responses.values()].map((one) => ('status' in one ? one.status.events : 0)));
   const nodes = members.map((member) => summarize(member, responses.get(member.nodeId)!, leaderId, events));
   const isAvailable = nodes.some(({ state }) => state === 'ready');
@@ -75,16 +81,23 @@ export function diagnose(responses: Responses): Diagnosis {
       next: nextStep(nodeId, fault, isAvailable, node?.role === 'learner'),
     }));
   });
-  const all = [...problems, ...(leaderId === null ? [NO_LEADER] : [])];
+  const all = [
+    ...tampering.map((one) => ({ nodeId: null, ...one })),
+    ...problems,
+    ...(leaderId === null ? [NO_LEADER] : []),
+  ];
   const archived = nodes.find(({ role }) => role === 'leader')?.status?.archivedEvents ?? null;
+  const health = isAvailable ? (all.length > 0 ? 'degraded' : 'healthy') : 'unavailable';
   return {
-    health: isAvailable ? (all.length > 0 ? 'degraded' : 'healthy') : 'unavailable',
+    origin: vkey.split('+')[0]!,
+    health: tampering.length > 0 ? 'tampering' : health,
     leaderId,
     events,
     clusterVersion: status.clusterVersion,
     archiveLag: archived === null ? null : Math.max(0, events - archived),
     nodes,
     problems: all,
+    ...agents,
   };
 }
 

@@ -1,0 +1,140 @@
+// What a node knows about the agents of its log. Two sources complement each other. Gossip says
+// which agents run and whether they have open alerts now, but anyone can join it. The snapshot
+// stores have the text of the alerts and require a key to add one, but never learn of a resolution.
+import { z } from 'zod';
+import { reasonOf } from '../../base/errors.ts';
+import { parseVkey } from '../../crypto/vkey.ts';
+import { agentState, type AgentState, type Member } from '../../gossip/members.ts';
+
+const TIMEOUT_MS = 3_000;
+/** Per store. */
+const ALERTS_MAX = 20;
+const TEXT_MAX = 1_000;
+/** An open alert is repeated every ten minutes. */
+const RECENT_MS = 15 * 60_000;
+
+const alert = z.object({
+  kind: z.string(),
+  subject: z.string(),
+  message: z.string(),
+  time: z.number().describe('by the clock of the agent, in milliseconds since 1970'),
+  agent: z.string(),
+  isOpenCase: z.boolean().describe('tampering that its agent has not reported as acknowledged'),
+  mayBeOpen: z.boolean().describe('a recent alert of another kind, whose agent is not connected'),
+});
+
+export const agentsReport = z.object({
+  agents: z
+    .array(agentState.extend({ name: z.string() }))
+    .nullable()
+    .describe('as announced in gossip; null if this node has no gossip'),
+  stores: z.array(
+    z.object({
+      url: z.string(),
+      error: z.string().nullable().describe('why its alerts are unavailable'),
+      total: z.int(),
+      alerts: z.array(alert).describe('the latest of each agent and subject; open cases first, then newest'),
+    }),
+  ),
+});
+
+export type AgentsReport = z.output<typeof agentsReport>;
+export type Alert = z.output<typeof alert>;
+
+export interface AlertStore {
+  readonly name: string;
+  /** The body of GET /alert, or undefined if this is a mirror that has no such route. */
+  readonly alerts?: ((signal: AbortSignal) => Promise<unknown>) | undefined;
+}
+
+export interface GossipView {
+  /** Those heard within the last minute. */
+  readonly members: () => readonly Member[];
+  readonly idOf: (publicKey: Uint8Array) => string;
+}
+
+export interface AgentSources {
+  /** Returns undefined while the node has no gossip. */
+  readonly gossipView?: (() => GossipView | undefined) | undefined;
+  readonly mirrors?: readonly AlertStore[] | undefined;
+}
+
+const text = z.string().transform((value) => value.slice(0, TEXT_MAX));
+/** Omits the evidence, which is large. Times beyond the maximum are not valid dates. */
+const storedAlert = z.object({
+  alert: z.object({
+    kind: text,
+    subject: text,
+    message: text,
+    time: z.number().min(0).max(8e15),
+    log: z.string().nullable(),
+    agent: z.object({ name: text, vkey: z.string() }),
+  }),
+});
+type StoredAlert = z.output<typeof storedAlert>['alert'];
+
+/** Never rejects: a store that fails is reported with its error. */
+export async function reportAgents(
+  log: { readonly origin: string; readonly vkey: string },
+  { gossipView, mirrors = [] }: AgentSources,
+): Promise<AgentsReport> {
+  const gossip = gossipView?.();
+  const agents = gossip
+    ?.members()
+    .flatMap(({ id, name, vkeys, agent }) =>
+      agent && vkeys.includes(log.vkey) ? [{ id, name, agent }] : [],
+    );
+
+  /** Matched by key, because anyone can announce the name of an agent. */
+  function stateOfAuthor({ agent: { vkey } }: StoredAlert): AgentState | undefined {
+    try {
+      const author = gossip?.idOf(parseVkey(vkey).publicKey);
+      return agents?.find(({ id }) => id === author)?.agent;
+    } catch {
+      return undefined;
+    }
+  }
+
+  function summarize(list: readonly unknown[]): Alert[] {
+    const latest = new Map<string, StoredAlert>();
+    for (const json of list) {
+      // A store accepts any JSON, and may serve several logs.
+      const one = storedAlert.safeParse(json).data?.alert;
+      if (!one || (one.log ?? log.origin) !== log.origin) continue;
+      const key = JSON.stringify([one.agent.vkey, one.kind, one.subject]);
+      if (one.time >= (latest.get(key)?.time ?? 0)) latest.set(key, one);
+    }
+    return Array.from(latest.values(), (one) => {
+      const { kind, subject, message, time, agent } = one;
+      const state = stateOfAuthor(one);
+      const isAcknowledged = state !== undefined && state.health !== 'tampering' && state.time > time;
+      const isOpenCase = kind === 'tampering' && !isAcknowledged;
+      const mayBeOpen = kind !== 'tampering' && state === undefined && Date.now() - time < RECENT_MS;
+      return { kind, subject, message, time, agent: agent.name, isOpenCase, mayBeOpen };
+    }).sort(byUrgency);
+  }
+
+  async function read({ name: url, alerts }: AlertStore): Promise<AgentsReport['stores']> {
+    try {
+      const json = await alerts?.(AbortSignal.timeout(TIMEOUT_MS));
+      if (json === undefined) return [];
+      if (!Array.isArray(json)) throw new Error('the response is not a list');
+      const all = summarize(json);
+      return [{ url, error: null, total: all.length, alerts: all.slice(0, ALERTS_MAX) }];
+    } catch (error) {
+      return [{ url, error: reasonOf(error), total: 0, alerts: [] }];
+    }
+  }
+
+  return {
+    agents:
+      agents?.map(({ name, agent }) => ({ name, ...agent })).sort((a, b) => a.name.localeCompare(b.name)) ??
+      null,
+    stores: (await Promise.all(mirrors.map(read))).flat(),
+  };
+}
+
+/** Open cases come first, so that routine alerts cannot displace them. */
+export function byUrgency(a: Alert, b: Alert): number {
+  return Number(b.isOpenCase) - Number(a.isOpenCase) || b.time - a.time;
+}

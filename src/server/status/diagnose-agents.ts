@@ -1,0 +1,93 @@
+// Judges what the agents report. Only tampering is a problem of the cluster. Everything else is a
+// warning: a rolling restart waits for a healthy cluster, and must not depend on an agent's outage.
+import { byUrgency, type AgentsReport, type Alert } from './agents.ts';
+
+export interface Finding {
+  readonly code: string;
+  readonly message: string;
+  readonly next: string;
+}
+
+export interface AgentsDiagnosis {
+  readonly agents: NonNullable<AgentsReport['agents']>;
+  /** Null if no store could be read. */
+  readonly alerts: readonly Alert[] | null;
+  /** Alerts in the stores that are not listed. */
+  readonly alertsOmitted: number;
+  readonly tampering: readonly Finding[];
+  readonly warnings: readonly Finding[];
+}
+
+/** Takes the report of one node, or why there is none. */
+export function diagnoseAgents(report: AgentsReport | { readonly message: string }): AgentsDiagnosis {
+  if (!('stores' in report)) {
+    const message = `agents and alerts were not checked: ${report.message}`;
+    const warnings = [{ code: 'alerts-unavailable', message, next: 'Repeat qed status with another node.' }];
+    return { agents: [], alerts: null, alertsOmitted: 0, tampering: [], warnings };
+  }
+  const agents = report.agents ?? [];
+  const stores = report.stores.filter(({ error }) => error === null);
+  // An agent may deliver each alert to several stores.
+  const distinct = new Map(stores.flatMap(({ alerts }) => alerts).map((one) => [JSON.stringify(one), one]));
+  const alerts = [...distinct.values()].sort(byUrgency);
+  const accusers = new Set([
+    ...agents.filter(({ health }) => health === 'tampering').map(({ name }) => name),
+    ...alerts.filter(({ isOpenCase }) => isOpenCase).map(({ agent }) => agent),
+  ]);
+  return {
+    agents,
+    alerts: stores.length > 0 ? alerts : null,
+    alertsOmitted: Math.max(0, ...stores.map(({ total, alerts }) => total - alerts.length)),
+    tampering: Array.from(accusers, (name) => ({
+      code: 'tampering',
+      message: `${name} reports evidence of tampering`,
+      next: `Keep the files in <state>/evidence of ${name}, and check them with qed verify. To close the case, move them to evidence/acknowledged.`,
+    })),
+    warnings: [...agentWarnings(report.agents), ...alertWarnings(alerts), ...storeWarnings(report.stores)],
+  };
+}
+
+function agentWarnings(agents: AgentsReport['agents']): Finding[] {
+  if (agents === null) {
+    const message = 'agents were not checked, because the node does not take part in gossip';
+    return [{ code: 'no-agents', message, next: 'Start the node with a --gossip-addr.' }];
+  }
+  const warnings = agents
+    .filter(({ health, open }) => health === 'degraded' || (health === 'ready' && open.length > 0))
+    .map(({ name, open }) => ({
+      code: 'agent-degraded',
+      message:
+        open.length > 0
+          ? `${name} has open alerts: ${open.join(', ')}`
+          : `${name} has not completed its checks`,
+      next: `Run qed agent status on the host of ${name}.`,
+    }));
+  // A publisher does not audit the log.
+  if (agents.some(({ role }) => role !== 'publisher')) return warnings;
+  const message = 'no auditor or monitor is connected, so tampering may go unnoticed';
+  const next = 'Start qed agent auditor, and let it reach the --gossip-addr of a node.';
+  return [{ code: 'no-agents', message, next }, ...warnings];
+}
+
+function alertWarnings(alerts: readonly Alert[]): Finding[] {
+  const names = new Set(alerts.filter(({ mayBeOpen }) => mayBeOpen).map(({ agent }) => agent));
+  return Array.from(names, (name) => ({
+    code: 'agent-degraded',
+    message: `${name} has recently raised an alert, and is not connected to report its state`,
+    next: `Run qed agent status on the host of ${name}.`,
+  }));
+}
+
+function storeWarnings(stores: AgentsReport['stores']): Finding[] {
+  const code = 'alerts-unavailable';
+  if (stores.length === 0) {
+    const next = 'Start the nodes with --mirror-url, and the agents with --alertsUrls, set to a qed store.';
+    return [
+      { code, message: 'stored alerts were not checked, because the node knows no snapshot store', next },
+    ];
+  }
+  const next = 'Start the store, or correct --mirror-url.';
+  return stores.flatMap(({ url, error }) =>
+    error === null ? [] : [{ code, message: `cannot read the alerts of ${url}: ${error}`, next }],
+  );
+}

@@ -1,0 +1,15 @@
+// The cells that qed status and the console have in common. Loads in a browser.
+import type { NodeSummary } from './diagnose.ts';
+
+export function formatState({ state, status }: NodeSummary, events: number): string {
+  const hasProgress = status && events > 0 && (state === 'joining' || state === 'catching up');
+  return hasProgress ? `${state} (${percent(status.events, events)})` : state;
+}
+
+/** Undefined if the node has not reported it. */
+export function formatDisk({ status }: NodeSummary): string | undefined {
+  const disk = status?.disk;
+  return disk ? `${(disk.free / 1e9).toFixed(1)} GB (${percent(disk.free, disk.total)})` : undefined;
+}
+
+const percent = (part: number, whole: number): string => `${Math.floor((100 * part) / whole)}%`;

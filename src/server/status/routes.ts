@@ -1,0 +1,69 @@
+// The state of the whole cluster for the console, which may contact only the node that serves it.
+import { z } from 'zod';
+import { QedError } from '../../base/errors.ts';
+import { decodeJson, encodeUtf8 } from '../../crypto/encoding.ts';
+import { type App } from '../../http/create-server.ts';
+import { type Node, type Service } from '../../node/node.ts';
+import { describeMembers } from '../members-route.ts';
+import { type StatusOptions } from '../node-status.ts';
+import { agentsReport, reportAgents, type AgentSources } from './agents.ts';
+import { collectReports } from './collect.ts';
+import { diagnose, reportSchema, type Member, type Report } from './diagnose.ts';
+
+const REPORT_PATH = 'report';
+const REPORT_LIMITS = { bytesMax: 256 * 1024, timeoutMs: 3_000, isFrequent: true } as const;
+/** Both routes must work without a leader. */
+const config = { scope: 'admin', consistency: 'stale' } as const;
+
+/** Answers peers with what GET /members returns. `options` is undefined during startup. */
+export function reportService(node: Node, options: () => StatusOptions | undefined): Service {
+  return {
+    async handle(path) {
+      if (path !== REPORT_PATH) return undefined;
+      const current = options();
+      if (!current) throw new QedError('unreachable', 'the node is starting');
+      return encodeUtf8(JSON.stringify(await describeMembers(node, current)));
+    },
+  };
+}
+
+export function statusRoutes(app: App, node: Node, options: StatusOptions & AgentSources): void {
+  const agents = () =>
+    reportAgents({ origin: node.identity.origin, vkey: node.identity.signer.vkey }, options);
+
+  async function fetchReport({ nodeId }: Member): Promise<Report> {
+    const peer = node.cluster.peers().find((one) => one.nodeId === nodeId);
+    if (!peer) throw new QedError('unreachable', `${node.identity.nodeId} does not know this member yet`);
+    const report = reportSchema.safeParse(decodeJson(await peer.fetch(REPORT_PATH, REPORT_LIMITS)));
+    if (!report.success) throw new QedError('server-failed', 'the node sent a malformed report');
+    return report.data;
+  }
+
+  app.get(
+    '/alerts',
+    {
+      config,
+      schema: {
+        tags: ['node'],
+        summary: 'List the agents in gossip, and their alerts in the snapshot stores',
+        response: { 200: agentsReport },
+      },
+    },
+    agents,
+  );
+  app.get(
+    '/status',
+    {
+      config,
+      schema: {
+        tags: ['node'],
+        summary: 'Get the state of all members and agents, as seen from this node',
+        response: { 200: z.looseObject({}).describe('the output of qed status --json') },
+      },
+    },
+    async () => {
+      const own = reportSchema.parse(await describeMembers(node, options));
+      return diagnose(...(await Promise.all([collectReports(own, fetchReport), agents()])));
+    },
+  );
+}

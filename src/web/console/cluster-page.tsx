@@ -1,0 +1,212 @@
+// The nodes, agents and alerts. The node judges them with the code of qed status; this page only
+// displays the result, and displays none that it could not refresh.
+import { type ComponentChildren } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { type QedError } from '../../base/errors.ts';
+import { sleep } from '../../base/sleep.ts';
+import type { Finding } from '../../server/status/diagnose-agents.ts';
+import type { Diagnosis } from '../../server/status/diagnose.ts';
+import { formatDisk, formatState } from '../../server/status/format.ts';
+import { revealControls } from '../explorer/detail/payload-tokens.ts';
+import { formatInstant } from '../explorer/time.ts';
+import { ErrorNotice, Facts, needsKey, Note } from './components.tsx';
+import { fetchClusterStatus } from './connect.tsx';
+import { formatCount, formatNumber } from './format.ts';
+import { asQedError } from './hooks.tsx';
+
+const POLL_MS = 3_000;
+
+interface Polled {
+  readonly diagnosis?: Diagnosis;
+  readonly error?: QedError;
+}
+
+function useDiagnosis(apiKey: string | undefined): Polled {
+  const [polled, setPolled] = useState<Polled>({});
+  useEffect(() => {
+    const stop = new AbortController();
+    async function poll(): Promise<void> {
+      while (!stop.signal.aborted) {
+        // A hidden page does not poll, and must not show an old state when it returns.
+        const next: Polled = document.hidden
+          ? {}
+          : await fetchClusterStatus(apiKey).then(
+              (diagnosis) => ({ diagnosis }),
+              (error: unknown) => ({ error: asQedError(error) }),
+            );
+        setPolled(next);
+        if (needsKey(next.error)) return;
+        await sleep(POLL_MS, stop.signal);
+      }
+    }
+    void poll();
+    return () => stop.abort();
+  }, []);
+  return polled;
+}
+
+/** Must be keyed by the API key, so that a sign-out removes what the key has shown. */
+export function ClusterPage({ apiKey }: { readonly apiKey: string | undefined }) {
+  const { diagnosis, error } = useDiagnosis(apiKey);
+  return (
+    <div class="cluster">
+      <h1>Cluster</h1>
+      {needsKey(error) && <p>This page requires a key with the admin scope.</p>}
+      {error && !needsKey(error) && <p>The state of the cluster is unknown. This page keeps trying.</p>}
+      {error && <ErrorNotice error={error} />}
+      {!diagnosis && !error && <p class="quiet">Asking the nodes…</p>}
+      {diagnosis && (
+        <>
+          <Summary {...diagnosis} />
+          <Nodes {...diagnosis} />
+          <Agents {...diagnosis} />
+          <Alerts {...diagnosis} />
+          <p class="quiet">
+            Nodes, agents and stores report these states. Unlike events, the browser cannot verify them.
+          </p>
+        </>
+      )}
+    </div>
+  );
+}
+
+const HEADLINES = {
+  healthy: ['good', 'The cluster is healthy, and no connected agent has an open alert'],
+  unconfirmed: ['warn', 'The nodes are healthy, but there are warnings'],
+  degraded: ['warn', 'The cluster is degraded'],
+  unavailable: ['bad', 'The cluster is unavailable'],
+  tampering: ['bad', 'An agent reports tampering'],
+} as const;
+
+function Summary({ health, problems, warnings }: Diagnosis) {
+  const [tone, title] = HEADLINES[health === 'healthy' && warnings.length > 0 ? 'unconfirmed' : health];
+  const findings: readonly (Finding & { readonly nodeId?: string | null })[] = [...problems, ...warnings];
+  return (
+    <Note tone={tone} title={title}>
+      {findings.map(({ nodeId, message, next }) => (
+        <p key={`${nodeId} ${message}`}>
+          {revealControls(`${nodeId ? `${nodeId}: ` : ''}${message}`)}
+          <br />
+          <span class="quiet">Next: {revealControls(next)}</span>
+        </p>
+      ))}
+    </Note>
+  );
+}
+
+function Nodes({ nodes, events, archiveLag }: Diagnosis) {
+  const hasLeader = nodes.some(({ role, status }) => role === 'leader' && status);
+  const absent = hasLeader ? 'not configured' : 'unknown without a response from the leader';
+  const archive = archiveLag === null ? absent : `${formatCount(archiveLag, 'event')} not archived yet`;
+  return (
+    <section>
+      <h2>Nodes</h2>
+      <Table
+        label="Nodes"
+        head={['Node', 'Address', 'Role', 'State', 'Version', 'Disk free', 'Events behind']}
+        rows={nodes.map((node) => [
+          node.nodeId,
+          node.httpAddr,
+          node.role,
+          <State
+            tone={node.state === 'ready' ? undefined : node.status ? 'warn' : 'bad'}
+            text={formatState(node, events)}
+          />,
+          node.status?.software ?? 'unknown',
+          formatDisk(node) ?? 'unknown',
+          node.eventsBehind === null ? 'unknown' : formatNumber(node.eventsBehind),
+        ])}
+      />
+      <Facts facts={{ Events: formatNumber(events), Archive: archive }} />
+    </section>
+  );
+}
+
+const AGENT_TONES = { ready: undefined, degraded: 'warn', tampering: 'bad' } as const;
+
+function Agents({ agents }: Diagnosis) {
+  return (
+    <section>
+      <h2>Agents</h2>
+      {agents.length === 0 ? (
+        <p>No agent is connected to this node.</p>
+      ) : (
+        <Table
+          label="Agents"
+          head={['Agent', 'Role', 'State', 'Open alerts', 'Reported at']}
+          rows={agents.map(({ name, role, health, open, time }) => [
+            revealControls(name),
+            role,
+            <State tone={AGENT_TONES[health]} text={health} />,
+            open.join(', ') || 'none',
+            formatInstant(time),
+          ])}
+        />
+      )}
+    </section>
+  );
+}
+
+function Alerts({ alerts, alertsOmitted }: Diagnosis) {
+  return (
+    <section>
+      <h2>Latest alerts</h2>
+      {alerts === null && <p>Unknown, because no snapshot store could be read.</p>}
+      {alerts?.length === 0 && <p>The stores that responded have no alerts about this log.</p>}
+      {alerts?.[0] && <p class="quiet">A store also keeps alerts that have been resolved.</p>}
+      <ul class="alerts">
+        {alerts?.map(({ kind, subject, message, time, agent, isOpenCase }) => (
+          <li key={`${agent} ${kind} ${subject} ${time}`}>
+            <State
+              tone={isOpenCase ? 'bad' : undefined}
+              text={kind === 'tampering' && !isOpenCase ? 'tampering, acknowledged' : revealControls(kind)}
+            />{' '}
+            <span class="quiet">
+              from {revealControls(agent)} at {formatInstant(time)}
+            </span>
+            <br />
+            {revealControls(message)}
+          </li>
+        ))}
+      </ul>
+      {alertsOmitted > 0 && <p>{formatCount(alertsOmitted, 'more alert')}: see GET /alert of the store.</p>}
+    </section>
+  );
+}
+
+function State({ tone, text }: { readonly tone: 'warn' | 'bad' | undefined; readonly text: string }) {
+  return <span class={`state ${tone ?? ''}`}>{text}</span>;
+}
+
+interface TableProps {
+  readonly label: string;
+  readonly head: readonly string[];
+  readonly rows: readonly (readonly ComponentChildren[])[];
+}
+
+function Table({ label, head, rows }: TableProps) {
+  return (
+    // Focusable, so that the keyboard can scroll it in a narrow window.
+    <div class="wide" role="region" aria-label={label} tabIndex={0}>
+      <table>
+        <thead>
+          <tr>
+            {head.map((name) => (
+              <th scope="col">{name}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map(([name, ...cells]) => (
+            <tr>
+              <th scope="row">{name}</th>
+              {cells.map((cell) => (
+                <td>{cell}</td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
