@@ -68,7 +68,8 @@ export function trackHeartbeat(options: HeartbeatOptions) {
       const age = now() - (heartbeatAt ?? startedAt);
       const isStale = isExpected && age > maxAgeMs;
       const what = policy === undefined ? 'heartbeat' : 'quorum-cosigned head';
-      const stale = `no ${what} from ${log.name} for ${Math.round(age / 1000)} s (expected every 10 s): the log has stalled or its messages are not arriving`;
+      const interval = policy === undefined ? 'every 10 s' : "at the log's --witness-every";
+      const stale = `no ${what} from ${log.name} for ${Math.round(age / 1000)} s (expected ${interval}): the log has stalled or its messages are not arriving`;
       conditions.set('stale', 'heads', isStale ? { message: stale, code: 'head-stale' } : undefined, 0);
       const late = `gossip is behind: at ${size} events, expected at least ${expected}`;
       const isLate = (gossips || size > 0) && size < expected;

@@ -56,6 +56,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
   const witnesses: ServerOptions['witnesses'] = {
     policy: parsePolicy(`${witnessLine} http://127.0.0.1\nquorum ${AUDITOR}\n`),
     isOpen: false,
+    everyMs: 1_000,
     post: async (_url, body, abort) => transport('POST', await witnessUrl, {}, body, abort),
   };
   const clock: SimulatedClock = { time: historyStart() };

@@ -212,6 +212,13 @@ export const startOptions = {
       describe:
         'C2SP tlog-policy with the URLs of outside witnesses: snapshots are published when its quorum has cosigned',
     },
+    'witness-every': {
+      type: 'number',
+      // Half of the time for which the SDKs wait for the cosigned receipt of one event.
+      default: 5,
+      describe:
+        'Seconds between requests to outside witnesses; new snapshots, the archive and clients that require witnesses wait for the next one',
+    },
     'witness-fail-open': {
       type: 'boolean',
       describe: 'Publish without cosignatures while the witness quorum is unavailable',
@@ -278,6 +285,7 @@ async function readWitnesses(flags: StartFlags): Promise<ServerOptions['witnesse
   return {
     policy,
     isOpen: flags['witness-fail-open'] ?? false,
+    everyMs: readSeconds(flags['witness-every'], '--witness-every', 1),
     post: (url, body, signal) => transport('POST', url, headers, body, signal),
   };
 }

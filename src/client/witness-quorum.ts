@@ -98,6 +98,7 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
         throw new QedError(
           'cosignatures-missing',
           `timed out waiting for a witness quorum to cosign version ${version}`,
+          { hint: "Check the witnesses, and that the timeout exceeds the log's --witness-every." },
         );
       }
       await sleep(WAIT_MS);

@@ -21,7 +21,7 @@ it('does not fork if a witness is reachable', () =>
     const { snapshot } = await rolledBack(cluster);
     const policy = parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum w\n`);
     const response = { status: 409, bytes: encodeUtf8(`${snapshot.version + 1}\n`) };
-    const witnesses = { policy, isOpen: true, post: () => Promise.resolve(response) };
+    const witnesses = { policy, isOpen: true, everyMs: 0, post: () => Promise.resolve(response) };
     await expectRejection(await cluster.start('a', { witnesses }));
   }));
 

@@ -14,7 +14,7 @@ run_log() {
     example.org/audit/$1 "$(cat key-$1.pem.pub)" > logs.yaml
   '${omniwitness}' --private_key_path=witness.sec --additional_logs=logs.yaml --db_file=witness.db \\
     --listen=127.0.0.1:8080 --metrics_listen=127.0.0.1:8081 &
-  qed start -p data -y key-$1.pem --origin example.org/audit/$1 --witness-policy trust-$1.txt --archive archive-$1 &
+  qed start -p data -y key-$1.pem --origin example.org/audit/$1 --witness-policy trust-$1.txt --witness-every 1 --archive archive-$1 &
   node=$!
   until curl -sf -o /dev/null http://127.0.0.1:8800/readyz; do kill -0 $node; sleep 0.1; done
   qed client add --event "event $1" --trust trust-$1.txt

@@ -78,6 +78,36 @@ it('publishes at once when idle', async () => {
   expect(at.sent).toEqual(versions);
 });
 
+it('repeats the cosigned snapshot, without asking witnesses, until they are due', async () => {
+  const at = fixture();
+  const cosigner = witness(31);
+  const asked: number[] = [];
+  const sent: SignedSnapshot[] = [];
+  let isDue = true;
+  const outbox = await open(at, {
+    cadenceMs: 1,
+    repeatMs: 1,
+    untilWitnesses: () => (isDue ? 0 : 1e9),
+    cosign({ snapshot: { version, historyDigest: root } }, asksWitnesses) {
+      if (!asksWitnesses) return Promise.resolve('');
+      isDue = false;
+      asked.push(version);
+      const lines = cosigner.cosign({ origin: log.trust.log.name, size: version + 1, root }, 1);
+      return Promise.resolve(lines);
+    },
+    publish: (signed) => Promise.resolve([sent.push(signed), at.sent.push(signed.snapshot.version)]),
+  });
+  await grow(at, outbox, 0);
+  at.version = 5;
+  const before = sent.length;
+  await until('there are heartbeats', () => sent.length > before + 3);
+  expect([asked, outbox.version()]).toEqual([[0], 0]);
+  expect(sent.at(-1)).toEqual(sent[0]);
+  isDue = true;
+  await grow(at, outbox, 5);
+  expect(asked).toEqual([0, 5]);
+});
+
 it('retains only the recent publications', async () => {
   const at = fixture();
   const outbox = await open(at, { cadenceMs: 1, retained: 2 });

@@ -12,7 +12,8 @@
 //
 // An idle log publishes a new snapshot immediately. Under load the interval grows from 100 ms to 1
 // s, because each publication takes milliseconds from appends on every node. Without new events the
-// last snapshot is repeated as a heartbeat.
+// last snapshot is repeated as a heartbeat. The same applies while a new snapshot waits for the
+// next request to the witnesses.
 import { setImmediate } from 'node:timers/promises';
 import { type SignedSnapshot, type Snapshot } from '../../protocol/proofs/proof.ts';
 import { concat, decodeUtf8, encodeU64, encodeUtf8, equalBytes, readU64 } from '../../crypto/encoding.ts';
@@ -45,9 +46,11 @@ export interface OutboxOptions {
   readonly isLeader: () => boolean;
   /**
    * Collects the cosignature lines with which a snapshot is then published. If this rejects,
-   * nothing is published.
+   * nothing is published. `asksWitnesses` is false only for a snapshot that was published before.
    */
-  readonly cosign: (signedSnapshot: SignedSnapshot) => Promise<string>;
+  readonly cosign: (signedSnapshot: SignedSnapshot, asksWitnesses: boolean) => Promise<string>;
+  /** Milliseconds until external witnesses may be asked again. Default: 0. */
+  readonly untilWitnesses?: (() => number) | undefined;
   readonly publish: (signedSnapshot: SignedSnapshot) => Promise<unknown>;
   /**
    * Only used on followers: the snapshots that the leader published last, from this version on,
@@ -160,15 +163,17 @@ export async function openOutbox(options: OutboxOptions) {
     const version = options.version();
     if (version === undefined) return untilNotified(repeatMs);
     if (!options.isLeader()) return follow(version);
-    if (cursor === undefined || version > cursor) {
+    const isNew = cursor === undefined || version > cursor;
+    const isDue = untilWitnesses() <= 0;
+    if (isNew && isDue) {
       await publishNext(version);
       return nextBackoff();
     }
     pauseMs = cadenceMs;
+    if (cursor === undefined) return untilNotified(untilWitnesses());
     if (version < cursor) return untilNotified(repeatMs);
-    if (untilRepeat() > 0) return untilNotified(untilRepeat());
-    await cosignAndSend(cursor);
-    return untilNotified(Math.max(1, untilRepeat()));
+    if (untilRepeat() <= 0) await cosignAndSend(cursor, isDue);
+    return untilNotified(Math.max(1, Math.min(untilRepeat(), isNew ? untilWitnesses() : Infinity)));
   }
 
   /** While the log is ahead of what was published, the leader will publish more. */
@@ -194,23 +199,24 @@ export async function openOutbox(options: OutboxOptions) {
   async function publishNext(newest: number): Promise<void> {
     const again = missed !== undefined && missed > (cursor ?? -1) ? missed : undefined;
     missed = again === undefined ? newest : undefined;
-    await cosignAndSend(again ?? newest);
+    await cosignAndSend(again ?? newest, true);
   }
 
   const untilRepeat = (): number =>
     publishedAt + (isRepeatDue ? Math.min(retryMs, repeatMs) : repeatMs) - now();
+  const untilWitnesses = (): number => options.untilWitnesses?.() ?? 0;
 
   /**
    * Collects new cosignatures and stores them before publishing. So a repetition also shows that
    * the log is still alive.
    */
-  async function cosignAndSend(version: number): Promise<void> {
+  async function cosignAndSend(version: number, asksWitnesses: boolean): Promise<void> {
     isRepeatDue = false;
     const signedSnapshot = await options.load([version], () => options.signed(version));
-    const lines = await options.cosign(signedSnapshot);
+    const lines = await options.cosign(signedSnapshot, asksWitnesses);
     if (isStopped()) return;
     await record({ snapshot: signedSnapshot.snapshot, lines }, true);
-    send(withLines(signedSnapshot, lines));
+    send(withLines(signedSnapshot, asksWitnesses ? lines : linesOf(store.get(encodeU64(version))!)));
   }
 
   /** Publishes without waiting for the network. If that fails, the snapshot is repeated soon. */

@@ -29,7 +29,7 @@ async function withServer(post: Post, work: (server: Server) => Promise<void>): 
       serverOptions(join(path, 'node'), {
         gossip: { ...anyPort, join: [] },
         publishIntervalMs: 250,
-        witnesses: { policy, isOpen: false, post },
+        witnesses: { policy, isOpen: false, everyMs: 250, post },
         access: () => ({ keys: [singleKey(KEY)] }),
       }),
     );

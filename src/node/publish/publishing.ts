@@ -36,6 +36,8 @@ export interface WitnessConfig {
   readonly policy: Policy;
   /** True if snapshots are also published without a quorum. */
   readonly isOpen: boolean;
+  /** The minimum interval between requests for cosignatures, and so between new publications. */
+  readonly everyMs: number;
   readonly post: Post;
 }
 
@@ -67,7 +69,7 @@ export interface Mirror {
 export type Publishing = Awaited<ReturnType<typeof openPublishing>>;
 
 const POLL_MS = 50;
-/** External witnesses are contacted at most once per second. */
+/** Publications wait for external witnesses, so followers need not poll more often. */
 const WITNESSED_CADENCE_MS = 1_000;
 /** How long a follower may need to apply what the leader has published. */
 const APPLY_MS = 5_000;
@@ -167,14 +169,16 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     snapshot: node.reader.snapshot,
     load: node.reader.load,
     isLeader: gate.isOpen,
-    async cosign(signedSnapshot) {
+    untilWitnesses: witnesses?.untilDue,
+    async cosign(signedSnapshot, asksWitnesses) {
       const stopTimer = metrics.cosignSeconds.startTimer();
       const own = await collect(signedSnapshot.checkpoint);
       stopTimer();
       // Closing cancels the requests, and sinks would keep a copy without their cosignatures.
       stop.signal.throwIfAborted();
       metrics.cosignatures.observe(own.length);
-      const lines = witnesses ? await witnesses.cosign(signedSnapshot, own.join('')) : own.join('');
+      const lines =
+        witnesses && asksWitnesses ? await witnesses.cosign(signedSnapshot, own.join('')) : own.join('');
       node.checkpoints.attachCosignatures(signedSnapshot.snapshot.version, lines);
       return lines;
     },

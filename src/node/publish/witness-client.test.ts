@@ -81,6 +81,7 @@ function open(at: Fixture, options: Partial<WitnessClientOptions> = {}) {
     },
     incremental: (start, end) => Promise.resolve(parseIncremental(log.incremental(start, end))),
     isOpen: false,
+    everyMs: 10_000,
     onResponse: (name, outcome) => at.reported.push(`${name.slice(-1)} ${outcome}`),
     onQuorum: (outcome) => at.reported.push(outcome),
     onError: (name, error) => at.reported.push(`${name.slice(-1)} error ${error.code}`),
@@ -106,6 +107,22 @@ const responding =
   (status: number, text: string): FakeWitness['respond'] =>
   () =>
     Promise.resolve({ status, text });
+
+it('is due again after its interval, also if the quorum was missed', async () => {
+  const at = fixtureOf(honest(one).respond, down, down);
+  const witnesses = open(at);
+  expect(witnesses.untilDue()).toBe(0);
+  expect(await codeOfPromise(witnesses.cosign(signed(3), ''))).toBe('cosignatures-missing');
+  at.time = 4_000;
+  expect(witnesses.untilDue()).toBe(6_000);
+});
+
+it('is always due if no witness has a URL', async () => {
+  const policy = parsePolicy(`witness W ${one.vkey}\nquorum W\n`);
+  const witnesses = open(fixtureOf(), { policy, isOpen: true });
+  await witnesses.cosign(signed(3), '');
+  expect(witnesses.untilDue()).toBe(0);
+});
 
 it('collects a quorum of cosignatures at successive sizes', async () => {
   const places = [honest(one), honest(two)];

@@ -39,6 +39,8 @@ export interface WitnessClientOptions {
   readonly incremental: (start: number, end: number) => Promise<IncrementalProof>;
   /** True if snapshots are also published without a quorum. */
   readonly isOpen: boolean;
+  /** The interval that `untilDue` counts down. */
+  readonly everyMs: number;
   readonly onResponse: (name: string, outcome: WitnessOutcome) => void;
   readonly onQuorum: (outcome: 'reached' | 'missed') => void;
   /** Called on a witness's first consecutive failure and on every rejection. */
@@ -100,6 +102,7 @@ export function createWitnessClient(options: WitnessClientOptions) {
 
   /** States reported by witnesses that conflict with the local log. */
   const foreign = new Map<Verifier, number | 'other'>();
+  let dueAt = -Infinity;
 
   function allowsQuorumWithout(excluded: Pick<ReadonlySet<Verifier>, 'has'>): boolean {
     const others = policy.witnesses.filter((one) => !excluded.has(one.verifier));
@@ -197,6 +200,11 @@ export function createWitnessClient(options: WitnessClientOptions) {
 
   return {
     /**
+     * Milliseconds until `cosign` should be called again. A missed quorum counts too, or the outage
+     * of one witness would multiply the requests to the others.
+     */
+    untilDue: (): number => Math.max(0, dueAt - now()),
+    /**
      * Returns `lines` plus the witnesses' cosignatures. Rejects with `cosignatures-missing` if a
      * required quorum is not reached.
      */
@@ -204,6 +212,7 @@ export function createWitnessClient(options: WitnessClientOptions) {
       let collected = lines;
       const stop = new AbortController();
       const ready = witnesses.filter(({ isBusy, notBefore }) => !isBusy && now() >= notBefore);
+      if (ready.length > 0) dueAt = now() + options.everyMs;
       // A heartbeat already has a quorum, but its time advances only with new cosignatures.
       const unrenewed = new Set(witnesses.map(({ verifier }) => verifier));
       const requests = ready.map(async (witness) => {
