@@ -5,7 +5,7 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
 
 export interface StoreCall {
-  readonly method: Exclude<keyof ObjectStore, 'name' | 'close'>;
+  readonly method: Exclude<keyof ObjectStore, 'name' | 'locksCheckpoints' | 'close'>;
   /** The object or the prefix. */
   readonly name: string;
 }
@@ -85,6 +85,12 @@ export function memoryObjectStore(content = new Map<string, Uint8Array>()): Memo
     },
     async *listOldVersions(prefix) {
       yield* await call('listOldVersions', prefix, () => oldVersionsUnder(prefix));
+    },
+    async *listVersions(prefix) {
+      yield* await call('listVersions', prefix, () => [
+        ...[...content.keys()].filter((name) => name.startsWith(prefix)).map((name) => ({ name })),
+        ...oldVersionsUnder(prefix),
+      ]);
     },
     remove: (name) =>
       call('remove', name, () => {

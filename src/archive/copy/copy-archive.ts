@@ -17,6 +17,7 @@ import { type CopyResult } from '../copy-verdict.ts';
 import { matchesRef, objectsOf, type ObjectRef } from '../manifest.ts';
 import { CHECKPOINTS, MANIFEST, parseCheckpointName, parseObjectName } from '../object-names.ts';
 import { archiveFiles, mayBeOutdated } from '../open-archive.ts';
+import { lockCheckpoint } from '../publish/lock-checkpoint.ts';
 import { type LockClass, type ObjectStore } from '../store/object-store.ts';
 import { openDestination, openSignedArchive, type Destination, type SignedArchive } from './destination.ts';
 import { verifyCopy } from './verify-copy.ts';
@@ -35,7 +36,7 @@ export interface CopyOptions {
 export interface Copied extends CopyResult {
   readonly checkpoint: string;
   readonly objects: { readonly copied: number; readonly deleted: number; readonly locked: number };
-  /** Corrupt objects in `checkpoints/`, which only a recovery without a manifest needs. */
+  /** Corrupt objects in `checkpoints/`, which a restore from the manifest does not need. */
   readonly skipped: readonly string[];
 }
 
@@ -65,6 +66,7 @@ export async function copyArchive(options: CopyOptions): Promise<Copied> {
   const skipped = await copyCheckpoints(run, tree);
   await destination.commit(archive.stored.bytes, mark);
   const objects = { copied: run.present.size - kept.length, ...(await sweep(run, archive)) };
+  await lockCheckpoint(options.to, archive.checkpoint, archive.key);
   return {
     from: destination.mark.size,
     size: archive.size,

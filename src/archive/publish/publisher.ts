@@ -10,6 +10,7 @@ import { checkpointName, type ObjectClass } from '../object-names.ts';
 import { type LockClass, type ObjectStore } from '../store/object-store.ts';
 import { runSteps, storeEffects, type Effects, type LogEffects, type Steps } from './effects.ts';
 import { extend, sizeOf, type Edit, type Extension, type LocalSegments } from './extend.ts';
+import { lockCheckpoint } from './lock-checkpoint.ts';
 import { ManifestWriter } from './manifest-writer.ts';
 
 export interface PublishedLog extends LocalSegments, LogEffects {
@@ -29,6 +30,7 @@ type Upload = (of: ObjectClass, bytes: Uint8Array, lock?: LockClass) => Promise<
 const STEP_SEGMENTS = 16;
 
 export class Publisher {
+  readonly #store: ObjectStore;
   readonly #log: PublishedLog;
   readonly #effects: Effects;
   readonly #writer: ManifestWriter;
@@ -37,6 +39,7 @@ export class Publisher {
   #contents: Contents | undefined;
 
   constructor(store: ObjectStore, log: PublishedLog) {
+    this.#store = store;
     this.#log = log;
     // Every deletion passes here. Even an unreferenced object may be the last copy of a payload.
     const remove = (name: string) => log.fillWithheld(name).then(() => store.remove(name));
@@ -132,6 +135,11 @@ export class Publisher {
   /** Detects a rollback or another writer while the log is idle. */
   confirm(): Promise<void> {
     return this.#exclusively(() => this.#run(this.#writer.confirm()));
+  }
+
+  /** Locks a checkpoint from `contents`. False if there is nothing to lock. */
+  lock(checkpoint: string): Promise<boolean> {
+    return lockCheckpoint(this.#store, checkpoint, this.#log.signer.verifier);
   }
 
   /** After a repair, the failure of the last sweep is outdated. */

@@ -1,4 +1,4 @@
-// Decides when to publish, to check an idle archive, and to sweep.
+// Decides when to publish, to check an idle archive, to lock a checkpoint, and to sweep.
 import { readU64 } from '../../crypto/encoding.ts';
 import { COSIGNATURE_BYTES, parseNote } from '../../crypto/note.ts';
 import { sizeOf } from './extend.ts';
@@ -14,27 +14,31 @@ export interface ScheduleOptions {
 
 export interface Round {
   readonly pauseMs: number;
-  /** Why the last sweep failed. It does not stop publications. */
-  readonly sweepError?: unknown;
+  /** Why the last lock or sweep failed. It does not stop publications. */
+  readonly maintenanceError?: unknown;
 }
 
 export const POLL_MS = 250;
 const IDLE_CHECK_MS = 60_000;
 const SWEEP_MS = 24 * 3_600_000;
 const SWEEP_RETRY_MS = 300_000;
+const LOCK_MS = 3_600_000;
+const LOCK_RETRY_MS = 60_000;
 /** How long an erasure may delay a publication while it waits for its checkpoint. */
 const ERASURE_WAIT_MS = 5_000;
 
-/** Returns a function that performs one round. */
+/** Returns a function that performs one round. `isLast` is true before a shutdown. */
 export function createSchedule({
   publisher,
   log,
   everyMs,
   monotonic,
-}: ScheduleOptions): () => Promise<Round> {
+}: ScheduleOptions): (isLast?: boolean) => Promise<Round> {
   const pollMs = Math.min(POLL_MS, everyMs);
   let checkAt = 0;
   let sweep: { readonly at: number; readonly error?: unknown } = { at: 0 };
+  // Not persisted: a new process locks at once, so restarts and elections never postpone a lock.
+  let lock: { readonly at: number; readonly size: number; readonly error?: unknown } = { at: 0, size: 0 };
   let waitingSince: number | undefined;
 
   /** Readers accept a tombstone only with a checkpoint that includes its erasure. */
@@ -66,15 +70,27 @@ export function createSchedule({
     return { unchanged: pollMs, partial: 0, published: everyMs }[outcome];
   }
 
-  return async () => {
-    if (await awaitsErasure()) return { pauseMs: pollMs, sweepError: sweep.error };
+  async function lockIfDue(isLast: boolean): Promise<void> {
+    const { contents } = publisher;
+    if (!contents || contents.size === lock.size || (!isLast && monotonic() < lock.at)) return;
+    try {
+      if (await publisher.lock(contents.checkpoint))
+        lock = { at: monotonic() + LOCK_MS, size: contents.size };
+    } catch (error) {
+      lock = { at: monotonic() + LOCK_RETRY_MS, size: lock.size, error };
+    }
+  }
+
+  return async (isLast = false) => {
+    if (await awaitsErasure()) return { pauseMs: pollMs, maintenanceError: lock.error ?? sweep.error };
     const pauseMs = await publish();
+    await lockIfDue(isLast);
     if (publisher.contents && (!publisher.hasSwept || monotonic() >= sweep.at))
       sweep = await publisher.sweep().then(
         () => ({ at: monotonic() + SWEEP_MS }),
         (error: unknown) => ({ at: monotonic() + SWEEP_RETRY_MS, error }),
       );
-    return { pauseMs, sweepError: sweep.error };
+    return { pauseMs, maintenanceError: lock.error ?? sweep.error };
   };
 }
 

@@ -70,10 +70,20 @@ export async function discoverArchive(
   if (saved) checkpoints.push({ checkpoint: saved, size: openCheckpoint(saved, log, nativeVerify).size });
   for (const one of listed) {
     const isOldManifest = one.name === MANIFEST && one.version !== undefined;
-    const found = (isOldManifest || parseCheckpointName(one.name)) && (await readCheckpoint(store, one, log));
+    const found = isOldManifest && (await readCheckpoint(store, one, log));
     if (found) checkpoints.push(found);
   }
   const end = segments.at(-1)?.end ?? 0;
+  // Largest first, because there may be one for every hour of the log.
+  const stored = listed.flatMap((one) => {
+    const parsed = parseCheckpointName(one.name);
+    return parsed ? [{ ...one, ...parsed }] : [];
+  });
+  for (const one of stored.sort((a, b) => b.size - a.size)) {
+    const found = await readCheckpoint(store, one, log);
+    if (found) checkpoints.push(found);
+    if (found?.size === one.size && one.size <= end) break;
+  }
   const head = checkpoints.sort((a, b) => b.size - a.size).find(({ size }) => size <= end);
   if (!head)
     throw new QedError(

@@ -9,6 +9,16 @@ export interface StoredObject {
   readonly bytes: Uint8Array;
   /** Changes whenever the content changes, like an ETag. */
   readonly tag: string;
+  /** Unix time in milliseconds at which a lock in compliance mode ends, if the store shows one. */
+  readonly lockedUntil?: number | undefined;
+}
+
+export interface ObjectVersion {
+  readonly name: string;
+  /** Undefined for a current object that has no version id. */
+  readonly version?: string | undefined;
+  /** Unix time in milliseconds, by the clock of the store. */
+  readonly storedAt?: number | undefined;
 }
 
 export interface OldVersion {
@@ -22,7 +32,9 @@ export type LockClass = 'entries' | 'payloads';
 export interface ObjectStore {
   /** For messages: a path or a URL. */
   readonly name: string;
-  /** Undefined if the object does not exist. `version` comes from `listOldVersions`. */
+  /** True if the store has a lock period for the class `entries`. */
+  readonly locksCheckpoints?: boolean;
+  /** Undefined if the object does not exist. `version` comes from a listing. */
   readonly get: (name: string, version?: string) => Promise<StoredObject | undefined>;
   /** Undefined if the object does not exist, and short if it ends before the range does. */
   readonly getRange: (name: string, offset: number, length: number) => Promise<Uint8Array | undefined>;
@@ -41,6 +53,11 @@ export interface ObjectStore {
   readonly list: (prefix: string) => AsyncIterable<string>;
   /** What a versioned bucket has kept of objects that were overwritten or deleted. */
   readonly listOldVersions: (prefix: string) => AsyncIterable<OldVersion>;
+  /**
+   * Current, overwritten and deleted objects in one listing, so that a concurrent writer cannot
+   * move one out of sight. Absent if the store never keeps versions.
+   */
+  readonly listVersions?: (prefix: string) => AsyncIterable<ObjectVersion>;
   /** Deletes an object, if any, with its old versions. Returns false if Object Lock retains one. */
   readonly remove: (name: string) => Promise<boolean>;
   /** Throws unless the store is safe to write an archive to. Leaves no object behind. */

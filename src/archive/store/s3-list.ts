@@ -8,9 +8,12 @@ export interface ListedVersion {
   readonly versionId: string;
   readonly isLatest: boolean;
   readonly isDeleteMarker: boolean;
+  /** Unix time in milliseconds. */
+  readonly storedAt: number | undefined;
 }
 
 interface Operation {
+  readonly action: string;
   readonly query: Readonly<Record<string, string>>;
   readonly root: string;
   /** The parameters that request the next page, and the elements that hold their values. */
@@ -18,11 +21,13 @@ interface Operation {
 }
 
 const OBJECTS: Operation = {
+  action: 'list objects',
   query: { 'list-type': '2' },
   root: 'ListBucketResult',
   cursor: { 'continuation-token': 'NextContinuationToken' },
 };
 const VERSIONS: Operation = {
+  action: 'list object versions',
   query: { versions: '' },
   root: 'ListVersionsResult',
   cursor: { 'key-marker': 'NextKeyMarker', 'version-id-marker': 'NextVersionIdMarker' },
@@ -43,6 +48,7 @@ export async function* listVersions(client: S3Client, prefix: string): AsyncGene
         versionId: textOf(item, 'VersionId') ?? 'null',
         isLatest: textOf(item, 'IsLatest') === 'true',
         isDeleteMarker: element === 'DeleteMarker',
+        storedAt: Date.parse(textOf(item, 'LastModified') ?? '') || undefined,
       };
     }
 }
@@ -54,7 +60,7 @@ async function* pages(client: S3Client, operation: Operation, prefix: string): A
       hint: 'Check AWS_ENDPOINT_URL. The store must support ListObjectsV2.',
     });
   for (;;) {
-    const response = await client.send({ action: 'list objects', method: 'GET', query });
+    const response = await client.send({ action: operation.action, method: 'GET', query });
     if (response.status !== 200) throw response.toError();
     const xml = decodeUtf8(response.bytes) ?? '';
     if (!xml.includes(`</${operation.root}>`)) throw incomplete();

@@ -8,6 +8,7 @@ import {
   PROBE_PREFIX,
   type LockClass,
   type ObjectStore,
+  type ObjectVersion,
   type OldVersion,
   type StoredObject,
 } from './object-store.ts';
@@ -16,6 +17,7 @@ import { type Bucket } from './s3-credentials.ts';
 import { listKeys, listVersions } from './s3-list.ts';
 
 const VERBS = { GET: 'read', HEAD: 'read', PUT: 'write', DELETE: 'delete' };
+const LOCK_MODE = 'x-amz-object-lock-mode';
 const RETAIN_UNTIL = 'x-amz-object-lock-retain-until-date';
 
 export function openBucket(bucket: Bucket): ObjectStore {
@@ -36,7 +38,11 @@ export function openBucket(bucket: Bucket): ObjectStore {
     const response = await send('GET', name, versionId === undefined ? {} : { query: { versionId } });
     if (isAbsent(response)) return undefined;
     if (response.status !== 200) throw response.toError();
-    return { bytes: response.bytes, tag: tagOf(response) };
+    const { bytes, headers } = response;
+    const stored = { bytes, tag: tagOf(response) };
+    // The owner of a bucket can lift a lock in governance mode.
+    if (headers[LOCK_MODE] !== 'COMPLIANCE') return stored;
+    return { ...stored, lockedUntil: Date.parse(String(headers[RETAIN_UNTIL])) };
   }
 
   async function getRange(name: string, offset: number, length: number): Promise<Uint8Array | undefined> {
@@ -113,6 +119,26 @@ export function openBucket(bucket: Bucket): ObjectStore {
     }
   }
 
+  async function* listAllVersions(prefix: string): AsyncGenerator<ObjectVersion> {
+    const query = { versions: '', prefix: root + prefix, 'max-keys': '1' };
+    const probe = await client.send({ action: 'list object versions', method: 'GET', query });
+    if (probe.status === 403)
+      throw new QedError('store-failed', probe.toError().message, {
+        hint: 'Allow s3:ListBucketVersions and s3:GetObjectVersion.',
+      });
+    // A store that does not implement versions has none to hide.
+    if (probe.status === 501) {
+      for await (const name of list(prefix)) yield { name };
+      return;
+    }
+    for await (const listed of listVersions(client, root + prefix)) {
+      const { key, versionId, isLatest, isDeleteMarker, storedAt } = listed;
+      const name = key.slice(root.length);
+      const version = isLatest && versionId === 'null' ? undefined : versionId;
+      if (!isDeleteMarker && isObjectName(name)) yield { name, version, storedAt };
+    }
+  }
+
   /** A bucket keeps its old versions when the status is Suspended. */
   async function readVersioning(): Promise<boolean> {
     return /<Status>\w/.test(await readConfiguration('versioning'));
@@ -171,12 +197,14 @@ export function openBucket(bucket: Bucket): ObjectStore {
 
   return {
     name: client.name,
+    locksCheckpoints: bucket.lockMs.entries !== undefined,
     get,
     getRange,
     create,
     swap: put,
     list,
     listOldVersions,
+    listVersions: listAllVersions,
     remove,
     checkWritable: () => checkObjectLock().then(checkConditionalWrites),
     close: client.close,
@@ -186,7 +214,7 @@ export function openBucket(bucket: Bucket): ObjectStore {
 function lockHeaders(body: Uint8Array, periodMs: number | undefined): Record<string, string> {
   if (periodMs === undefined) return {};
   return {
-    'x-amz-object-lock-mode': 'COMPLIANCE',
+    [LOCK_MODE]: 'COMPLIANCE',
     [RETAIN_UNTIL]: new Date(Date.now() + periodMs).toISOString(),
     // S3 locks only uploads that have a checksum header.
     'content-md5': hash('md5', body, 'base64'),

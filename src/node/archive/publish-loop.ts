@@ -14,7 +14,7 @@ const GRACE_MS = 10_000;
 /** The longest backoff, in publishing intervals. */
 const BACKOFF_INTERVALS = 6;
 
-export function startPublishLoop(options: TieringOptions, round: () => Promise<Round>) {
+export function startPublishLoop(options: TieringOptions, round: (isLast: boolean) => Promise<Round>) {
   const { publisher, store, everyMs, node } = options;
   const { health, metrics, logger } = options.context;
   const failures = counter(
@@ -65,9 +65,9 @@ export function startPublishLoop(options: TieringOptions, round: () => Promise<R
     if (term !== node.cluster.status().term) publisher.release();
     term = node.cluster.status().term;
     try {
-      const { pauseMs, sweepError } = await round();
+      const { pauseMs, maintenanceError } = await round(stop.signal.aborted);
       attempts = 0;
-      report(sweepError);
+      report(maintenanceError);
       return pauseMs;
     } catch (error) {
       attempts++;
