@@ -31,7 +31,12 @@ const options = {
   ...headOptions,
   compare: {
     ...listOption,
-    describe: 'Sources to compare: node or store URLs, archives, or sinks (file:PATH, sqlite:PATH)',
+    describe:
+      'Sources to compare: saved checkpoints or proofs, node or store URLs, archives, or sinks (file:PATH, sqlite:PATH)',
+  },
+  save: {
+    type: 'string',
+    describe: 'Write the checkpoint of a verified log to this file, for a later --compare',
   },
   'state-dir': {
     type: 'string',
@@ -63,6 +68,10 @@ export const auditCommand: Command<typeof options> = {
     ['$0 audit http://log:8800 --trust trust.txt', 'a node'],
     ['$0 audit s3://backups/audit --trust trust.txt --report audit.html', 'an archive, with an HTML report'],
     [
+      '$0 audit ./archive --trust trust.txt --compare may.checkpoint --save june.checkpoint',
+      'against a saved checkpoint',
+    ],
+    [
       '$0 audit http://log:8800 --trust trust.txt --state-dir ./audited --compare http://store:8888',
       'every night, by cron',
     ],
@@ -71,7 +80,7 @@ export const auditCommand: Command<typeof options> = {
     const named = flags.target;
     // Use an absolute path, since the report is read elsewhere.
     const target = /^[a-z0-9]+:\/\//i.test(named) ? named : resolve(named);
-    if ((await stat(target).catch(() => undefined))?.isFile())
+    if (await isFile(target))
       throw usage(
         `${named} is a file, not a log. To check a saved proof, run: qed verify ${shellQuote(named)} --trust ${shellQuote(flags.trust)}`,
       );
@@ -88,6 +97,11 @@ export const auditCommand: Command<typeof options> = {
     for (const one of splitList(flags.compare)) {
       if (/^(?:file|sqlite|ws):/.test(one)) {
         others.push(await sinkSourceOf(one));
+        continue;
+      }
+      if (await isFile(one)) {
+        const { checkpointFileSource } = await import('../../agents/auditor/one-shot/checkpoint-file.ts');
+        others.push(checkpointFileSource(resolve(one)));
         continue;
       }
       others.push({ files: await open(one, '--compare'), isCompared: true, publishes: isUrl(one) });
@@ -110,6 +124,10 @@ export const auditCommand: Command<typeof options> = {
     await reportAudit(audited, { ...flags, target }, context);
   },
 };
+
+async function isFile(path: string): Promise<boolean> {
+  return (await stat(path).catch(() => undefined))?.isFile() === true;
+}
 
 async function sinkSourceOf(name: string): Promise<ExternalSource> {
   const { parseSinkName } = await import('../../agents/publisher/sink.ts');
@@ -175,6 +193,11 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   );
   if (isReported) context.err(`The report is in ${flags.report}.`);
   else if (flags.report !== undefined && status === 'verified') context.exit(EXIT_INCOMPLETE);
+  if (flags.save === undefined) return;
+  // The file may hold the earlier checkpoint that this log contradicts.
+  if (status !== 'verified') context.err(`${flags.save} was not written, because the audit did not pass.`);
+  else if (await write(flags.save, checkpoint!, '--save')) context.err(`The checkpoint is in ${flags.save}.`);
+  else context.exit(EXIT_INCOMPLETE);
 }
 
 /** The first of FILE.json, FILE-2.json and so on that holds no other evidence. */

@@ -25,6 +25,11 @@ import { comparePublished } from './published-snapshots.ts';
 import { readSavedAudit, setAsideSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
 import { type StoredHeads } from '../../../src/replay/stored-head.ts';
 import { checkQuorum, checkStoredHead, signed } from './target.ts';
+import {
+  compareStoredCheckpoints,
+  readStoredCheckpoints,
+  type StoredCheckpoints,
+} from './stored-checkpoints.ts';
 import { type ReplayLogOptions, replayLog, type ReplayResult } from './replay-log.ts';
 import { count, dateOf } from './format.ts';
 import { type PayloadCounts } from '../../../src/replay/payload-rules.ts';
@@ -85,6 +90,7 @@ interface Findings {
   manifest?: Manifest;
   /** What could not be compared with the stored head. */
   uncompared?: readonly string[];
+  stored?: readonly StoredCheckpoints[];
   before?: SavedAudit | undefined;
   walked?: ReplayResult;
   /** The first version that was read. */
@@ -123,7 +129,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     ({ name, status }) =>
       status === 'verified' ||
       name === 'recovery' ||
-      (status === 'incomplete' && ['compare', 'snapshots'].includes(name)),
+      (status === 'incomplete' && ['compare', 'checkpoints', 'snapshots'].includes(name)),
   );
   // Later audits must extend a verified history, or withholding a file would permit a rewrite.
   const isHistoryVerified =
@@ -182,6 +188,10 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
   const observations = await observe(options.others, trust);
   const sizes = observations.map((one) => ('checkpoint' in one ? one.checkpoint.size : 0));
   if (heads && !options.isArchive) sizes.push(heads.size);
+  const archives = [...new Set([files, ...options.others.map((one) => one.files)])].filter(isArchiveFiles);
+  const stored = await Promise.all(archives.map(({ store }) => readStoredCheckpoints(store, trust)));
+  found.stored = stored;
+  sizes.push(...stored.map(({ checkpoints }) => checkpoints.at(-1)?.head.size ?? 0));
 
   /** Runs a check whose failure does not prevent the others. */
   async function attempt(name: CheckName, run: () => readonly Check[] | Promise<readonly Check[]>) {
@@ -213,6 +223,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
         found.uncompared = comparison.notChecked;
         return checkStoredHead(comparison, target, options.isArchive ? 0 : heads.size);
       });
+    for (const one of stored) checks.push(...(await compareStoredCheckpoints(one, adopted, options.now())));
     checks.push(...kept);
     return adopted;
   }
@@ -361,7 +372,7 @@ async function resume(
 /** What a reader must not conclude from the verdict. */
 function limitsOf(
   options: AuditOptions,
-  { first, walked, target, manifest, uncompared = [] }: Findings,
+  { first, walked, target, manifest, uncompared = [], stored = [] }: Findings,
   skipped: readonly CheckName[],
 ): readonly string[] {
   const { trust } = options;
@@ -379,6 +390,7 @@ function limitsOf(
       `the deletion of payloads that were erased since version ${manifest.purged}, which is pending`,
     );
   if (manifest?.snapshots.length) limits.push('the state snapshots of the archive');
+  limits.push(...stored.flatMap(({ notChecked }) => notChecked));
   if (first > 0)
     limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
   if (!trust.policy) limits.push('cosignatures, because --trust lists no witnesses');

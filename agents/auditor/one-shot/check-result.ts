@@ -15,6 +15,7 @@ export type CheckName =
   | 'headers'
   | 'payloads'
   | 'compare'
+  | 'checkpoints'
   | 'snapshots';
 
 export interface Check extends CheckResult<CheckName> {

@@ -1,0 +1,35 @@
+// Presents a saved checkpoint as a source of comparison.
+import { open } from 'node:fs/promises';
+import { CHECKPOINT } from '../../../src/archive/signed-notes.ts';
+import { QedError, reasonOf } from '../../../src/base/errors.ts';
+import { fieldOf } from '../../../src/base/json.ts';
+import { decodeJson, decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
+import { type File } from '../../../src/storage/archive-files.ts';
+import { startsProof } from '../../../src/verify/saved/format.ts';
+import { type ExternalSource } from './external-checkpoints.ts';
+
+/** Only the first line of a saved proof is needed, and an export can be larger than memory. */
+const START_BYTES = 4 * 1024 * 1024;
+
+/** The file is a signed checkpoint, or a saved proof, of which only the head is compared. */
+export function checkpointFileSource(path: string): ExternalSource {
+  async function get(wanted: string): Promise<File | undefined> {
+    if (wanted !== CHECKPOINT) return undefined;
+    const bytes = await readStart(path);
+    const line = decodeUtf8(bytes.subarray(0, bytes.indexOf(0x0a) + 1)) ?? '';
+    const note = startsProof(line) && fieldOf(fieldOf(decodeJson(line), 'head'), 'checkpoint');
+    return { bytes: typeof note === 'string' ? encodeUtf8(note) : bytes };
+  }
+  return { files: { name: path, get, close: () => Promise.resolve() }, isCompared: true, publishes: false };
+}
+
+async function readStart(path: string): Promise<Uint8Array> {
+  try {
+    const file = await open(path);
+    const read = file.read(new Uint8Array(START_BYTES), 0, START_BYTES, 0);
+    const { buffer, bytesRead } = await read.finally(() => file.close());
+    return buffer.subarray(0, bytesRead);
+  } catch (cause) {
+    throw new QedError('store-failed', `cannot read the file: ${reasonOf(cause)}`, { cause });
+  }
+}

@@ -1,0 +1,157 @@
+// Verifies the objects in `checkpoints/` of an archive against the audited tree. Under Object Lock
+// they outlive a rewrite of everything else, so they expose it without a second party.
+//
+// A lock protects a version, not a name: whoever writes to the bucket can cover it with a newer
+// version or a delete marker. So every version is read, and an audit that cannot list them is
+// incomplete.
+import { CHECKPOINTS } from '../../../src/archive/object-names.ts';
+import { type ObjectStore, type ObjectVersion } from '../../../src/archive/store/object-store.ts';
+import { createConcurrencyLimiter } from '../../../src/base/concurrency-limit.ts';
+import { QedError } from '../../../src/base/errors.ts';
+import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
+import { decodeUtf8 } from '../../../src/crypto/encoding.ts';
+import { openHead, pastOf, type Head } from '../../../src/verify/head.ts';
+import { type TrustRoot } from '../../../src/verify/trust.ts';
+import { errorCheck, type Check } from './check-result.ts';
+import { findFork, type CompareOptions } from './external-checkpoints.ts';
+import { count, dateOf } from './format.ts';
+
+interface StoredCheckpoint extends ObjectVersion {
+  readonly head: Head;
+  readonly lockedUntil: number | undefined;
+}
+
+export interface StoredCheckpoints {
+  readonly location: string;
+  /** By ascending size. */
+  readonly checkpoints: readonly StoredCheckpoint[];
+  /** Why there may be more. */
+  readonly problems: readonly Check[];
+  /** The objects that were read but cannot be compared, for the limits of the verdict. */
+  readonly notChecked: readonly string[];
+}
+
+const name = 'checkpoints';
+const CONCURRENCY = 16;
+/** More than a century of hourly checkpoints. */
+const VERSIONS_MAX = 1_000_000;
+
+/** Call this before reading the audited checkpoint, so that growth cannot look like truncation. */
+export async function readStoredCheckpoints(
+  store: ObjectStore,
+  trust: TrustRoot,
+): Promise<StoredCheckpoints> {
+  const problems: Check[] = [];
+  const checkpoints: StoredCheckpoint[] = [];
+  const unsigned: string[] = [];
+  const lost: string[] = [];
+  let unreadable: Check | undefined;
+
+  async function read(one: ObjectVersion): Promise<void> {
+    const stored = await store.get(one.name, one.version);
+    if (!stored) throw new QedError('not-found', `it is listed by ${store.name}, but missing`);
+    const head = openStored(stored.bytes, trust);
+    if (!head) unsigned.push(one.name);
+    else if (head.size > (pastOf(trust, head)?.size ?? Infinity)) lost.push(one.name);
+    else checkpoints.push({ ...one, head, lockedUntil: stored.lockedUntil });
+  }
+
+  const limiter = createConcurrencyLimiter(CONCURRENCY);
+  // Continues after an error, so that one object cannot hide a fork in another.
+  for (const one of await listVersions(store, problems))
+    await limiter.run(() =>
+      read(one).catch((error: unknown) => {
+        const check = incomplete(error, describe(one));
+        unreadable ??= check;
+      }),
+    );
+  await limiter.end();
+
+  const limit = (names: string[], reason: string): string[] =>
+    names.length === 0
+      ? []
+      : [
+          `${names.sort()[0]}${names.length > 1 ? ` and ${names.length - 1} more` : ''} in ${store.name}, ${reason}`,
+        ];
+  return {
+    location: store.name,
+    checkpoints: checkpoints.sort((a, b) => a.head.size - b.head.size),
+    problems: unreadable ? [...problems, unreadable] : problems,
+    notChecked: [
+      // A locked version cannot be corrupted, and a locked stray object must not block all audits.
+      ...limit(unsigned, 'which no key in --trust has signed'),
+      ...limit(lost, 'which --trust declares lost in a recovery'),
+    ],
+  };
+}
+
+/** `time` decides which locks have expired. */
+export async function compareStoredCheckpoints(
+  { location, checkpoints, problems }: StoredCheckpoints,
+  options: CompareOptions,
+  time: number,
+): Promise<readonly Check[]> {
+  const { size } = options.target;
+  for (const one of checkpoints) {
+    const from = `${describe(one)} in ${location}`;
+    if (one.head.size > size) {
+      const largest = count(checkpoints.at(-1)!.head.size, 'entry');
+      const message = `${location} has a signed checkpoint of ${largest}, but the audited copy has ${count(size, 'entry')}: it lags or was truncated.`;
+      return [...problems, { name, status: 'incomplete', code: 'head-rollback', message }];
+    }
+    const fork = await findFork(name, from, one.head, options);
+    if (fork) return [...problems, fork];
+  }
+  if (problems.length > 0 || checkpoints.length === 0) return problems;
+  const message = `The audited history includes ${count(checkpoints.length, 'checkpoint')} stored in ${location}. ${describeLocks(checkpoints, time)}`;
+  return [{ name, status: 'verified', message }];
+}
+
+/** The dates come from the store. They expose a log that was written anew to an empty location. */
+function describeLocks(checkpoints: readonly StoredCheckpoint[], time: number): string {
+  const locked = checkpoints.filter(({ lockedUntil = 0 }) => lockedUntil > time);
+  if (locked.length === 0) return 'The store shows no lock on them.';
+  const times = locked.flatMap(({ storedAt }) => storedAt ?? []).sort((a, b) => a - b);
+  const dates = times.length === 0 ? '' : `, written from ${dateOf(times[0]!)} to ${dateOf(times.at(-1)!)}`;
+  return `Object Lock protects ${locked.length.toLocaleString('en-US')}${dates}, covering ${count(locked.at(-1)!.head.size, 'entry')}.`;
+}
+
+/** Falls back to the current objects, which can still prove a fork. */
+async function listVersions(store: ObjectStore, problems: Check[]): Promise<ObjectVersion[]> {
+  const listed: ObjectVersion[] = [];
+  function add(one: ObjectVersion): void {
+    if (listed.push(one) > VERSIONS_MAX)
+      throw new QedError('store-failed', `there are more than ${count(VERSIONS_MAX, 'object')}`);
+  }
+  try {
+    if (store.listVersions) {
+      for await (const one of store.listVersions(CHECKPOINTS)) add(one);
+      return listed;
+    }
+  } catch (error) {
+    problems.push(incomplete(error, `Overwritten and deleted checkpoints of ${store.name} were not checked`));
+  }
+  try {
+    for await (const current of store.list(CHECKPOINTS)) add({ name: current });
+  } catch (error) {
+    problems.push(incomplete(error, `The checkpoints of ${store.name} were not checked`));
+  }
+  return listed;
+}
+
+function openStored(bytes: Uint8Array, trust: TrustRoot): Head | undefined {
+  try {
+    return openHead(trust, decodeUtf8(bytes) ?? '', 'stored', nativeVerify);
+  } catch (error) {
+    if (error instanceof QedError && error.kind !== 'bug') return undefined;
+    throw error;
+  }
+}
+
+function describe({ name: object, version }: ObjectVersion): string {
+  return version === undefined ? object : `${object} (version ${version})`;
+}
+
+function incomplete(error: unknown, subject: string): Check {
+  return { ...errorCheck(name, error, subject), status: 'incomplete' };
+}
