@@ -354,6 +354,7 @@ it('gives the witness client a quorum at each size and after either side restart
   };
   const client = () =>
     createWitnessClient({
+      everyMs: 0,
       policy: parsePolicy(`log ${log.signer.vkey}\nwitness w ${cosigner.vkey} http://witness\nquorum w\n`),
       post,
       incremental: (start, end) => Promise.resolve(parseIncremental(log.incremental(start, end))),

@@ -54,6 +54,14 @@ describeUnless(noObjectStore)('SeaweedFS', () => {
     expect(await collect(store.list(''))).toEqual(['payloads/12']);
   });
 
+  it.each(['bucket', 'versioned'])('lists a current object among the versions of %s', async (bucket) => {
+    const store = open({ bucket });
+    await store.create('checkpoints/1', first);
+    const listed = await collect(store.listVersions!('checkpoints/'));
+    expect(listed.map(({ name, storedAt }) => [name, storedAt! > 0])).toEqual([['checkpoints/1', true]]);
+    expect((await store.get('checkpoints/1', listed[0]!.version))?.bytes).toEqual(first);
+  });
+
   it('locks only sealed objects that have a period, and keeps them listed', async () => {
     const store = open({ bucket: 'versioned', lockMs: { entries: 86_400_000 } });
     await store.checkWritable();
