@@ -186,3 +186,21 @@ describe('the list of a bucket', () => {
     expect(listOf(body)).rejects.toMatchObject({ code: 'store-failed' }),
   );
 });
+
+describe('the versions of a bucket', () => {
+  const versionsAfter = (status: number) =>
+    withServer(
+      ({ url }, response) =>
+        url!.includes('versions')
+          ? response.writeHead(status).end()
+          : response.end('<ListBucketResult><Key>p/a/0</Key></ListBucketResult>'),
+      (store) => collect(store.listVersions!('a/')),
+    );
+
+  it('are the current objects if the store does not implement versions', async () => {
+    expect(await versionsAfter(501)).toEqual([{ name: 'a/0' }]);
+  });
+
+  it('name the permission that is missing', () =>
+    expect(versionsAfter(403)).rejects.toHaveProperty('hint', expect.stringContaining('ListBucketVersions')));
+});
