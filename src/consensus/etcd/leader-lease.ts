@@ -36,7 +36,7 @@ const LEAVE_MS = 1_000;
 export function createLeaderLease({ client, keys, nodeId, clock, mayLead, hasApplied }: LeaderLeaseOptions) {
   let lease: string | undefined;
   let leadsUntil = -Infinity;
-  /** The last record at the start of this vacancy. Under load, no node is ever at the newest one. */
+  /** The last revision when this vacancy began. Under load, no node is at the newest one. */
   let required: number | undefined;
 
   async function grant(): Promise<string> {
