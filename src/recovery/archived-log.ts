@@ -32,7 +32,13 @@ type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'checkHis
 /** A state snapshot is not trusted here, because clients verify every response. */
 export async function openArchivedLog(options: Options) {
   const { files, log, path, software } = options;
-  const { size, note } = await restore({ ...options, tables: TABLES, hash, leavesSegments: true });
+  const { size, note } = await restore({
+    ...options,
+    tables: TABLES,
+    hash,
+    leavesSegments: true,
+    trustsSnapshot: true,
+  });
   const store = await openLevelStore(join(path, 'db'));
   const target = stateOnDisk(
     store,

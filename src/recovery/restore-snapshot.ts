@@ -13,7 +13,7 @@ import {
 } from '../state/snapshot/install.ts';
 import { DamageError } from '../storage/sealed/damage.ts';
 
-export interface SnapshotRestore extends Pick<DownloadOptions, 'onProgress'> {
+export interface SnapshotRestore extends Pick<DownloadOptions, 'onProgress' | 'skipsVerification'> {
   readonly archive: ObjectStore;
   readonly log: Verifier;
   /** The size of the checkpoint to restore. */

@@ -55,6 +55,8 @@ export interface RestoreOptions extends StateOptions {
   readonly leavesSegments?: boolean | undefined;
   /** Rejects the history, by throwing, before anything is written. */
   readonly checkHistory?: CheckHistory | undefined;
+  /** Installs a state snapshot unverified. No node may ever start on the result. */
+  readonly trustsSnapshot?: boolean | undefined;
   readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
   readonly onDamage?: ((error: QedError) => void) | undefined;
 }
@@ -134,6 +136,7 @@ async function openState(archive: ObjectStore | undefined, options: RestoreConte
         log,
         size,
         leavesSegments,
+        skipsVerification: options.trustsSnapshot,
         record: (isFromSnapshot) => writeState(path, { ...readState(path)!, isFromSnapshot }),
         onProgress: ({ versions }) => options.onProgress?.({ events: versions, of: size }),
       }));

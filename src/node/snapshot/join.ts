@@ -141,6 +141,7 @@ async function complete(
       await completeSnapshot(target, {
         sources: archived ? [archived.segments, ...fromPeers] : fromPeers,
         from: evicts ? Math.max(archived?.sealedEnd ?? 0, found?.range.first ?? 0) : 0,
+        signal,
         onProgress: ({ versions, of }) => logger.debug(`fetched ${versions} of ${of} events`),
       });
     } catch (error) {

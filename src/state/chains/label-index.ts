@@ -22,6 +22,16 @@ export interface SeekRow {
   readonly version: number;
 }
 
+/** The seek row that the link of an event adds to its chain, if any. */
+export function seekRowOf(
+  position: number,
+  version: number,
+  previous: number,
+): Omit<SeekRow, 'key'> | undefined {
+  if (position === 1) return { position: 0, version: previous };
+  return position > 0 && position % SEEK_INTERVAL === 0 ? { position, version } : undefined;
+}
+
 export interface Linked {
   /** The root of the index after the batch. */
   readonly indexDigest: Uint8Array;
@@ -103,9 +113,8 @@ export class LabelIndex {
         const found = { position: getU64(view, at), previous: getU64(view, at + U64_BYTES) };
         return { mismatch: { version, key: keyOf(chain), expected: { position, previous }, found } };
       }
-      if (position === 1) seeks.push({ key: keyOf(chain), position: 0, version: previous });
-      if (position > 0 && position % SEEK_INTERVAL === 0)
-        seeks.push({ key: keyOf(chain), position, version });
+      const seek = seekRowOf(position, version, previous);
+      if (seek) seeks.push({ key: keyOf(chain), ...seek });
     }
     return { indexDigest: root, seeks };
   }

@@ -22,8 +22,13 @@ export const FRAME = {
 
 export type Frame = readonly [type: number, key: Uint8Array, value: Uint8Array];
 
-export function invalidSnapshot(reason: string): QedError {
-  return new QedError('archive-damaged', `the state snapshot is invalid: ${reason}`);
+/** The content is wrong, so downloading it again cannot help. */
+export class InvalidSnapshot extends QedError {
+  constructor(reason: string) {
+    super('archive-damaged', `the state snapshot is invalid: ${reason}`);
+  }
 }
+
+export const invalidSnapshot = (reason: string): QedError => new InvalidSnapshot(reason);
 
 export const snapshotReader = (bytes: Uint8Array): ByteReader => new ByteReader(bytes, invalidSnapshot);

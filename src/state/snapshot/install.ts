@@ -2,27 +2,38 @@
 //
 // 1. `unpackSnapshot` writes the rows and trees, and records all full segments as evicted. If it is
 //    interrupted, the next attempt starts again.
-// 2. `completeSnapshot` downloads segments, newest first, and checks the roots. It can be resumed.
+// 2. `completeSnapshot` downloads segments, newest first, and verifies the state against the
+//    entries (verify.ts). It can be resumed.
 //
 // The result is an unfinished import, which a replay continues. The payloads after the last full
-// segment are withheld. Roots do not cover all rows, so the source must hold the log key.
-import { QedError } from '../../base/errors.ts';
+// segment are withheld. The replay also proves that the entries are a prefix of the signed log.
+import { ByteWriter } from '../../base/bytes.ts';
+import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
 import { STORAGE_VERSION } from '../../base/versions.ts';
-import { decodeUtf8, equalBytes } from '../../crypto/encoding.ts';
+import { decodeUtf8, encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { HEADER_STORED_AT } from '../../protocol/header.ts';
-import { readDescriptor, readObject, type ObjectSource } from '../../storage/sealed/object.ts';
+import {
+  readDescriptor,
+  readObject,
+  writeDescriptor,
+  type EntriesDescriptor,
+  type ObjectSource,
+} from '../../storage/sealed/object.ts';
 import { openSegments, SEGMENT_NAME, type Segments } from '../../storage/segments/open.ts';
-import { type SegmentFiles } from '../../storage/segments/types.ts';
+import { type SealedSegment, type SegmentFiles } from '../../storage/segments/types.ts';
 import { type Store, type Write, del, put } from '../../storage/store.ts';
+import { STATE_KEY } from '../balloon-rows.ts';
 import { headerRunOf } from '../chains/label-index.ts';
 import { appendTreeFile, isTreeFile, removeTreeFiles } from '../hyper-disk/tree-files.ts';
 import { openStateMachine } from '../open-state-machine.ts';
 import { FLUSH_BYTES } from '../open-storage.ts';
 import { versionsFrom } from '../payloads.ts';
 import { type StateMachineOptions } from '../state-machine.ts';
-import { FRAME, invalidSnapshot, snapshotReader, type Frame } from './format.ts';
-import { IMPORTING_KEY, INSTALLING_KEY } from '../state-rows.ts';
+import { FRAME, invalidSnapshot, InvalidSnapshot, snapshotReader, type Frame } from './format.ts';
+import { derivedKindOf } from './rows.ts';
+import { verifySnapshot } from './verify.ts';
+import { IMPORTING_KEY, INSTALLING_KEY, VERSION_KEY } from '../state-rows.ts';
 import { type Sealer } from '../../storage/segments/sealer.ts';
 
 export interface SnapshotTarget extends Omit<StateMachineOptions, 'files'> {
@@ -39,6 +50,9 @@ export interface DownloadOptions {
   readonly sources: readonly SegmentSource[];
   /** Earlier segments stay evicted, unless the trees need them. */
   readonly from: number;
+  /** Only for a temporary copy that enforces nothing, and whose every response is verified. */
+  readonly skipsVerification?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
   readonly onProgress?: (progress: { readonly versions: number; readonly of: number }) => void;
 }
 
@@ -87,6 +101,12 @@ async function unpackFrame(
   const reader = snapshotReader(value);
   switch (type) {
     case FRAME.row:
+      // Nothing authenticates the cluster version. A catch-up supplies it.
+      if (equalBytes(key, VERSION_KEY)) break;
+      if (!derivedKindOf(key) && !equalBytes(key, STATE_KEY))
+        throw invalidSnapshot(
+          `it contains a row of an unknown kind, with key ${encodeHex(key.subarray(0, 64))}`,
+        );
       writeBuffer.add([put(key, value)]);
       break;
     case FRAME.segments: {
@@ -113,7 +133,7 @@ async function unpackFrame(
   }
 }
 
-/** If the roots do not match, the target is left empty. After any other failure, call it again. */
+/** If the snapshot is invalid, the target is left empty. After any other failure, call it again. */
 export async function completeSnapshot(target: SnapshotTarget, options: DownloadOptions): Promise<void> {
   const { store } = target;
   const imagedSize = snapshotReader(store.get(INSTALLING_KEY)!).u64();
@@ -133,49 +153,88 @@ export async function completeSnapshot(target: SnapshotTarget, options: Download
   } finally {
     await segments.close();
   }
-  await checkRoots(target);
+  try {
+    await verifyTarget(target, options);
+  } catch (error) {
+    if (!(error instanceof InvalidSnapshot) && !hasCode(error, 'store-corrupt')) throw error;
+    await discardSnapshot(target);
+    throw error instanceof InvalidSnapshot ? error : invalidSnapshot(reasonOf(error));
+  }
   await store.write([del(INSTALLING_KEY)]);
 }
 
-async function downloadSegment(sealed: Sealer, sources: readonly SegmentSource[]): Promise<void> {
-  const { first, entries } = sealed.at(sealed.evictedEnd - 1)!;
-
-  async function* objectsFrom(source: SegmentSource) {
-    const objects = await source(first);
-    const isExpected = ({ descriptor }: ObjectSource): boolean =>
-      descriptor.kind === 'entries' && equalBytes(descriptor.root, entries.descriptor.root);
-    if (!objects.some(isExpected))
-      throw new QedError('not-found', `cannot download the segment at version ${first}: the source lacks it`);
-    for (const object of objects) yield await readObject(sealed.codec, object);
-  }
-
+/** Passes the objects of a segment to `use`, from one source after another until it succeeds. */
+async function fromSources<Result>(
+  { first, entries }: SealedSegment,
+  sources: readonly SegmentSource[],
+  use: (objects: readonly ObjectSource[], entries: ObjectSource<EntriesDescriptor>) => Promise<Result>,
+  isFinal = (): boolean => false,
+): Promise<Result> {
+  const isExpected = (object: ObjectSource): object is ObjectSource<EntriesDescriptor> =>
+    object.descriptor.kind === 'entries' && equalBytes(object.descriptor.root, entries.descriptor.root);
   let failure: unknown = new QedError('unreachable', 'cannot download segments: there is no peer or archive');
   for (const source of sources) {
     try {
-      await sealed.install(first, objectsFrom(source));
-      return;
+      const objects = await source(first);
+      const expected = objects.find(isExpected);
+      if (!expected)
+        throw new QedError(
+          'not-found',
+          `cannot download the segment at version ${first}: the source lacks it`,
+        );
+      return await use(objects, expected);
     } catch (error) {
-      if (sealed.at(first)!.isLocal) throw error;
+      if (isFinal()) throw error;
       failure = error;
     }
   }
   throw failure;
 }
 
-/** Opening compares the tiles and last entry with the history digest, and both trees with it. */
-async function checkRoots(target: SnapshotTarget): Promise<void> {
+function downloadSegment(sealed: Sealer, sources: readonly SegmentSource[]): Promise<void> {
+  const segment = sealed.at(sealed.evictedEnd - 1)!;
+
+  async function* readAll(objects: readonly ObjectSource[]) {
+    for (const object of objects) yield await readObject(sealed.codec, object);
+  }
+
+  const install = (objects: readonly ObjectSource[]) => sealed.install(segment.first, readAll(objects));
+  return fromSources(segment, sources, install, () => sealed.at(segment.first)!.isLocal);
+}
+
+/** An evicted segment is downloaded for this purpose, but not stored. */
+async function readEntries({ codec }: Sealer, segment: SealedSegment, sources: readonly SegmentSource[]) {
+  if (segment.isLocal) return readObject(codec, segment.entries);
+  const object = await fromSources(segment, sources, (_, entries) => readObject(codec, entries));
+  const encoded = ({ descriptor }: Pick<ObjectSource, 'descriptor'>) =>
+    writeDescriptor(new ByteWriter(), descriptor).finish();
+  if (equalBytes(encoded(object), encoded(segment.entries))) return object;
+  throw invalidSnapshot(`it misdescribes the segment at version ${segment.first}`);
+}
+
+/** Opening compares the last tiles and entry with the history digest, and both trees with it. */
+async function verifyTarget(target: SnapshotTarget, options: DownloadOptions): Promise<void> {
   // The mark stays until the check has passed.
   const store: Store = {
     ...target.store,
     get: (key) => (equalBytes(key, INSTALLING_KEY) ? undefined : target.store.get(key)),
     close: () => Promise.resolve(),
   };
+  const state = await openStateMachine({ ...target, store, files: target.openFiles() });
   try {
-    await (await openStateMachine({ ...target, store, files: target.openFiles() })).close();
-  } catch (error) {
-    if (!(error instanceof QedError) || error.code !== 'store-corrupt') throw error;
-    await discardSnapshot(target);
-    throw invalidSnapshot(error.message);
+    if (options.skipsVerification) return;
+    const batches = await verifySnapshot(state, {
+      ...target,
+      readEntries(segment) {
+        options.signal?.throwIfAborted();
+        return readEntries(state.sealed, segment, options.sources);
+      },
+    });
+    // Nothing authenticates the index of the last record, so it becomes that of a replay.
+    state.importLastIndex(batches);
+    await state.flush();
+  } finally {
+    await state.close();
   }
 }
 

@@ -1,0 +1,228 @@
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import {
+  forgePart,
+  replaceRow,
+  type Forgery,
+  type Row,
+} from '../../../testutils/adversarial/forgeries/forged-snapshot.ts';
+import { payloadRequest } from '../../../testutils/fixtures/records.ts';
+import { withTempDir } from '../../../testutils/fixtures/temp.ts';
+import {
+  append,
+  erasureRequest,
+  retentionRequest,
+  saltedRequest,
+  secretRequest,
+} from '../../../testutils/fixtures/test-state.ts';
+import { ByteWriter } from '../../base/bytes.ts';
+import { concat, decodeUtf8, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
+import { nativeHash as hash } from '../../crypto/hash-node.ts';
+import { TABLES } from '../../features/tables.ts';
+import { decodeHeader } from '../../protocol/header.ts';
+import { indexKey } from '../../protocol/labels.ts';
+import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
+import {
+  memorySource,
+  readDescriptor,
+  readObject,
+  writeDescriptor,
+  type ObjectSource,
+} from '../../storage/sealed/object.ts';
+import { keyOf, ROW } from '../../storage/segments/layout.ts';
+import { filesOf } from '../../storage/segments/sealed-files.ts';
+import { storeFiles } from '../../storage/segments/store-files.ts';
+import { encodeState, readState } from '../balloon-rows.ts';
+import { onDisk } from '../hyper-disk/open-index.suite.ts';
+import { openStateMachine } from '../open-state-machine.ts';
+import { versionsFrom } from '../payloads.ts';
+import { type StateMachine } from '../state-machine.ts';
+import { exportSnapshot } from './export.ts';
+import { FRAME, snapshotReader } from './format.ts';
+import { completeSnapshot, prepareTarget, unpackSnapshot, type SnapshotTarget } from './install.ts';
+
+function targetAt(treesPath: string): SnapshotTarget {
+  const store = openMemoryStore(memoryDisk());
+  const files = { treesPath, openHyper: onDisk(treesPath), openFiles: () => storeFiles(store) };
+  return { ...files, store, hash, tables: TABLES, segmentLength: 512 };
+}
+
+const OWNER = new Uint8Array(16).fill(1);
+const BATCHES = 10;
+
+async function fill(state: StateMachine): Promise<void> {
+  function events(count: number, offset?: number) {
+    const versions = versionsFrom(state.balloon.size, count);
+    const labels = versions.map((version) => [`user:${version % 3}`]);
+    const gateway =
+      offset === undefined
+        ? {}
+        : { gateway: { range: 7, owner: OWNER, offset, saltKey: new Uint8Array(32) } };
+    return append(
+      state,
+      payloadRequest(
+        versions.map((version) => `event ${version}`),
+        { labels, ...gateway },
+      ),
+    );
+  }
+  await append(state, secretRequest);
+  await append(
+    state,
+    saltedRequest('gateway-claim', { follows: null, offset: 0, owner: '01'.repeat(16), range: 7 }),
+  );
+  await events(500);
+  // This batch continues after the sealed segment.
+  await events(20, 0);
+  await events(10, 20);
+  await append(state, erasureRequest(5, 6));
+  await append(state, erasureRequest(6, 7));
+  await events(260);
+  await append(state, retentionRequest({ hold: true }, 'acme'));
+  await events(1);
+}
+
+let source: { part: Uint8Array; objects: ObjectSource[]; chainKey: Uint8Array; eventKey: Uint8Array };
+
+beforeAll(() =>
+  withTempDir(async (path) => {
+    const state = await openStateMachine(targetAt(path));
+    await fill(state);
+    let part = new Uint8Array(0);
+    for await (const { bytes } of exportSnapshot(state, 2 ** 20)) part = bytes.slice();
+    const objects = await Promise.all(
+      filesOf(state.sealed.at(0)!).map(async (file) =>
+        memorySource(file.name, await readObject(state.sealed.codec, file)),
+      ),
+    );
+    const { tenantId, given } = decodeHeader(state.entries.header(3))!;
+    const chainKey = indexKey(hash, { kind: 0, tenantId, labelDigest: given[0]!.labelDigest });
+    source = { part, objects, chainKey, eventKey: state.entries.eventDigest(3).slice() };
+    await state.close();
+  }),
+);
+
+/** Passes the installed state to `check`. `from: Infinity` leaves the segment evicted. */
+function install(forge: Forgery, from = 0, check = (_state: StateMachine): unknown => undefined) {
+  return withTempDir(async (path) => {
+    const segments = () => Promise.resolve(source.objects);
+    const read = (name: string, offset: number, length: number) =>
+      source.objects.find((object) => object.name === name)!.read(offset, length);
+    const remote = { objects: segments, read, concurrency: 1, invalidate: () => undefined };
+    const target = { ...targetAt(join(path, 'trees')), remote };
+    try {
+      await unpackSnapshot(target, ReadableStream.from([forgePart(source.part, forge)]));
+      await completeSnapshot(target, { sources: [segments], from });
+    } catch (error) {
+      expect(await prepareTarget(target)).toBe('empty');
+      throw error;
+    }
+    const state = await openStateMachine(target);
+    try {
+      check(state);
+    } finally {
+      await state.close();
+    }
+  });
+}
+
+const flipped = (bytes: Uint8Array, at = bytes.length - 1) =>
+  bytes.map((byte, i) => (i === at ? byte ^ 1 : byte));
+const addRow =
+  (...row: Row): Forgery =>
+  (frames) => [[FRAME.row, ...row], ...frames];
+const INVALID = 'the state snapshot is invalid';
+
+it.each([0, Infinity])('accepts an honest snapshot, with local segments from version %d', (from) =>
+  install(
+    (frames) => frames,
+    from,
+    (state) => expect([5, 6, 7].map(state.payloads.erasedBy)).toEqual([532, 532, 533]),
+  ),
+);
+
+describe.each([
+  ['a leaf tile', 'h\0'],
+  ['an upper tile', 'h\x01'],
+  ['a seek row', 's'],
+  ['a system event', 'y'],
+  ['an erasure', `y${String.fromCharCode(...encodeU64(533))}`],
+  ["the mark of a tenant's legal hold", 'Y'],
+  ['a gateway range', 'bg\0'],
+  ['a gateway run', 'bg\x01'],
+  ['an erased version', 'S\x06'],
+  ['the state row', 'bs'],
+])('%s', (_, prefix) => {
+  it.each<[string, (row: Row) => Row[]]>([
+    ['removed', () => []],
+    ['changed', ([key, value]) => [[key, value.length > 0 ? flipped(value) : Uint8Array.of(1)]]],
+    ['repeated under another key', (row) => [row, [concat(row[0], Uint8Array.of(0)), row[1]]]],
+  ])('is rejected if it is %s', (_, replace) =>
+    expect(install(replaceRow(prefix, replace))).rejects.toThrow(INVALID),
+  );
+});
+
+it('rejects the erasure of a version that no logged erasure names', () =>
+  expect(install(addRow(keyOf(ROW.erased, 9), encodeU64(532)))).rejects.toThrow('surplus erased version'));
+
+it('rejects an erasure that is attributed to an earlier one', () =>
+  expect(install(replaceRow('S\x06', ([key]) => [[key, encodeU64(532)]]))).rejects.toThrow(
+    'surplus erased version',
+  ));
+
+it('rejects a system event of another tenant', () =>
+  expect(install(replaceRow('y', ([key, value]) => [[key, flipped(value, 9)]]))).rejects.toThrow(INVALID));
+
+it.each(['ba', 'bd', 'bf', 'bi', 'bl', 'bn', 'bp', 'bq', 'S\x07', 'S\x08', 'z', ''])(
+  'rejects a row with the key %j',
+  (key) => expect(install(addRow(encodeUtf8(key), encodeU64(1)))).rejects.toThrow('a row of an unknown kind'),
+);
+
+it('ignores the cluster version and the index of the last record', () => {
+  const renumber = replaceRow('bs', ([key, value]) => [
+    [key, encodeState({ ...readState({ get: () => value }), appliedIndex: 2 ** 50 })],
+  ]);
+  return install(
+    (frames) => addRow(encodeUtf8('bv'), encodeU64(999))(renumber(frames)),
+    0,
+    (state) => expect([state.position, state.clusterVersion < 999]).toEqual([BATCHES, true]),
+  );
+});
+
+it('rejects a false descriptor of an evicted segment', () => {
+  const forge: Forgery = (frames) =>
+    frames.map(([type, key, value]) => {
+      if (type !== FRAME.segments) return [type, key, value];
+      const descriptor = { ...readDescriptor(snapshotReader(value)), time: 1 };
+      return [type, key, writeDescriptor(new ByteWriter(), descriptor).finish()];
+    });
+  return expect(install(forge, Infinity)).rejects.toThrow('misdescribes the segment');
+});
+
+/** Edits the pieces of a tree image (image.ts), and corrects their checksums. */
+function editImage(name: string, edit: (piece: Buffer) => void): Forgery {
+  return (frames) => {
+    const [, , value] = frames.find(([type, key]) => type === FRAME.treeFile && decodeUtf8(key) === name)!;
+    const image = Buffer.from(value.buffer, value.byteOffset, value.length);
+    for (let at = image.indexOf('\n') + 1; at < image.length; at += 8 + image.readUInt32BE(at)) {
+      const piece = image.subarray(at + 8, at + 8 + image.readUInt32BE(at));
+      edit(piece);
+      image.writeUInt32BE(crc32(piece), at + 4);
+    }
+    return frames;
+  };
+}
+
+/** Changes the byte at this distance from a key. A leaf is u64 version ‖ key ‖ u64 count. */
+const editLeaf = (name: string, keyOfLeaf: () => Uint8Array, offset: number): Forgery =>
+  editImage(name, (piece) => {
+    for (let at = piece.indexOf(keyOfLeaf()); at >= 0; at = piece.indexOf(keyOfLeaf(), at + 1))
+      piece[at + offset]! ^= 1;
+  });
+
+it.each([
+  ['count', 39],
+  ['head', -1],
+])('rejects a false %s of a chain, which would make the node sign a false link', (_, offset) =>
+  expect(install(editLeaf('index/image', () => source.chainKey, offset))).rejects.toThrow('the label index'),
+);
