@@ -2,6 +2,8 @@
 import { formatMembership } from '../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { type Membership } from '../../src/client/membership.ts';
+import { tenantName } from '../../src/client/session.ts';
+import { withIndexNote } from '../../src/verify/index-reliance.ts';
 import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions, tenantOptions } from './connect.ts';
 import { verboseOption, printResult } from './print.ts';
@@ -37,7 +39,11 @@ export const membership: Command<typeof options> = {
     const { client } = await connect(flags, context);
     const orBlinded = flags['event-digest'] !== undefined;
     const found = await client.membership({ eventDigest, orBlinded, version });
-    const summary = `proof of ${found.exists ? 'membership' : 'absence'} as of version ${found.queryVersion}`;
+    // Each tenant logs a payload under another digest, so absence says nothing about the others.
+    const tenant = tenantName(client.tenant);
+    const scope = tenant === undefined ? 'the default tenant' : `tenant ${JSON.stringify(tenant)}`;
+    const subject = found.exists ? 'membership' : `absence from ${scope}`;
+    const summary = withIndexNote(`proof of ${subject} as of version ${found.queryVersion}`, found.verdict);
     printResult(membershipJson(found), membershipFields(found, flags.verbose), summary, flags, context);
     await saveMembership(flags, found, context);
   },

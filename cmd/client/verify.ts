@@ -11,6 +11,7 @@ import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { fieldTerm } from '../../src/search/parse.ts';
 import { type SavedLabel } from '../../src/verify/queries/label.ts';
 import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
+import { INDEX_NOT_CHECKED, indexNotes } from '../../src/verify/index-reliance.ts';
 import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
 import { declaredVkey } from '../../src/verify/saved/format.ts';
 import { formatJson, type Command } from '../cli/command.ts';
@@ -218,10 +219,12 @@ function summaryOf({ content, verdict }: CheckedFile): string {
   const scope = verdict.checks.filter(
     ({ name, status }) => status === 'verified' && ['tenant', 'payloads'].includes(name),
   );
-  const limits = verdict.notChecked.filter((what) => !Object.values<string>(OPTIONAL_CHECKS).includes(what));
+  const omitted = [...Object.values<string>(OPTIONAL_CHECKS), INDEX_NOT_CHECKED];
+  const limits = verdict.notChecked.filter((what) => !omitted.includes(what));
   return [
     'exists' in content && !content.exists ? 'proof of absence' : SUBJECTS[content.kind],
     ...scope.map(({ name, message }) => `${name}: ${message}`),
+    ...indexNotes(verdict),
     ...(limits.length > 0 ? [`not checked: ${limits.join(', ')}`] : []),
   ].join('; ');
 }

@@ -7,6 +7,7 @@ import { type Client } from '../../src/client/client.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { withIndexNote } from '../../src/verify/index-reliance.ts';
 import { connect, connectionOptions, readEndpoints, sendOptions, tenantOptions } from '../client/connect.ts';
 import { visible, counted, eventLine } from '../client/print-events.ts';
 import { formatVerdict } from '../client/print.ts';
@@ -59,9 +60,8 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
         context.out(eventLine(event));
         count += 1;
       }
-      context.out(
-        `${counted(count, 'event')}, ${found.verdict.status === 'verified' ? 'complete' : 'not verified'}`,
-      );
+      const status = found.verdict.status === 'verified' ? 'verified' : 'not verified';
+      context.out(withIndexNote(`${counted(count, 'event')}, ${status}`, found.verdict));
       reportIncomplete(client, found.verdict, context);
     },
   },

@@ -13,6 +13,7 @@ import { type Match, type SearchStatus } from '../../src/client/search/api.ts';
 import { tenantName, type TenantOption } from '../../src/client/session.ts';
 import { countVersions } from '../../src/protocol/system-events/erasure.ts';
 import { requireComplete } from '../../src/verify/checks.ts';
+import { type IndexReliance } from '../../src/verify/index-reliance.ts';
 import { counted } from '../client/print-events.ts';
 import { readPolicies } from '../retention/retention-policies.ts';
 import { splitErasures, type Ranges } from './ranges.ts';
@@ -97,7 +98,7 @@ type Submit = (
 ) => Promise<{ readonly version: number; readonly archived: boolean | null; readonly verdict: Verdict }>;
 
 export interface QueryResult {
-  readonly verdict: ScopedVerdict;
+  readonly verdict: ScopedVerdict & IndexReliance;
   /** The number of payloads. */
   readonly erased: number;
   /** The versions of the confirmed erasure events. */
@@ -116,8 +117,8 @@ export async function erasePlanned(selection: Selection, plan: Plan, submit: Sub
       : await planErasure(selection).then(checkRemaining, (error: unknown) => [
           checkFromError('search', error),
         ]);
-  const { notChecked } = plan.status.verdict;
-  const verdict = { ...decideVerdict(['search'], [...remaining, ...problems]), notChecked };
+  const { notChecked, reliesOnIndex } = plan.status.verdict;
+  const verdict = { ...decideVerdict(['search'], [...remaining, ...problems]), notChecked, reliesOnIndex };
   return { verdict, ...logged, indexedFields: [...plan.indexedFields] };
 }
 

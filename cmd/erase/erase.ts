@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import { omitUndefined } from '../../src/base/options.ts';
+import { withIndexNote } from '../../src/verify/index-reliance.ts';
 import { print, type Command } from '../cli/command.ts';
 import { apiOptions, parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
@@ -230,7 +231,8 @@ function printResult(
   const lines = [`Erased ${counted(erased, 'payload')}${recorded}.`];
   for (const { status, message } of verdict.checks)
     if (status !== 'verified') lines.push(`${status === 'failed' ? 'Failed' : 'Incomplete'}: ${message}.`);
-  if (verified) lines.push('Verified: the log serves no payload that matches the query.');
+  if (verified)
+    lines.push(`${withIndexNote('Verified: the log serves no payload that matches the query', verdict)}.`);
   if (archived !== null) lines.push(archiveLine(archived, flags));
   print(
     context,

@@ -46,6 +46,20 @@ it('resumes from the cursor, not from --since or --limit', () =>
       expect(await run()).toMatchObject(lines.map(() => ({ events, exitCode: 0 })));
   }));
 
+it('says once that it follows an index, because no final verdict does', () =>
+  withLog(async (qed) => {
+    const notes = async (query: string) => {
+      // A malformed long poll ends the feed.
+      const transport: Transport = (method, url, ...rest) =>
+        url.includes('wait=')
+          ? fetchTransport()(method, `${url}&limit=none`, ...rest)
+          : fetchTransport()(method, url, ...rest);
+      const { err } = await qed(`search ${query} -f --since 0`, transport);
+      return err.match(/^Following; completeness relies on the log's index\.$/gm)?.length;
+    };
+    expect([await notes('label:all'), await notes('event')]).toEqual([1, undefined]);
+  }));
+
 it('rejects a cursor that is corrupt, or for another log, tenant or query', () =>
   withLog(async (qed, cursor) => {
     const line = `search --cursor ${cursor}`;

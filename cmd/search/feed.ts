@@ -1,6 +1,7 @@
 // --follow, --cursor and --post: delivers matches at least once, in order and without gaps.
 import { QedError } from '../../src/base/errors.ts';
 import { type SearchStatus } from '../../src/client/search/api.ts';
+import { indexNotes } from '../../src/verify/index-reliance.ts';
 import { readSeconds, readText } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Connection } from '../client/connect.ts';
@@ -27,6 +28,7 @@ export async function runFeed(feed: Feed, flags: Flags, context: ProcessContext)
 
   const batches = new Batches(deliver, position?.save);
   let unknown = 0;
+  let hasNotedIndex = false;
   function onProgress(status: SearchStatus): void {
     // The cursor also passes events that do not match, so that a restart does not scan them again.
     batches.flush(Math.max(from, status.searched.to + 1));
@@ -34,6 +36,10 @@ export async function runFeed(feed: Feed, flags: Flags, context: ProcessContext)
     if (flags.follow === true && status.unknown > unknown)
       printStatus({ ...status, hints: [] }, flags, context);
     ({ unknown } = status);
+    const [note] = indexNotes(status.verdict);
+    if (flags.follow !== true || note === undefined || hasNotedIndex) return;
+    context.err(`Following; ${note}.`);
+    hasNotedIndex = true;
   }
   const { since } = position ?? scope;
   const search = client.search(query, {

@@ -246,6 +246,17 @@ func notPinned(pinned Snapshot) error {
 	return fail("query-mismatch", "the page is not from the pinned snapshot of version %d", pinned.Version)
 }
 
+// IndexClaim is the part of a result that is true only if the log built its index correctly, which
+// an audit checks. Inclusion never relies on the index.
+type IndexClaim string
+
+// The parts of a result that can rely on the log's index.
+const (
+	IndexCompleteness IndexClaim = "completeness"
+	IndexAbsence      IndexClaim = "absence"
+	IndexFirstVersion IndexClaim = "the first version"
+)
+
 // Membership is a verified result of inclusion or absence.
 type Membership struct {
 	Exists bool
@@ -255,6 +266,8 @@ type Membership struct {
 	Time           time.Time
 	EventDigest    Digest
 	SignedSnapshot SignedSnapshot
+	// ReliesOnIndex is IndexFirstVersion if the event exists, and otherwise IndexAbsence.
+	ReliesOnIndex IndexClaim
 	// Proof is a document for [Verifier] or `qed verify`.
 	Proof []byte
 }
@@ -308,8 +321,9 @@ func membershipOf(proof membershipProof, digest Digest, signed SignedSnapshot) (
 	if err := checkMembership(proof, digest, signed.Snapshot); err != nil {
 		return nil, err
 	}
-	found := &Membership{Exists: proof.exists, EventDigest: digest, SignedSnapshot: signed}
+	found := &Membership{Exists: proof.exists, EventDigest: digest, SignedSnapshot: signed, ReliesOnIndex: IndexAbsence}
 	if proof.exists {
+		found.ReliesOnIndex = IndexFirstVersion
 		found.Version, found.Time = *proof.version, time.UnixMilli(proof.entry.Time)
 	}
 	return found, nil

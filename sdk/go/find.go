@@ -58,6 +58,8 @@ type Found struct {
 	// Count is the number of matches in the requested interval, regardless of Limit. It is -1 for a
 	// truncated query of several labels.
 	Count int64
+	// ReliesOnIndex is IndexCompleteness: a log that links past an event hides it from Events and Count.
+	ReliesOnIndex IndexClaim
 	// Incomplete is why the result is only partly verified, or nil. See Config.AllowIncomplete.
 	Incomplete error
 	// Payloads counts Events by status.
@@ -68,8 +70,8 @@ type Found struct {
 }
 
 // Find returns the events with a label, or for qed:<type> the system events of that type, and
-// verifies that none is omitted. It covers labels only: an event that was logged before a rule, or that
-// the rule could not index, lacks the derived label. To search payloads, use `qed search`.
+// verifies that none in the log's index is omitted. It covers labels only: an event that was logged
+// before a rule, or that the rule could not index, lacks the derived label. To search payloads, use `qed search`.
 //
 // With the code payload-withheld, it returns both a result and an error: the events are proven, but
 // some have the status PayloadWithheld.

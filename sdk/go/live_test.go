@@ -117,7 +117,7 @@ func TestManyEvents(t *testing.T) {
 	must(t, err)
 	rest, err := client.Find(ctx, run, FindOptions{Before: some.From, From: found.Events[count-1].Version})
 	must(t, err)
-	if !some.Truncated || some.Count != int64(count) || len(some.Events) != 120 || len(rest.Events) != count-120 {
+	if some.ReliesOnIndex != IndexCompleteness || !some.Truncated || some.Count != int64(count) || len(some.Events) != 120 || len(rest.Events) != count-120 {
 		t.Errorf("%d and %d events on two pages", len(some.Events), len(rest.Events))
 	}
 }
@@ -165,13 +165,13 @@ func TestProofs(t *testing.T) {
 	must(t, err)
 	there, err := client.Membership(ctx, []byte(run))
 	must(t, err)
-	if !there.Exists || there.Version != first.Version || time.Since(there.Time) > time.Hour {
+	if !there.Exists || there.ReliesOnIndex != IndexFirstVersion || there.Version != first.Version || time.Since(there.Time) > time.Hour {
 		t.Errorf("%+v", there)
 	}
 	save(t, "membership", there.Proof)
 	absent, err := client.Membership(ctx, []byte(run+" was never added"))
 	must(t, err)
-	if absent.Exists {
+	if absent.Exists || absent.ReliesOnIndex != IndexAbsence {
 		t.Error("an event exists that was never added")
 	}
 	found, err := client.Find(ctx, run, FindOptions{})

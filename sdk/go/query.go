@@ -53,7 +53,7 @@ func newQueryRun(clauses [][]string, options FindOptions, resolve func(Tenant) (
 		limit:           numberMax,
 		matchesMax:      numberMax,
 		readers:         []*chainReader{{next: &q}},
-		found:           Found{From: q.from, To: q.to, Count: -1},
+		found:           Found{From: q.from, To: q.to, Count: -1, ReliesOnIndex: IndexCompleteness},
 	}
 	if options.CountOnly {
 		run.limit = 0

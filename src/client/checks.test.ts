@@ -1,5 +1,6 @@
 // Verdicts under a policy, against a busy log: its responses are never cosigned, and it has always
 // grown by the time it publishes a cosigned snapshot.
+import { INDEX_NOT_CHECKED } from '../verify/index-reliance.ts';
 import { codeOf, codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { digestOf, jsonResponse } from '../../testutils/fakes/log-transport.ts';
@@ -96,9 +97,9 @@ describe('a maximum age', () => {
     ['membership', (client) => client.membership('paid')],
     ['event', (client) => client.event(0)],
     ['incremental', (client) => client.incremental(0, 1)],
-  ])('is verified for %s', async (_name, call) => {
+  ])('is verified for %s', async (name, call) => {
     expect(await call(clientOf({ maxAgeMs }))).toMatchObject({
-      verdict: { status: 'verified', notChecked: [] },
+      verdict: { status: 'verified', notChecked: name === 'membership' ? [INDEX_NOT_CHECKED] : [] },
     });
   });
 
@@ -143,7 +144,7 @@ it('reports a search as incomplete until it has finished', async () => {
   const found = clientOf().find('account:42');
   expect(found.verdict.status).toBe('incomplete');
   await collect(found);
-  expect(found.verdict).toMatchObject({ status: 'verified', notChecked: ['freshness'] });
+  expect(found.verdict).toMatchObject({ status: 'verified', notChecked: ['freshness', INDEX_NOT_CHECKED] });
 });
 
 describe('a saved file', () => {

@@ -52,7 +52,7 @@ import { createQuorumTracker } from './witness-quorum.ts';
 import { fetchTransport, type Transport } from './transport/transport.ts';
 import { type LoggedEvent } from '../verify/logged-event.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
-import { createTenantResolver, detectMissingSuffix, readCredential } from './tenants.ts';
+import { createTenantResolver, detectMissingSuffix, isBoundCredential, readCredential } from './tenants.ts';
 import { type TenantKey } from '../protocol/tenant.ts';
 
 export interface ClientOptions {
@@ -338,6 +338,7 @@ export function openSession(options: ClientOptions): Session {
     payloadsAsOf: options.payloadsAsOf,
     tenant,
     token: tokenScope(secret),
+    isBound: isBoundCredential(options.apiKey),
     resolveTenant: createTenantResolver(() => session),
   };
   return session;

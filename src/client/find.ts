@@ -1,4 +1,5 @@
-// The events that carry a label, with a proof that none is missing. Payloads are not searched.
+// The events that carry a label, with a proof that none in the log's index is missing.
+// Payloads are not searched.
 import { QedError } from '../base/errors.ts';
 import { countPayloads, countPayload } from '../protocol/proofs/payloads.ts';
 import { conclude, requireComplete, type Check, type ClientVerdict } from '../verify/checks.ts';

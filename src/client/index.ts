@@ -48,6 +48,7 @@ export { type ReadFrom } from './transport/node-pool.ts';
 export { type Content, type Event, type TenantOption } from './session.ts';
 export { fetchTransport, type Transport, type TransportResponse } from './transport/transport.ts';
 export { type Check, type Checked, type CheckName, type ClientVerdict } from '../verify/checks.ts';
+export { type IndexClaim } from '../verify/index-reliance.ts';
 export { verifyFile, type FileRequest } from './verify-file.ts';
 export { type CheckedFile, type FileContent } from '../verify/saved/file.ts';
 export { type ProofFile } from '../verify/saved/format.ts';

@@ -1,9 +1,11 @@
 // Lists events in log order, with a proof that none is omitted. The whole log is read as a range.
 // A tenant or label is read from its chain, because a range also has the events of other tenants.
+// Only the range is independent of the log's index.
 import { omitUndefined } from '../base/options.ts';
 import { QedError } from '../base/errors.ts';
 import { latest } from './proof-requests.ts';
 import { requireComplete, rangeCheck, inclusionCheck, type Checked, conclude } from '../verify/checks.ts';
+import { withIndexNote } from '../verify/index-reliance.ts';
 import { type Session, type TenantOption } from './session.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
 import { queryContext, runPages, runQuery } from './run-query.ts';
@@ -13,7 +15,10 @@ import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 import { checkInterval, queryPages } from './query-pages.ts';
 
-/** Without a tenant and a label, a read covers the whole log, including system events. */
+/**
+ * Without a tenant and a label, a read covers the whole log, including system events. With either,
+ * completeness relies on the log's index.
+ */
 export interface Selection {
   /** Default: the tenant of the client. */
   readonly tenant?: TenantOption;
@@ -53,8 +58,9 @@ export async function event(
       conclude(session, ['event', 'payloads'], [...checks, countsCheck(countPayloads([found]))]),
     );
   }
-  const absence = isChain ? 'the tenant or label has no event at' : 'the log has no';
-  throw new QedError('version-unknown', `${absence} version ${version}`);
+  if (!isChain) throw new QedError('version-unknown', `the log has no version ${version}`);
+  const absence = `the tenant or label has no event at version ${version}`;
+  throw new QedError('version-unknown', withIndexNote(absence, { reliesOnIndex: 'absence' }));
 }
 
 async function eventPage(session: Session, from: number) {

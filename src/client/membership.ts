@@ -5,7 +5,14 @@ import { decideVerdict } from '../base/verdict.ts';
 import { equalBytes, encodeHex } from '../crypto/encoding.ts';
 import { checkDigest } from '../protocol/arguments.ts';
 import { blind, checkLookupPayload, type Tenant } from '../protocol/tenant.ts';
-import { passed, type Checked, conclude, membershipCheck, unprovenTenant } from '../verify/checks.ts';
+import {
+  passed,
+  type Checked,
+  conclude,
+  membershipCheck,
+  membershipsCheck,
+  unprovenTenant,
+} from '../verify/checks.ts';
 import { type TenantReadOptions } from './proof-requests.ts';
 import { queryPages } from './query-pages.ts';
 import { bytesOf, type Session, type Content, type Event } from './session.ts';
@@ -124,7 +131,7 @@ export async function memberships(
   const query = membershipsQuery(eventDigests, session.trust ? hash : 'unverified');
   const { result, pinned } = await runQuery(session, query);
   const versions = result.events.flatMap((event) => event?.version ?? []);
-  const check = passed('event', `${versions.length} of ${digests.length} events are in the log`);
+  const check = membershipsCheck(versions.length, digests.length);
   const checks = [...pinned.checks, check, ...unprovenTenant(versions.length > 0, tenant)];
   const found = { ...result, ...conclude(session, ['event'], checks) };
   return tenant && versions.length > 0 ? checkTenant(session, found, versions, tenant) : found;

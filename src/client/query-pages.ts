@@ -80,7 +80,7 @@ function emptyPage(query: LabelRequest, error: NoTenantsError): QueryPage {
       next: undefined,
       count: 0,
       span: () => ({ from, to: Math.min(to, version) }),
-      check: () => passed('label', `no named tenant has events up to version ${version}`),
+      check: () => passed('label', `no named tenant has events up to version ${version}`, 'completeness'),
     },
     kind: 'label',
     inputs: [],

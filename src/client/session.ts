@@ -38,6 +38,8 @@ export interface Session {
   readonly payloadsAsOf: Date | undefined;
   /** Set for a viewer token, which reads one tenant or one label in it. */
   readonly token: { readonly label: string | undefined } | undefined;
+  /** True for a viewer token or a tenant's key. They may read chains, but not list versions. */
+  readonly isBound: boolean;
   /** The tenant of calls that name none. */
   readonly tenant: TenantOption | undefined;
   /**

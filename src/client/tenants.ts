@@ -4,7 +4,7 @@ import { QedError } from '../base/errors.ts';
 import { tenantSecretOf } from '../verify/queries/label.ts';
 import { createTenantCache, type TenantOf } from '../protocol/tenant-cache.ts';
 import { BOUND_KEY_PREFIX, checkTenantName, tenantFromKey, UNBOUND_HEADER } from '../protocol/tenant.ts';
-import { isIssued, parseBoundCredential, tokenClaims } from './bound-credential.ts';
+import { isIssued, parseBoundCredential, tokenClaims, tokenScope } from './bound-credential.ts';
 import { NoTenantsError, queryPages } from './query-pages.ts';
 import { tenantName, type Session, type TenantOption } from './session.ts';
 import { type Transport } from './transport/transport.ts';
@@ -23,6 +23,12 @@ export function readCredential(apiKey: string | undefined, given: TenantOption |
 
 function isBound(secret: string): boolean {
   return isIssued(secret) && (secret.startsWith(BOUND_KEY_PREFIX) || 'tenant' in tokenClaims(secret));
+}
+
+/** True for a viewer token or a tenant's key, with or without its suffix. */
+export function isBoundCredential(apiKey = ''): boolean {
+  const { secret, tenant } = parseBoundCredential(apiKey);
+  return tenant !== undefined || isBound(secret) || tokenScope(secret) !== undefined;
 }
 
 function missingSuffix(code: 'bad-request' | 'forbidden'): QedError {

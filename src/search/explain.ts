@@ -1,5 +1,5 @@
 // Advice on empty results and long scans. Across tenants, there is no single rule history.
-import { hasDateRule } from './event.ts';
+import { hasDateRule, isPathOnly } from './event.ts';
 import { fieldTerm, termsOf, type Term } from './parse.ts';
 import { indexedTerms, type PlanRequest } from './plan.ts';
 import { type RuleHistory } from './rule-history.ts';
@@ -36,6 +36,18 @@ export function explainEmpty(
 /** True if the time of every event is known to be its log time. */
 export function isUndated(history: RuleHistory | undefined): boolean {
   return history?.every(({ rules }) => !hasDateRule(rules)) ?? false;
+}
+
+/** True if a rule that the verifier does not know could turn a match into a miss. */
+export function dependsOnRules(
+  { query, bounds, time }: PlanRequest,
+  history: RuleHistory | undefined,
+): boolean {
+  if (termsOf(query).some((term) => 'field' in term && !isPathOnly(term.field))) return true;
+  // Event time is never after log time, so by log time `since` excludes no match.
+  return (
+    time === 'event' && (bounds.until !== undefined || (bounds.since !== undefined && !isUndated(history)))
+  );
 }
 
 /** Rows show `tenant=` and `writer=`, which are in neither the labels nor the payload. */

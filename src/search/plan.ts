@@ -38,6 +38,8 @@ export interface Step {
   readonly chains: Chains;
   /** Here, the plan's clauses select exactly the matches, and no event is unknown. */
   readonly isExact: boolean;
+  /** No label narrows this step, so it reads every event of the scope in its interval. */
+  readonly isScan: boolean;
 }
 
 export interface Plan {
@@ -72,11 +74,13 @@ export function plan(request: PlanRequest, index: Index): Plan {
 function planPeriod(request: PlanRequest, period: Period, interval: Step['interval']): readonly Step[] {
   const { query, time } = request;
   const { since, until } = interval;
-  const client = cheapest([chainsOf(query, period), [period.scope]], period)!;
+  const labelled = cheapest([chainsOf(query, period)], period);
+  const client = cheapest([labelled, [period.scope]], period)!;
   const step = (chains: Chains, times: Interval, isExact = false): Step => ({
     interval: { ...interval, ...times, from: interval.from, to: interval.to },
     chains: [...chains, ...period.system].filter((chain) => period.length(chain) !== 0),
     isExact,
+    isScan: !labelled && chains === client,
   });
   const isDated = time === 'event' && hasDateRule([...period.rules, ...period.current]);
   if (!isDated || (since ?? until) === undefined) return [step(client, {}, isDecidedByLabels(query, period))];

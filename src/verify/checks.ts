@@ -6,6 +6,7 @@ import { type Policy } from '../crypto/policy.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { type PayloadCounts } from '../protocol/proofs/payloads.ts';
+import { INDEX_NOT_CHECKED, type IndexClaim, type IndexReliance } from './index-reliance.ts';
 
 export type CheckName =
   | 'signature'
@@ -23,11 +24,11 @@ export type CheckName =
   | 'consistency'
   | 'evidence';
 
-export interface Check extends CheckResult<CheckName> {
+export interface Check extends CheckResult<CheckName>, IndexReliance {
   readonly payloads?: PayloadCounts;
 }
 
-export interface ClientVerdict extends ScopedVerdict<Check> {
+export interface ClientVerdict extends ScopedVerdict<Check>, IndexReliance {
   /** Present if payloads were requested. */
   readonly payloads?: PayloadCounts;
 }
@@ -70,8 +71,15 @@ export function conclude(
   const payloads = results.find((check) => check.payloads)?.payloads;
   const missing = payloads?.labelsMissing;
   if (missing) notChecked.push(`label names of ${missing} large ${missing === 1 ? 'event' : 'events'}`);
+  const checks = trust ? results : [];
+  const reliesOnIndex = checks.find((check) => check.reliesOnIndex)?.reliesOnIndex;
+  if (reliesOnIndex) notChecked.push(INDEX_NOT_CHECKED);
   const verdict = {
-    ...decideVerdict(required, trust ? results.map(({ payloads: _payloads, ...check }) => check) : []),
+    ...decideVerdict(
+      required,
+      checks.map(({ payloads: _payloads, reliesOnIndex: _claim, ...check }) => check),
+    ),
+    ...(reliesOnIndex && { reliesOnIndex }),
     ...(payloads && { payloads }),
     notChecked: [...notChecked, ...caveats],
   };
@@ -81,8 +89,8 @@ export function conclude(
 /** The verdict before any check has run. */
 export const UNCHECKED = conclude({ trust: undefined }, [], []).verdict;
 
-export function passed(name: CheckName, message: string): Check {
-  return { name, status: 'verified', message };
+export function passed(name: CheckName, message: string, reliesOnIndex?: IndexClaim): Check {
+  return { name, status: 'verified', message, ...(reliesOnIndex && { reliesOnIndex }) };
 }
 
 export function signatureCheck(log: Verifier, size: number): Check {
@@ -116,8 +124,19 @@ export function unprovenTenant(isPresent: boolean, tenant: unknown): readonly Ch
 }
 
 export function membershipCheck({ eventDigest, exists, version, queryVersion }: ProvenEvent): Check {
-  if (exists && version !== null) return inclusionCheck(eventDigest, version);
-  return passed('event', `${encodeHex(eventDigest)} is NOT in the log up to version ${queryVersion}`);
+  if (exists && version !== null)
+    return { ...inclusionCheck(eventDigest, version), reliesOnIndex: 'the first version' };
+  return passed(
+    'event',
+    `${encodeHex(eventDigest)} is NOT in the log up to version ${queryVersion}`,
+    'absence',
+  );
+}
+
+export function membershipsCheck(present: number, requested: number): Check {
+  const claim =
+    present === 0 ? 'absence' : present === requested ? 'the first version' : 'absence or the first version';
+  return passed('event', `${present} of ${requested} events are in the log`, claim);
 }
 
 interface Interval {

@@ -175,7 +175,7 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(
       page,
       'verified',
-      /^600 events, the newest 500 verified, none missing in .* up to .* UTC$/,
+      /^600 events, the newest 500 verified, none missing in .* up to .* UTC(;|$)/,
     );
     await page.locator('.histogram').waitFor();
     await page.getByRole('checkbox').last().focus();
@@ -210,7 +210,7 @@ describeInBrowser((browserPath) => {
     await waitForText(page, 'Not checked: witness quorum');
     await press(page, 'All time');
     await page.getByLabel('Local time').click();
-    await waitForVerdict(page, 'verified', /UTC\+09:00$/);
+    await waitForVerdict(page, 'verified', /UTC\+09:00(;|$)/);
     await page.getByLabel('Column actor.email').click();
     await page.getByRole('columnheader', { name: 'actor.email' }).waitFor();
     expect(await findA11yViolations(page, ['light'])).toEqual([]);
@@ -222,7 +222,7 @@ describeInBrowser((browserPath) => {
     await press(page, 'All time');
     await page.getByLabel('To (Asia/Tokyo)').fill('2020-01-01T09:00');
     await press(page, 'Apply');
-    await waitForVerdict(page, 'verified', /^0 events .* range by event time$/);
+    await waitForVerdict(page, 'verified', /^0 events .* range by event time(;|$)/);
     expect(page.url()).toContain('until=2020-01-01T00:00:00.999Z');
     await page.goto(`${log.url}/#/?event=3`);
     await page.getByRole('heading', { name: 'Event 3' }).waitFor();

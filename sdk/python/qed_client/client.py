@@ -380,7 +380,7 @@ class Client:
                 signed, last = accepted.signed, min(last, state.version)
             context = self._session.context(deadline)
             events += check_list(page, start, limit, "payloads", state, context)
-        found = Found(events, len(events), signed)
+        found = Found(events, len(events), signed, relies_on_index=None)
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def event(self, version: int) -> LoggedEvent:

@@ -3,11 +3,18 @@
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import Literal
 
 from .errors import IncompleteError, QedError, require
 from .payloads import LoggedEvent, PayloadStatus
 from .proofs import Entry, SignedSnapshot
 from .times import to_datetime
+
+IndexClaim = Literal["completeness", "absence", "the first version"]
+"""The part of a result that is true only if the log built its index correctly.
+
+An audit checks that. Inclusion never relies on the index.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +30,11 @@ class Membership:
     signed_snapshot: SignedSnapshot = field(repr=False)
     proof: str | None = field(default=None, repr=False)
     """A saved proof."""
+
+    @property
+    def relies_on_index(self) -> IndexClaim:
+        """The part of this result that relies on the log's index."""
+        return "the first version" if self.exists else "absence"
 
 
 def membership_of(
@@ -63,6 +75,8 @@ class Found:
     signed_snapshot: SignedSnapshot = field(repr=False)
     proof: str | None = field(default=None, repr=False)
     """With `keep_proof`, a saved proof."""
+    relies_on_index: IndexClaim | None = "completeness"
+    """The part of this result that relies on the log's index. None for a range of versions."""
     _is_partial: bool = field(default=False, repr=False)
 
     @property

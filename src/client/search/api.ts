@@ -60,9 +60,9 @@ export interface SearchStatus extends Checked {
   readonly searched: { readonly from: number; readonly to: number };
   /** Add these to the options to continue. Undefined once all is searched. */
   readonly next: SearchBounds | undefined;
-  /** True if the scope is proven to have no events at all. */
+  /** True if the log's index has no events in the scope, and the search has read none. */
   readonly isScopeEmpty: boolean;
-  /** One line with the matches, scope, kind of time and unknown events. */
+  /** One line with the matches, scope, kind of time, unknown events and reliance on the index. */
   readonly summary: string;
   /** For a long scan: its size, and how to shorten it. */
   readonly notice: string | undefined;

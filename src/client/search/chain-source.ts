@@ -1,4 +1,5 @@
 // Resolves the scope of a search on a live log, and reads the planned chains of one tenant.
+// A log can link past an event, so a scan reads versions instead wherever the credential allows.
 import { isTenantKind, KIND, kindOfChainName } from '../../protocol/entry-kinds.ts';
 import {
   CHAINS_MAX,
@@ -11,6 +12,7 @@ import {
 import { type ChainQuery } from '../../protocol/proofs/chain-verify.ts';
 import { listsPayload } from '../../protocol/proofs/list-proof.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
+import { isUndated } from '../../search/explain.ts';
 import { labelClauses, plan, requiredLabels, usefulLabels, type Step } from '../../search/plan.ts';
 import { effectiveHistory } from '../../search/rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
@@ -28,6 +30,8 @@ interface Scope {
   readonly chain: ChainSelector;
   readonly system: readonly ChainSelector[];
   readonly isWholeLog: boolean;
+  /** Whether a scan reads versions instead of `chain`. */
+  readonly scansByVersion: boolean;
 }
 
 const SECRET: ChainSelector = { kind: KIND['tenant-secret'] };
@@ -50,7 +54,14 @@ export async function openSource(
     scope = await resolveScope(session, request);
   } catch (error) {
     if (!(error instanceof NoTenantsError)) throw error;
-    const empty = { isScopeEmpty: true, checks: [], owner: undefined, total: 0, pages: () => [] };
+    const empty = {
+      isScopeEmpty: true,
+      isByVersion: false,
+      checks: [],
+      owner: undefined,
+      total: 0,
+      pages: () => [],
+    };
     return { ...empty, pinned: error.pinned, scope: 'this tenant (the log has no tenants)' };
   }
   const heads = await Heads.prove(session, firstQuery(request, scope, wantsEvents), request.signal);
@@ -69,7 +80,14 @@ async function resolveScope(session: Session, request: SearchRequest): Promise<S
   const isReadable = (kind: number) =>
     isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind));
   const system = label === undefined ? request.kinds.filter(isReadable).map((kind) => ({ kind })) : [];
-  return { tenant, chain: { label }, system, isWholeLog: isWholeLog(session, request) };
+  const isAll = isWholeLog(session, request);
+  const scansByVersion = !session.isBound && (isAll || !isBrowsing(request));
+  return { tenant, chain: { label }, system, isWholeLog: isAll, scansByVersion };
+}
+
+/** One page of a tenant's events is a lookup. By version, it could cost the whole log. */
+function isBrowsing({ query, limit, budget }: SearchRequest): boolean {
+  return labelClauses(query)?.length === 0 && Math.min(limit, budget) !== Infinity;
 }
 
 /** Proves all heads, and reads the chain that the plan will probably start with. */
@@ -88,6 +106,7 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
   const optional = labels.slice(required.length);
   const clauses = labelClauses(query) ?? [];
   const isUnion = room > 0 && required.length === 0 && clauses.length > 0;
+  const isByVersion = scope.scansByVersion && required.length === 0;
   const isFiltered = clauses.length > 1 && clauses.flat().length <= room && scope.system.length === 0;
   return {
     ...bounds,
@@ -95,7 +114,10 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
     chains: [...required.map((label) => ({ label })), ...fixed, ...optional.map((label) => ({ label }))],
     among: Math.max(1, required.length),
     order,
-    limit: wantsEvents && !isUnion ? Math.min(PAGE_EVENTS_DEFAULT, request.limit, request.budget) : 0,
+    limit:
+      wantsEvents && !isUnion && !isByVersion
+        ? Math.min(PAGE_EVENTS_DEFAULT, request.limit, request.budget)
+        : 0,
     match: isFiltered ? clauses : undefined,
   };
 }
@@ -125,8 +147,9 @@ async function chainSource(
   const isKeySupplied = [request.tenant, session.tenant].some(
     (given) => typeof given === 'object' && given !== null && given.name === tenant?.name,
   );
-  return {
+  const byChains: Source = {
     pinned,
+    isByVersion: false,
     scope: describeScope(scope),
     isScopeEmpty,
     checks: isScopeEmpty && isKeySupplied ? [UNCONFIRMED_KEY] : [],
@@ -145,6 +168,12 @@ async function chainSource(
         ? () => labelProof(session, request, clauses, heads)
         : undefined,
   };
+  if (!scope.scansByVersion || !planned.steps.every(({ isScan }) => isScan)) return byChains;
+  const only = scope.isWholeLog ? undefined : { owner, inherited, isKeySupplied };
+  const kinds = system.map(({ kind }) => kind!);
+  const time = isUndated(owner.history) ? 'log' : request.time;
+  const { total, pages } = await rangeSource(session, { ...request, kinds, time }, heads, only);
+  return { ...byChains, isByVersion: true, total, pages };
 }
 
 function describeScope({ tenant, chain: { label }, isWholeLog: isAll }: Scope): string {

@@ -22,6 +22,7 @@ export async function forEachHit(
 
 export async function countMatches(source: Source, progress: Progress): Promise<void> {
   if (!source.count || progress.request.limit !== Infinity) return forEachHit(source, progress);
+  progress.hasUsedChains = true;
   progress.matches = (await source.count()).count;
   progress.finish();
 }
@@ -36,8 +37,10 @@ export async function fillHistogram(
   const isDated = request.time === 'event' && source.owner?.history.some(({ rules }) => hasDateRule(rules));
   const count = isDated || request.limit !== Infinity ? undefined : source.count;
   const all = await count?.();
-  if (!count || !all || all.count <= Math.min(request.budget, bucketsMax * EVENTS_PER_REQUEST))
+  const cost = source.isByVersion ? source.total : (all?.count ?? 0);
+  if (!count || !all || cost <= Math.min(request.budget, bucketsMax * EVENTS_PER_REQUEST))
     return forEachHit(source, progress, (hit) => histogram.add(timeOfHit(hit, request)));
+  progress.hasUsedChains = true;
   const [first = 0, last = 0] = all.times;
   const width = bucketWidth(first, last, bucketsMax);
   const ranges = [];

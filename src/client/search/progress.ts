@@ -1,8 +1,9 @@
 // What a search has proven so far, and its description.
 import { checkFromError } from '../../base/verdict.ts';
 import { countPayload, countPayloads, labelsOf, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { explainEmpty, fasterForms, isUndated } from '../../search/explain.ts';
+import { dependsOnRules, explainEmpty, fasterForms, isUndated } from '../../search/explain.ts';
 import { conclude, describeInterval, passed, requireComplete, type Check } from '../../verify/checks.ts';
+import { indexNotes, RELIES_ON_INDEX, type IndexClaim } from '../../verify/index-reliance.ts';
 import { countsCheck } from '../../verify/logged-event.ts';
 import { type Session } from '../session.ts';
 import { type SearchBounds, type SearchStatus } from './api.ts';
@@ -31,6 +32,8 @@ export class Progress {
   reached: number | undefined;
   /** What a saved file proves. */
   saved: 'completeness' | 'inclusion' | undefined;
+  /** Set once any part of the result comes from chains. */
+  hasUsedChains = false;
   readonly payloads = countPayloads();
   readonly unknown = countPayloads();
   readonly request: SearchRequest;
@@ -48,6 +51,7 @@ export class Progress {
   /** A search that follows the log has one source for each poll. */
   begin(source: Source): void {
     this.#source = source;
+    this.hasUsedChains ||= !source.isByVersion;
     this.#total = this.read + source.total;
     this.report();
   }
@@ -92,7 +96,12 @@ export class Progress {
     const [source, next] = [this.#source, this.#next];
     const summary = source ? this.#summarize(source) : 'nothing was searched';
     const checks = source
-      ? [...source.pinned.checks, passed('search', summary), ...source.checks, countsCheck(this.payloads)]
+      ? [
+          ...source.pinned.checks,
+          passed('search', summary, this.#indexClaim(source)),
+          ...source.checks,
+          countsCheck(this.payloads),
+        ]
       : [];
     const savedHints = this.saved === 'inclusion' ? [COMPLETENESS_HINT] : [];
     return {
@@ -103,11 +112,30 @@ export class Progress {
       total: this.#total,
       searched,
       next,
-      isScopeEmpty: source?.isScopeEmpty ?? false,
+      isScopeEmpty: this.#isScopeEmpty,
       summary,
       notice: source && next && this.#notice(source),
       hints: source && !next && matches === 0 ? this.#hints(source) : savedHints,
     };
+  }
+
+  /** A scan by version can find events that the index lacks. */
+  get #isScopeEmpty(): boolean {
+    return (
+      this.#source?.isScopeEmpty === true && UNKNOWN_CAUSES.every(([status]) => this.payloads[status] === 0)
+    );
+  }
+
+  /** A scan checks the chain of rules only against the versions that it reads. */
+  #indexClaim(source: Source): IndexClaim | undefined {
+    const relies =
+      this.hasUsedChains ||
+      (!this.#hasReadAll(source) && dependsOnRules(this.request, source.owner?.history));
+    return relies && this.session.trust ? 'completeness' : undefined;
+  }
+
+  #hasReadAll({ isByVersion, pinned }: Source): boolean {
+    return isByVersion && this.read > pinned.signedSnapshot.snapshot.version;
   }
 
   get #interval() {
@@ -129,7 +157,8 @@ export class Progress {
     return rest.from > rest.to ? undefined : { ...rest, since, until };
   }
 
-  #summarize({ scope, owner }: Source): string {
+  #summarize(source: Source): string {
+    const { scope, owner } = source;
     const { matches, request } = this;
     const found = `${this.#next ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
     const system = request.system ? ' with system events' : '';
@@ -141,7 +170,10 @@ export class Progress {
       if (count > 0)
         parts.push(`${count} ${cause} ${count === 1 ? 'event' : 'events'} could not be searched`);
     }
-    if (this.saved === 'completeness') parts.push('the file proves completeness');
+    const reliesOnIndex = this.#indexClaim(source);
+    if (this.saved === 'completeness')
+      parts.push(`the file proves completeness${reliesOnIndex ? `, which ${RELIES_ON_INDEX}` : ''}`);
+    else parts.push(...indexNotes({ reliesOnIndex }));
     if (this.saved === 'inclusion') parts.push('the file proves inclusion, but not completeness');
     return parts.join('; ');
   }
@@ -153,8 +185,12 @@ export class Progress {
     return `Scanning up to ${total} events.${advice}`;
   }
 
-  #hints({ isScopeEmpty, scope, owner, pinned }: Source): readonly string[] {
-    if (isScopeEmpty) return [`There are no events in ${scope}.`];
+  #hints(source: Source): readonly string[] {
+    const { scope, owner, pinned } = source;
+    // Otherwise only the index says so, and the verdict does not mention it.
+    const isCovered = this.hasUsedChains || this.#hasReadAll(source);
+    if (this.#isScopeEmpty)
+      return [`${isCovered ? 'There are' : "The log's index has"} no events in ${scope}.`];
     const { version } = pinned.signedSnapshot.snapshot;
     if (this.from > version) return [`The log ends at version ${version}, before version ${this.from}.`];
     return explainEmpty(this.request, owner?.history);

@@ -1,5 +1,5 @@
-// Reads contiguous versions, for a search across tenants. It checks the rule history and the
-// derived labels as it reads, so a scan of the whole log relies on no auditor.
+// Reads contiguous versions, for a scan or a search across tenants. It checks the rule history
+// and the derived labels as it reads, so a scan of the whole log relies on no index.
 import { QedError } from '../../base/errors.ts';
 import { Lru } from '../../base/lru.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
@@ -12,21 +12,38 @@ import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { isDefaultTenant, tenantIdOf } from '../../protocol/tenant.ts';
 import { labelClauses } from '../../search/plan.ts';
-import { effectiveHistory, rulesAt } from '../../search/rule-history.ts';
+import { effectiveHistory, rulesAt, type RuleHistory } from '../../search/rule-history.ts';
 import { rangeQuery, timeQuery } from '../../verify/queries/range.ts';
 import { queryContext, runPages, runQuery } from '../run-query.ts';
 import { type Session } from '../session.ts';
 import { decodeRules, Heads, OWN_RULES, responseOf } from './heads.ts';
 import { mapConcurrently } from './merge.ts';
-import { type Owner, type SearchRequest, type Source } from './source.ts';
+import { type Owner, type SearchRequest, type Source, type SourcePage } from './source.ts';
 
 const TENANTS_CACHED_MAX = 100_000;
 
 /** The name of a tenant is deleted with the payload. */
 const UNKNOWN_OWNER: Owner = { tenant: undefined, history: [], isUnknown: true };
 
-/** `heads` are those of the default tenant. */
-export async function rangeSource(session: Session, request: SearchRequest, heads: Heads): Promise<Source> {
+/** Restricts a scan to one tenant. */
+interface OneTenant {
+  readonly owner: Owner;
+  /** The rules of the default tenant, for a named one. */
+  readonly inherited: RuleHistory;
+  /** True if the caller chose the tenant key, so the log is not at fault if it is wrong. */
+  readonly isKeySupplied: boolean;
+}
+
+/** Checks the events of a page, and returns their owners: undefined for another tenant's event. */
+type OpenPage = (events: readonly VerifiedEvent[]) => Promise<SourcePage['ownerOf']>;
+
+/** `heads` are those of `only`, or else of the default tenant. */
+export async function rangeSource(
+  session: Session,
+  request: SearchRequest,
+  heads: Heads,
+  only?: OneTenant,
+): Promise<Source> {
   const { bounds, time, order, signal, kinds } = request;
   const { pinned, snapshot } = heads.first;
   const context = { ...queryContext(session), snapshot };
@@ -37,20 +54,13 @@ export async function rangeSource(session: Session, request: SearchRequest, head
   // Any tenant may have a date rule, so `until` bounds only log time.
   const end = until === undefined || time === 'event' ? snapshot.version + 1 : await versionAt(until + 1);
   const to = Math.min(bounds.to ?? Infinity, end - 1);
-  const ownersOf = createOwnerLookup(session, heads, signal);
+  const openPage = only ? ofOneTenant(context.hash, only) : ofAllTenants(session, heads, signal);
   const read = (direction?: 'asc' | 'desc') =>
     runPages(session, rangeQuery({ from, to, order: direction }, context), { pinned, signal });
 
   async function* pages() {
     for await (const page of read(order)) {
-      const owners = await ownersOf(page.events);
-      const ownerOf = (event: VerifiedEvent) => {
-        const name = tenantNameOf(event);
-        return name !== undefined || isDefaultTenant(headerOf(event).tenantId)
-          ? owners.get(name)!
-          : UNKNOWN_OWNER;
-      };
-      for (const event of page.events) checkEvent(context.hash, event, ownerOf(event));
+      const ownerOf = await openPage(page.events);
       yield {
         events: page.events,
         ownerOf: (event: VerifiedEvent) =>
@@ -70,6 +80,7 @@ export async function rangeSource(session: Session, request: SearchRequest, head
     pinned,
     scope: 'all tenants',
     isScopeEmpty: false,
+    isByVersion: true,
     checks: [],
     owner: undefined,
     total,
@@ -89,6 +100,36 @@ export function selectsRange({ query, bounds: { since, until }, time, limit }: S
 
 function tenantNameOf(event: VerifiedEvent): string | undefined {
   return event.kind === KIND.rules ? (decodeRules(event).tenant ?? undefined) : event.tenant?.name;
+}
+
+function ofOneTenant(hash: Hash, { owner, inherited, isKeySupplied }: OneTenant): OpenPage {
+  const { tenant } = owner;
+  const id = tenantIdOf(tenant);
+  const ownerOf = (event: VerifiedEvent) => (equalBytes(headerOf(event).tenantId, id) ? owner : undefined);
+  // A log with a second tenant secret would file the tenant's events under another id.
+  const hasName = (event: VerifiedEvent) => tenant && !isKeySupplied && tenantNameOf(event) === tenant.name;
+  return (events) => {
+    for (const event of events)
+      if (ownerOf(event) || hasName(event)) checkEvent(hash, event, owner);
+      else if (event.kind === KIND.rules && isDefaultTenant(headerOf(event).tenantId))
+        checkEvent(hash, event, { tenant: undefined, history: inherited });
+    return Promise.resolve(ownerOf);
+  };
+}
+
+function ofAllTenants(session: Session, heads: Heads, signal: AbortSignal | undefined): OpenPage {
+  const ownersOf = createOwnerLookup(session, heads, signal);
+  return async (events) => {
+    const owners = await ownersOf(events);
+    const ownerOf = (event: VerifiedEvent) => {
+      const name = tenantNameOf(event);
+      return name !== undefined || isDefaultTenant(headerOf(event).tenantId)
+        ? owners.get(name)!
+        : UNKNOWN_OWNER;
+    };
+    for (const event of events) checkEvent(session.primitives.hash, event, ownerOf(event));
+    return ownerOf;
+  };
 }
 
 /** Returns a function that maps the tenant names of a page to their rules. */

@@ -81,7 +81,7 @@ it('searches the label of a token by its rules, and counts erased events', async
   const search = connect({ apiKey: token }).search('actor:ann');
   expect(await versionsOf(search)).toEqual([1]);
   expect(search.status.summary).toBe(
-    '1 match in label "x" of tenant "acme" from version 0 to 5, by log time; 1 erased event could not be searched',
+    '1 match in label "x" of tenant "acme" from version 0 to 5, by log time; 1 erased event could not be searched; completeness relies on the log\'s index',
   );
 });
 

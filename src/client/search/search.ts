@@ -115,6 +115,7 @@ async function* savedParts(progress: Progress): AsyncGenerator<SavedPart, void> 
     const proof = source.total <= budget && limit > 0 && source.equivalent?.();
     if (!proof) return yield* inclusionParts(source, progress);
     for await (const page of proof) {
+      progress.hasUsedChains ||= page.kind === 'label';
       for (const event of page.events) {
         progress.countPayload(event);
         if (event.version > source.pinned.signedSnapshot.snapshot.version) continue;

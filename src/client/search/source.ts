@@ -1,4 +1,5 @@
 // Where a search gets its events. A source proves that it omits no match, and never evaluates.
+// A proof by chains relies on the log's index; one by contiguous versions does not.
 import { type Interval } from '../../protocol/proofs/chain-query.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
@@ -42,7 +43,10 @@ export interface Source {
   readonly pinned: AcceptedSnapshot;
   /** Completes "3 matches in". */
   readonly scope: string;
+  /** According to the index. */
   readonly isScopeEmpty: boolean;
+  /** True if `pages` reads contiguous versions. */
+  readonly isByVersion: boolean;
   /** Further checks for the verdict. */
   readonly checks: readonly Check[];
   /** Undefined across tenants. */

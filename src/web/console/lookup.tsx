@@ -7,6 +7,7 @@ import { decodeDecimal, decodeHex, encodeHex } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, portableHash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { checkLookupPayload } from '../../protocol/tenant.ts';
+import { withIndexNote } from '../../verify/index-reliance.ts';
 import { Content } from './content.tsx';
 import { useQuery } from './hooks.tsx';
 import { Checks, Note, saveAs, ErrorNotice, Tabs, fieldOf, onSubmit } from './components.tsx';
@@ -136,7 +137,13 @@ function MembershipResult({ found, saved }: { readonly found: Membership; readon
   const title = exists ? describeLogged(version!, proof.entry!.time) : 'This event is not in the log';
   return (
     <Note tone={exists ? 'good' : 'plain'} title={title}>
-      <p>{exists ? 'It has been in the log ever since.' : 'Other tenants were not searched.'}</p>
+      <p>
+        {withIndexNote(
+          exists ? 'It has been in the log ever since' : 'Other tenants were not searched',
+          verdict,
+        )}
+        .
+      </p>
       <Checks verdict={verdict} />
       <button type="button" onClick={() => saveAs(`${encodeHex(eventDigest).slice(0, 8)}.qed.json`, saved)}>
         Save the proof

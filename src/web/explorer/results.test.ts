@@ -104,3 +104,14 @@ it('claims only what is proven', () => {
   expect(summarize(query, results, new QedError('log-invalid', ''), true, 0).status).toBe('failed');
   expect(summarize(query, undefined, undefined, true, 0).status).toBe('pending');
 });
+
+it.each([0, 1, 2])('says that the totals rely on the index if step %i did', (indexed) => {
+  const log = logOf(40);
+  let results: Results | undefined;
+  for (const step of [0, 1, 2]) {
+    const verdict: ClientVerdict =
+      step === indexed ? { ...VERIFIED, reliesOnIndex: 'completeness' } : VERIFIED;
+    results = load(log, results, 'scan', { verdict });
+  }
+  expect(summarize(ALL_EVENTS, results, undefined, true, 0).text).toMatch(/relies on the log's index$/);
+});

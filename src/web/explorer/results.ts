@@ -46,7 +46,7 @@ export interface Results {
   readonly isBehind: boolean;
   /** No event that was logged before this time is after `to`. */
   readonly upTo: number;
-  /** That of the first step that was not verified, or else that of the latest one with rows. */
+  /** That of the first step that was not verified, or else of the latest that proves the least. */
   readonly verdict: ClientVerdict;
 }
 
@@ -126,7 +126,10 @@ export function addPage(
     return { ...window, ...totals, scan: status, isBehind: false, upTo: headTime, verdict: status.verdict };
   }
   const isCountOnly = events.length < matches;
-  const results = isCountOnly && status.verified ? before : addVerdict(before, status.verdict);
+  const results =
+    isCountOnly && status.verified && !status.verdict.reliesOnIndex
+      ? before
+      : addVerdict(before, status.verdict);
   if (step === 'older') return append(results, page, limits);
   if (step === 'newer') {
     const skipped = next ? Math.max(0, before.skipped - events.length) : 0;
@@ -157,9 +160,11 @@ export function addPage(
   };
 }
 
-/** A later success never replaces a gap. */
+/** A later success never replaces a gap, nor hides that an earlier step relies on the index. */
 export function addVerdict(results: Results, verdict: ClientVerdict): Results {
-  return results.verdict.status === 'verified' ? { ...results, verdict } : results;
+  const { status, reliesOnIndex } = results.verdict;
+  const isStronger = verdict.status === 'verified' && reliesOnIndex && !verdict.reliesOnIndex;
+  return status !== 'verified' || isStronger ? results : { ...results, verdict };
 }
 
 function append(results: Results, { events, status }: Page, limits: typeof LIMITS): Results {

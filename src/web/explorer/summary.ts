@@ -2,6 +2,7 @@
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
+import { withIndexNote } from '../../verify/index-reliance.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { formatInstant } from './time.ts';
@@ -65,7 +66,7 @@ export function summarize(
     return {
       status: 'pending',
       title: 'No matches so far',
-      text: [searched, ...limitsOf(unknown)].join(', '),
+      text: withIndexNote([searched, ...limitsOf(unknown)].join(', '), verdict),
     };
   }
   const title = `${scan.next ? 'At least ' : ''}${formatCount(count, 'event')}${text && ` for ${text}`}`;
@@ -84,5 +85,5 @@ export function summarize(
     ...limitsOf(unknown),
     ...(unnamed > 0 ? [`${formatCount(unnamed, 'large event')} without label names`] : []),
   ];
-  return { status: 'verified', title, text: parts.join(', ') };
+  return { status: 'verified', title, text: withIndexNote(parts.join(', '), verdict) };
 }

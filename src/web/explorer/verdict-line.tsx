@@ -40,7 +40,12 @@ export function VerdictLine({
             <div class="basis">
               <p>
                 This browser verifies each page of rows as it loads. These are the checks of{' '}
-                {isProblem ? 'the first page that was not verified' : 'the latest page'}.
+                {isProblem
+                  ? 'the first page that was not verified'
+                  : verdict.reliesOnIndex
+                    ? 'the latest page that used the index'
+                    : 'the latest page'}
+                .
               </p>
               <Checks verdict={verdict} />
               {children}

@@ -28,6 +28,13 @@ it('reports the proof result and event digest', async () => {
   expect(verdict).toMatchObject({ tone: 'good' });
   expect(verdict.verdict.checks.at(-1)?.message).toContain(encodeHex(digestOf('b')));
   expect(verdict.title).toMatch(/^Logged at version 1 /);
+  expect(verdict.detail).toMatch(/ The first version relies on the log's index\.$/);
+});
+
+it('does not call an event absent that was logged after the requested version', async () => {
+  const { title, detail } = await verifySavedFile(proof, toTrustRoot(log.trust), 0, { version: 0 });
+  expect(title).toBe('This event was not in the log yet');
+  expect(detail).toMatch(/ Absence relies on the log's index\.$/);
 });
 
 it('checks the event or label that the user specifies', async () => {

@@ -3,6 +3,7 @@ import { verifyFile, type FileRequest } from '../../client/verify-file.ts';
 import { KIND, kindName } from '../../protocol/entry-kinds.ts';
 import { erasureEvent } from '../../protocol/system-events/erasure.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
+import { indexNotes } from '../../verify/index-reliance.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { type CheckedFile, type FileContent } from '../../verify/saved/file.ts';
 import { type ProofFile } from '../../verify/saved/format.ts';
@@ -52,7 +53,8 @@ export function describeFile(
     const title = gone
       ? `${summary.title}; ${formatCount(gone, 'payload')} erased or expired`
       : summary.title;
-    return { ...summary, title, tone: 'good', verdict, scope, events };
+    const detail = [summary.detail, ...indexNotes(verdict).map(sentence)].join(' ');
+    return { title, detail, tone: 'good', verdict, scope, events };
   }
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
     ? 'The file lacks payloads that are neither erased nor expired.'
@@ -119,11 +121,12 @@ function summarize(proven: FileContent, { log }: TrustRoot): Summary {
     case 'membership': {
       const { exists, version, time, queryVersion, snapshot } = proven;
       const later = version === null ? '' : ` It was logged later, at version ${formatNumber(version)}.`;
+      const absence = version === null ? 'This event is not in the log' : 'This event was not in the log yet';
       return {
-        title: exists ? describeLogged(version!, time!) : 'This event is not in the log',
+        title: exists ? describeLogged(version!, time!) : absence,
         detail: exists
           ? `The proof covers the log up to version ${formatNumber(snapshot.version)}, logged at ${formatInstant(snapshot.time)}.`
-          : `Absence is proven up to version ${formatNumber(queryVersion)}.${later}`,
+          : `The proof covers one tenant, up to version ${formatNumber(queryVersion)}.${later}`,
       };
     }
     case 'receipt':

@@ -27,7 +27,11 @@ describeInBrowser((browserPath) => {
             const frame = page.frameLocator('iframe');
             await frame.getByRole('heading', { name: 'No events yet' }).waitFor();
             await page.getByRole('button', { name: 'Share' }).click();
-            await waitForVerdict(frame, 'verified', /^1 event.*UTC\+09:00$/);
+            await waitForVerdict(
+              frame,
+              'verified',
+              /^1 event.*UTC\+09:00; completeness relies on the log's index$/,
+            );
             expect(await frame.locator('td.value').allInnerTexts()).toEqual([
               'Alice Ng',
               'document.shared',

@@ -23,9 +23,10 @@ function jobOf(label: string, edit = (events: object[]) => events) {
     trust: { log: api.node.identity.signer.verifier },
     async transport(method, url, ...rest) {
       const response = await inject(method, url, ...rest);
-      if (!url.endsWith('/proofs/label')) return response;
-      const json = readable(JSON.parse(decodeUtf8(response.bytes)!)) as { events: object[] };
-      return { ...response, bytes: encodeUtf8(JSON.stringify({ ...json, events: edit(json.events) })) };
+      if (!/\/proofs\/label$|\/events\?/.test(url)) return response;
+      const json = readable(JSON.parse(decodeUtf8(response.bytes)!)) as Record<string, object[]>;
+      const name = 'entries' in json ? 'entries' : 'events';
+      return { ...response, bytes: encodeUtf8(JSON.stringify({ ...json, [name]: edit(json[name]!) })) };
     },
   });
   const query = { ...ALL_EVENTS, text: `label:${label}` };

@@ -1,0 +1,26 @@
+// The words for a result that relies on an index: the chains, or the hyper tree.
+//
+// A proof shows what the log's signed index contains, but only a replay shows that the index
+// matches the events. A log that holds its key can therefore hide an event from such a result.
+
+/** The part of a result that is false if the index is. Inclusion never is. */
+export type IndexClaim = 'completeness' | 'absence' | 'the first version' | 'absence or the first version';
+
+export interface IndexReliance {
+  /** Set if this part of the result is true only if the log built its index correctly. */
+  readonly reliesOnIndex?: IndexClaim | undefined;
+}
+
+export const RELIES_ON_INDEX = "relies on the log's index";
+
+/** Listed in `notChecked`. */
+export const INDEX_NOT_CHECKED = "that the log's index matches its events (an audit checks this)";
+
+/** Empty if the result does not rely on an index. */
+export function indexNotes({ reliesOnIndex }: IndexReliance): readonly string[] {
+  return reliesOnIndex === undefined ? [] : [`${reliesOnIndex} ${RELIES_ON_INDEX}`];
+}
+
+export function withIndexNote(summary: string, verdict: IndexReliance): string {
+  return [summary, ...indexNotes(verdict)].join('; ');
+}
