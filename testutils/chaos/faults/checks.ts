@@ -84,6 +84,7 @@ export async function auditArchive(
     // Also fails for an incomplete verdict, such as a withheld payload.
     await promisify(execFile)(command, [...args, 'audit', archivePath(directory), '--vkey', vkey], {
       cwd: directory,
+      env: { ...process.env, XDG_CONFIG_HOME: directory },
     });
     return [];
   } catch (error) {
