@@ -22,7 +22,7 @@ const requestsOf = (events: string) => events.split('').map((event) => payloadRe
 const logOf = (events: string) => signedLog(requestsOf(events));
 const { vkey } = logOf('a').signer;
 
-const failure = (text: string) => ({ exitCode: 1, text: expect.stringContaining(text) });
+const failure = (text: string) => ({ exitCode: 1, text: expect.stringContaining(text) as unknown });
 
 /** A log that continues these events under a new key. */
 function recover(events: string) {
@@ -54,19 +54,19 @@ function userIn(directory: string) {
   }
   return {
     publish,
-    write(content: string | Uint8Array): string {
+    write: (content: string | Uint8Array): string => {
       const path = fresh();
       writeFileSync(path, content, { mode: 0o600 });
       return path;
     },
     /** As a client command does after a response of a node. */
-    storeHead(log: SignedLog) {
+    storeHead: (log: SignedLog) => {
       const heads = { [log.signer.vkey]: log.signedSnapshot(log.balloon.size - 1) };
       mkdirSync(join(directory, 'qed'), { recursive: true });
       writeFileSync(headsPath, JSON.stringify({ format: 'qed-heads/v1', heads }));
     },
     heads: () => readFileSync(headsPath, 'utf8'),
-    async run(line: string, archive: string, trust = vkey) {
+    run: async (line: string, archive: string, trust = vkey) => {
       const args = line.replace('$ARCHIVE', archive).replace('$NEW', fresh()).split(' ');
       const { out, err, exitCode } = await runQed([...args, '--trust', trust], { configHome: directory });
       return { text: out + err, exitCode };
@@ -109,11 +109,11 @@ describe.each(COMMANDS)('qed %s', (line) => {
       const before = heads();
       expect(await run(line, await publish(logOf('abcde')))).toEqual({
         exitCode: 0,
-        text: expect.stringContaining('whether versions 4 to 4 match the stored head'),
+        text: expect.stringContaining('whether versions 4 to 4 match the stored head') as unknown,
       });
       expect(await run(line, await publish(logOf('abcdef')))).toEqual({
         exitCode: 0,
-        text: expect.not.stringContaining('whether versions'),
+        text: expect.not.stringContaining('whether versions') as unknown,
       });
       expect(heads()).toBe(before);
     }));
@@ -141,7 +141,7 @@ describe.each([AUDIT, SEARCH])('qed %s', (line) => {
       expect(await read(honest)).toMatchObject({ exitCode: 0 });
       expect(await run(line, await publish(logOf('abc')))).toEqual({
         exitCode: 2,
-        text: expect.stringContaining('new trust file'),
+        text: expect.stringContaining('new trust file') as unknown,
       });
     }));
 
@@ -178,7 +178,10 @@ it('qed audit rejects a node that is rewritten, and does not verify one that is 
       return run(`${AUDIT} --public-only --wait 0`, url).finally(() => app.close());
     }
     expect(await audit('Xbcd')).toEqual(failure('consistency-mismatch'));
-    expect(await audit('ab')).toEqual({ exitCode: 2, text: expect.stringContaining('head-rollback') });
+    expect(await audit('ab')).toEqual({
+      exitCode: 2,
+      text: expect.stringContaining('head-rollback') as unknown,
+    });
     expect(await audit('abcd')).toMatchObject({ exitCode: 0 });
   }));
 
