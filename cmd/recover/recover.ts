@@ -60,7 +60,7 @@ export const recoverCommand: Command<typeof options> = {
     const head =
       flags.head === undefined ? undefined : readText(flags.head, '--head', 'Expected a signed checkpoint.');
     const from = flags.from === undefined ? undefined : await openFiles(flags.from, '--from', flags, context);
-    /** For --from. The checkpoint of --head takes precedence: a thief may have signed the stored one. */
+    /** For --from without --head, which overrides a stored head that a thief may have signed. */
     async function checkHistory(signed: SignedTree): Promise<void> {
       const { openStoredHeads } = await import('../archive/stored-heads.ts');
       const heads = openStoredHeads(flags.from!, readTrust(flags.trust), flags, context);

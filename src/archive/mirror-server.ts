@@ -1,4 +1,4 @@
-// Serves an archive over HTTP on the same paths as a node, and with its rules for hosts and origins.
+// Serves an archive over HTTP with the paths of a node, and its rules for hosts and origins.
 import { type FastifyBaseLogger } from 'fastify';
 import { QedError } from '../base/errors.ts';
 import { type Access, type ApiKey, type Permission } from '../http/auth.ts';
