@@ -113,11 +113,11 @@ export class Balloon {
     return this.#state.snapshot;
   }
 
-  get hyper(): Pick<HyperTree, 'size'> {
+  get hyper(): Pick<HyperTree, 'size' | 'check'> {
     return this.#hyper;
   }
 
-  get index(): Pick<HyperTree, 'size' | 'latest' | 'prune'> {
+  get index(): Pick<HyperTree, 'size' | 'latest' | 'prune' | 'check'> {
     return this.#index.tree;
   }
 

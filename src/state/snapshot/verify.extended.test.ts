@@ -224,5 +224,21 @@ it.each([
   ['count', 39],
   ['head', -1],
 ])('rejects a false %s of a chain, which would make the node sign a false link', (_, offset) =>
-  expect(install(editLeaf('index/image', () => source.chainKey, offset))).rejects.toThrow('the label index'),
+  expect(install(editLeaf('index/image', () => source.chainKey, offset))).rejects.toThrow(
+    /the label index does not match|a hash is wrong/,
+  ),
 );
+
+it('rejects a false version in the hyper tree, which would make the node sign a false root', () =>
+  expect(install(editLeaf('image', () => source.eventKey, -1))).rejects.toThrow('a hash is wrong'));
+
+it.each([
+  ['free list', /"free":-1/, '"free": 0'],
+  ['number of leaves', /"size":\d/, '"size":9'],
+])('rejects a tree image with a false %s', (_, pattern, replacement) => {
+  const forge = editImage(
+    'image',
+    (piece) => void piece.write(piece.toString('latin1').replace(pattern, replacement), 'latin1'),
+  );
+  return expect(install(forge)).rejects.toThrow('a tree is corrupt');
+});

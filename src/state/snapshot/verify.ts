@@ -4,9 +4,10 @@
 // covers its rows. Without this check, that person could revive a revoked key, lift a legal hold or
 // hide a payload, and leave no trace in the log. So every entry and header is read once and hashed
 // up to the history digest, and the rows are derived again by the rules of a replay. This is
-// several times cheaper than a replay, because it neither builds the trees nor reads payloads.
+// several times cheaper than a replay, because it hashes each tree only once and reads no payloads.
 //
 // The caller must still compare the history digest with a checkpoint.
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getU64, U64_BYTES, viewOf } from '../../base/bytes.ts';
 import { concatAll, equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
@@ -71,6 +72,9 @@ const STEP_EVENTS = 32 * TILE_WIDTH;
 
 /** Throws `invalidSnapshot` if the state contradicts its entries. Returns the number of batches. */
 export async function verifySnapshot(state: StateMachine, options: VerifyOptions): Promise<number> {
+  // First, because the chains are looked up in the index.
+  for (const tree of [state.balloon.hyper, state.balloon.index])
+    for (const _ of tree.check()) await nextTurn();
   const scan = { ...options, state, rows: new RowComparison(options.store) };
   const chains = new ChainCheck(scan);
   const batches = new BatchCheck(scan, await openTables(options.tables, openMemoryStore(), options.hash));

@@ -95,6 +95,14 @@ export class Buckets {
     return this.#records.chunk(record)[this.#records.at(record) + NEXT_AT]!;
   }
 
+  /** Visits each record after the first before it reads that record. */
+  forEachLaterRecord(bucket: number, visit: (record: number) => void): void {
+    for (let record = bucket, left = this.count(bucket); left > 1; left--) {
+      record = this.#next(record);
+      visit(record);
+    }
+  }
+
   /** How many leaves a bucket has in memory. */
   count(bucket: number): number {
     return this.#records.chunk(bucket)[this.#records.at(bucket)]!;

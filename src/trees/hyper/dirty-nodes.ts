@@ -13,6 +13,7 @@ import { BLOCK_BYTES, DIGEST_BYTES, type Hash } from '../../crypto/hash.ts';
 import { DEPTH_MAX, LEAF_TAG } from './verify.ts';
 import { bitOf, copyLeaf, LEAF_WORDS } from './leaf.ts';
 import { copyHash, Int32List, grown } from './slab.ts';
+import { type SortedLeaves } from './sorted-leaves.ts';
 import { BLOCK_WORDS, HASH_WORDS, NONE, type Trie } from './trie.ts';
 
 /**
@@ -73,6 +74,20 @@ export class DirtyNodes {
     if (this.#leafCount === RUN) this.#hashLeaves();
     copyLeaf(leaves, at, this.#leafInput, this.#leafCount * BLOCK_WORDS + TAG_WORDS.length);
     this.#setValue(slot, this.#valueCount + this.#leafCount++);
+  }
+
+  /** Schedules hashing the subtree over the leaves [from, to) of a bucket, up to depth `top`. */
+  addLeaves(sorted: SortedLeaves, from: number, to: number, top: number, slot: number): void {
+    const { list } = sorted;
+    if (to - from === 1) {
+      this.addLeaf(list, from * this.#trie.stride, slot);
+      return;
+    }
+    const middle = sorted.middle(from, to);
+    const depth = sorted.bits[middle]!;
+    const change = this.add(NONE, depth, top, slot, list, from * this.#trie.stride);
+    this.addLeaves(sorted, from, middle, depth + 1, childSlot(change, 0));
+    this.addLeaves(sorted, middle, to, depth + 1, childSlot(change, 1));
   }
 
   /** True if enough nodes are pending to fill the batch hasher. */
@@ -136,10 +151,15 @@ export class DirtyNodes {
 
   /** Hashes the buckets and passes their root hashes to `outside`. */
   hashBuckets(outside: DirtyNodes): void {
+    this.takeRoots((slot, values, at) => outside.#take(acrossBucket(slot), values, at));
+  }
+
+  /** Hashes everything scheduled, passes each root's slot and hash to `take`, and starts afresh. */
+  takeRoots(take: (slot: number, values: Int32Array, at: number) => void): void {
     this.#hash();
     const tops = this.#tops;
     for (let i = 0; i < tops.length; i += 2)
-      outside.#take(acrossBucket(tops.items[i]!), this.#values, tops.items[i + 1]! * HASH_WORDS);
+      take(tops.items[i]!, this.#values, tops.items[i + 1]! * HASH_WORDS);
     this.clear();
   }
 

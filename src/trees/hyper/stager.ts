@@ -200,7 +200,7 @@ export class Stager {
   #divide(from: number, to: number, top: number, slot: number, bucket: number): number {
     const { list } = this.#sorted;
     if (this.#sorted.fit(from, to)) {
-      this.#hashInside(from, to, top, acrossBucket(slot));
+      this.#inside.addLeaves(this.#sorted, from, to, top, acrossBucket(slot));
       if (this.#inside.isMany) this.#inside.hashBuckets(this.#changes);
       return ~this.#stageBucket(from, to, bucket);
     }
@@ -223,19 +223,6 @@ export class Stager {
 
   #bucketBelow(reference: number): number {
     return reference < 0 ? ~reference : this.#nodes.items[2 * (reference - FRESH) + 1]!;
-  }
-
-  #hashInside(from: number, to: number, top: number, slot: number): void {
-    const { list } = this.#sorted;
-    if (to - from === 1) {
-      this.#inside.addLeaf(list, from * this.#trie.stride, slot);
-      return;
-    }
-    const middle = this.#sorted.middle(from, to);
-    const depth = this.#sorted.bits[middle]!;
-    const change = this.#inside.add(NONE, depth, top, slot, list, from * this.#trie.stride);
-    this.#hashInside(from, middle, depth + 1, childSlot(change, 0));
-    this.#hashInside(middle, to, depth + 1, childSlot(change, 1));
   }
 
   #stageBucket(from: number, to: number, existing: number): number {

@@ -12,6 +12,7 @@ import { Stager, type KeyValues } from './stager.ts';
 import { BUCKET_LEAVES, type LeafFiles } from './buckets.ts';
 import { DEPTH_MAX, EMPTY_ROOT, type HyperLeaf, type HyperPath, keyBit } from './verify.ts';
 import { COUNTED_WORDS, LEAF_WORDS, leavesOf, setCount, setVersion } from './leaf.ts';
+import { checkTrie } from './check-trie.ts';
 import { type Eviction, Evictor } from './evict.ts';
 import { neededLeaves } from './prefetch-plan.ts';
 import { type Subtree, rootSubtree, valueAt, type View } from './subtree.ts';
@@ -253,6 +254,11 @@ export class HyperTree {
     // The root digest serves as a random starting key.
     this.#evictor.resumeAt(head.digest);
     this.#limitBuckets();
+  }
+
+  /** Verifies a loaded copy against its root: see check-trie.ts. */
+  check(): Generator<void> {
+    return checkTrie(this.#hash, this.#trie, this.#digest, this.#size);
   }
 
   /** The version of the key; undefined when it is not in the map. */

@@ -41,7 +41,8 @@ export class Trie {
   readonly #nodes = new Slab(NODE_WORDS);
   /** Hash blocks and bucket records have about the same size and share one slab. */
   readonly #cells: Slab;
-  readonly #records: readonly Slab[];
+  /** The nodes, then the cells. */
+  readonly slabs: readonly Slab[];
   readonly buckets: Buckets;
   /** Words per leaf: see leaf.ts. */
   readonly stride: number;
@@ -52,18 +53,18 @@ export class Trie {
     this.stride = stride;
     this.latestWins = stride !== LEAF_WORDS;
     this.#cells = new Slab(recordWords(stride));
-    this.#records = [this.#nodes, this.#cells];
+    this.slabs = [this.#nodes, this.#cells];
     this.buckets = new Buckets(this.#cells, files);
   }
 
   /** Memory that the trie needs, in bytes. */
   get bytes(): number {
-    return 4 * this.#records.reduce((sum, { used, words }) => sum + used * words, 0);
+    return 4 * this.slabs.reduce((sum, { used, words }) => sum + used * words, 0);
   }
 
   /** Like `bytes`, with free records. They are reused, but never returned to the system. */
   get allocatedBytes(): number {
-    return 4 * this.#records.reduce((sum, { head, words }) => sum + head.count * words, 0);
+    return 4 * this.slabs.reduce((sum, { head, words }) => sum + head.count * words, 0);
   }
 
   /** How many buckets there are. */
@@ -73,13 +74,13 @@ export class Trie {
 
   /** Bytes used by copy-on-write. */
   get copyOnWriteBytes(): number {
-    return this.#records.reduce((sum, { copyOnWriteBytes }) => sum + copyOnWriteBytes, 0);
+    return this.slabs.reduce((sum, { copyOnWriteBytes }) => sum + copyOnWriteBytes, 0);
   }
 
   /** An incremental point-in-time copy of all records. */
   copy(): Generator<Int32Array> {
-    for (const records of this.#records) records.beginCopy();
-    return piecesOf(this.#records);
+    for (const records of this.slabs) records.beginCopy();
+    return piecesOf(this.slabs);
   }
 
   /** Loads a copy. `read` fills each piece in order. */
