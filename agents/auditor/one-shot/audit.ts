@@ -23,6 +23,7 @@ import {
 } from './external-checkpoints.ts';
 import { comparePublished } from './published-snapshots.ts';
 import { readSavedAudit, setAsideSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
+import { checkStateSnapshots } from './state-snapshots.ts';
 import { type StoredHeads } from '../../../src/replay/stored-head.ts';
 import { checkQuorum, checkStoredHead, signed } from './target.ts';
 import {
@@ -307,6 +308,11 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
     checks.push(...found.walked.checks);
     if (damage) checks.push(damage);
     if (!found.walked.isValid) return;
+    if (found.manifest?.snapshots.length && isArchiveFiles(files) && !publicOnly) {
+      const temporaryPath = () => options.temporaryPath?.(Infinity);
+      const archived = { archive: files.store, log: context.target.key, replica, first, temporaryPath };
+      checks.push(...(await checkStateSnapshots({ ...options, ...archived })));
+    }
     for (const other of context.others)
       if (other.publishes) checks.push(...(await comparePublished(other, context, replica.rootAt)));
   } finally {
@@ -372,7 +378,7 @@ async function resume(
 /** What a reader must not conclude from the verdict. */
 function limitsOf(
   options: AuditOptions,
-  { first, walked, target, manifest, uncompared = [], stored = [] }: Findings,
+  { first, walked, target, manifest, checks, uncompared = [], stored = [] }: Findings,
   skipped: readonly CheckName[],
 ): readonly string[] {
   const { trust } = options;
@@ -389,8 +395,10 @@ function limitsOf(
     limits.push(
       `the deletion of payloads that were erased since version ${manifest.purged}, which is pending`,
     );
-  if (manifest?.snapshots.length) limits.push('the state snapshots of the archive');
   limits.push(...stored.flatMap(({ notChecked }) => notChecked));
+  const checked = checks.filter(({ name }) => name === 'state').length;
+  if (manifest && manifest.snapshots.length > checked)
+    limits.push(`the ${checked > 0 ? 'older ' : ''}state snapshots of the archive`);
   if (first > 0)
     limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
   if (!trust.policy) limits.push('cosignatures, because --trust lists no witnesses');

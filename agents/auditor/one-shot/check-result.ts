@@ -14,6 +14,7 @@ export type CheckName =
   | 'map'
   | 'headers'
   | 'payloads'
+  | 'state'
   | 'compare'
   | 'checkpoints'
   | 'snapshots';

@@ -1,0 +1,85 @@
+// Checks the state snapshots of an archive. Each is installed in a temporary directory, exactly as
+// a new node would, which derives its rows and checks its trees. Its history must then be the one
+// that the audit has replayed.
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { openSnapshots, type ArchivedSnapshots } from '../../../src/archive/snapshots.ts';
+import { type ObjectStore } from '../../../src/archive/store/object-store.ts';
+import { equalBytes } from '../../../src/crypto/encoding.ts';
+import { type Verifier } from '../../../src/crypto/vkey.ts';
+import { TABLES } from '../../../src/features/tables.ts';
+import { stateOnDisk } from '../../../src/node/startup/data-directory.ts';
+import { type AuditReplica } from '../../../src/replay/audit-replica.ts';
+import { openStateMachine } from '../../../src/state/open-state-machine.ts';
+import { invalidSnapshot } from '../../../src/state/snapshot/format.ts';
+import { completeSnapshot, unpackSnapshot } from '../../../src/state/snapshot/install.ts';
+import { openLevelStore } from '../../../src/storage/level.ts';
+import { storeError } from '../../../src/storage/level-errors.ts';
+import { rootAt } from '../../../src/trees/history/reader.ts';
+import { errorCheck, type Check } from './check-result.ts';
+
+export interface StateSnapshotOptions {
+  readonly archive: ObjectStore;
+  readonly log: Verifier;
+  readonly replica: Pick<AuditReplica, 'size' | 'rootAt'>;
+  /** Snapshots of at most this size are skipped: they lie in the part that is not read again. */
+  readonly first: number;
+  readonly memory?: number | undefined;
+  /** Called only if there is a snapshot to check. */
+  readonly temporaryPath: () => string | undefined;
+}
+
+/** One check for each snapshot. */
+export async function checkStateSnapshots(options: StateSnapshotOptions): Promise<readonly Check[]> {
+  const name = 'state';
+  const checks: Check[] = [];
+  let subject: string | undefined;
+  try {
+    const { snapshots, segments } = await openSnapshots(options.archive, options.log);
+    for (const { size, parts } of snapshots) {
+      if (options.first > 0 && size <= options.first) continue;
+      subject = `The state snapshot of ${size} entries`;
+      await checkSnapshot(parts, segments, options);
+      checks.push({ name, status: 'verified', message: `${subject} matches the log.` });
+    }
+  } catch (error) {
+    checks.push(errorCheck(name, error, subject));
+  }
+  return checks;
+}
+
+async function checkSnapshot(
+  parts: AsyncIterable<Uint8Array>,
+  segments: ArchivedSnapshots['segments'],
+  { archive, replica, memory, temporaryPath }: StateSnapshotOptions,
+): Promise<void> {
+  const parent = temporaryPath() ?? tmpdir();
+  const path = await mkdtemp(join(parent, 'qed-state-')).catch((error: unknown) =>
+    Promise.reject(storeError(parent, error)),
+  );
+  try {
+    const store = await openLevelStore(join(path, 'db'));
+    const target = stateOnDisk(
+      { ...store, close: () => Promise.resolve() },
+      { path, tables: TABLES, memory },
+      archive,
+    );
+    try {
+      await unpackSnapshot(target, parts);
+      // The second attempt finds the objects that have replaced those of the first.
+      await completeSnapshot(target, { sources: [segments, segments], from: Infinity });
+      const state = await openStateMachine({ ...target, files: target.openFiles() });
+      // A snapshot can be newer than the audited checkpoint.
+      const size = Math.min(state.balloon.size, replica.size);
+      const root = await state.entries
+        .load([size - 1], () => rootAt(state.balloon.view, size))
+        .finally(state.close);
+      if (!equalBytes(root, replica.rootAt(size))) throw invalidSnapshot('it belongs to another history');
+    } finally {
+      await store.close();
+    }
+  } finally {
+    await rm(path, { recursive: true, force: true });
+  }
+}
