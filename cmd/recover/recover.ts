@@ -80,6 +80,7 @@ export const recoverCommand: Command<typeof options> = {
       isDryRun: flags['dry-run'],
       now: context.now,
       onProgress: ({ events, of }) => context.progress(events, of),
+      onSkippedSnapshot: (reason) => context.err(`ATTENTION: skipped a state snapshot: ${reason}.`),
     }).finally(() => node.archive?.store.close());
     context.err(formatFindings(report));
     if (flags['dry-run']) {

@@ -84,6 +84,8 @@ export interface RecoverOptions
   readonly isDryRun?: boolean | undefined;
   /** If set, and `from` is `archive`, the segments of a state snapshot are not downloaded. */
   readonly cacheBytes?: number | undefined;
+  /** A state snapshot of `from` was corrupt or forged, so its events were replayed instead. */
+  readonly onSkippedSnapshot?: ((reason: string) => void) | undefined;
   readonly memory?: number | undefined;
   readonly now: () => number;
 }
@@ -209,7 +211,8 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
   const leavesSegments = context.cacheBytes !== undefined && context.archive?.name === files.name;
   const lacksManifest = isArchiveFiles(files) && !(await files.store.get(MANIFEST));
   const source = lacksManifest ? (await discoverArchive(files.store, log, head)).files : files;
-  await restore({ ...context, tables: TABLES, files: source, log, hash, leavesSegments });
+  const { skipped } = await restore({ ...context, tables: TABLES, files: source, log, hash, leavesSegments });
+  for (const reason of skipped) context.onSkippedSnapshot?.(reason);
 }
 
 async function planRecovery(state: StateMachine, vkey: string, context: Context) {
