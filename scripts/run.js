@@ -13,6 +13,7 @@ const TOOLS = {
     console: 'bench/console.ts',
     growth: 'bench/growth.ts',
     ingest: 'bench/ingest.ts',
+    join: 'bench/join.ts',
     reads: 'bench/reads.ts',
     storage: 'bench/storage.ts',
     tenants: 'bench/tenants.ts',
