@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo } from 'node:net';
-import { nodeClock } from '../../base/clock.ts';
+import { nodeClock, type Clock } from '../../base/clock.ts';
 import { openEtcdClient, txnResponse } from './client.ts';
 
 it('reports a rejected client certificate, and not an outage', async () => {
@@ -31,5 +31,36 @@ it('reports a user as refused if etcd has authentication disabled', async () => 
   } finally {
     await client.close();
     server.close();
+  }
+});
+
+it('doubles the timeout once every endpoint has timed out, until a response is fast', async () => {
+  let latencyMs = Infinity;
+  const server = createServer((_request, response) => {
+    if (latencyMs !== Infinity) response.end('{"header":{}}');
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const seconds: number[] = [];
+  let now = 0;
+  const clock: Clock = {
+    ...nodeClock,
+    now: () => now,
+    after(ms, run) {
+      seconds.push(Math.round(ms / 1000));
+      now += Math.min(ms, latencyMs);
+      return latencyMs > ms ? nodeClock.after(0, run) : () => undefined;
+    },
+  };
+  const client = openEtcdClient({ endpoints: [url, url, url] }, clock);
+  try {
+    for (let count = 0; count < 7; count++)
+      await expect(client.txn({})).rejects.toMatchObject({ code: 'unreachable' });
+    expect(seconds.splice(0)).toEqual([1, 1, 1, 2, 2, 2, 4]);
+    for (latencyMs of [1_500, 10, 10]) await client.txn({});
+    expect(seconds).toEqual([4, 4, 1]);
+  } finally {
+    await client.close();
+    server.close().closeAllConnections();
   }
 });

@@ -2,7 +2,9 @@
 // timeout it fails over to the next and aborts all requests to the previous one.
 //
 // Timeouts back off exponentially: a stalled etcd still processes every request it received, so
-// fast retries would prevent it from recovering.
+// fast retries would prevent it from recovering. They double only once every endpoint has failed.
+// While etcd replaces a hung leader, all members drop requests, and a timeout that doubled with
+// each would be longest on reaching the hung member, after the others have recovered.
 import { Agent, request, type Dispatcher } from 'undici';
 import { z } from 'zod';
 import { type Clock } from '../../base/clock.ts';
@@ -199,8 +201,10 @@ export function openEtcdClient(access: EtcdAccess, clock: Clock): EtcdClient {
     return authResponse.parse(decodeJson(response)).token;
   }
 
-  const timeoutFor = (length: number): number =>
-    TIMEOUT_MS * 2 ** Math.min(failures, DOUBLINGS_MAX) + (1000 * length) / BYTES_A_SECOND;
+  function timeoutFor(length: number): number {
+    const rounds = Math.floor(failures / endpoints.length);
+    return TIMEOUT_MS * 2 ** Math.min(rounds, DOUBLINGS_MAX) + (1000 * length) / BYTES_A_SECOND;
+  }
 
   const client: EtcdClient = {
     get generation() {
@@ -215,7 +219,8 @@ export function openEtcdClient(access: EtcdAccess, clock: Clock): EtcdClient {
       const sentAt = clock.now();
       const exchange = async (ends: AbortSignal) => readBody(await post(path, text, ends));
       const response = await attempt(() => withTimeout(timeoutFor(text.length), signal, exchange), signal);
-      failures = 0;
+      // An etcd that responds this slowly needs the longer timeout for the next request too.
+      if (clock.now() - sentAt < TIMEOUT_MS) failures = 0;
       lastContactAt = Math.max(lastContactAt, sentAt);
       return schema.parse(decodeJson(response));
     },
