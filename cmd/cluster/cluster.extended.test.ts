@@ -1,9 +1,10 @@
 // qed cluster on real node processes. The commands themselves run in this process, which is faster.
+import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { WebSocket } from 'ws';
-import { programPath } from '../../testutils/e2e/harness/programs.ts';
+import { programArgs, programPath } from '../../testutils/e2e/harness/programs.ts';
 import { runTutorial } from '../../testutils/e2e/harness/tutorial.ts';
 import { found, until } from '../../testutils/fixtures/wait-until.ts';
 import { parseTrace, type TraceEvent } from '../../src/consensus/trace/format.ts';
@@ -28,7 +29,8 @@ const ANY_LEADER = /^node[123] leads in term/m;
 
 interface Status {
   readonly nodes: readonly { readonly role?: string }[];
-  readonly etcd: readonly { readonly isLeader: boolean }[];
+  readonly etcd: readonly { readonly nodeId: string; readonly isLeader: boolean }[];
+  readonly etcdLeader: string | null;
 }
 
 function settledStatus(): Promise<Status> {
@@ -184,20 +186,51 @@ async function checkStrangers(): Promise<void> {
   expect(readFileSync(join(dataPath(running, node), 'node.json'), 'utf8')).toContain('"node2"');
 }
 
-itUnless(missingEtcd())('runs a log on etcd, with delays and a paused leader', async () => {
+itUnless(missingEtcd())('delays the etcd members, and fails and restores their leader', async () => {
   await ok('create', '--engine', 'etcd');
   expect(await ok('run')).toMatch(ANY_LEADER);
-  const { etcd } = await settledStatus();
-  expect(etcd.map(({ isLeader }) => isLeader).sort()).toEqual([false, false, true]);
-  expect((await cluster('status')).out).toMatch(/^etcd +state +role +pid/m);
-  await ok('delay', 'add', '50ms');
-  expect(await cluster('failover', '--pause', '--rounds', '1')).toMatchObject({
-    exitCode: 0,
-    out: expect.stringContaining('\n0 acknowledged events lost') as string,
-  });
+  const { etcd, etcdLeader } = await settledStatus();
+  expect(etcd.filter(({ isLeader }) => isLeader).map(({ nodeId }) => nodeId)).toEqual([etcdLeader]);
+
+  expect(await ok('delay', 'add', '50ms')).toContain('etcd1, etcd2, etcd3: each delays by 50 ms');
+  expect((await cluster('status')).out).toMatch(/^etcd +state +role +term.*etcd members: 50 ms$/ms);
+  const running = openCluster(directory);
+  for (const node of running.nodes) {
+    const headers = { 'api-key': running.apiKey, 'content-type': 'application/json' };
+    const begin = performance.now();
+    const response = await fetch(`${urlOf(node)}/events`, { method: 'POST', headers, body: '{"event":"a"}' });
+    expect(response.ok).toBe(true);
+    expect(performance.now() - begin).toBeGreaterThanOrEqual(100);
+  }
+  const paused = await ok('failover', '--pause', '--rounds', '1');
+  expect(paused).toMatch(/^round 1: paused etcd's leader (etcd\d); (?!\1)etcd\d leads after .* stalled for/);
+  expect(paused).toContain('\n0 acknowledged events lost');
+
+  await ok('delay', 'remove');
+  const killed = await ok('failover', '--rounds', '1');
+  expect(killed).toMatch(/^round 1: killed etcd's leader etcd\d.*\n0 acknowledged events lost/s);
+  await checkInterruption('SIGINT');
+  await checkInterruption('SIGKILL');
+
   await ok('pause-node', 'etcd2');
-  await ok('resume-node', 'etcd2');
+  expect(await cluster('status')).toMatchObject({
+    exitCode: 1,
+    out: expect.stringMatching(/etcd2 +paused/) as string,
+  });
   await ok('stop');
+  expect(readdirSync(join(directory, 'pids'))).toEqual([]);
   await ok('clean');
   expect(existsSync(directory)).toBe(false);
 });
+
+/** A drill that ends while etcd's leader is paused leaves nothing paused. */
+async function checkInterruption(signal: NodeJS.Signals): Promise<void> {
+  const running = openCluster(directory);
+  const states = () => running.etcd.map((member) => inspectProcess(running, member).state);
+  const args = [...programArgs('qed'), 'cluster', 'failover', '--pause', '--dir', directory];
+  const drill = spawn(process.execPath, args, { stdio: 'ignore' });
+  const exited = once(drill, 'exit');
+  await until('a member is paused', () => states().includes('paused')).finally(() => drill.kill(signal));
+  await exited;
+  await until('all members run', () => states().every((state) => state === 'running'));
+}

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseDelay } from './local/delay.ts';
-import { openCluster, pidPath, urlOf } from './local/layout.ts';
+import { createCluster, openCluster, pidPath, urlOf } from './local/layout.ts';
 import { withClusterLock } from './local/pid-files.ts';
 import { findLocalNode, inspectProcess } from './local/processes.ts';
 import { useClusterDirectory } from './cluster.suite.ts';
@@ -50,6 +50,27 @@ it('rejects invalid arguments with a usage error and creates nothing', async () 
     expect(err).not.toBe('');
   }
   expect(existsSync(directory)).toBe(false);
+});
+
+it('gives the proxy between the etcd members ports of its own', async () => {
+  const { nodes, etcd, publisher, proxy } = await createCluster({
+    directory,
+    count: 3,
+    etcdMembers: 3,
+    hasProxy: true,
+  });
+  const ports = [...nodes, ...etcd, publisher, proxy!].flatMap((one) => Object.values(one.ports).flat());
+  expect(new Set(ports).size).toBe(28);
+  const { exitCode, err } = await cluster('delay', 'add', '50ms');
+  expect(exitCode).toBe(2);
+  expect(err).toContain('Not applied to node1, node2, node3, etcd1, etcd2, etcd3');
+});
+
+it('refuses to fail the leader of etcd in a cluster without etcd', async () => {
+  await ok('create');
+  const { exitCode, err } = await cluster('failover', '--target', 'etcd');
+  expect(exitCode).toBe(64);
+  expect(err).toContain('does not use etcd');
 });
 
 it('preserves unrelated files in the directory', async () => {

@@ -19,7 +19,7 @@ export function interruption(context: ProcessContext): AbortSignal {
     if (controller.signal.aborted) process.exit(EXIT_INCOMPLETE);
     controller.abort(new QedError('busy', 'interrupted; all nodes were restored'));
   };
-  for (const name of ['SIGINT', 'SIGTERM']) {
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
     process.on(name, interrupt);
     context.defer(() => process.off(name, interrupt));
   }

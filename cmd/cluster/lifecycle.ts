@@ -11,6 +11,7 @@ import {
   DEFAULT_DIRECTORY,
   NODES_MAX,
   openCluster,
+  processGroupsOf,
   removeCluster,
   runnersOf,
   urlOf,
@@ -53,6 +54,7 @@ export const create: Command<typeof createOptions> = {
       count,
       useWellKnownPorts,
       etcdMembers,
+      hasProxy: etcdMembers > 1,
     });
     const head = `A cluster of ${count} in ${cluster.directory}`;
     const next = `Run it with: qed cluster run${dirFlag(dir)}`;
@@ -131,7 +133,7 @@ export const clean: Command<typeof sharedOptions> = {
     await withClusterLock(cluster, () => {
       requireStopped(
         cluster,
-        [...runnersOf(cluster), cluster.publisher],
+        processGroupsOf(cluster).flat(),
         `Stop it first: qed cluster stop${dirFlag(dir)}`,
       );
       removeCluster(cluster);

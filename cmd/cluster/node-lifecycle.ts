@@ -2,10 +2,10 @@
 import { QedError } from '../../src/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { sharedOptions } from './flags.ts';
-import { startEtcd } from './local/etcd.ts';
 import { isEtcd, openCluster, runnerNamed, urlOf, type Cluster, type Runner } from './local/layout.ts';
 import { withClusterLock } from './local/pid-files.ts';
-import { pauseNode, resumeNode, startNode, stopNode } from './local/processes.ts';
+import { pauseNode, resumeNode, stopNode } from './local/processes.ts';
+import { startRunner } from './local/start-stop.ts';
 
 const nodeOptions = {
   ...sharedOptions,
@@ -26,18 +26,14 @@ const commands: readonly NodeCommand[] = [
     describe: 'Start a node that was stopped',
     example: 'it catches up by itself',
     async work(cluster, node) {
-      if (isEtcd(node)) {
-        await startEtcd(cluster, node);
-        return 'runs';
-      }
-      if (!cluster.isFounded)
+      if (!isEtcd(node) && !cluster.isFounded)
         throw new QedError(
           'unreachable',
           'cannot start a single node: the cluster has not been bootstrapped',
           { hint: 'Run it: qed cluster run' },
         );
-      await startNode(cluster, node);
-      return `runs at ${urlOf(node)}`;
+      await startRunner(cluster, node);
+      return isEtcd(node) ? 'runs' : `runs at ${urlOf(node)}`;
     },
   },
   {

@@ -3,6 +3,7 @@ import { formatTable } from '../cli/table.ts';
 import { type EtcdView } from './local/etcd.ts';
 import { type Round, type Failover } from './local/failover.ts';
 import { type NodeStatus } from './local/node-status.ts';
+import { type NodeProcess } from './local/processes.ts';
 
 export function describeStatus(views: readonly NodeStatus[]): string {
   const newest = Math.max(...views.map(({ version }) => version ?? -1));
@@ -23,16 +24,29 @@ export function describeStatus(views: readonly NodeStatus[]): string {
   ]);
 }
 
+export interface ProxyStatus extends NodeProcess {
+  /** The one-way delay between the etcd members. Undefined if the proxy does not respond. */
+  readonly delayMs: number | undefined;
+}
+
 /** Empty unless the cluster uses etcd. */
-export function describeEtcd(views: readonly EtcdView[]): string[] {
+export function describeEtcd(views: readonly EtcdView[], proxy: ProxyStatus | undefined): string[] {
   if (views.length === 0) return [];
-  const rows = views.map(({ nodeId, state, isHealthy, isLeader, pid }) => [
+  const rows = views.map(({ nodeId, url, state, isHealthy, isLeader, term, appliedIndex, pid }) => [
     nodeId,
-    state === 'running' && !isHealthy ? 'no leader' : state,
+    state !== 'running' || isHealthy ? state : term === undefined ? 'not responding' : 'no leader',
     isLeader ? 'leader' : isHealthy ? 'follower' : '-',
+    term?.toLocaleString('en') ?? '-',
+    appliedIndex?.toLocaleString('en') ?? '-',
+    url,
     pid?.toString() ?? '-',
   ]);
-  return [formatTable([['etcd', 'state', 'role', 'pid'], ...rows])];
+  const table = formatTable([['etcd', 'state', 'role', 'term', 'index', 'endpoint', 'pid'], ...rows]);
+  if (!proxy || proxy.delayMs === 0) return [table];
+  if (proxy.delayMs !== undefined)
+    return [table, `One-way delay between the etcd members: ${proxy.delayMs} ms`];
+  if (views.every(({ state }) => state === 'stopped')) return [table];
+  return [table, 'The proxy between the etcd members is down. Run qed cluster stop, then qed cluster run.'];
 }
 
 function stateOf({ process, isReady }: NodeStatus): string {
@@ -48,13 +62,14 @@ function roundTripsOf({ roundTripsMs }: NodeStatus): string {
 }
 
 export function describeRound(
-  { mode, leader, newLeader, term, leaderMs, stallMs, backMs, digests }: Round,
+  { mode, title, leader, newLeader, term, leaderMs, stallMs, recoveryMs, backMs, digests }: Round,
   number: number,
 ): string {
   const done = mode === 'kill' ? 'killed' : 'paused';
   return (
-    `round ${number}: ${done} the leader ${leader}; ${newLeader} leads after ${seconds(leaderMs)} (term ${term}); ` +
-    `appends stalled for ${seconds(stallMs)}; ${leader} is back after ${seconds(backMs)}; ` +
+    `round ${number}: ${done} ${title} ${leader}; ${newLeader} leads after ${seconds(leaderMs)} (term ${term}); ` +
+    `appends stalled for ${seconds(stallMs)}; every running node appends after ${seconds(recoveryMs)}; ` +
+    `${leader} is back after ${seconds(backMs)}; ` +
     `all digests agree at version ${digests.version.toLocaleString('en')}`
   );
 }
@@ -64,6 +79,7 @@ export function describeFailover({ rounds, verdict, timedOut }: Failover): strin
   const isHealthy = problems.length === 0;
   return [
     `median time to a new leader: ${seconds(median(rounds.map(({ leaderMs }) => leaderMs)))}`,
+    `longest time without an acknowledged append: ${seconds(Math.max(...rounds.map(({ stallMs }) => stallMs)))}`,
     `${acknowledged.toLocaleString('en')} events acknowledged, ${doubled} of them in the log twice; ${timedOut} timed out; ` +
       `${checkpoints.toLocaleString('en')} signed snapshots ${isHealthy ? 'agree with one log' : 'checked'}`,
     ...problems.map((problem) => `problem: ${problem}`),

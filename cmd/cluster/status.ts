@@ -1,11 +1,13 @@
-// qed cluster status: shows node status and round-trip times.
+// qed cluster status: shows the nodes and their round-trip times, and the members of etcd.
 import { print, type Command } from '../cli/command.ts';
 import { EXIT_REJECTED } from '../cli/exit-codes.ts';
-import { etcdViews } from './local/etcd.ts';
+import { etcdViews, findEtcdLeader } from './local/etcd.ts';
+import { fetchProxyDelay } from './local/etcd-proxy.ts';
 import { sharedOptions } from './flags.ts';
 import { openCluster } from './local/layout.ts';
 import { describeEtcd, describeStatus } from './print-status.ts';
 import { fetchStatuses } from './local/node-status.ts';
+import { inspectProcess } from './local/processes.ts';
 
 const options = {
   ...sharedOptions,
@@ -14,15 +16,23 @@ const options = {
 
 export const status: Command<typeof options> = {
   command: 'status',
-  describe: 'Show node status',
+  describe: 'Show the status of the nodes and etcd members',
   options,
-  examples: [['$0 cluster status --json', 'for scripts; exit code 1 when a node is not ready']],
+  examples: [
+    ['$0 cluster status --json', 'for scripts; exit code 1 when a node or etcd member is not ready'],
+  ],
   async run({ dir, json }, context) {
     const cluster = openCluster(dir);
     const [views, etcd] = await Promise.all([fetchStatuses(cluster), etcdViews(cluster)]);
-    const response = { origin: cluster.origin, nodes: views, etcd };
-    const tables = [describeStatus(views), ...describeEtcd(etcd)];
+    const proxy = cluster.proxy && {
+      ...inspectProcess(cluster, cluster.proxy),
+      delayMs: await fetchProxyDelay(cluster, cluster.proxy),
+    };
+    const etcdLeader = findEtcdLeader(cluster, etcd)?.node.nodeId ?? null;
+    const response = { origin: cluster.origin, nodes: views, etcd, etcdLeader, proxy };
+    const tables = [describeStatus(views), ...describeEtcd(etcd, proxy)];
     print(context, json, response, tables.join('\n\n'));
-    if (views.some(({ isReady }) => !isReady)) context.exit(EXIT_REJECTED);
+    if (views.some(({ isReady }) => !isReady) || etcd.some(({ isHealthy }) => !isHealthy))
+      context.exit(EXIT_REJECTED);
   },
 };

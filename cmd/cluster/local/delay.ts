@@ -1,6 +1,7 @@
-// qed cluster delay: injects latency between nodes. The nodes apply it, so no privileges are
-// needed.
+// qed cluster delay: injects latency between nodes, and between etcd members. The nodes and the
+// proxy apply it, so no privileges are needed.
 import { usage } from '../../../src/base/errors.ts';
+import { setProxyDelay } from './etcd-proxy.ts';
 import { type Cluster } from './layout.ts';
 import { inspectProcess } from './processes.ts';
 import { sendAdminCommand } from './node-status.ts';
@@ -17,9 +18,12 @@ export function parseDelay(text: string): number {
   );
 }
 
-/** Delays all peer messages in both directions. Returns the nodes that applied the delay. */
+/** Delays all peer messages in both directions. Returns the nodes and etcd members affected. */
 export async function setDelay(cluster: Cluster, delayMs: number): Promise<string[]> {
-  const running = cluster.nodes.filter((node) => inspectProcess(cluster, node).state === 'running');
+  const { nodes, etcd, proxy } = cluster;
+  const running = nodes.filter((node) => inspectProcess(cluster, node).state === 'running');
   await Promise.all(running.map((node) => sendAdminCommand(cluster, node, '/drills/delay', { delayMs })));
-  return running.map(({ nodeId }) => nodeId);
+  const isProxied = proxy !== undefined && inspectProcess(cluster, proxy).state === 'running';
+  if (isProxied) await setProxyDelay(cluster, proxy, delayMs);
+  return [...running, ...(isProxied ? etcd : [])].map(({ nodeId }) => nodeId);
 }

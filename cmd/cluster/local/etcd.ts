@@ -21,18 +21,26 @@ export function checkEtcd(): void {
   });
 }
 
-const peerUrl = ({ host, ports }: EtcdMember): string => `http://${host}:${ports.peer}`;
+const listenUrl = ({ host, ports }: EtcdMember): string => `http://${host}:${ports.peer}`;
+
+/** The URL at which the other members reach this one. */
+function peerUrl({ etcd, proxy }: Cluster, member: EtcdMember): string {
+  const at = etcd.findIndex(({ nodeId }) => nodeId === member.nodeId);
+  return proxy ? `http://${proxy.host}:${proxy.ports.peers[at]!}` : listenUrl(member);
+}
 
 /** Resolves once the member has joined and etcd has a leader. */
 export async function startEtcd(cluster: Cluster, member: EtcdMember): Promise<void> {
   const { etcd, etcdLauncher } = cluster;
-  const [client, peer] = [clientUrl(member), peerUrl(member)];
+  const [client, peer] = [clientUrl(member), peerUrl(cluster, member)];
   const program = [
     ...etcdLauncher(member),
     ...['etcd', '--name', member.nodeId, '--data-dir', dataPath(cluster, member)],
     ...['--listen-client-urls', client, '--advertise-client-urls', client],
-    ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
-    ...['--initial-cluster', etcd.map((one) => `${one.nodeId}=${peerUrl(one)}`).join(',')],
+    ...['--listen-peer-urls', listenUrl(member), '--initial-advertise-peer-urls', peer],
+    ...['--initial-cluster', etcd.map((one) => `${one.nodeId}=${peerUrl(cluster, one)}`).join(',')],
+    // The default from etcd 3.5 on. Without it, a member that returns can depose the leader.
+    '--pre-vote',
     // Without compaction, the etcd database eventually exceeds its quota.
     ...['--auto-compaction-mode', 'revision', '--auto-compaction-retention', '10000'],
     ...['--snapshot-count', '1000', '--log-level', 'warn', '--logger', 'zap'],
@@ -42,14 +50,20 @@ export async function startEtcd(cluster: Cluster, member: EtcdMember): Promise<v
 
 export interface EtcdView extends NodeProcess {
   readonly nodeId: string;
+  readonly url: string;
   readonly isLeader: boolean;
   /** True if it responds and has a leader. */
   readonly isHealthy: boolean;
+  /** etcd's own Raft term and index. Undefined if the member does not respond. */
+  readonly term: number | undefined;
+  readonly appliedIndex: number | undefined;
 }
 
 const statusSchema = z.looseObject({
   header: z.looseObject({ member_id: z.string() }),
   leader: z.string().optional(),
+  raftTerm: z.coerce.number().default(0),
+  raftAppliedIndex: z.coerce.number().default(0),
 });
 
 export async function etcdViews(cluster: Cluster): Promise<EtcdView[]> {
@@ -59,9 +73,28 @@ export async function etcdViews(cluster: Cluster): Promise<EtcdView[]> {
       const status = seen.state === 'running' ? await statusOf(member).catch(() => undefined) : undefined;
       const { leader, header } = status ?? {};
       const isLeader = leader !== undefined && leader === header?.member_id;
-      return { nodeId: member.nodeId, ...seen, isLeader, isHealthy: leader !== undefined };
+      return {
+        nodeId: member.nodeId,
+        url: clientUrl(member),
+        ...seen,
+        isLeader,
+        isHealthy: leader !== undefined,
+        term: status?.raftTerm,
+        appliedIndex: status?.raftAppliedIndex,
+      };
     }),
   );
+}
+
+/** The self-reported leader with the highest term: a deposed one may not have seen the new term. */
+export function findEtcdLeader(
+  { etcd }: Cluster,
+  views: readonly EtcdView[],
+): { readonly node: EtcdMember; readonly term: number } | undefined {
+  const leaders = views.flatMap(({ nodeId, isLeader, term = 0 }) =>
+    isLeader ? [{ node: etcd.find((member) => member.nodeId === nodeId)!, term }] : [],
+  );
+  return leaders.sort((a, b) => b.term - a.term)[0];
 }
 
 async function statusOf(member: EtcdMember): Promise<z.output<typeof statusSchema>> {

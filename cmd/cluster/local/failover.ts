@@ -1,12 +1,14 @@
-// qed cluster failover: repeatedly fails the leader under load and verifies that the cluster
-// recovers without data loss.
+// qed cluster failover: repeatedly fails the leader of the nodes or of etcd under load, and
+// verifies that the cluster recovers without data loss.
 import { setTimeout as pause } from 'node:timers/promises';
-import { type ClusterNode, type Cluster } from './layout.ts';
+import { QedError } from '../../../src/base/errors.ts';
+import { type DrillTarget } from './drill-targets.ts';
+import { type Cluster, type ClusterNode, type Runner } from './layout.ts';
 import { verifyLoad, type Verdict } from './verify-load.ts';
 import { startLoad, type Load } from './load.ts';
-import { killNode, inspectProcess, pauseNode, resumeNode, startNode } from './processes.ts';
+import { killNode, inspectProcess, pauseNode, resumeNode, resumeOnExit } from './processes.ts';
+import { startRunner } from './start-stop.ts';
 import {
-  findLeader,
   fetchSnapshot,
   until,
   untilAgree,
@@ -20,14 +22,18 @@ type FailureMode = 'kill' | 'pause';
 
 export interface Round {
   readonly mode: FailureMode;
+  /** Whose leader failed. */
+  readonly title: string;
   readonly leader: string;
   readonly newLeader: string;
   readonly term: number;
-  /** Time until another node reports itself as leader. */
+  /** Time until another one reports itself as leader. */
   readonly leaderMs: number;
   /** The longest time without an acknowledgment. */
   readonly stallMs: number;
-  /** Time from restoring the old leader until it reaches the version that was then current. */
+  /** Time until every node that did not fail has acknowledged an append. */
+  readonly recoveryMs: number;
+  /** Time from restoring the old leader until it has caught up. */
   readonly backMs: number;
   readonly digests: Digests;
 }
@@ -41,6 +47,7 @@ export interface Failover {
 
 export interface FailoverOptions {
   readonly mode: FailureMode;
+  readonly target: DrillTarget;
   readonly rounds: number;
   readonly signal: AbortSignal;
   readonly onRound: (round: Round, number: number) => void;
@@ -57,14 +64,14 @@ const POLL_INTERVAL_MS = 10;
 const STEADY_STATE_MS = 700;
 
 export async function runFailover(cluster: Cluster, options: FailoverOptions): Promise<Failover> {
-  const { mode, rounds, signal, onRound, onStep } = options;
+  const { rounds, signal, onRound, onStep } = options;
   await untilSettled(cluster, SETTLED_MS, signal);
   const since = Math.max(0, ...(await fetchStatuses(cluster)).map(({ version }) => version ?? 0));
   const load = startLoad(cluster, WORKERS);
   const done: Round[] = [];
   try {
     while (done.length < rounds) {
-      done.push(await runRound(cluster, load, mode, signal));
+      done.push(await runRound(cluster, load, options));
       onRound(done.at(-1)!, done.length);
     }
   } finally {
@@ -79,44 +86,62 @@ export async function runFailover(cluster: Cluster, options: FailoverOptions): P
 async function runRound(
   cluster: Cluster,
   load: Load,
-  mode: FailureMode,
-  signal: AbortSignal,
+  { mode, target, signal }: FailoverOptions,
 ): Promise<Round> {
-  const { node: leader, term: before } = await untilSettled(cluster, SETTLED_MS, signal);
+  await untilSettled(cluster, SETTLED_MS, signal);
   await waitForProgress(load, signal);
-  load.takeGap();
-  const begin = performance.now();
-  await (mode === 'pause' ? pauseNode : killNode)(cluster, leader);
+  const { node: leader, term: before } = await target.untilSettled(cluster, { limitMs: SETTLED_MS, signal });
+  const survivors = cluster.nodes.filter((node) => node !== leader);
+  const cancelResume = mode === 'pause' ? await resumeOnExit(cluster, leader) : undefined;
   try {
-    const others = cluster.nodes.filter((node) => node !== leader);
+    load.takeGap();
+    const begin = performance.now();
+    if (mode === 'kill') await killNode(cluster, leader);
+    else if (!(await pauseNode(cluster, leader)))
+      throw new QedError('unreachable', `cannot pause ${leader.nodeId}`, { hint: 'See qed cluster status.' });
     const next = await until(
       { what: 'a new leader', limitMs: LEADER_MS, everyMs: POLL_INTERVAL_MS, signal },
       async () => {
-        const found = await findLeader(cluster, others);
+        const found = await target.findSuccessor(cluster, leader);
         return found && found.term > before ? found : undefined;
       },
     );
     const leaderMs = performance.now() - begin;
+    await waitForEach(load, survivors, signal);
+    const recoveryMs = performance.now() - begin;
     await waitForProgress(load, signal);
     const stallMs = load.takeGap();
-    const { version } = await fetchSnapshot(cluster, next.node, 'latest');
+    const { version } = await fetchSnapshot(cluster, survivors[0]!, 'latest');
     const back = performance.now();
-    await restoreNode(cluster, leader);
-    const digests = await untilAgree(cluster, version, { limitMs: CATCH_UP_TIMEOUT_MS, signal });
+    await restore(cluster, leader);
+    const catchUp = { limitMs: CATCH_UP_TIMEOUT_MS, signal };
+    const digests = await untilAgree(cluster, version, catchUp);
+    await target.untilSettled(cluster, catchUp);
     const backMs = performance.now() - back;
     return {
       mode,
+      title: target.title,
       leader: leader.nodeId,
       newLeader: next.node.nodeId,
       term: next.term,
       leaderMs,
       stallMs,
+      recoveryMs,
       backMs,
       digests,
     };
   } finally {
-    await restoreNode(cluster, leader);
+    await restore(cluster, leader).finally(cancelResume);
   }
+}
+
+/** The load moves to any node that works, and would hide one that waits for the failed leader. */
+async function waitForEach(load: Load, nodes: readonly ClusterNode[], signal: AbortSignal): Promise<void> {
+  const waiting = new Set(nodes);
+  for (const node of nodes) void load.appendThrough(node).then((isDone) => isDone && waiting.delete(node));
+  await until({ what: 'an append through each running node', limitMs: LEADER_MS, signal }, () =>
+    Promise.resolve(waiting.size === 0 ? true : undefined),
+  );
 }
 
 /** Waits until adds are acknowledged, and a moment longer. */
@@ -128,9 +153,9 @@ async function waitForProgress(load: Load, signal: AbortSignal): Promise<void> {
   await pause(STEADY_STATE_MS);
 }
 
-/** Brings the node back if it was killed or paused. */
-async function restoreNode(cluster: Cluster, node: ClusterNode): Promise<void> {
-  const { state } = inspectProcess(cluster, node);
-  if (state === 'paused') await resumeNode(cluster, node);
-  if (state === 'stopped') await startNode(cluster, node);
+/** Brings the process back if it was killed or paused. */
+async function restore(cluster: Cluster, runner: Runner): Promise<void> {
+  const { state } = inspectProcess(cluster, runner);
+  if (state === 'paused') await resumeNode(cluster, runner);
+  if (state === 'stopped') await startRunner(cluster, runner);
 }

@@ -7,7 +7,8 @@
 //   logs/<node>.trace   Raft trace, for qed cluster watch
 //   pids/<node>.json    the process of the node while it runs
 //
-// The publisher and, with --engine etcd, the members etcd1, etcd2 and etcd3 use the same layout.
+// The publisher and, with --engine etcd, the members etcd1, etcd2 and etcd3 and the proxy between
+// them use the same layout.
 import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -19,7 +20,7 @@ import { makeDirectorySync } from '../../../src/base/make-directory.ts';
 import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
 import { createKeyFiles } from '../../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../../src/crypto/vkey.ts';
-import { QedError, reasonOf, usage } from '../../../src/base/errors.ts';
+import { assert, QedError, reasonOf, usage } from '../../../src/base/errors.ts';
 import { defaultOrigin } from '../../../src/node/startup/identity.ts';
 
 export const DEFAULT_DIRECTORY = './cluster';
@@ -47,6 +48,10 @@ const etcdSchema = processSchema.extend({ ports: z.strictObject({ client: port, 
 const publisherSchema = processSchema.extend({
   ports: z.strictObject({ ws: port, gossip: port, metrics: port }),
 });
+const proxySchema = processSchema.extend({
+  /** `peers` has the port at which the others reach each etcd member. */
+  ports: z.strictObject({ control: port, peers: z.array(port) }),
+});
 
 const configSchema = z.strictObject({
   format: z.literal('qed cluster v1'),
@@ -60,16 +65,19 @@ const configSchema = z.strictObject({
   nodes: z.array(nodeSchema).min(1).max(NODES_MAX),
   /** The members of etcd, if the log is on etcd. */
   etcd: z.array(etcdSchema).max(NODES_MAX).default([]),
+  /** Without it, the members connect to each other directly and cannot be delayed. */
+  proxy: proxySchema.optional(),
   publisher: publisherSchema,
 });
 type Config = z.output<typeof configSchema>;
 
 export type ClusterNode = z.output<typeof nodeSchema>;
 export type EtcdMember = z.output<typeof etcdSchema>;
+export type EtcdProxy = z.output<typeof proxySchema>;
 type Publisher = z.output<typeof publisherSchema>;
 /** A process that replicates the log: a qed node or an etcd member. */
 export type Runner = ClusterNode | EtcdMember;
-export type ManagedProcess = Runner | Publisher;
+export type ManagedProcess = Runner | Publisher | EtcdProxy;
 
 /** A program and its first arguments. */
 export type Program = readonly [command: string, ...args: string[]];
@@ -109,6 +117,8 @@ export interface NewCluster {
   readonly launcher?: Launcher | undefined;
   /** Number of etcd members; 0 for the embedded engine. */
   readonly etcdMembers?: number | undefined;
+  /** Connects the etcd members through a proxy. Requires three or more nodes. */
+  readonly hasProxy?: boolean | undefined;
   readonly etcdHosts?: readonly string[] | undefined;
   readonly etcdLauncher?: EtcdLauncher | undefined;
 }
@@ -120,6 +130,7 @@ export async function createCluster({
   hosts,
   launcher,
   etcdMembers = 0,
+  hasProxy = false,
   etcdHosts,
   etcdLauncher,
   ...rest
@@ -163,6 +174,7 @@ export async function createCluster({
     isFounded: false,
     nodes,
     etcd,
+    proxy: hasProxy ? proxyAt(firstPort, etcdMembers) : undefined,
     publisher,
   });
   return openCluster(directory, launcher, etcdLauncher);
@@ -178,6 +190,13 @@ function memberAt(at: number, firstPort: number, host: string): EtcdMember {
 function publisherAt(firstPort: number): Publisher {
   const end = firstPort + STRIDE;
   return { nodeId: 'publisher', host: HOST, ports: { ws: end - 3, gossip: end - 2, metrics: end - 1 } };
+}
+
+/** Uses the last three ports in the range of the second node, and the last in that of the third. */
+function proxyAt(firstPort: number, members: number): EtcdProxy {
+  assert(members <= 3, `a proxy for ${members} etcd members`);
+  const peers = Array.from({ length: members }, (_, at) => firstPort + 2 * STRIDE - 3 + at);
+  return { nodeId: 'proxy', host: HOST, ports: { control: firstPort + 3 * STRIDE - 1, peers } };
 }
 
 function nodeAt(at: number, firstPort: number, host: string): ClusterNode {
@@ -235,8 +254,9 @@ export function openCluster(
   }
 }
 
-export function markBootstrapped({ directory, origin, vkey, nodes, etcd, publisher }: Cluster): void {
-  writeConfig(directory, { format: 'qed cluster v1', origin, vkey, isFounded: true, nodes, etcd, publisher });
+export function markBootstrapped({ directory, origin, vkey, nodes, etcd, proxy, publisher }: Cluster): void {
+  const processes = { nodes, etcd, proxy, publisher };
+  writeConfig(directory, { format: 'qed cluster v1', origin, vkey, isFounded: true, ...processes });
 }
 
 /** Replaces the file atomically. */
@@ -273,6 +293,11 @@ export function removeCluster({ directory }: Cluster): void {
 }
 
 export const runnersOf = ({ nodes, etcd }: Cluster): readonly Runner[] => [...etcd, ...nodes];
+
+/** All processes. Each group depends on the later ones, so this is the order in which they stop. */
+export function processGroupsOf({ nodes, etcd, publisher, proxy }: Cluster): (readonly ManagedProcess[])[] {
+  return [nodes, [...etcd, publisher], proxy ? [proxy] : []];
+}
 
 export const isEtcd = (runner: Runner): runner is EtcdMember => 'client' in runner.ports;
 

@@ -11,11 +11,13 @@ import { nativeHash } from '../../../src/crypto/hash-node.ts';
 import { createClient } from '../../../src/client/client.ts';
 import { nodeTransport } from '../../../src/client/transport/transport-node.ts';
 import { QedError } from '../../../src/base/errors.ts';
-import { urlOf, type Cluster } from './layout.ts';
+import { sleep } from '../../../src/base/sleep.ts';
+import { urlOf, type Cluster, type ClusterNode } from './layout.ts';
 
 /** Short, because a paused node accepts connections but never responds. */
 const ATTEMPT_MS = 1_000;
 const DEADLINE_MS = 60_000;
+const BACKOFF_MAX_MS = 100;
 
 export type Load = ReturnType<typeof startLoad>;
 
@@ -41,8 +43,7 @@ export function startLoad(cluster: Cluster, workers: number) {
   const problems: string[] = [];
   const run = randomBytes(8).toString('hex');
   const http = nodeTransport({ connections: workers });
-  const client = createClient({
-    endpoints: cluster.nodes.map((node) => urlOf(node)),
+  const options = {
     apiKey: cluster.apiKey,
     // Responses are verified after the run.
     trust: 'none',
@@ -50,7 +51,8 @@ export function startLoad(cluster: Cluster, workers: number) {
     transport: http.transport,
     attemptMs: ATTEMPT_MS,
     deadlineMs: DEADLINE_MS,
-  });
+  } as const;
+  const client = createClient({ ...options, endpoints: cluster.nodes.map((node) => urlOf(node)) });
   let [number, timedOut, isStopped] = [0, 0, false];
   let [last, gap] = [performance.now(), 0];
 
@@ -62,22 +64,27 @@ export function startLoad(cluster: Cluster, workers: number) {
     noteSnapshot(signed, snapshots, problems);
   }
 
-  async function work(): Promise<void> {
-    while (!isStopped) {
-      try {
-        const { eventDigest, version, signedSnapshot } = await client.add(`drill ${run} ${number++}`);
-        note(eventDigest, version, signedSnapshot);
-      } catch (error) {
-        if (error instanceof QedError && error.kind === 'unavailable') timedOut += 1;
-        else {
-          problems.push(String(error));
-          await pause(ATTEMPT_MS);
-        }
+  /** Returns true if the event was acknowledged. */
+  async function append(through: typeof client): Promise<boolean> {
+    try {
+      const { eventDigest, version, signedSnapshot } = await through.add(`drill ${run} ${number++}`);
+      note(eventDigest, version, signedSnapshot);
+      return true;
+    } catch (error) {
+      if (error instanceof QedError && error.kind === 'unavailable') timedOut += 1;
+      else {
+        problems.push(String(error));
+        await pause(ATTEMPT_MS);
       }
+      return false;
     }
   }
 
-  const all = Promise.all(Array.from({ length: workers }, work));
+  async function work(): Promise<void> {
+    while (!isStopped) await append(client);
+  }
+
+  const running: Promise<unknown>[] = Array.from({ length: workers }, work);
   let ending: Promise<void> | undefined;
   return {
     /** Acknowledged versions, by hex event digest. */
@@ -90,6 +97,21 @@ export function startLoad(cluster: Cluster, workers: number) {
     get timedOut() {
       return timedOut;
     },
+    /** Appends one event through this node only. Returns true if it was acknowledged. */
+    appendThrough: (node: ClusterNode) => {
+      // The node has not failed, so a short timeout or a long backoff would only add to its outage.
+      const own = createClient({
+        ...options,
+        endpoints: [urlOf(node)],
+        discover: false,
+        attemptMs: DEADLINE_MS,
+        // Only the timeout of an attempt has a signal.
+        sleep: (ms, signal) => sleep(signal ? ms : Math.min(ms, BACKOFF_MAX_MS), signal),
+      });
+      const result = append(own);
+      running.push(result);
+      return result;
+    },
     /** The longest time without an acknowledgment since the last call, in milliseconds. */
     takeGap: () => {
       const taken = Math.max(gap, performance.now() - last);
@@ -98,7 +120,7 @@ export function startLoad(cluster: Cluster, workers: number) {
     },
     stop: () => {
       isStopped = true;
-      ending ??= all.then(() => http.close());
+      ending ??= Promise.all(running).then(() => http.close());
       return ending;
     },
   };

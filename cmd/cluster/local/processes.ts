@@ -217,6 +217,22 @@ export async function pauseNode(cluster: Cluster, node: ManagedProcess): Promise
   return signalNode(cluster, node, 'SIGSTOP') && (await untilState(cluster, node, 'paused', SIGNAL_MS));
 }
 
+/**
+ * Resumes the node when this process ends, even by SIGKILL, unless the returned function is called
+ * first. A shell waits for the end of a pipe that only this process holds open.
+ */
+export async function resumeOnExit(cluster: Cluster, node: ManagedProcess): Promise<() => void> {
+  const { pid } = inspectProcess(cluster, node);
+  if (pid === undefined) throw new QedError('unreachable', `${node.nodeId} is not running`);
+  const shell = spawn('/bin/sh', ['-c', `read line || kill -CONT ${pid}`], {
+    // Ctrl-C must not reach it.
+    detached: true,
+    stdio: ['pipe', 'ignore', 'ignore'],
+  });
+  await once(shell, 'spawn');
+  return () => void shell.kill();
+}
+
 export async function resumeNode(cluster: Cluster, node: ManagedProcess): Promise<boolean> {
   return signalNode(cluster, node, 'SIGCONT') && (await untilState(cluster, node, 'running', SIGNAL_MS));
 }
