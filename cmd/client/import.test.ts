@@ -51,7 +51,11 @@ it('imports a directory, and resumes after an invalid record without duplicates'
 
     writeFileSync(join(input, 'c'), '{}\n');
     expect((await client(log, `import ${input}`)).exitCode).toBe(64);
-    expect(await client(log, `import ${input} --resume`)).toMatchObject({ exitCode: 0 });
+    const resumed = await client(log, `import ${input} --resume`);
+    expect(resumed.exitCode).toBe(0);
+    expect(resumed.err).toContain(
+      'OK: receipts for the last 2 events; not checked: the receipts for 4 events of an earlier run',
+    );
     expect((await client(log, `import ${input} --resume`)).exitCode).toBe(64);
     const invalid = join(log.directory, 'invalid.json');
     writeFileSync(invalid, '[{');

@@ -26,6 +26,7 @@ import { cutOf } from './heads-file.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { openEventReader, untilStopped, type InputEvent } from './bulk-append/stream-input.ts';
 import { digestFields, exitWith, printFields, reportVerdict, verboseOption, verdictJson } from './print.ts';
+import { counted } from './print-events.ts';
 import { newProgress, readProgress, rewindProgress, type Progress } from './bulk-append/progress-file.ts';
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
@@ -162,14 +163,14 @@ async function* readInput(
 ): AsyncGenerator<InputEvent, undefined> {
   const total = (files ?? []).reduce((sum, file) => sum + file.bytes, 0);
   let read = 0;
-  async function* counted(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async function* withProgress(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const part of parts) {
       context.progress((read += part.length), total, 'bytes');
       yield part;
     }
   }
   if (!files) yield* split(untilStopped(context.stdin, stop), 'standard input');
-  for (const { path } of files ?? []) yield* split(counted(createReadStream(path)), path);
+  for (const { path } of files ?? []) yield* split(withProgress(createReadStream(path)), path);
   return undefined;
 }
 
@@ -210,7 +211,7 @@ function resumeUnder(trust: TrustRoot | undefined, before: Progress, context: Pr
 }
 
 function report(
-  { progress, signedSnapshot, verdict }: BulkResult,
+  { progress, signedSnapshot, verdict, resumedAt }: BulkResult,
   { skipped }: BulkInput,
   flags: Flags,
   context: ProcessContext,
@@ -234,10 +235,18 @@ function report(
     context.out('There was no event to add.');
     return;
   }
-  const count = `${events} ${events === 1 ? 'event' : 'events'}`;
-  context.out(`Added ${count}: versions ${versionFirst ?? 0} to ${versionLast ?? 0}`);
+  context.out(`Added ${counted(events, 'event')}: versions ${versionFirst ?? 0} to ${versionLast ?? 0}`);
   if (flags.verbose && signedSnapshot) printFields(digestFields(signedSnapshot.snapshot), context);
-  reportVerdict(verdict, `receipts for ${count}`, flags, context);
+  reportVerdict(verdict, describeReceipts(events, resumedAt), flags, context);
+}
+
+/** An earlier run may have had --no-verify, or another trust file. */
+function describeReceipts(events: number, resumedAt: number): string {
+  if (resumedAt === 0) return `receipts for ${counted(events, 'event')}`;
+  const earlier = `not checked: the receipts for ${counted(resumedAt, 'event')} of an earlier run`;
+  return resumedAt === events
+    ? `the history that the earlier run saw; ${earlier}`
+    : `receipts for the last ${counted(events - resumedAt, 'event')}; ${earlier}`;
 }
 
 function withAdvice(error: unknown, progressPath: string | undefined, logged: number): unknown {

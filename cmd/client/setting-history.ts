@@ -1,14 +1,16 @@
 // Reads the history of a setting from the proven chains of a tenant and the default tenant.
 import { omitUndefined } from '../../src/base/options.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { decideVerdict, type CheckResult } from '../../src/base/verdict.ts';
+import { decideVerdict, type CheckResult, type Verdict } from '../../src/base/verdict.ts';
 import { type Client } from '../../src/client/client.ts';
 import { type TenantOption } from '../../src/client/session.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
 import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
 import { type SystemEvent } from '../../src/protocol/system-events/system-event.ts';
+import { withIndexNote, type IndexReliance } from '../../src/verify/index-reliance.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, readScope, type ConnectionFlags } from './connect.ts';
+import { formatVerdict } from './print.ts';
 
 interface WithSalt {
   readonly salt: unknown;
@@ -40,11 +42,20 @@ export async function readSettingHistory<Value extends WithSalt>(
   return {
     history,
     defaults: defaults.values,
-    verdict: decideVerdict(
-      checks.map(({ name }) => name),
-      checks,
-    ),
+    verdict: {
+      ...decideVerdict(
+        checks.map(({ name }) => name),
+        checks,
+      ),
+      reliesOnIndex: 'completeness' as const,
+    },
   };
+}
+
+export function settingVerdictLines(verdict: Verdict & IndexReliance, subject: string): string[] {
+  const checks = verdict.checks.filter(({ status }) => status !== 'verified');
+  const text = formatVerdict({ status: verdict.status, checks, notChecked: [] });
+  return ['', `${text}: ${withIndexNote(subject, verdict)}`];
 }
 
 async function readChain<Value extends WithSalt>(

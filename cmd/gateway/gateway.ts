@@ -13,7 +13,14 @@ import { EXIT_FAILED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { readUrls, usage, listOption, readCa } from '../cli/flags.ts';
 import { formatTable } from '../cli/table.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { adminOptions, adminUrls, apiOptions, parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
+import {
+  printUnverified,
+  adminOptions,
+  adminUrls,
+  apiOptions,
+  parseResponse,
+  EXIT_CODES_HELP,
+} from '../cli/admin.ts';
 import { apiRequest, sendAdminRequest } from '../client/admin-request.ts';
 import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
@@ -152,7 +159,7 @@ const ranges: Command<typeof apiOptions> = {
     const rows = all.map(({ range, owner, next }) => [`${range}`, owner, `${next}`]);
     const table = formatTable([['RANGE', 'OWNER', 'NEXT OFFSET'], ...rows]);
     const text = `${table}\nThe first free range is ${free ?? 'none'}.`;
-    print(context, flags.json, { gateways: all, free }, text);
+    printUnverified(context, flags.json, { gateways: all, free }, text);
   },
 };
 

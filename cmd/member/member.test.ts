@@ -76,6 +76,10 @@ describe('the policy for a cluster', () => {
     });
   });
 
+  it('says that the keys are not verified', async () => {
+    expect((await run('policy', '--mgmt-endpoint', address)).err).toContain('unverified report');
+  });
+
   it('is satisfied by a published checkpoint', () =>
     withTempDir(async (path) => {
       const node = await startServer(

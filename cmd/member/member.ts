@@ -4,7 +4,7 @@ import { type InferredOptionTypes } from 'yargs';
 import { decodeHex } from '../../src/crypto/encoding.ts';
 import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
+import { UNVERIFIED, mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -44,7 +44,9 @@ const policy: Command<typeof policyOptions> = {
     const response = parseResponse(membersResponse, await mgmtRequest(flags, context, get('/members')));
     const log = parseResponse(infoResponse, await mgmtRequest(flags, context, get('/info')));
     const text = await policyOf(response, log, flags['max-faulty']);
-    print(context, flags.json, { policy: text }, text.trimEnd());
+    print(context, flags.json, { policy: text, verified: false }, text.trimEnd());
+    // On standard error, because the output is saved as a trust file.
+    if (!flags.json) context.err(`${UNVERIFIED} Confirm each key with its operator before you trust it.`);
   },
 };
 

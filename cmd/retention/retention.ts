@@ -1,6 +1,6 @@
 // qed retention: manages the lifetime, minimum age and legal hold of payloads.
 import { z } from 'zod';
-import { VERDICT_EXIT_CODES, type Verdict } from '../../src/base/verdict.ts';
+import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { postJson } from '../../src/client/session.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
 import { retentionEvent } from '../../src/protocol/system-events/retention.ts';
@@ -12,6 +12,7 @@ import { formatTable } from '../cli/table.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { connect, connectionOptions } from '../client/connect.ts';
 import { adminUrls, apiOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
+import { settingVerdictLines } from '../client/setting-history.ts';
 import { apiRequest } from '../client/admin-request.ts';
 
 const DAY_MS = 86_400_000;
@@ -124,7 +125,7 @@ const show: Command<typeof showOptions> = {
     if (rows.length > 0)
       lines.push('', formatTable([['VERSION', 'TIME', 'TENANT', 'WRITER', 'POLICY'], ...rows]));
     const verified = verdict.status === 'verified';
-    lines.push(...verdictLines(verdict));
+    lines.push(...settingVerdictLines(verdict, 'the retention policy and its history'));
     print(context, flags.json, { verified, ...result }, lines.join('\n'));
     if (flags.verify) context.exit(VERDICT_EXIT_CODES[verdict.status]);
   },
@@ -165,11 +166,6 @@ const confirmClock: Command<typeof confirmOptions> = {
     printUnverified(context, flags.json, { time }, text);
   },
 };
-
-export function verdictLines({ status, checks }: Verdict): string[] {
-  const open = checks.filter((check) => check.status !== 'verified').map(({ message }) => `  ${message}`);
-  return ['', `Verify: ${status === 'verified' ? 'OK' : status}`, ...open];
-}
 
 /** Only the word `zero` yields 0, which a lifetime uses for "never expires". */
 function readDuration(text: string | undefined, flag: string, zero: string): number | undefined {

@@ -30,6 +30,9 @@ it('logs, applies and verifies rules, with inheritance', () =>
       rules: [{ name: 'actor' }, { name: 'verb' }, { name: 'day', type: 'date' }],
     };
     expect(await show()).toMatchObject(defaults);
+    expect((await rules(`show ${admin}`)).out).toContain(
+      "Verify: OK: the label rules and their history; completeness relies on the log's index",
+    );
     expect(await show(' --tenant globex')).toMatchObject(defaults);
     expect((await rules(`set --preset cloudtrail ${admin}`)).out).toMatch(
       /opaque identifiers[^]*their own rules: acme/,

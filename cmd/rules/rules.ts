@@ -9,14 +9,14 @@ import { previewRules } from '../../src/features/label-rules/preview.ts';
 import { isPointer, isRuleName, RULES_MAX, type LabelRule } from '../../src/protocol/label-rules/rule.ts';
 import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
 import { readRecords } from '../client/import/read-records.ts';
-import { readRuleHistory } from '../client/setting-history.ts';
+import { readRuleHistory, settingVerdictLines } from '../client/setting-history.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { usage, listOption } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
 import { parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
-import { showOptions, verdictLines } from '../retention/retention.ts';
+import { showOptions } from '../retention/retention.ts';
 
 const ruleOptions = {
   rule: { type: 'string', array: true, describe: 'NAME=POINTER: label each value at a JSON Pointer' },
@@ -89,7 +89,8 @@ const show: Command<typeof showOptions> = {
     const lines = [`Rules: ${formatRules(result.rules)}`];
     if (rows.length > 0)
       lines.push('', formatTable([['VERSION', 'TIME', 'TENANT', 'WRITER', 'RULES'], ...rows]));
-    print(context, flags.json, result, [...lines, ...verdictLines(result.verdict)].join('\n'));
+    lines.push(...settingVerdictLines(result.verdict, 'the label rules and their history'));
+    print(context, flags.json, result, lines.join('\n'));
   },
 };
 
@@ -109,7 +110,7 @@ const test: Command<typeof testOptions> = {
       ...preview.samples.map((labels, i) => `Record ${i + 1}: ${labels.map(quote).join(' ') || 'no labels'}`),
       '',
       formatTable([['RULE', 'MATCHING RECORDS'], ...rows]),
-      ...(logged ? verdictLines(logged.verdict) : []),
+      ...(logged ? settingVerdictLines(logged.verdict, 'the rules that this preview used') : []),
     ];
     print(context, flags.json, { ...preview, verdict: logged?.verdict }, lines.join('\n'));
     for (const warning of preview.warnings) context.err(`qed: warning: ${escapeControls(warning)}`);

@@ -33,6 +33,8 @@ export interface BulkResult {
   readonly progress: Progress;
   readonly signedSnapshot: SignedSnapshot | undefined;
   readonly verdict: ClientVerdict;
+  /** The number of events, from the start of the input, for which this run has seen no receipt. */
+  readonly resumedAt: number;
 }
 
 interface AppendOptions {
@@ -68,7 +70,7 @@ export async function appendLines(
       digest: encodeHex(hash('sha256', chunk.digests, 'buffer')),
     };
     checkPending(progress, pending);
-    if (chunk.events.length === 0) return { ...done, progress };
+    if (chunk.events.length === 0) return { ...done, progress, resumedAt };
     const tenants = chunk.events.map((event) => tenantOf(event, client));
     const payloads = chunk.events.map(({ payload }) => payload);
     const labels = chunk.events.map((event) => event.labels ?? []);
@@ -133,7 +135,7 @@ export async function appendLines(
 }
 
 /** A log that was rolled back since the interruption may have lost the events that are skipped. */
-async function earlierResult(client: Client, progress: Progress): Promise<BulkResult> {
+async function earlierResult(client: Client, progress: Progress): Promise<Omit<BulkResult, 'resumedAt'>> {
   const { head, events, incomplete } = progress;
   if (head === null) return { progress, signedSnapshot: undefined, verdict: UNCHECKED };
   const found = await client.snapshot(head.events - 1).catch((error: unknown) => {
