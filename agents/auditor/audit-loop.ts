@@ -4,16 +4,27 @@ import { type PrivateReaders } from '../../src/archive/private-reader.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { backoffMs } from '../../src/base/retry.ts';
 import { sleep } from '../../src/base/sleep.ts';
-import { decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
+import { concatAll, decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
 import { formatLine, parseLine } from '../../src/gossip/snapshots.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { corruptReplica } from '../../src/replay/audit-replica-storage.ts';
-import { headOf, type SignedHead } from '../../src/replay/log-source.ts';
-import { implicatesLog, type Rule, type Violation } from '../../src/replay/public-rules.ts';
+import { proveInsideBatch, type SignedTree } from '../../src/replay/batch-end.ts';
+import { describeCheckpoint, headOf, type SignedHead } from '../../src/replay/log-source.ts';
+import {
+  continuedBatch,
+  describeViolation,
+  implicatesLog,
+  type Rule,
+  type Violation,
+} from '../../src/replay/public-rules.ts';
 import { openTree } from '../../src/replay/tile-reader.ts';
+import { readEntries } from '../../src/replay/tile-source.ts';
+import { versionsFrom } from '../../src/state/payloads.ts';
 import { type Files } from '../../src/storage/archive-files.ts';
+import { entryAt, inclusionProof } from '../../src/trees/history/reader.ts';
 import { inconsistent, splitView } from '../../src/verify/evidence/evidence.ts';
 import { BACKLOG_MS } from '../runtime/alerts/conditions.ts';
+import { remoteError } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type Readiness } from '../runtime/readiness.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
@@ -36,6 +47,8 @@ const SUBJECTS: Partial<Record<Rule, string>> = {
 };
 /** Lag that raises an alert, after the initial catch-up. */
 const LAG_MS = 60_000;
+/** Checkpoints that wait for the entry after them. */
+const UNCHECKED_MAX = 1_024;
 
 export class Audit {
   /** The newest snapshot that is replayed completely. */
@@ -45,6 +58,8 @@ export class Audit {
   private readonly options: AuditOptions;
   /** The size that was signed when the replay last fell behind. */
   private goal: { readonly size: number; readonly since: number } | undefined;
+  /** By size: checkpoints that are not known to end a batch. */
+  private readonly unchecked = new Map<number, SignedHead>();
   private idle = new AbortController();
 
   constructor(options: AuditOptions) {
@@ -65,16 +80,23 @@ export class Audit {
     return size <= this.size && !withheld() ? replica.rootAt(size) : undefined;
   }
 
+  /** False if the replay has shown that the log must not sign this size. */
+  endsBatch(size: number): boolean {
+    return !this.options.replayer.replica.isInsideBatch(size);
+  }
+
   /** Submits a snapshot whose signature was verified. */
   offer(signed: SignedSnapshot): void {
+    this.expectBatchEnd(headOf(signed));
     if (!this.compare(headOf(signed))) this.options.tracker.offer(signed);
   }
 
   /** Submits a bare checkpoint, which the tracker cannot prove. */
   observe(checkpoint: SignedHead): void {
     const { log, raise } = this.options;
+    this.expectBatchEnd(checkpoint);
     if (checkpoint.size === 0 || checkpoint.size > this.size || this.compare(checkpoint)) return;
-    const message = `${log.name} signed a history at version ${checkpoint.size - 1} that differs from the replica`;
+    const message = `${log.name} signed a history at version ${checkpoint.size - 1} that differs from the replica (${describeCheckpoint(checkpoint)})`;
     raise({ kind: 'inconsistent', subject: 'history', code: 'consistency-mismatch', message });
   }
 
@@ -140,13 +162,17 @@ export class Audit {
     const target = rejected && rejected.snapshot.version >= this.size ? rejected : tracker.head;
     if (!target || this.stopped) return false;
     const head = headOf(target);
-    const invalid = this.matches(head) ? undefined : await this.runPass(head).catch(explainDenial);
+    // Before the pass, which the log can make fail.
+    if (this.head && this.unchecked.size > 0) await this.checkBatchEnds(headOf(this.head));
+    const invalid = this.matches(head)
+      ? undefined
+      : await this.runPass(head).catch((error: unknown) => explain(error, head));
     if (!invalid) {
       this.head = target;
       return true;
     }
-    if (!implicatesLog(invalid)) throw invalid.error;
-    this.stop(invalid);
+    if (!implicatesLog(invalid)) explain(invalid.error, head);
+    this.stop(invalid, head);
     await store.write([{ type: 'put', key, value: encodeUtf8(formatLine(target)) }]);
     return false;
   }
@@ -164,12 +190,55 @@ export class Audit {
     });
   }
 
-  private stop({ rule, version, error, evidence }: Violation): void {
-    const { log, raise, conditions } = this.options;
-    this.stopped = { version, why: error.message };
-    const message = `${log.name} signed an invalid batch: ${error.message}; later entries cannot be verified`;
-    const alert = { subject: SUBJECTS[rule] ?? 'log rules', code: error.code, message };
+  private expectBatchEnd(checkpoint: SignedHead): void {
+    const { size } = checkpoint;
+    // One that is known to be invalid must not be crowded out by those that merely wait.
+    const limit = size < this.size ? 2 * UNCHECKED_MAX : UNCHECKED_MAX;
+    if (this.unchecked.size < limit && (size >= this.size || !this.endsBatch(size)))
+      this.unchecked.set(size, checkpoint);
+  }
+
+  /** `head` is replayed. A checkpoint is kept until it is cleared, or its evidence is built. */
+  private async checkBatchEnds(head: SignedHead): Promise<void> {
+    for (const [size, checkpoint] of this.unchecked) {
+      if (size >= head.size) continue;
+      if (!this.endsBatch(size)) {
+        const evidence = await proveInsideBatch(checkpoint, this.replayedTree(head)).catch(remoteError);
+        const isProven = !(evidence instanceof QedError);
+        const invalid = { ...continuedBatch(size), evidence: isProven ? evidence : undefined };
+        const what = isProven ? 'checkpoint' : describeCheckpoint(checkpoint);
+        this.report(invalid, `signed an invalid ${what}: ${describeViolation(invalid, head)}`, 'checkpoints');
+        if (!isProven) return;
+      }
+      this.unchecked.delete(size);
+    }
+  }
+
+  /** Only a replica in memory needs the log for this. */
+  private replayedTree(head: SignedHead): SignedTree {
+    const { log, files, replayer } = this.options;
+    const { view, hasEntries } = replayer.replica;
+    const { hash } = view;
+    const entries = async (from: number, to: number) =>
+      hasEntries
+        ? concatAll(versionsFrom(from, to - from).map((version) => entryAt(view, version)))
+        : readEntries(await openTree({ files, hash, checkpoint: head }), from, to);
+    const inclusion = (version: number) => Promise.resolve(inclusionProof(view, version, head.size));
+    return { log, hash, head, entries, inclusion };
+  }
+
+  private report({ error: { code }, evidence }: Violation, finding: string, subject: string): void {
+    const { log, raise } = this.options;
+    const alert = { subject, code, message: `${log.name} ${finding}` };
     raise(evidence ? { ...alert, kind: 'tampering', evidence } : { ...alert, kind: 'inconsistent' });
+  }
+
+  private stop(invalid: Violation, head: SignedHead): void {
+    const { log, conditions } = this.options;
+    const { rule, version, error, evidence } = invalid;
+    this.stopped = { version, why: error.message };
+    const finding = `signed an invalid batch: ${describeViolation(invalid, head)}; later entries cannot be verified`;
+    this.report(invalid, finding, SUBJECTS[rule] ?? 'log rules');
     // Acknowledging the case must not make a stopped auditor healthy.
     if (evidence)
       conditions.set('outage', 'auditor', {
@@ -201,7 +270,12 @@ export class Audit {
   }
 }
 
-function explainDenial(cause: unknown): never {
+/** Adds the remedy for a denied request, and the checkpoint that an invalid response contradicts. */
+function explain(cause: unknown, head: SignedHead): never {
+  if (!(cause instanceof QedError)) throw cause;
+  const { code, message, hint } = cause;
+  if (cause.kind === 'verification')
+    throw new QedError(code, `${message} (${describeCheckpoint(head)})`, { cause, hint });
   if (!isAccessDenied(cause)) throw cause;
-  throw new QedError(cause.code, `${cause.message}. Nothing is cosigned. ${READ_KEY_HINT}`, { cause });
+  throw new QedError(code, `${message}. Nothing is cosigned. ${READ_KEY_HINT}`, { cause });
 }

@@ -125,7 +125,7 @@ async function approveCheckpoint(
     const replayed = audit.rootAt(checkpoint.size);
     if (replayed !== undefined) {
       audit.observe(checkpoint);
-      return equalBytes(replayed, checkpoint.root) ? 'yes' : 'never';
+      return equalBytes(replayed, checkpoint.root) && audit.endsBatch(checkpoint.size) ? 'yes' : 'never';
     }
     if (waitedMs % APPROVAL_RECHECK_MS === 0) recheck();
     await sleep(APPROVAL_POLL_MS, signal);

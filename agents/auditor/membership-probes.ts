@@ -4,6 +4,7 @@ import { refusedProof, type Evidence } from '../../src/verify/evidence/evidence.
 import { parseMembership, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { verifyMembership, type VerifiedMembership } from '../../src/protocol/proofs/verify.ts';
 import { type AuditReplica } from '../../src/replay/audit-replica.ts';
+import { describeCheckpoint } from '../../src/replay/log-source.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
@@ -62,7 +63,8 @@ export function createProbe(kind: ProbeKind, options: ProbeOptions): RunCheck {
       const isShort =
         isShallow(response, RESPONSE_DEPTH_MAX) && JSON.stringify(response).length <= RESPONSE_CHARS_MAX;
       const evidence = isShort ? refusedProof(log, eventDigest, response, error.code) : undefined;
-      raiseAbout(error.code, error.message, evidence);
+      const asked = 'version' in picked ? `the event at version ${picked.version}` : 'a random digest';
+      raiseAbout(error.code, `${error.message} (for ${asked})`, evidence);
       return 'refused';
     }
   }
@@ -72,9 +74,13 @@ export function createProbe(kind: ProbeKind, options: ProbeOptions): RunCheck {
     { version, snapshot }: Pick<VerifiedMembership, 'version' | 'snapshot'>,
     picked: Picked | Pick<Picked, 'eventDigest'>,
   ): ProbeOutcome {
+    const checkpoint = describeCheckpoint({ size: snapshot.version + 1, root: snapshot.historyDigest });
     if (!('version' in picked)) {
       if (version === null) return 'verified';
-      raiseAbout('query-mismatch', 'it proves membership of a random digest');
+      raiseAbout(
+        'query-mismatch',
+        `it proves membership of a random digest at version ${version} (${checkpoint})`,
+      );
       return 'refused';
     }
     if (snapshot.version < picked.version) {
@@ -82,7 +88,10 @@ export function createProbe(kind: ProbeKind, options: ProbeOptions): RunCheck {
     }
     if (version === picked.version) return 'verified';
     const claim = version === null ? 'is absent' : `was first logged at version ${version}`;
-    raiseAbout('query-mismatch', `it proves that an event ${claim}, which is at version ${picked.version}`);
+    raiseAbout(
+      'query-mismatch',
+      `it proves that an event ${claim}, which is at version ${picked.version} (${checkpoint})`,
+    );
     return 'refused';
   }
 

@@ -4,7 +4,15 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type PrivateReaders } from '../../src/archive/private-reader.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { decodeUtf8, encodeUtf8, equalBytes } from '../../src/crypto/encoding.ts';
+import {
+  concat,
+  decodeUtf8,
+  encodeU64,
+  encodeUtf8,
+  equalBytes,
+  readU64,
+  U64_BYTES,
+} from '../../src/crypto/encoding.ts';
 import { type Hash } from '../../src/crypto/hash.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import {
@@ -91,7 +99,7 @@ export async function openReplayer(options: ReplayerOptions): Promise<Replayer> 
       ...pass,
       now,
       segmentEntries: AUDIT_ENTRIES,
-      evidence: { log: head.key },
+      evidence: { log: head.key, earlierNote: await rotateNotes(replica, head) },
       isHeld: (header) => expired.isHeld(header, { ...readers, hash, tree }, signal),
       beforeApply: expired.save,
     };
@@ -112,6 +120,20 @@ export async function openReplayer(options: ReplayerOptions): Promise<Replayer> 
   }
 
   return { replica, run, withheld: expired.withheld, close: () => replica.close().finally(rejection.close) };
+}
+
+/**
+ * Returns the checkpoint for the replica's size, if one was replayed. `head` is stored before its
+ * entries, so that it is still known after a crash.
+ */
+async function rotateNotes({ store, size }: AuditReplica, head: Pass['head']): Promise<string | undefined> {
+  const keys = [encodeUtf8(`xn0${head.key.name}`), encodeUtf8(`xn1${head.key.name}`)];
+  const rows = keys.map((key) => store.get(key));
+  const reached = rows.findIndex((row) => row && readU64(row) === size);
+  const value = concat(encodeU64(head.size), encodeUtf8(head.note));
+  await store.write([{ type: 'put', key: keys[reached === 0 ? 1 : 0]!, value }], { durable: false });
+  const row = rows[reached];
+  return row && decodeUtf8(row.subarray(U64_BYTES));
 }
 
 /** Opens the replica, or an empty one if a recovery has dropped some of its entries. */

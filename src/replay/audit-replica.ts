@@ -5,11 +5,11 @@
 // entries and headers are not stored.
 import { join } from 'node:path';
 import { digestsOf } from '../state/balloon.ts';
-import { equalBytes, concatAll } from '../crypto/encoding.ts';
+import { concat, concatAll, equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { assert } from '../base/errors.ts';
 import { appendEntries } from '../trees/history/append.ts';
-import { decodeEntry, ENTRY_BYTES, type Entry } from '../trees/history/entry.ts';
+import { decodeEntry, ENTRY_BYTES, sharedEntries, type Entry } from '../trees/history/entry.ts';
 import { consistencyProof, entryAt, rootAt, type HistoryView } from '../trees/history/reader.ts';
 import { type HyperLeaf } from '../trees/hyper/verify.ts';
 import { hyperInMemory } from '../state/hyper-disk/in-memory.ts';
@@ -51,6 +51,8 @@ export interface AuditReplica extends Replica {
   /** The number of distinct events. */
   readonly distinct: number;
   readonly rootAt: (size: number) => Uint8Array;
+  /** True if the entries before and at this size are replayed, and belong to one batch. */
+  readonly isInsideBatch: (size: number) => boolean;
   /** Proves that the tree of `endSize` contains the tree of `startSize`. */
   readonly consistency: (startSize: number, endSize: number) => readonly Uint8Array[];
   /** An event whose digest shares a prefix with `key`, with its first version. */
@@ -62,6 +64,8 @@ export interface AuditReplica extends Replica {
 
 /** Interval at which the replay yields to the event loop. */
 const YIELD_MS = 20;
+/** Keeps the words of a bit set small integers. */
+const WORD_BITS = 30;
 /** Segment size for an audit replica. */
 export const AUDIT_ENTRIES = 16_384;
 
@@ -123,6 +127,20 @@ function createReplica(parts: Parts): AuditReplica {
   const { hash } = view;
   let last = view.history.size === 0 ? undefined : lastEntry(view);
   let mismatch: Mismatch | undefined;
+  /** Only without entries: a bit for each version, set if it starts a batch. */
+  const starts: number[] = [];
+
+  function isInsideBatch(size: number): boolean {
+    if (size === 0 || size >= view.history.size) return false;
+    if (hasEntries) return sharedEntries(concat(entryAt(view, size - 1), entryAt(view, size)), 0, 2) === 2;
+    return ((starts[Math.floor(size / WORD_BITS)] ?? 0) & (1 << (size % WORD_BITS))) === 0;
+  }
+
+  function markStart(version: number): void {
+    const at = Math.floor(version / WORD_BITS);
+    while (starts.length <= at) starts.push(0);
+    starts[at]! |= 1 << (version % WORD_BITS);
+  }
 
   async function apply(verified: VerifiedBatches, signal?: AbortSignal): Promise<Mismatch | undefined> {
     assert(!mismatch, 'cannot apply entries after an invalid batch');
@@ -135,6 +153,7 @@ function createReplica(parts: Parts): AuditReplica {
       if (mismatch) break;
       last = entry;
       applied.push(batch);
+      if (!hasEntries) markStart(batch.versionFirst);
       if (performance.now() < yieldAt) continue;
       await new Promise((resolve) => setImmediate(resolve));
       yieldAt = performance.now() + YIELD_MS;
@@ -187,6 +206,7 @@ function createReplica(parts: Parts): AuditReplica {
       return hyper.size;
     },
     rootAt: (size) => rootAt(view, size),
+    isInsideBatch,
     consistency: (startSize, endSize) => consistencyProof(view, startSize, endSize),
     eventNear(key) {
       const found = hyper.near(key);

@@ -8,6 +8,8 @@ import {
   type FalseBatchInput,
   type RawEvent,
   falseBatch,
+  falseCheckpoint,
+  type RawEntry,
   falseTime,
   type Evidence,
   PRUNED_ITEMS_MAX,
@@ -36,6 +38,8 @@ import { DIGEST_BYTES } from '../crypto/hash.ts';
 
 export interface EvidenceContext {
   readonly log: Verifier;
+  /** The checkpoint that `log` has signed for the size at which the replay starts, if it is known. */
+  readonly earlierNote?: string | undefined;
   /** Must end where the invalid batch starts. */
   readonly replica: Replica;
   readonly source: LogSource;
@@ -66,8 +70,12 @@ export async function buildEvidence(
   try {
     if (mismatch?.rule === 'link') return await linkEvidence(context, mismatch);
     if (mismatch) return await rootEvidence(context, mismatch.batch, mismatch);
-    if (rule === 'time') return await timeEvidence(context);
-    const batch = context.segment.batches.find(({ versionFirst }) => versionFirst === version);
+    const { log, earlierNote, segment } = context;
+    if (rule === 'time') return falseTime(log, segment.head.note, await proveBoundary(context));
+    // Later segments start where the entries show the end of a batch, so this is the first one.
+    if (rule === 'order' && earlierNote !== undefined)
+      return falseCheckpoint(log, earlierNote, segment.head.note, await proveBoundary(context));
+    const batch = segment.batches.find(({ versionFirst }) => versionFirst === version);
     return rule === 'batch-shape' && batch ? await batchEvidence(context, batch, {}) : undefined;
   } catch (error) {
     // A source must not be able to suppress a finding by failing these requests.
@@ -76,12 +84,13 @@ export async function buildEvidence(
   }
 }
 
-async function timeEvidence({ log, replica, segment, proofs }: EvidenceContext): Promise<Evidence> {
+/** The last entry of the replica, if any, and the next one. */
+function proveBoundary({ replica, segment, proofs }: EvidenceContext): Promise<RawEntry[]> {
   const { size } = replica.view.history;
   const entries = [{ version: size, entry: entriesOf(segment, size, 1) }];
   if (replica.last) entries.unshift({ version: size - 1, entry: encodeEntry(replica.last) });
   const proven = entries.map(async (one) => ({ ...one, history: await proofs.inclusion(one.version) }));
-  return falseTime(log, segment.head.note, await Promise.all(proven));
+  return Promise.all(proven);
 }
 
 async function linkEvidence(

@@ -1,4 +1,5 @@
 // What a replay reads from: tiles (tile-source.ts) or a peer.
+import { encodeHex } from '../crypto/encoding.ts';
 import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { type Tree } from './tile-reader.ts';
 import { type QedError } from '../base/errors.ts';
@@ -14,6 +15,10 @@ export interface SignedHead {
 export function headOf(signed: SignedSnapshot): SignedHead {
   const { version, historyDigest: root } = signed.snapshot;
   return { size: version + 1, root, note: signed.checkpoint };
+}
+
+export function describeCheckpoint({ size, root }: Pick<SignedHead, 'size' | 'root'>): string {
+  return `checkpoint of size ${size} with root ${encodeHex(root)}`;
 }
 
 export interface HeaderItem {

@@ -4,6 +4,7 @@ import { equalBytes, readU64 } from '../crypto/encoding.ts';
 import { shapeViolation } from '../protocol/batch-rules.ts';
 import { type Evidence } from '../verify/evidence/evidence.ts';
 import { decodeEntry, ENTRY_BYTES, ENTRY_TIME_AT, type Entry } from '../trees/history/entry.ts';
+import { describeCheckpoint, type SignedHead } from './log-source.ts';
 import { type ReplayBatch } from './segments.ts';
 
 /** Rules that only data under the log's signature can violate. */
@@ -40,6 +41,17 @@ export function violation(rule: Rule, version: number, code: ErrorCode, message:
   return { kind: 'violation', rule, version, error: new QedError(code, message) };
 }
 
+/** The entry at this version has the index digest of the one before. */
+export function continuedBatch(version: number): Violation {
+  const message = `the entry at version ${version} continues a batch that an earlier checkpoint had ended`;
+  return violation('order', version, 'log-invalid', message);
+}
+
+/** How the agent and `qed audit` word a violation. Without evidence, nothing else names the tree. */
+export function describeViolation({ error, evidence }: Violation, head: SignedHead): string {
+  return evidence ? error.message : `${error.message} (${describeCheckpoint(head)})`;
+}
+
 /** True if the log itself is invalid, so that no retry or other source can succeed. */
 export function implicatesLog({ rule }: Violation): boolean {
   return SIGNED_RULES.some((signed) => signed === rule);
@@ -67,13 +79,7 @@ export function checkBatches(
       );
     if (entry.time < (previous?.time ?? 0))
       return violation('time', version, 'time-backwards', `the timestamp decreases at version ${version}`);
-    if (previous && equalBytes(previous.indexDigest, entry.indexDigest))
-      return violation(
-        'order',
-        version,
-        'log-invalid',
-        `the entry at version ${version} continues a batch that had ended`,
-      );
+    if (previous && equalBytes(previous.indexDigest, entry.indexDigest)) return continuedBatch(version);
     const shape = shapeViolation(entries);
     if (shape !== undefined)
       return violation('batch-shape', version, 'log-invalid', `the batch from version ${version} ${shape}`);

@@ -33,7 +33,7 @@ export interface ReplayOptions extends AccountingOptions {
   /** Must exceed BATCH_EVENTS_MAX + 1. */
   readonly segmentEntries: number;
   /** Requests evidence. The source needs a `tree`. */
-  readonly evidence?: Pick<EvidenceContext, 'log'>;
+  readonly evidence?: Pick<EvidenceContext, 'log' | 'earlierNote'>;
   /** Called after a segment's payloads are checked, before the replica grows. */
   readonly beforeApply?: (() => Promise<void>) | undefined;
   readonly signal?: AbortSignal;

@@ -314,7 +314,7 @@ async function replayWith(scope: AuditScope, context: ReplayContext, found: Find
       checks.push(...(await checkStateSnapshots({ ...options, ...archived })));
     }
     for (const other of context.others)
-      if (other.publishes) checks.push(...(await comparePublished(other, context, replica.rootAt)));
+      if (other.publishes) checks.push(...(await comparePublished(other, context, replica)));
   } finally {
     scan.abort();
     await replayer.close();

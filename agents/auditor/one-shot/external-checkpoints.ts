@@ -2,6 +2,10 @@
 // signature over a different history proves a fork.
 import { inconsistent, splitView } from '../../../src/verify/evidence/evidence.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
+import { proveInsideBatch } from '../../../src/replay/batch-end.ts';
+import { describeCheckpoint } from '../../../src/replay/log-source.ts';
+import { continuedBatch } from '../../../src/replay/public-rules.ts';
+import { tileSource } from '../../../src/replay/tile-source.ts';
 import { openTree, type Tree } from '../../../src/replay/tile-reader.ts';
 import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type Hash } from '../../../src/crypto/hash.ts';
@@ -75,16 +79,17 @@ export async function compareCheckpoint(observation: Observation, options: Compa
   return { name: 'compare', status: 'incomplete', code: 'head-rollback', message };
 }
 
-/** A failed check if `older`, which is no larger than the tree, is not a prefix of it. */
+/** A failed check if `older`, which is no larger than the tree, is not a prefix of whole batches. */
 export async function findFork(
   name: CheckName,
   from: string,
   older: Pick<Head, 'origin' | 'size' | 'root' | 'note'>,
-  { tree, target }: CompareOptions,
+  options: CompareOptions,
 ): Promise<Check | undefined> {
+  const { tree, target } = options;
   if (older.size === 0) return undefined;
   const startRoot = await tree.rootAt(older.size);
-  if (equalBytes(startRoot, older.root)) return undefined;
+  if (equalBytes(startRoot, older.root)) return findInsideBatch(name, from, older, options);
   const message = `The audited history differs from that of ${from}. The log has signed both.`;
   const check = { name, status: 'failed', code: 'consistency-mismatch', message } as const;
   // Evidence holds the signatures of one key.
@@ -95,4 +100,21 @@ export async function findFork(
       ? splitView(log, older.note, target.note)
       : inconsistent(log, older.note, target.note, { startRoot, hashes: await tree.consistency(older.size) });
   return { ...check, evidence };
+}
+
+async function findInsideBatch(
+  name: CheckName,
+  from: string,
+  older: Pick<Head, 'origin' | 'size' | 'root' | 'note'>,
+  { tree, target, hash }: CompareOptions,
+): Promise<Check | undefined> {
+  if (older.size === tree.size) return undefined;
+  const source = { ...tileSource(tree, target.note), log: target.key, hash, inclusion: tree.inclusion };
+  const evidence = await proveInsideBatch(older, source);
+  if (!evidence) return undefined;
+  const { code, message: reason } = continuedBatch(older.size).error;
+  const message = `The log signed an invalid ${describeCheckpoint(older)}, known from ${from}: ${reason}`;
+  const check = { name, status: 'failed', code, message } as const;
+  // Evidence holds the signatures of one key.
+  return older.origin === target.origin ? { ...check, evidence } : check;
 }

@@ -7,6 +7,7 @@ import { parseLine } from '../../../src/gossip/snapshots.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
 import { contradict } from '../../../src/protocol/snapshot-conflicts.ts';
+import { type AuditReplica } from '../../../src/replay/audit-replica.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { splitView } from '../../../src/verify/evidence/evidence.ts';
 import { errorCheck, type Check } from './check-result.ts';
@@ -16,11 +17,11 @@ import { count } from './format.ts';
 const PAGE = 256;
 const name = 'snapshots';
 
-/** `rootAt` returns the replayed root at a size, without fetching tiles. */
+/** The replica clears valid snapshots without fetching tiles. */
 export async function comparePublished(
   { files, lines }: ExternalSource,
   options: CompareOptions & { readonly files: Files },
-  rootAt: (size: number) => Uint8Array,
+  { rootAt, isInsideBatch }: Pick<AuditReplica, 'rootAt' | 'isInsideBatch'>,
 ): Promise<readonly Check[]> {
   const { tree, hash } = options;
   const { key: log, origin } = options.target;
@@ -35,7 +36,7 @@ export async function comparePublished(
     const [size, note] = [version + 1, signed.checkpoint];
     if (size <= tree.size) {
       found.compared += 1;
-      if (!equalBytes(rootAt(size), root))
+      if (!equalBytes(rootAt(size), root) || isInsideBatch(size))
         found.fork ??= await findFork(name, files.name, { origin, size, root, note }, options);
       return;
     }

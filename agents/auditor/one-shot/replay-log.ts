@@ -4,7 +4,14 @@ import { type PrivateReaders } from '../../../src/archive/private-reader.ts';
 import { checkErased, eventsIn, type PrivateSource } from '../../../src/archive/private-source.ts';
 import { KIND } from '../../../src/protocol/entry-kinds.ts';
 import { emptyCounts, payloadsCheck, type PayloadCounts } from '../../../src/replay/payload-rules.ts';
-import { implicatesLog, type Rule, timeOf, type Violation } from '../../../src/replay/public-rules.ts';
+import { type SignedHead } from '../../../src/replay/log-source.ts';
+import {
+  describeViolation,
+  implicatesLog,
+  type Rule,
+  timeOf,
+  type Violation,
+} from '../../../src/replay/public-rules.ts';
 import { type Progress } from '../../../src/replay/replay.ts';
 import { type Tree } from '../../../src/replay/tile-reader.ts';
 import { verifyTiles } from '../../../src/replay/verify-tiles.ts';
@@ -81,7 +88,7 @@ export async function replayLog(replayer: Replayer, options: ReplayLogOptions): 
       newestTree,
       onProgress,
     });
-    if (invalid) return { checks: [violationCheck(invalid)], isValid: false, payloads, firstTime };
+    if (invalid) return { checks: [violationCheck(invalid, target)], isValid: false, payloads, firstTime };
     const later = unaudited.length > 0 && extensions < EXTENSIONS_MAX && (await options.extend(unaudited));
     if (!later) break;
     unaudited.length = 0;
@@ -149,10 +156,10 @@ const CHECK_OF_RULE: Readonly<Record<Rule, CheckName>> = {
   withheld: 'payloads',
 };
 
-function violationCheck(violation: Violation): Check {
+function violationCheck(violation: Violation, head: SignedHead): Check {
   const { rule, error, evidence } = violation;
   const name = CHECK_OF_RULE[rule];
   if (!implicatesLog(violation)) return errorCheck(name, error);
-  const message = `The log signed an invalid batch: ${error.message}`;
+  const message = `The log signed an invalid batch: ${describeViolation(violation, head)}`;
   return { name, status: 'failed', code: error.code, message, evidence };
 }

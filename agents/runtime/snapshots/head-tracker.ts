@@ -251,7 +251,8 @@ export class HeadTracker {
         continue;
       }
       const outcome = this.apply({ kind: 'proof', ...proof });
-      if (outcome === 'consistent') for (const faulty of invalid.keys()) raise(invalidProofAlert(faulty));
+      if (outcome === 'consistent')
+        for (const faulty of invalid.keys()) raise(invalidProofAlert(faulty, pair));
       if (outcome !== 'invalid') return outcome;
       invalid.set(url, proof);
       client.failover();
@@ -280,11 +281,11 @@ export class HeadTracker {
   }
 }
 
-function invalidProofAlert(url: string): AlertInput {
+function invalidProofAlert(url: string, { older, newer }: Pair<SnapshotHead>): AlertInput {
   return {
     kind: 'inconsistent',
     subject: `proofs of ${url}`,
     code: 'consistency-mismatch',
-    message: `${url} returned an invalid proof, while another node returned a valid one`,
+    message: `${url} returned an invalid proof between the checkpoints of sizes ${older.size} and ${newer.size}, while another node returned a valid one`,
   };
 }

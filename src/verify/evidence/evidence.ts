@@ -11,6 +11,8 @@
 //   false-batch     "note", "later", "peaks", "before", "entries", "tree", "headers"
 //                   A batch with an invalid shape, or with its paths in the hyper tree or the
 //                   index, which lead to another root than the signed one.
+//   false-checkpoint "notes": [inner, later], "entries"
+//                   A checkpoint whose size is inside a batch of a later one.
 //   false-link      "note", "key", "event", "other"
 //                   A link that skips an event of its chain or names an invalid predecessor.
 //   false-time      "note", "entries"
@@ -72,6 +74,7 @@ export type Evidence = ReturnType<
   | typeof splitView
   | typeof inconsistent
   | typeof falseBatch
+  | typeof falseCheckpoint
   | typeof falseLink
   | typeof falseTime
   | typeof refusedProof
@@ -181,6 +184,12 @@ export function falseBatch(
     tree: formatTree(tree),
     headers: headers?.map(encodeBase64) ?? null,
   };
+}
+
+/** `entries` are the last of the `inner` checkpoint and the next, both proven in `later`. */
+export function falseCheckpoint(log: Verifier, inner: string, later: string, entries: readonly RawEntry[]) {
+  const fields = { notes: [inner, later] as const, entries: entries.map(formatRawEntry) };
+  return { ...header(log, 'false-checkpoint'), ...fields };
 }
 
 export function falseLink(log: Verifier, { note, key, event, other }: FalseLink) {

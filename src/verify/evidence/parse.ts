@@ -44,6 +44,7 @@ const FIELDS = {
     tree: list(readTreeItem, PRUNED_ITEMS_MAX),
     headers: nullable(list(readBase64, BATCH_EVENTS_MAX)),
   },
+  'false-checkpoint': { notes: pair(note), entries: pair(object('an entry', RAW_ENTRY)) },
   'false-link': { note, key: readDigest, event: rawEvent, other: nullable(rawEvent) },
   'false-time': { note, entries: list(object('an entry', RAW_ENTRY), 2) },
   'refused-proof': { eventDigest: readDigest, response: (json) => json, code: text(TEXT_MAX) },

@@ -10,7 +10,7 @@ import { formatTree } from '../../protocol/proofs/multiproof.ts';
 import { entryAt, inclusionProof } from '../../trees/history/reader.ts';
 import { indexKey, labelDigest } from '../../protocol/labels.ts';
 import { DEFAULT_TENANT_ID } from '../../protocol/tenant.ts';
-import { falseLink, type Evidence, type RawEvent } from './evidence.ts';
+import { falseCheckpoint, falseLink, type Evidence, type RawEvent } from './evidence.ts';
 import { verifyEvidence } from './verify.ts';
 
 const { hash } = NATIVE;
@@ -87,5 +87,46 @@ describe('an honest log', () => {
     for (const claim of [linkClaim(honest, 4, 2), claimFalseBatch(honest, 2, 5, 4, 'index')])
       for (const { json } of sampledMutations(claim))
         expect(codeOf(() => verifyEvidence(json, { log }, NATIVE))).not.toBe('accepted');
+  });
+});
+
+describe('a checkpoint inside a batch', () => {
+  const ends = honest.snapshots.map(({ version }) => version);
+  const claim = (inner: number, later: number, pair: readonly number[]): Evidence =>
+    falseCheckpoint(
+      log,
+      honest.signedSnapshot(inner).checkpoint,
+      honest.signedSnapshot(later).checkpoint,
+      pair.map((version) => ({
+        version,
+        entry: entryAt(honest.balloon.view, version),
+        history: inclusionProof(honest.balloon.view, version, later + 1),
+      })),
+    );
+
+  it('is proven by the entries on both sides', () => {
+    for (const inner of [0, 2, 3])
+      expect(check(claim(inner, 5, [inner, inner + 1]))).toMatchObject({ conclusive: true });
+  });
+
+  it('cannot be claimed with any checkpoints and entries of an honest log', () => {
+    for (const inner of ends)
+      for (const later of ends)
+        for (let one = 0; one <= later; one++)
+          for (let other = 0; other <= later; other++)
+            expect(verdict(claim(inner, later, [one, other]))).toBe('evidence-void');
+  });
+
+  it('cannot be claimed with entries from other positions, or an unsigned checkpoint', () => {
+    const { entries, notes, ...rest } = falseCheckpoint(
+      log,
+      honest.signedSnapshot(1).checkpoint,
+      honest.signedSnapshot(5).checkpoint,
+      [2, 3].map((version) => eventOf(honest, version)),
+    );
+    const moved = entries.map((entry) => ({ ...entry, version: entry.version - 1 }));
+    expect(verdict({ ...rest, notes, entries: moved })).toBe('history-mismatch');
+    const resized = notes.with(0, notes[0].replace('\n2\n', '\n3\n'));
+    expect(verdict({ ...rest, notes: resized, entries })).toBe('signature-invalid');
   });
 });

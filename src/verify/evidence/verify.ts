@@ -7,7 +7,7 @@
 // Returns what is proven, or throws a `verification` error. The code is `evidence-void` if
 // all parts are authentic but do not conflict.
 import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
-import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { concat, encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { checkConsistency, grownRoots } from '../../trees/history/verify.ts';
 import {
@@ -71,6 +71,8 @@ function verifyByKind(evidence: ParsedEvidence, context: VerifyContext): Finding
       return verifyInconsistent(evidence, context);
     case 'false-batch':
       return verifyFalseBatch(evidence, context);
+    case 'false-checkpoint':
+      return verifyFalseCheckpoint(evidence, context);
     case 'false-link':
       return verifyFalseLink(evidence, context);
     case 'false-time':
@@ -172,6 +174,25 @@ function checkBatchPosition(
   if (!start || before?.version !== versionFirst - 1)
     throw new QedError('history-mismatch', 'the entry before the batch is not proven');
   checkEntry(hash, before, { size: versionFirst, root: start });
+}
+
+/**
+ * Needs no consistency proof: if the later tree does not extend the inner one, the log has signed
+ * two histories instead.
+ */
+function verifyFalseCheckpoint(
+  { notes, entries: [last, next] }: EvidenceOf<'false-checkpoint'>,
+  { open, hash }: VerifyContext,
+): Finding {
+  const [{ origin, size }, later] = [open(notes[0]), open(notes[1])];
+  for (const entry of [last, next]) checkEntry(hash, entry, later);
+  if (last.version !== size - 1 || next.version !== size)
+    throw voidEvidence('the entries are not those before and after the end of the checkpoint');
+  if (sharedEntries(concat(last.entry, next.entry), 0, 2) < 2)
+    throw voidEvidence('the checkpoint is at the end of a batch');
+  return conclusive(
+    `${origin} has signed a checkpoint of ${size} events, which must end a batch, but in its history of ${later.size} events, versions ${last.version} and ${next.version} are in one batch`,
+  );
 }
 
 /**

@@ -47,6 +47,7 @@ export const expected: Readonly<Record<ServerAttack | 'nothing', Expected>> = {
   'earlier-time': { kind: 'tampering', by: ['auditor'], proof: true },
   'skipped-link': { kind: 'tampering', by: ['auditor'], proof: true },
   'wrong-index': { kind: 'tampering', by: ['auditor'], proof: true },
+  'hidden-event': { kind: 'tampering', by: ['auditor'], proof: true },
   'early-expiry': { kind: 'inconsistent', by: ['auditor'] },
   'other-digest': { kind: 'inconsistent', by: ['auditor', 'monitor'] },
   'false-proofs': { kind: 'inconsistent', by: ['auditor'], proof: false },

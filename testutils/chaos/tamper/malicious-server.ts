@@ -98,6 +98,12 @@ export const serverAttacks = {
   /** The second event with a label restarts its chain. */
   'skipped-link': (served) => showEvent(served, { link: { position: 0, previous: 0 } }),
   'wrong-index': (served) => showEvent(served, { entry: { indexDigest: keyless(1) } }),
+  /** An event repeats the index digest of the checkpoint before it, so that no chain leads to it. */
+  'hidden-event': (served) => {
+    const { size } = honestLog.balloon;
+    const { indexDigest } = honestLog.snapshots.at(-1)!;
+    served.log = forgedEvents(grownLog, { [size]: { entry: { indexDigest } } });
+  },
   'early-expiry': (served) => showEvent(served, { header: { expiresAt: 1 } }),
   /** Serves a wrong hyper digest with a valid checkpoint. */
   'other-digest': (served) =>
