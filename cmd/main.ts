@@ -2,6 +2,7 @@
 // implemented in NAME.ts and NAME/; shared code is in cli/.
 import { QedError, usage } from '../src/base/errors.ts';
 import { type CommandInfo, describeCommand } from './cli/command-tree.ts';
+import { escapeControls } from './cli/escape-controls.ts';
 import { EXIT_FAILED, EXIT_USAGE } from './cli/exit-codes.ts';
 import { createParser } from './cli/parser.ts';
 import { createProcessContext } from './cli/process-context.ts';
@@ -122,7 +123,7 @@ function report(
   }
   const isUsage = error.code === 'option-malformed';
   const hint = error.hint ?? (isUsage ? `See qed ${command} --help.` : undefined);
-  printError(`qed: ${error.message}`);
-  if (hint !== undefined) printError(`     ${hint}`);
+  printError(`qed: ${escapeControls(error.message)}`);
+  if (hint !== undefined) printError(`     ${escapeControls(hint)}`);
   return isUsage ? EXIT_USAGE : EXIT_FAILED;
 }

@@ -2,6 +2,7 @@
 import { type Argv, type InferredOptionTypes, type Options } from 'yargs';
 import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
+import { escapeControls } from './escape-controls.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
 import { withSettings } from './settings.ts';
 import { type ProcessContext, type Host } from './process-context.ts';
@@ -50,7 +51,12 @@ export function addCommand(parent: Argv, node: CommandNode, host: Host): Argv {
 
 async function execute({ run, hasVerdict }: CommandNode, flags: Invocation, host: Host): Promise<void> {
   const { defer, close } = new Cleanup();
-  const context = withProgressBar({ ...host, defer });
+  const context = withProgressBar({
+    ...host,
+    defer,
+    out: (text) => host.out(escapeControls(text)),
+    err: (text) => host.err(escapeControls(text)),
+  });
   host.hideArguments(`qed ${flags._.join(' ')}`);
   try {
     await Promise.resolve()

@@ -1,5 +1,5 @@
 import { closeSync, openSync } from 'node:fs';
-import { lossyDestination } from './daemon.ts';
+import { escapeLogLine, lossyDestination } from './daemon.ts';
 
 it('drops log lines that cannot be written', () => {
   const readOnly = openSync(process.execPath, 'r');
@@ -9,4 +9,10 @@ it('drops log lines that cannot be written', () => {
   } finally {
     closeSync(readOnly);
   }
+});
+
+it('escapes control characters in log lines, also in those that are parsed for display', () => {
+  const line = JSON.stringify('\u009b\u001b \\u');
+  expect(escapeLogLine(line, false)).toBe(String.raw`"\u009b\u001b \\u"`);
+  expect(JSON.parse(escapeLogLine(line, true))).toBe(String.raw`\u009b\u001b \u`);
 });

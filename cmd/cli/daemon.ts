@@ -3,6 +3,7 @@ import pino, { type DestinationStream, type Logger } from 'pino';
 import pretty from 'pino-pretty';
 import { QedError } from '../../src/base/errors.ts';
 import { isLoopback, parseAddress, type ListenConfig } from '../../src/http/listen.ts';
+import { escapeControls } from './escape-controls.ts';
 import { EXIT_FAILED } from './exit-codes.ts';
 import { usage } from './flags.ts';
 
@@ -17,10 +18,18 @@ export const logOption = {
 
 export function createLogger(level: string): Logger {
   // Standard output is reserved for the startup banner.
-  const destination = process.stderr.isTTY
+  const { isTTY } = process.stderr;
+  const destination = isTTY
     ? pretty({ destination: 2, sync: true, ignore: 'pid,hostname' })
     : lossyDestination(2);
-  return pino({ level, base: null, serializers: { err: describeError } }, destination);
+  const write = (line: string) => destination.write(escapeLogLine(line, isTTY));
+  return pino({ level, base: null, serializers: { err: describeError } }, { write });
+}
+
+/** A line that is parsed again for display needs escapes that survive the parser. */
+export function escapeLogLine(line: string, isParsed: boolean): string {
+  const escaped = escapeControls(line);
+  return isParsed ? escaped.replace(/\\[\\u]/g, (one) => (one === '\\u' ? '\\\\u' : one)) : escaped;
 }
 
 /** Drops a line that cannot be written: a full disk must not abort the work that logs it. */

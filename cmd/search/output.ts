@@ -1,12 +1,13 @@
 // Formats matches, counts and the verdict of a search.
 import { formatCsvRow } from '../../src/search/csv.ts';
 import { type Match, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
+import { hasControls } from '../cli/escape-controls.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventLine, visible } from '../client/print-events.ts';
 import { reportVerdict } from '../client/print.ts';
 import { type Deliver } from './batches.ts';
 import { type Flags } from './flags.ts';
-import { encodeHex } from '../../src/crypto/encoding.ts';
+import { encodeBase64, encodeHex } from '../../src/crypto/encoding.ts';
 import { formatPayload } from '../../src/protocol/proofs/listed-entry.ts';
 
 type Format = NonNullable<Flags['format']>;
@@ -29,7 +30,7 @@ export function matchLine(match: Match, format: Format): string {
 
 function csvCells(match: Match): readonly (string | number | undefined)[] {
   const { version, time, kind, writer, tenant, labels, payload, erasure, event, eventDigest } = match;
-  const content = event && formatPayload(event);
+  const content = event && csvPayload(event);
   return [
     version,
     new Date(time).toJSON(),
@@ -44,6 +45,12 @@ function csvCells(match: Match): readonly (string | number | undefined)[] {
     encodeHex(eventDigest),
     new Date(match.eventTime).toJSON(),
   ];
+}
+
+/** CSV has no escapes, so only base64 preserves a payload with control characters. */
+function csvPayload(payload: Uint8Array): ReturnType<typeof formatPayload> {
+  const content = formatPayload(payload);
+  return hasControls(content.event ?? '') ? { eventBase64: encodeBase64(payload) } : content;
 }
 
 export function countLines(values: ValueCounts['values'], format: Format): readonly string[] {

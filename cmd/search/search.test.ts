@@ -98,3 +98,36 @@ it('keeps an earlier file if a later search fails', () =>
     expect((await search(log, ['--system', '--save', path], failing)).exitCode).not.toBe(0);
     expect([readFileSync(path, 'utf8'), readdirSync(log.directory)]).toEqual([earlier, ['saved']]);
   }));
+
+describe('control characters', () => {
+  const text = '{"user":"\u009b2J\u007f\\\\\u009d\\u001b"}';
+  const label = 'a\u009bb';
+  const print = (args: string) =>
+    withLog(async (log) => {
+      const { out } = await search(log, ['--tenant', 'controls', ...args.split(' ')]);
+      expect(out).not.toMatch(/(?![\r\n])\p{Control}/u);
+      return out;
+    });
+  beforeAll(() =>
+    withLog(({ url, vkey }) =>
+      createClient({ endpoints: [url], apiKey: API_KEY, trust: vkey }).add(text, {
+        tenant: 'controls',
+        labels: [label],
+      }),
+    ),
+  );
+
+  it('are escaped in NDJSON, which keeps its value', async () => {
+    const { user } = JSON.parse(text) as { user: string };
+    expect(Object.values(JSON.parse(await print('--format ndjson')) as object)).toEqual(
+      expect.arrayContaining([text, [label]]),
+    );
+    expect(JSON.parse(await print('--count-by user --format ndjson'))).toEqual({ count: 1, value: user });
+  });
+
+  it('are encoded in CSV, from which payloads and labels can be restored', async () => {
+    const row = parseCsvRow((await print('--format csv')).split('\r\n')[1]!)!;
+    expect([JSON.parse(row[5]!), Buffer.from(row[9]!, 'base64').toString()]).toEqual([[label], text]);
+    expect(await print('--count-by user --format csv')).toContain('\\u009b2J');
+  });
+});

@@ -1,0 +1,14 @@
+// Keeps logged data from sending commands to a terminal. All output of a command passes through
+// here, whatever its destination, because a pipe or a file may be displayed later.
+
+/** C0, DEL and C1, except tab, LF and CR. JSON.stringify escapes only C0. */
+const CONTROLS = /[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]/g; // eslint-disable-line no-control-regex
+
+export function hasControls(text: string): boolean {
+  return text.search(CONTROLS) >= 0;
+}
+
+/** JSON keeps its value: it has these characters only in strings, where \uXXXX denotes the same. */
+export function escapeControls(text: string): string {
+  return text.replace(CONTROLS, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
