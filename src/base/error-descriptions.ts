@@ -125,7 +125,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'key-reused':
     'The idempotency key was already used for different events. Nothing was appended; use a new key.',
   'range-taken':
-    'The range belongs to another gateway, and nothing was logged. Start with --range auto to get a free one.',
+    'The range belongs to another gateway, or a bound key cannot claim it, and nothing was logged. Start with --range auto to get a free one.',
   'offset-mismatch':
     "The gateway's offset or chain hash differs from the log's, so nothing was appended. GET /gateways/N returns the position to resume from.",
   'spool-full':

@@ -136,7 +136,11 @@ export function createDelivery(options: DeliveryOptions) {
     await release(position.archivedSize ?? Infinity);
     if (!position.owner) {
       if (isOurs) return leave(range, 'log-put-back');
-      await log.claim(positionIn(range), follows);
+      await log.claim(positionIn(range), follows).catch(async (error: unknown) => {
+        // The range may stay unclaimed, if it is not the one that a bound key can claim.
+        if (hasCode(error, 'range-taken')) await spool.save({ range: undefined });
+        throw error;
+      });
       return false;
     }
     if (!equalBytes(position.owner, owner)) return leave(range, 'taken');

@@ -440,6 +440,9 @@ function ownRange({ state }: Spool): number | undefined {
 }
 
 async function chooseRange({ state, save }: Spool, wanted: number | undefined): Promise<void> {
+  // Forgets a number that an earlier start could not claim.
+  if (wanted === undefined && state.wanted !== undefined && !state.isOurs && !state.follows)
+    return save({ wanted });
   if (wanted === undefined || wanted === state.wanted || wanted === state.range) return;
   if (state.isOurs || state.follows) {
     throw new QedError(

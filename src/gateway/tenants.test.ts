@@ -176,3 +176,23 @@ it('OTLP: takes the tenant from a bound key or a header, and deduplicates per te
     for (const tenant of ['acme', 'globex', 'müller']) expect(await textsOf(api, tenant)).toHaveLength(1);
     expect(await textsOf(api)).toEqual([]);
   }));
+
+it('gateway: a bound key cannot choose its range, and gets one after a restart without', () =>
+  withBoundKey(async (api, apiKey, spool) => {
+    const transport = injectTransport(api.app);
+    const options = { to: ['http://log'], trust: api.node.identity.signer.vkey, apiKey, spool, transport };
+    const chosen = await createGateway({ ...options, range: 1 });
+    try {
+      await chosen.add('own');
+      await until('the claim is rejected', () => (chosen.status().trouble ?? '').includes('cannot choose'));
+    } finally {
+      await chosen.close();
+    }
+    const gateway = await createGateway(options);
+    try {
+      await until('the event is proven', () => gateway.status().waiting === 0);
+      expect(gateway.status().range).toBe(32_768);
+    } finally {
+      await gateway.close();
+    }
+  }));

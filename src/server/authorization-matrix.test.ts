@@ -279,9 +279,9 @@ it('rejects actions for another tenant', async () => {
 it('defaults every write of a bound key to its tenant', async () => {
   const secret = 'a'.repeat(32);
   const binary = { 'content-type': 'application/octet-stream' };
-  const gateway = { 'qed-gateway': '1', 'qed-gateway-secret': secret, 'qed-gateway-offset': '0' };
+  const gateway = { 'qed-gateway': '32768', 'qed-gateway-secret': secret, 'qed-gateway-offset': '0' };
   const logRecords = [{ body: { stringValue: 'a' } }];
-  await postAs(api, keys['acme']!, '/gateways/1/claim', { secret, offset: 0 });
+  await postAs(api, keys['acme']!, '/gateways/32768/claim', { secret, offset: 0 });
   for (const [url, body, headers] of [
     ['/events', { event: 'a' }],
     ['/events/bulk', { events: ['a'] }],
@@ -301,5 +301,5 @@ it('defaults every write of a bound key to its tenant', async () => {
     });
     expect([url, proof.heads[0]?.version]).toEqual([url, version]);
   }
-  await expectPost([...ADMINS, 'append', 'acme'], '/gateways/1/receipt', { secret, offset: 0, limit: 1 });
+  await expectPost([...ADMINS, 'append', 'acme'], '/gateways/32768/receipt', { secret, offset: 0, limit: 1 });
 });

@@ -86,8 +86,8 @@ async function populate(server: Server): Promise<(string | undefined)[]> {
   // Fills the directories.
   await ok(victim, '/suggestions/labels', {});
   await ok(operator, '/suggestions/tenants', {});
-  await ok(victim, '/gateways/1/claim', { secret: GATEWAY_SECRET, offset: 0 });
-  const gateway = { 'qed-gateway': '1', 'qed-gateway-secret': GATEWAY_SECRET, 'qed-gateway-offset': '0' };
+  await ok(victim, '/gateways/32768/claim', { secret: GATEWAY_SECRET, offset: 0 });
+  const gateway = { 'qed-gateway': '32768', 'qed-gateway-secret': GATEWAY_SECRET, 'qed-gateway-offset': '0' };
   await ok(victim, '/events/bulk', { events: [B.event] }, gateway);
   // Reads and errors could leave their parameters in metrics.
   await ok(victim, '/proofs/label', { label: B.label });
@@ -134,7 +134,7 @@ function probesUpTo(last: number): Probe[] {
     ['/suggestions/labels', { limit: 100 }],
     ['/suggestions/tenants', { limit: 100 }],
     ['/proofs/incremental', { start: 0, end: last }],
-    ['/gateways/1/receipt', { secret: GATEWAY_SECRET, offset: 0, limit: 1 }],
+    ['/gateways/32768/receipt', { secret: GATEWAY_SECRET, offset: 0, limit: 1 }],
     ['/events/bulk', { events: ['retry'] }, IDEMPOTENT],
     ['/erasures', { ranges: [[0, last]], reason: 'probe' }],
   ];

@@ -5,7 +5,9 @@ import { gzipSync } from 'node:zlib';
 import { administrators, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { CLAIMS_MAX } from '../features/gateway-ranges/claim-quota.ts';
+import { BOUND_RANGE_MIN as FIRST, CLAIMS_MAX } from '../features/gateway-ranges/claim-quota.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
+import { ownerOf } from '../protocol/gateway-owner.ts';
 import { gatewayClaimEvent, OWNER_BYTES } from '../protocol/system-events/gateway-claim.ts';
 import { randomSeed } from '../state/request.ts';
 
@@ -37,12 +39,38 @@ it(
           ),
         ),
       );
-      const statuses = await Promise.all([0, 1, 2, 3].map((range) => claim(acme, range)));
+      const statuses = await Promise.all([0, 1, 2, 3].map((at) => claim(acme, FIRST + at)));
       expect(statuses.filter((status) => status !== 200)).toEqual([403, 403]);
-      expect([await claim(acme, 0), await claim(await keyFor(api, 'globex'), 999)]).toEqual([200, 200]);
+      expect([await claim(acme, FIRST), await claim(await keyFor(api, 'globex'), FIRST + 2)]).toEqual([
+        200, 200,
+      ]);
     }),
   30_000,
 );
+
+it('lets a bound key claim no range that someone else has chosen', () =>
+  withApi(options, async (api) => {
+    const acme = await keyFor(api, 'acme');
+    const claim = async (key: string, range: number) => {
+      const body = { secret: (key === acme ? '1' : '2').repeat(32), offset: 0 };
+      return (await postAs(api, key, `/gateways/${range}/claim`, body)).statusCode;
+    };
+    const free = async (key: string) =>
+      (await api.app.inject({ url: '/gateways', headers: { 'api-key': key } })).json<{ free: number }>().free;
+    for (const range of [0, 1, 32_767, 32_769, 65_535])
+      expect([range, await claim(acme, range), await claim('root', range)]).toEqual([range, 409, 200]);
+    expect([await free('root'), await free(acme)]).toEqual([2, 32_768]);
+    expect([await claim(acme, 32_768), await free(acme)]).toEqual([200, 32_770]);
+  }));
+
+it('keeps a range that a bound key has claimed under an earlier rule', () =>
+  withApi(options, async (api) => {
+    const [acme, secret] = [await keyFor(api, 'acme'), new Uint8Array(16)];
+    const claim = { range: 1, owner: ownerOf(nativeHash, secret), offset: 0, follows: null };
+    await api.node.writer.addSystemEvent(gatewayClaimEvent, { ...claim, salt: randomSeed() }, 'acme');
+    const again = await postAs(api, acme, '/gateways/1/claim', { secret: '0'.repeat(32), offset: 0 });
+    expect(again.statusCode).toBe(200);
+  }));
 
 const upload = { method: 'POST', url: '/events', body: { event: 'x'.repeat(5_000) } } as const;
 it.each([

@@ -1,4 +1,8 @@
-// Ranges are finite and never released, so a bound key must not be able to claim them all.
+// Ranges are finite and never released, so a bound key must not be able to claim them all, or one
+// that someone else needs. The lower half is therefore for unbound keys, which choose their numbers.
+// Bound keys cannot choose, so no tenant depends on a particular number in the upper half.
+//
+// These are rules of admission. Replay accepts any first claim, so existing logs stay valid.
 import { QedError } from '../../base/errors.ts';
 import { type Node } from '../../node/node.ts';
 import { decodeHeader } from '../../protocol/header.ts';
@@ -6,6 +10,8 @@ import { gatewayClaimEvent } from '../../protocol/system-events/gateway-claim.ts
 import { Mutex } from '../../base/mutex.ts';
 
 export const CLAIMS_MAX = 256;
+/** A bound key can claim only the first free range from here on. */
+export const BOUND_RANGE_MIN = 32_768;
 
 /** Runs `claim`, unless the key with this name has used up its quota. */
 type ClaimQuota = (name: string, claim: () => Promise<unknown>) => Promise<unknown>;

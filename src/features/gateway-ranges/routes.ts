@@ -7,7 +7,7 @@ import { gatewaySaltKey } from '../../protocol/salt.ts';
 import { gatewayClaimEvent, OWNER_BYTES } from '../../protocol/system-events/gateway-claim.ts';
 import { RANGE_MAX } from '../../protocol/writer-identity.ts';
 import { isBound } from '../../http/auth.ts';
-import { createClaimQuota } from './claim-quota.ts';
+import { BOUND_RANGE_MIN, createClaimQuota } from './claim-quota.ts';
 import { RangeTable, type RangeRow } from './table.ts';
 import { randomSeed, type AppendRequest } from '../../state/request.ts';
 import { decodeDecimal, decodeHex, encodeHex, equalBytes, isUnicode } from '../../crypto/encoding.ts';
@@ -23,6 +23,7 @@ import { tenantFromSecret } from '../../protocol/tenant.ts';
 import { tenantIdIn } from '../../state/payloads.ts';
 
 const RANGES_MAX = 1_000;
+const LINEARIZE_MS = 10_000;
 
 const range = z.int().min(0).max(RANGE_MAX);
 
@@ -43,7 +44,7 @@ const gatewayPosition = gatewayRow
 const gatewayList = z
   .strictObject({
     gateways: z.array(gatewayRow).describe('ordered by range'),
-    free: range.nullable().describe('the first unused range'),
+    free: range.nullable().describe('the first unused range that this key can claim'),
   })
   .meta({ id: 'Gateways' });
 
@@ -88,8 +89,7 @@ const receiptBody = z.strictObject({
 const config = { scope: 'offsets' } as const;
 
 export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchiveProgress): void {
-  /** Ranges are never released, so each request resumes the scan here. */
-  let free: number | null = 1;
+  const [freeForUnbound, freeForBound] = [freeRangeFrom(node, 1), freeRangeFrom(node, BOUND_RANGE_MIN)];
   app.get(
     '/gateways',
     {
@@ -106,8 +106,7 @@ export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchivePro
       const wanted = owner === undefined ? undefined : decodeHex(owner, OWNER_BYTES);
       if (owner !== undefined && !wanted) throw new QedError('bad-request', '"owner" is not 32 hex digits');
       const gateways = node.reader.table(RangeTable).list(from, RANGES_MAX, wanted).map(formatRow);
-      free = free && freeRange(node, free);
-      return { gateways, free };
+      return { gateways, free: isBound(request.credential) ? freeForBound() : freeForUnbound() };
     },
   );
   app.get(
@@ -129,12 +128,26 @@ export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchivePro
       return position;
     },
   );
-  claimRoute(app, node);
+  claimRoute(app, node, freeForBound);
   receiptRoute(app, node);
 }
 
-function claimRoute(app: App, { reader, writer }: Node): void {
+function claimRoute(app: App, { reader, writer }: Node, freeForBound: () => number | null): void {
   const withinQuota = createClaimQuota(reader);
+
+  async function requireFirstFree(range: number): Promise<void> {
+    // The gateway may have asked a node that is ahead of this one.
+    await reader.linearize(AbortSignal.timeout(LINEARIZE_MS));
+    if (range === freeForBound()) return;
+    throw new QedError(
+      'range-taken',
+      `cannot claim range ${range}: a key that is bound to a tenant cannot choose its range`,
+      {
+        hint: 'Start the gateway with --range auto, or claim the free range that GET /gateways returns.',
+      },
+    );
+  }
+
   app.post(
     '/gateways/:range/claim',
     {
@@ -142,7 +155,8 @@ function claimRoute(app: App, { reader, writer }: Node): void {
       schema: {
         tags: ['add'],
         summary: 'Claim a gateway range',
-        description: 'The first claim wins. A repeated claim by the owner has no effect.',
+        description:
+          'The first claim wins. A repeated claim by the owner has no effect. A bound key can claim only the free range that `GET /gateways` returns.',
         params: rangeParams,
         body: claimBody,
         response: { 200: gatewayRow },
@@ -155,7 +169,9 @@ function claimRoute(app: App, { reader, writer }: Node): void {
       const { credential } = request;
       const append = () => writer.addSystemEvent(gatewayClaimEvent, claim, credential.name);
       try {
-        await (isBound(credential) ? withinQuota(credential.name, append) : append());
+        await (isBound(credential)
+          ? withinQuota(credential.name, () => requireFirstFree(claim.range).then(append))
+          : append());
       } catch (error) {
         if (!reader.table(RangeTable).get(claim.range)) throw error;
       }
@@ -193,10 +209,13 @@ function formatRow({ range, owner, offset }: RangeRow): z.output<typeof gatewayR
   return { range, owner: encodeHex(owner), next: offset };
 }
 
-/** The first free range at or after `from`. */
-function freeRange({ reader }: Node, from: number): number | null {
-  for (let free = from; free <= RANGE_MAX; free++) if (!reader.table(RangeTable).get(free)) return free;
-  return null;
+/** Finds the first free range at or after `from`. None is released, so each call resumes the scan. */
+function freeRangeFrom({ reader }: Node, from: number): () => number | null {
+  let free = from;
+  return () => {
+    while (reader.table(RangeTable).get(free)) free++;
+    return free <= RANGE_MAX ? free : null;
+  };
 }
 
 function secretOf(text = ''): Uint8Array {
