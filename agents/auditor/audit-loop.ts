@@ -270,12 +270,11 @@ export class Audit {
   }
 }
 
-/** Adds the remedy for a denied request, and the checkpoint that an invalid response contradicts. */
+/** Adds the remedy for a denied request, or the checkpoint that a response contradicts. */
 function explain(cause: unknown, head: SignedHead): never {
-  if (!(cause instanceof QedError)) throw cause;
+  if (isAccessDenied(cause))
+    throw new QedError(cause.code, `${cause.message}. Nothing is cosigned. ${READ_KEY_HINT}`, { cause });
+  if (!(cause instanceof QedError) || cause.kind !== 'verification') throw cause;
   const { code, message, hint } = cause;
-  if (cause.kind === 'verification')
-    throw new QedError(code, `${message} (${describeCheckpoint(head)})`, { cause, hint });
-  if (!isAccessDenied(cause)) throw cause;
-  throw new QedError(code, `${message}. Nothing is cosigned. ${READ_KEY_HINT}`, { cause });
+  throw new QedError(code, `${message} (${describeCheckpoint(head)})`, { cause, hint });
 }

@@ -102,19 +102,21 @@ it('keeps an earlier file if a later search fails', () =>
 describe('control characters', () => {
   const text = '{"user":"\u009b2J\u007f\\\\\u009d\\u001b"}';
   const label = 'a\u009bb';
-  const print = (args: string) =>
-    withLog(async (log) => {
-      const { out } = await search(log, ['--tenant', 'controls', ...args.split(' ')]);
-      expect(out).not.toMatch(/(?![\r\n])\p{Control}/u);
-      return out;
+  async function print(args: string): Promise<string> {
+    let out = '';
+    await withLog(async (log) => {
+      ({ out } = await search(log, ['--tenant', 'controls', ...args.split(' ')]));
     });
+    expect(out).not.toMatch(/(?![\r\n])\p{Control}/u);
+    return out;
+  }
   beforeAll(() =>
-    withLog(({ url, vkey }) =>
-      createClient({ endpoints: [url], apiKey: API_KEY, trust: vkey }).add(text, {
+    withLog(async ({ url, vkey }) => {
+      await createClient({ endpoints: [url], apiKey: API_KEY, trust: vkey }).add(text, {
         tenant: 'controls',
         labels: [label],
-      }),
-    ),
+      });
+    }),
   );
 
   it('are escaped in NDJSON, which keeps its value', async () => {

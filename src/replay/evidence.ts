@@ -38,7 +38,7 @@ import { DIGEST_BYTES } from '../crypto/hash.ts';
 
 export interface EvidenceContext {
   readonly log: Verifier;
-  /** The checkpoint that `log` has signed for the size at which the replay starts, if it is known. */
+  /** The checkpoint that `log` has signed for the size at which the replay starts, if known. */
   readonly earlierNote?: string | undefined;
   /** Must end where the invalid batch starts. */
   readonly replica: Replica;

@@ -47,7 +47,7 @@ export function continuedBatch(version: number): Violation {
   return violation('order', version, 'log-invalid', message);
 }
 
-/** How the agent and `qed audit` word a violation. Without evidence, nothing else names the tree. */
+/** How the agent and `qed audit` word a violation. Without evidence, only this names the tree. */
 export function describeViolation({ error, evidence }: Violation, head: SignedHead): string {
   return evidence ? error.message : `${error.message} (${describeCheckpoint(head)})`;
 }

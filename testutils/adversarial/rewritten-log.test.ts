@@ -1,5 +1,6 @@
-// The operator, who holds the log key and can write to the bucket, replaces a small log with another
-// history. Only what they cannot replace exposes that: locked objects and saved checkpoints.
+// The operator, who holds the log key and can write to the bucket, replaces a small log with
+// another history. Only what they cannot replace exposes that: locked objects and saved
+// checkpoints.
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { audit } from '../../agents/auditor/one-shot/audit.ts';

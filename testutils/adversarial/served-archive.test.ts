@@ -16,7 +16,7 @@ import { silent } from '../fixtures/silent-logger.ts';
 const PAGE = 'https://evil.example';
 
 /** Confirms a guess, and lists the entries in two ways. */
-const REQUESTS = [
+const REQUESTS: readonly (readonly [path: string, body?: string])[] = [
   ['/proofs/membership', '{"event":"secret"}'],
   ['/tile/entries/000.p/1'],
   ['/events?from=0'],

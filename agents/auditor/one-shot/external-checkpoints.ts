@@ -79,7 +79,7 @@ export async function compareCheckpoint(observation: Observation, options: Compa
   return { name: 'compare', status: 'incomplete', code: 'head-rollback', message };
 }
 
-/** A failed check if `older`, which is no larger than the tree, is not a prefix of whole batches. */
+/** A failed check if `older`, which is at most the tree, is not a prefix of whole batches. */
 export async function findFork(
   name: CheckName,
   from: string,

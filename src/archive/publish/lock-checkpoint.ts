@@ -1,5 +1,5 @@
-// Puts the checkpoint of an archive under Object Lock. The tail of a log is replaced as it grows and
-// cannot be locked, but a locked checkpoint exposes any later rewrite of the events below it.
+// Puts the checkpoint of an archive under Object Lock. The tail of a log is replaced as it grows
+// and cannot be locked, but a locked checkpoint exposes any later rewrite of the events below it.
 import { QedError } from '../../base/errors.ts';
 import { parseCheckpoint } from '../../crypto/checkpoint.ts';
 import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';

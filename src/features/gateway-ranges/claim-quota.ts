@@ -1,6 +1,6 @@
 // Ranges are finite and never released, so a bound key must not be able to claim them all, or one
-// that someone else needs. The lower half is therefore for unbound keys, which choose their numbers.
-// Bound keys cannot choose, so no tenant depends on a particular number in the upper half.
+// that someone else needs. The lower half is therefore for unbound keys, which choose their
+// numbers. Bound keys cannot choose, so no tenant depends on a particular number in the upper half.
 //
 // These are rules of admission. Replay accepts any first claim, so existing logs stay valid.
 import { QedError } from '../../base/errors.ts';

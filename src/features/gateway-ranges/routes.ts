@@ -209,7 +209,7 @@ function formatRow({ range, owner, offset }: RangeRow): z.output<typeof gatewayR
   return { range, owner: encodeHex(owner), next: offset };
 }
 
-/** Finds the first free range at or after `from`. None is released, so each call resumes the scan. */
+/** Finds the first free range at or after `from`. None is released, so the scan resumes. */
 function freeRangeFrom({ reader }: Node, from: number): () => number | null {
   let free = from;
   return () => {

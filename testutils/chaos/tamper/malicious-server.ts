@@ -98,7 +98,7 @@ export const serverAttacks = {
   /** The second event with a label restarts its chain. */
   'skipped-link': (served) => showEvent(served, { link: { position: 0, previous: 0 } }),
   'wrong-index': (served) => showEvent(served, { entry: { indexDigest: keyless(1) } }),
-  /** An event repeats the index digest of the checkpoint before it, so that no chain leads to it. */
+  /** An event repeats the index digest of the checkpoint before it, so no chain leads to it. */
   'hidden-event': (served) => {
     const { size } = honestLog.balloon;
     const { indexDigest } = honestLog.snapshots.at(-1)!;
