@@ -49,6 +49,7 @@ export const copyCommand: Command<typeof options> = {
       copyVerdict({ ...result, uncompared: heads.notChecked() }, 'payloads', skipped),
       {
         json: { archive: to.name, ...result },
+        uncompared: heads.notChecked(),
         heading: `${to.name} holds ${result.size} events of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
         footer:
           locked > 0

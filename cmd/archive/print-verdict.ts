@@ -9,6 +9,8 @@ export interface VerdictOutput {
   readonly heading: string;
   /** Explains the verdict, on its line. */
   readonly conclusion?: string;
+  /** What was not compared with the stored head. Repeated on the verdict line. */
+  readonly uncompared?: readonly string[];
   readonly footer?: readonly string[];
 }
 
@@ -16,13 +18,16 @@ export function printVerdict(
   context: ProcessContext,
   isJson: boolean,
   { status, checks, notChecked }: ScopedVerdict,
-  { json, heading, conclusion, footer = [] }: VerdictOutput,
+  { json, heading, conclusion, uncompared = [], footer = [] }: VerdictOutput,
 ): void {
   const withCodes = checks.map((check) =>
     check.code ? { ...check, message: `${check.message} (${check.code})` } : check,
   );
   const text = formatVerdict({ status, checks: withCodes, notChecked });
-  const lines = [heading, '', conclusion === undefined ? text : `${text}: ${conclusion}`, ...footer];
+  const line = [conclusion === undefined ? text : `${text}: ${conclusion}`, ...uncompared].join(
+    '; not checked: ',
+  );
+  const lines = [heading, '', line, ...footer];
   const results = checks.map(({ name, status, message, code }) => ({ name, status, message, code }));
   const verdict = { verified: status === 'verified', verdict: { status, checks: results, notChecked } };
   context.exit(VERDICT_EXIT_CODES[status]);

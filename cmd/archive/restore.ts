@@ -81,6 +81,7 @@ export const restoreCommand: Command<typeof options> = {
       ),
       {
         json: { path: resolve(path), size, checkpoint: note, payloads },
+        uncompared: heads.notChecked(),
         heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,
         footer: flags.events
           ? lines

@@ -14,6 +14,7 @@ import {
   type CheckHistory,
   type HeadComparison,
   type SignedTree,
+  type StoredHead,
   type StoredHeads,
 } from '../../src/replay/stored-head.ts';
 import { decodeEntry, ENTRY_BYTES } from '../../src/trees/history/entry.ts';
@@ -25,7 +26,7 @@ import { splitList } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type headOptions } from '../cli/trust-flag.ts';
 import { headsPath, saveEvidence, saveLostHead } from '../client/connect.ts';
-import { forgetHeads, listHeads, replaceHeads } from '../client/heads-file.ts';
+import { forgetHeads, listHeads, otherKeys, replaceHeads, type HeadRecord } from '../client/heads-file.ts';
 import { isUrl } from './locations.ts';
 
 export interface HeadsFile extends StoredHeads {
@@ -43,30 +44,41 @@ export function openStoredHeads(
   context: ProcessContext,
 ): HeadsFile {
   const path = headsPath(flags, context);
-  if (flags.forget) forgetHeads(path, trust);
   const list = () => listHeads(path, trust, flags.heads === undefined && isLocal(location));
-  const open = (json: unknown) => openStored(trust, json);
+  const open = ({ head, earlier }: HeadRecord): StoredHead => ({ ...openStored(trust, head), earlier });
   // Read before the source, so that growth cannot look like a rollback.
-  const initial = list().map(open);
+  const initial = flags.forget ? [] : list().map(open);
+  const underOtherKeys = (flags.forget ? [] : otherKeys(path, trust)).map(
+    (vkey) => `consistency with the stored head of this origin under another key, ${vkey} (see --forget)`,
+  );
+  let mustForget = flags.forget;
   let notChecked: readonly string[] = [];
+
+  /** Only after the source has shown a signed tree, so that a mistyped location costs no head. */
+  function forget(): void {
+    if (mustForget) forgetHeads(path, trust);
+    mustForget = false;
+  }
 
   async function compare(signed: SignedTree, heads = initial): Promise<HeadComparison> {
     const all = await Promise.all(heads.map((head) => compareWithStored(trust, head, signed, hash)));
     return {
       conflict: all.find(({ conflict }) => conflict)?.conflict,
       matched: Math.max(0, ...all.map(({ matched }) => matched)),
-      notChecked: all.flatMap((one) => one.notChecked),
+      notChecked: [...underOtherKeys, ...all.flatMap((one) => one.notChecked)],
     };
   }
 
   async function check(signed: SignedTree, heads = initial): Promise<readonly string[]> {
     const { conflict, notChecked: rest } = await compare(signed, heads);
+    forget();
     if (!conflict) return rest;
     if (conflict.evidence) saveEvidence(conflict.evidence, context);
     throw conflict.error;
   }
 
   async function advance(signed: SignedTree): Promise<void> {
+    forget();
     if (!(await isStorable(trust, signed))) return;
     // Repeats if another command stores a head in between.
     for (;;) {
@@ -84,7 +96,7 @@ export function openStoredHeads(
   }
 
   /** An audit must work on a read-only machine, and its verdict does not depend on this write. */
-  function replace(...change: [head: unknown, compared: readonly unknown[]]): boolean {
+  function replace(...change: [head: unknown, compared: readonly HeadRecord[]]): boolean {
     try {
       return replaceHeads(path, trust, ...change);
     } catch (error) {
@@ -110,7 +122,7 @@ function openStored(trust: TrustRoot, json: unknown): OpenedSnapshot {
     if (!hasCode(cause, 'trust-outdated')) throw cause;
     throw new QedError('trust-outdated', `cannot compare with the stored head: ${reasonOf(cause)}`, {
       cause,
-      hint: 'The log has changed its key. Use its new trust file, or read an old archive with a separate --heads file.',
+      hint: `The log has changed its key. Pass its new trust file. To copy or restore an archive of ${trust.log.name}, or read one that is revoked or has lost events, keep this trust file and add --heads with a new file.`,
     });
   }
 }

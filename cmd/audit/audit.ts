@@ -36,7 +36,8 @@ const options = {
   },
   save: {
     type: 'string',
-    describe: 'Write the checkpoint of a verified log to this file, for a later --compare',
+    describe:
+      'Write the checkpoint of a verified log to this file, for a later --compare; the log must extend any that it holds',
   },
   'state-dir': {
     type: 'string',
@@ -106,6 +107,12 @@ export const auditCommand: Command<typeof options> = {
       }
       others.push({ files: await open(one, '--compare'), isCompared: true, publishes: isUrl(one) });
     }
+    // It may be the only record of a history that this log contradicts.
+    if (flags.save !== undefined && (await hasContent(flags.save))) {
+      const saved = resolve(flags.save);
+      const { checkpointFileSource } = await import('../../agents/auditor/one-shot/checkpoint-file.ts');
+      if (others.every((one) => one.files.name !== saved)) others.push(checkpointFileSource(saved));
+    }
     const audited = await audit({
       files,
       trust,
@@ -127,6 +134,11 @@ export const auditCommand: Command<typeof options> = {
 
 async function isFile(path: string): Promise<boolean> {
   return (await stat(path).catch(() => undefined))?.isFile() === true;
+}
+
+async function hasContent(path: string): Promise<boolean> {
+  const file = await stat(path).catch(() => undefined);
+  return file?.isFile() === true && file.size > 0;
 }
 
 async function sinkSourceOf(name: string): Promise<ExternalSource> {
@@ -176,7 +188,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   const isReported =
     flags.report !== undefined &&
     (await write(flags.report, formatReport(audit, { by, software, command, evidencePaths }), '--report'));
-  const { note: checkpoint, status, checks, notChecked, ...details } = audit;
+  const { note: checkpoint, status, checks, notChecked, uncompared: _uncompared, ...details } = audit;
   printVerdict(
     context,
     flags.json,
@@ -204,8 +216,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
 async function evidencePath(first: string, text: string): Promise<string> {
   for (let number = 1; ; number++) {
     const path = number === 1 ? first : first.replace(/(\.json)?$/, `-${number}.json`);
-    const file = await stat(path).catch(() => undefined);
-    if (!file?.isFile() || file.size === 0) return path;
+    if (!(await hasContent(path))) return path;
     if ((await readFile(path, 'utf8').catch(() => '')).trimEnd() === text.trimEnd()) return path;
   }
 }

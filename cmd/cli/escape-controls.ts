@@ -1,8 +1,11 @@
 // Keeps logged data from sending commands to a terminal. All output of a command passes through
 // here, whatever its destination, because a pipe or a file may be displayed later.
 
-/** C0, DEL and C1, except tab, LF and CR. JSON.stringify escapes only C0. */
-const CONTROLS = /[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]/g; // eslint-disable-line no-control-regex
+/**
+ * C0, DEL and C1, except tab, LF and CR; and the characters that end a line or change the direction
+ * of text. JSON.stringify escapes only C0.
+ */
+const CONTROLS = /[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g; // eslint-disable-line no-control-regex
 
 export function hasControls(text: string): boolean {
   return text.search(CONTROLS) >= 0;

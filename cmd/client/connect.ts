@@ -19,7 +19,7 @@ import { readCa, readSeconds, readUrls, usage, listOption } from '../cli/flags.t
 import { headOptions, readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Cursor } from '../search/cursor.ts';
-import { forgetHeads, openHeads } from './heads-file.ts';
+import { forgetHeads, openHeads, otherKeys } from './heads-file.ts';
 import { withRetryNotice } from './retry-notice.ts';
 import { readTime } from '../cli/query-flags.ts';
 import { decodeHex } from '../../src/crypto/encoding.ts';
@@ -275,7 +275,12 @@ export function headsPath({ heads }: Pick<TrustFlags, 'heads'>, { configHome }: 
 
 function headsOf(trust: TrustRoot, flags: TrustFlags, context: ProcessContext): HeadStore {
   const isLocal = flags.heads === undefined && readEndpoints(flags.endpoint).every(isLoopbackUrl);
-  return openHeads(headsPath(flags, context), trust, isLocal);
+  const path = headsPath(flags, context);
+  for (const other of isLocal ? otherKeys(path, trust) : [])
+    context.err(
+      `Warning: this origin was known under another key, ${other}. If the log was recreated on purpose, run qed client get with --forget.`,
+    );
+  return openHeads(path, trust, isLocal);
 }
 
 /** Trusts the key that a node on this machine reports, for one command. */

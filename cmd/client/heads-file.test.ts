@@ -8,6 +8,7 @@ import { createClient, type Client } from '../../src/client/index-node.ts';
 import { type SignedSnapshotJson } from '../../src/protocol/proofs/proof.ts';
 import { logTransport } from '../../testutils/fakes/log-transport.ts';
 import { parseTrust } from '../../src/verify/trust.ts';
+import { EARLIER_ROOTS_MAX, thinRoots } from '../../src/replay/stored-head.ts';
 import { forgetHeads, openHeads } from './heads-file.ts';
 
 const TRUST = parseTrust(logTransport().vkey);
@@ -90,3 +91,14 @@ it('writes through a symbolic link', () =>
     await openHeads(link, TRUST).save({ checkpoint: 'shared' } as SignedSnapshotJson);
     expect(await openHeads(path, TRUST).load()).toEqual({ checkpoint: 'shared' });
   }));
+
+it('keeps a bounded number of earlier roots, more densely near the head', () => {
+  const head = 5_000;
+  let roots: { size: number }[] = [];
+  for (let size = 1; size < head; size++) roots = thinRoots([...roots, { size }], size + 1);
+  expect(roots).toHaveLength(EARLIER_ROOTS_MAX);
+  for (const lag of [1, 5, 50, 500, 4_000]) {
+    const { size } = roots.findLast((root) => root.size <= head - lag)!;
+    expect(head - lag - size).toBeLessThan(lag / 4);
+  }
+});

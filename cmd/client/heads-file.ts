@@ -1,6 +1,7 @@
 // The latest verified head of each log, in one JSON file that is replaced atomically:
 //
-//   { "format": "qed-heads/v1", "heads": { "<vkey>": <signed snapshot> } }
+//   { "format": "qed-heads/v1", "heads": { "<vkey>": <signed snapshot> },
+//     "earlier": { "<vkey>": [{ "size": 7, "root": "<hex>" }] } }
 //
 // A head is stored under its own key and all earlier keys of its log. A newer trust file finds it
 // through a `past` line, and an outdated one finds a head of an origin that it does not list.
@@ -13,13 +14,22 @@ import { fieldOf, fieldsOf, isObject } from '../../src/base/json.ts';
 import { editFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { checkUnchanged, type HeadStore } from '../../src/client/verified-head.ts';
 import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
+import { decodeHex, encodeHex, isSize } from '../../src/crypto/encoding.ts';
 import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { survivingSize, thinRoots } from '../../src/replay/stored-head.ts';
 import { listedKey, pastOf } from '../../src/verify/head.ts';
 import { keysOf, type TreeHead, type TrustRoot } from '../../src/verify/trust.ts';
 
 const FORMAT = 'qed-heads/v1';
 
-type Heads = Map<string, unknown>;
+export interface HeadRecord {
+  readonly head: unknown;
+  /** The roots of some heads that this one has replaced, in ascending order. */
+  readonly earlier: readonly TreeHead[];
+}
+
+/** In the order in which the keys were first stored. */
+type Heads = Map<string, HeadRecord>;
 
 /**
  * Reads the file on every call, because another command may have changed it. `mayReuseOrigin` is
@@ -30,8 +40,8 @@ export function openHeads(path: string, trust: TrustRoot, mayReuseOrigin = false
   // A bare vkey names no earlier key, so one log can have several heads. Each is compared in turn.
   const compared = new Set<string>();
   function firstUncompared(heads: Heads): unknown {
-    if (!mayReuseOrigin) rejectOtherKeys(heads, vkeys);
-    const stored = vkeys.map((vkey) => heads.get(vkey));
+    if (!mayReuseOrigin) rejectOtherKeys(heads, trust);
+    const stored = vkeys.map((vkey) => heads.get(vkey)?.head);
     return stored.find((head) => head !== undefined && !compared.has(JSON.stringify(head)));
   }
   // Before any request, so that a command that cannot verify changes nothing.
@@ -51,9 +61,9 @@ export function openHeads(path: string, trust: TrustRoot, mayReuseOrigin = false
 }
 
 /** The distinct heads of a log. See `openHeads`. */
-export function listHeads(path: string, trust: TrustRoot, mayReuseOrigin: boolean): unknown[] {
+export function listHeads(path: string, trust: TrustRoot, mayReuseOrigin: boolean): HeadRecord[] {
   const heads = readHeads(path);
-  if (!mayReuseOrigin) rejectOtherKeys(heads, vkeysOf(trust));
+  if (!mayReuseOrigin) rejectOtherKeys(heads, trust);
   return [...headsByText(heads, trust).values()];
 }
 
@@ -62,9 +72,9 @@ export function replaceHeads(
   path: string,
   trust: TrustRoot,
   head: unknown,
-  listed: readonly unknown[],
+  listed: readonly HeadRecord[],
 ): boolean {
-  const compared = new Set(listed.map((one) => JSON.stringify(one)));
+  const compared = new Set(listed.map((one) => JSON.stringify(one.head)));
   let isUnchanged = false;
   editHeads(path, (heads) => {
     isUnchanged = [...headsByText(heads, trust).keys()].every((text) => compared.has(text));
@@ -73,16 +83,41 @@ export function replaceHeads(
   return isUnchanged;
 }
 
-function headsByText(heads: Heads, trust: TrustRoot): Map<string, unknown> {
-  const stored = vkeysOf(trust).flatMap((vkey) => (heads.has(vkey) ? [heads.get(vkey)] : []));
-  return new Map(stored.map((head) => [JSON.stringify(head), head]));
+function headsByText(heads: Heads, trust: TrustRoot): Map<string, HeadRecord> {
+  const stored = vkeysOf(trust).flatMap((vkey) => heads.get(vkey) ?? []);
+  return new Map(stored.map((record) => [JSON.stringify(record.head), record]));
 }
 
 function setHead(heads: Heads, trust: TrustRoot, head: unknown, compared: ReadonlySet<string>): void {
-  for (const [vkey, old] of heads) if (compared.has(JSON.stringify(old))) heads.set(vkey, head);
+  const replaced = [...heads].filter(([, old]) => compared.has(JSON.stringify(old.head)));
+  const roots = replaced.flatMap(([, old]) => survivingRoots(trust, old));
+  const record = { head, earlier: thinRoots(roots, treeOf(head)?.size ?? 0) };
+  for (const [vkey] of replaced) heads.set(vkey, record);
   const vkeys = vkeysOf(trust);
   const own = vkeys.indexOf(formatVkey(liveKey(trust, head)));
-  for (const vkey of vkeys.slice(0, own + 1)) heads.set(vkey, head);
+  for (const vkey of vkeys.slice(0, own + 1)) heads.set(vkey, record);
+}
+
+/** The roots of a replaced head that the log must still have. */
+function survivingRoots(trust: TrustRoot, { head, earlier }: HeadRecord): TreeHead[] {
+  const tree = treeOf(head);
+  if (!tree) return [];
+  const origin = String(fieldOf(head, 'checkpoint')).split('\n', 1)[0]!;
+  const surviving = survivingSize(trust, { origin, size: tree.size });
+  // A thief may have signed all of them.
+  if (surviving < tree.size && pastOf(trust, { origin })?.isRevoked) return [];
+  return [...earlier, tree].filter(({ size }) => size <= surviving);
+}
+
+function treeOf(head: unknown): TreeHead | undefined {
+  const { version, historyDigest } = fieldsOf(fieldOf(head, 'snapshot'));
+  return parseRoot({ size: Number(version) + 1, root: historyDigest });
+}
+
+function parseRoot(json: unknown): TreeHead | undefined {
+  const { size, root: hex } = fieldsOf(json);
+  const root = typeof hex === 'string' ? decodeHex(hex) : undefined;
+  return typeof size === 'number' && isSize(size) && root ? { size, root } : undefined;
 }
 
 /** Oldest first. */
@@ -112,23 +147,39 @@ export function forgetHeads(path: string, trust: TrustRoot): void {
 }
 
 /** Heads are stored by vkey, so an operator could otherwise rewrite history by publishing a key. */
-function rejectOtherKeys(heads: Heads, vkeys: readonly string[]): void {
-  for (const vkey of vkeys.filter((one) => !heads.has(one))) {
-    const other = [...heads.keys()].find((one) => originOf(one) === originOf(vkey));
-    if (other === undefined) continue;
-    throw new QedError('vkey-unknown', `the stored head is for the key ${other}, not ${vkey}`, {
-      hint: 'An origin never changes its key. If the log was recreated on purpose, run qed client get or qed audit with --forget.',
-    });
-  }
+function rejectOtherKeys(heads: Heads, trust: TrustRoot): void {
+  const [changed] = changedKeys(heads, trust);
+  if (!changed) return;
+  throw new QedError('vkey-unknown', `the stored head is for the key ${changed.first}, not ${changed.vkey}`, {
+    hint: 'An origin never changes its key. If the log was recreated on purpose, run qed client get or qed audit with --forget.',
+  });
+}
+
+/** The keys under which the listed origins were first known, where those differ. */
+export function otherKeys(path: string, trust: TrustRoot): string[] {
+  return changedKeys(readHeads(path), trust).map(({ first }) => first);
+}
+
+/** An origin keeps its first key, even after a local log has stored a head under another. */
+function changedKeys(heads: Heads, trust: TrustRoot): { vkey: string; first: string }[] {
+  return vkeysOf(trust).flatMap((vkey) => {
+    const first = [...heads.keys()].find((one) => originOf(one) === originOf(vkey)) ?? vkey;
+    return first === vkey ? [] : [{ vkey, first }];
+  });
 }
 
 const originOf = (vkey: string): string | undefined => vkey.split('+', 1)[0];
 
 function readHeads(path: string): Heads {
   try {
-    const { format, heads } = fieldsOf(JSON.parse(readFileSync(path, 'utf8')));
+    const { format, heads, earlier } = fieldsOf(JSON.parse(readFileSync(path, 'utf8')));
     if (format !== FORMAT || !isObject(heads)) throw new Error(`not a ${FORMAT} file`);
-    return new Map(Object.entries(heads));
+    return new Map(
+      Object.entries(heads).map(([vkey, head]) => [
+        vkey,
+        { head, earlier: parseRoots(fieldOf(earlier, vkey)) },
+      ]),
+    );
   } catch (cause) {
     if (fieldOf(cause, 'code') === 'ENOENT') return new Map();
     throw new QedError('store-failed', `the heads in ${path} cannot be read`, {
@@ -138,13 +189,31 @@ function readHeads(path: string): Heads {
   }
 }
 
+function parseRoots(json: unknown = []): TreeHead[] {
+  const roots = Array.isArray(json) ? json.map(parseRoot) : undefined;
+  if (!roots?.every((root) => root !== undefined)) throw new Error('invalid earlier roots');
+  return roots;
+}
+
+function formatHeads(records: Heads): string {
+  const heads = Object.fromEntries([...records].map(([vkey, { head }]) => [vkey, head]));
+  const roots = [...records]
+    .filter(([, { earlier }]) => earlier.length > 0)
+    .map(
+      ([vkey, { earlier }]) =>
+        [vkey, earlier.map(({ size, root }) => ({ size, root: encodeHex(root) }))] as const,
+    );
+  const earlier = roots.length > 0 ? Object.fromEntries(roots) : undefined;
+  return `${JSON.stringify({ format: FORMAT, heads, earlier }, null, 2)}\n`;
+}
+
 function editHeads(path: string, edit: (heads: Heads) => void): void {
   try {
     makeDirectorySync(dirname(path));
     editFileAtomicSync(path, () => {
       const heads = readHeads(path);
       edit(heads);
-      return `${JSON.stringify({ format: FORMAT, heads: Object.fromEntries(heads) }, null, 2)}\n`;
+      return formatHeads(heads);
     });
   } catch (cause) {
     if (fieldOf(cause, 'syscall') === undefined) throw cause;

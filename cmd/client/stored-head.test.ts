@@ -47,7 +47,10 @@ it('rejects another key of an origin with a stored head, except on loopback or w
       const { exitCode, err } = await getFromOtherKey(log.directory, ...flags);
       expect([exitCode, err]).toEqual([2, expect.stringContaining('the stored head is for the key')]);
     }
-    expect(await getFromOtherKey(log.directory)).toMatchObject({ exitCode: 0 });
+    const local = await getFromOtherKey(log.directory);
+    expect([local.exitCode, local.err]).toEqual([0, expect.stringContaining('known under another key')]);
+    expect(await getFromOtherKey(log.directory, ...heads)).toMatchObject({ exitCode: 2 });
+    expect(await run(log, 'get', ...heads)).toContain('Version: 0');
     await run(log, 'get', '--forget', ...heads);
     expect(await getFromOtherKey(log.directory, '--forget', ...heads)).toMatchObject({ exitCode: 0 });
   }));

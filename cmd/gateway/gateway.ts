@@ -3,7 +3,8 @@ import { z } from 'zod';
 import { type InferredOptionTypes } from 'yargs';
 import { RANGE_MAX } from '../../src/protocol/writer-identity.ts';
 import { parseBoundCredential } from '../../src/client/bound-credential.ts';
-import { type QedError } from '../../src/base/errors.ts';
+import { QedError } from '../../src/base/errors.ts';
+import { withHint } from '../../src/base/logger.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { formatAddress, isLoopback, listen, parseAddress, type ListenConfig } from '../../src/http/listen.ts';
 import type { GatewayEvent } from '../../src/gateway/gateway.ts';
@@ -298,8 +299,11 @@ function describeEvent(event: GatewayEvent): readonly ['info' | 'warn' | 'error'
         'error',
         `cannot deliver event ${event.offset}: ${event.error.message}. It is in refused.ndjson`,
       ];
-    case 'delivery-failed':
-      return ['warn', `events are spooled but cannot be delivered: ${String(event.error)}`];
+    case 'delivery-failed': {
+      const hint = event.error instanceof QedError ? event.error.hint : undefined;
+      const reason = withHint({ message: String(event.error), hint });
+      return ['warn', `events are spooled but cannot be delivered: ${reason}`];
+    }
     case 'trust-changed':
       return ['info', `trust has changed: delivering to ${event.origin}`];
     case 'recovered':

@@ -1,5 +1,6 @@
 // Searches an archive through a private server, so that one client verifies nodes and archives.
 import { randomUUID } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QedError } from '../../src/base/errors.ts';
 import { classifyResponse } from '../../src/client/transport/classify-response.ts';
@@ -7,13 +8,15 @@ import { nodeTransport } from '../../src/client/transport/transport-node.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { type SignedTree } from '../../src/replay/stored-head.ts';
+import { pastOf } from '../../src/verify/head.ts';
+import { narrowTrust } from '../../src/verify/trust.ts';
 import { openServedFiles, startArchiveServer } from '../archive/archive-server.ts';
 import { isUrl } from '../archive/locations.ts';
 import { openStoredHeads } from '../archive/stored-heads.ts';
 import { createLogger } from '../cli/daemon.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { readTrust, TRUST_HINT } from '../cli/trust-flag.ts';
+import { readTrust, readTrustText, TRUST_HINT } from '../cli/trust-flag.ts';
 import { type Flags } from './flags.ts';
 
 export async function searchArchive(
@@ -35,7 +38,10 @@ export async function searchArchive(
   const key = randomUUID();
   const options = {
     trust,
-    checkHistory: async (signed: SignedTree) => stored?.check((served = signed)),
+    checkHistory: async (signed: SignedTree) => {
+      served = signed;
+      await stored?.check(signed);
+    },
     files: await openServedFiles(from, '--from', trust, context),
     eventKeys: [singleKey(key)],
     listener: { address: { host: '127.0.0.1', port: 0 }, flag: '--from', allowPortFallback: false },
@@ -49,11 +55,16 @@ export async function searchArchive(
   const { transport, close } = nodeTransport({});
   context.defer(close);
   const local = { ...context, network: { transport: failOnDamage(transport) } };
-  await search(
-    { ...flags, endpoint: [url], 'api-key': key, discover: false, heads },
-    local,
-    stored?.notChecked() ?? [],
-  );
+  const localFlags = { ...flags, endpoint: [url], 'api-key': key, discover: false, heads };
+  const notChecked = [...(stored?.notChecked() ?? [])];
+  const { target } = served!;
+  if (pastOf(trust, target)) {
+    // The server has checked the `past` line, but a client accepts only a current key from a node.
+    localFlags.trust = join(scratch, 'trust.txt');
+    await writeFile(localFlags.trust, narrowTrust(readTrustText(flags.trust), target.key));
+    notChecked.push(`later events and erasures, because ${trust.log.name} has replaced ${target.origin}`);
+  }
+  await search(localFlags, local, notChecked);
 }
 
 /** Unlike a node, an archive does not repair itself, so a retry is pointless. */

@@ -100,14 +100,14 @@ it('keeps an earlier file if a later search fails', () =>
   }));
 
 describe('control characters', () => {
-  const text = '{"user":"\u009b2J\u007f\\\\\u009d\\u001b"}';
+  const text = '{"user":"\u009b2J\u007f\\\\\u009d\\u001b\u202e\u2028\u2066"}';
   const label = 'a\u009bb';
   async function print(args: string): Promise<string> {
     let out = '';
     await withLog(async (log) => {
       ({ out } = await search(log, ['--tenant', 'controls', ...args.split(' ')]));
     });
-    expect(out).not.toMatch(/(?![\r\n])\p{Control}/u);
+    expect(out).not.toMatch(/(?![\r\n])[\p{Control}\u2028-\u202e\u2066-\u2069]/u);
     return out;
   }
   beforeAll(() =>

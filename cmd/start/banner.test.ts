@@ -1,5 +1,6 @@
 import { serverOptions } from '../../testutils/fixtures/servers.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { QedError } from '../../src/base/errors.ts';
 import { startServer } from '../../src/server/server.ts';
 import { type StartFlags } from './flags.ts';
 import { formatBanner } from './banner.ts';
@@ -15,7 +16,13 @@ it('suggests only what the node serves', () =>
       { path } as StartFlags,
       { isTls: false, hasConsole: false },
     );
+    server.node.health.reportCorruption(
+      new QedError('head-rollback', 'rolled back', { hint: 'Restore it.' }),
+    );
+    const stopped = formatBanner(server, { path } as StartFlags, { isTls: false, hasConsole: false });
     await server.close();
+    expect(stopped).toMatch(/has stopped serving.*Restore it/s);
+    expect(stopped).not.toMatch(/serves|Try next/);
     expect(served).toContain('client add');
     expect(readOnly).not.toContain('client add');
     // A node that joins has no events yet either, although its log does.

@@ -1,5 +1,6 @@
 // The startup banner of a node.
 import { resolve } from 'node:path';
+import { withHint } from '../../src/base/logger.ts';
 import type { Server } from '../../src/server/server.ts';
 import { software } from '../version/version.ts';
 import type { StartFlags } from './flags.ts';
@@ -29,6 +30,11 @@ export function formatBanner(
     ['vkey', signer.vkey],
   ];
   const lines = rows.map(([name, value]) => `  ${name.padEnd(12)}${value}`);
+  const { error } = node.health.status();
+  if (error?.kind === 'verification')
+    return [`${software} has stopped serving the log ${origin}`, ...lines, `Reason: ${withHint(error)}`].join(
+      '\n',
+    );
   const action = node.isReadOnly ? 'get --version 0' : 'add --event "hello"';
   const tryNext = `qed client ${action} --endpoint ${api}${key}`;
   return [

@@ -52,7 +52,7 @@ export function launch(
     createInterface({ input: child.stdout }).on('line', (line) => {
       const [, name, value] = /^ {2}(\w+) {2,}(\S+)/.exec(line) ?? [];
       if (name !== undefined && value !== undefined) banner.set(name, value);
-      if (line.startsWith('Try next')) resolve();
+      if (/^(?:Try next|Reason:)/.test(line)) resolve();
     });
     child.once('exit', () => resolve());
   });

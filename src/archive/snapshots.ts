@@ -52,6 +52,8 @@ export function publishSnapshot(
 export interface ArchivedSnapshots {
   /** Newest first. */
   readonly snapshots: readonly { readonly size: number; readonly parts: AsyncIterable<Uint8Array> }[];
+  /** The size of the checkpoint that was published with them. */
+  readonly size: number;
   /** The end of the archive's sealed segments. */
   readonly sealedEnd: number;
   readonly segments: SegmentSource;
@@ -79,8 +81,10 @@ export async function openSnapshots(
     for (const ref of refs) yield await read(ref);
   }
 
-  const { snapshots, catalog } = await readManifest(store, log);
+  const manifest = await readManifest(store, log);
+  const { snapshots, catalog } = manifest;
   return {
+    size: manifest.size,
     snapshots: snapshots.map(({ size, parts }) => ({ size, parts: readAll(parts) })).reverse(),
     sealedEnd: catalog.at(-1)?.end ?? 0,
     async segments(first) {

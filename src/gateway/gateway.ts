@@ -200,7 +200,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     throw error;
   });
   try {
-    await chooseRange(spool, range);
+    await chooseRange(spool, range, selectTenant(undefined) !== undefined);
   } catch (error) {
     await spool.close();
     throw error;
@@ -439,7 +439,20 @@ function ownRange({ state }: Spool): number | undefined {
   return state.isOurs ? state.range : undefined;
 }
 
-async function chooseRange({ state, save }: Spool, wanted: number | undefined): Promise<void> {
+async function chooseRange(
+  { state, save }: Spool,
+  wanted: number | undefined,
+  isBound: boolean,
+): Promise<void> {
+  // The log would reject the claim, after the gateway has accepted events.
+  if (isBound && wanted !== undefined && !state.isOurs && !state.follows)
+    throw new QedError(
+      'option-malformed',
+      `cannot use range ${wanted}: a key that is bound to a tenant cannot choose its range`,
+      {
+        hint: 'Omit --range, and the log assigns a free one.',
+      },
+    );
   // Forgets a number that an earlier start could not claim.
   if (wanted === undefined && state.wanted !== undefined && !state.isOurs && !state.follows)
     return save({ wanted });

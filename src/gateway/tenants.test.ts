@@ -181,15 +181,12 @@ it('gateway: a bound key cannot choose its range, and gets one after a restart w
   withBoundKey(async (api, apiKey, spool) => {
     const transport = injectTransport(api.app);
     const options = { to: ['http://log'], trust: api.node.identity.signer.vkey, apiKey, spool, transport };
-    const chosen = await createGateway({ ...options, range: 1 });
-    try {
-      await chosen.add('own');
-      await until('the claim is rejected', () => (chosen.status().trouble ?? '').includes('cannot choose'));
-    } finally {
-      await chosen.close();
-    }
+    await expect(createGateway({ ...options, range: 1 })).rejects.toMatchObject({
+      hint: expect.stringContaining('Omit --range') as unknown,
+    });
     const gateway = await createGateway(options);
     try {
+      await gateway.add('own');
       await until('the event is proven', () => gateway.status().waiting === 0);
       expect(gateway.status().range).toBe(32_768);
     } finally {

@@ -43,7 +43,7 @@ export async function restoreSnapshot(
   const archived = await openSnapshots(options.archive, options.log).catch(skip);
   for (const { size, parts } of archived?.snapshots ?? [])
     if (size <= options.size && (await prepareTarget(target)) === 'empty')
-      await unpackSnapshot(target, parts).catch(skip);
+      await unpackSnapshot(target, parts, size).catch(skip);
   if ((await prepareTarget(target)) !== 'unpacked' || !archived) return { isInstalled: false, skipped };
   await options.record(true);
   try {

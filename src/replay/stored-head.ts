@@ -1,8 +1,8 @@
 // Compares the tree of an archive, mirror or node with a head that was verified earlier.
 //
 // A tree that reaches the head must extend it. A shorter one cannot supply a consistency proof, but
-// the head's audit path holds the roots of some of its prefixes, so the longest of those that the
-// tree reaches is compared instead. The rest is reported as not checked.
+// the roots of some prefixes are known, from the head's audit path and from earlier heads. The
+// longest that the tree reaches is compared instead. The rest is reported as not checked.
 import { QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
@@ -45,14 +45,40 @@ export interface StoredHeads {
   readonly advance: (signed: SignedTree) => Promise<void>;
 }
 
+export interface StoredHead extends OpenedSnapshot {
+  /** The roots of the heads that this one has replaced, in ascending order. */
+  readonly earlier: readonly TreeHead[];
+}
+
+export const EARLIER_ROOTS_MAX = 128;
+
+/**
+ * Selects the roots to keep beside a head of `headSize`, in ascending order. Beyond the limit, gaps
+ * grow in proportion to their distance from the head, because most archives lag only a little.
+ */
+export function thinRoots<Root extends { readonly size: number }>(
+  roots: readonly Root[],
+  headSize: number,
+): Root[] {
+  const bySize = new Map(roots.filter(({ size }) => size < headSize).map((root) => [root.size, root]));
+  const kept = [...bySize.values()].sort((a, b) => a.size - b.size);
+  while (kept.length > EARLIER_ROOTS_MAX) {
+    const gaps = kept.map(
+      ({ size }, i) => ((kept[i + 1]?.size ?? headSize) - (kept[i - 1]?.size ?? 0)) / (headSize - size),
+    );
+    kept.splice(gaps.indexOf(Math.min(...gaps)), 1);
+  }
+  return kept;
+}
+
 /** How many entries of the head no recovery has cut off. */
-export function survivingSize(trust: TrustRoot, head: Head): number {
+export function survivingSize(trust: TrustRoot, head: Pick<Head, 'origin' | 'size'>): number {
   return Math.min(head.size, pastOf(trust, head)?.size ?? Infinity);
 }
 
 export async function compareWithStored(
   trust: TrustRoot,
-  stored: OpenedSnapshot,
+  stored: StoredHead,
   signed: SignedTree,
   hash: Hash,
 ): Promise<HeadComparison> {
@@ -77,8 +103,8 @@ export async function compareWithStored(
   };
 }
 
-/** The longest prefix of at most `sizeMax` entries whose root follows from the head alone. */
-function longestPrefix(head: OpenedSnapshot, sizeMax: number, hash: Hash): TreeHead | undefined {
+/** The longest prefix of at most `sizeMax` entries whose root is known. */
+function longestPrefix(head: StoredHead, sizeMax: number, hash: Hash): TreeHead | undefined {
   if (head.size <= sizeMax) return head;
   // The audit path of the last entry consists of the perfect subtrees before it, right to left.
   const peaks = head.signed.audit.toReversed();
@@ -87,6 +113,8 @@ function longestPrefix(head: OpenedSnapshot, sizeMax: number, hash: Hash): TreeH
     if (size + 2 ** height > sizeMax) break;
     size += 2 ** height;
   }
+  const earlier = head.earlier.findLast((root) => root.size <= sizeMax);
+  if (earlier && earlier.size > size) return earlier;
   return size === 0 ? undefined : { size, root: rootBefore(hash, size, peaks) };
 }
 

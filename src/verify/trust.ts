@@ -107,12 +107,18 @@ export function continueTrust(text: string, key: Verifier, cut: TreeHead, isRevo
     const { size, root } = line.size > cut.size ? cut : line;
     return `past ${formatVkey(line.verifier)} ${size} ${encodeBase64(root)}${line.isRevoked ? ' revoked' : ''}\n`;
   });
-  const rest = /\s/.test(text.trim())
-    ? text.replace(/^[ \t]*(?:log|next|past)[ \t].*\n/gm, '')
-    : 'quorum none\n';
-  const continued = `log ${formatVkey(key)}\n${pastLines.join('')}${rest}`;
+  const continued = `log ${formatVkey(key)}\n${pastLines.join('')}${withoutKeys(text)}`;
   parseTrust(continued);
   return continued;
+}
+
+/** A trust file for this key alone, with the witnesses and quorum of `text`. */
+export function narrowTrust(text: string, key: Verifier): string {
+  return `log ${formatVkey(key)}\n${withoutKeys(text)}`;
+}
+
+function withoutKeys(text: string): string {
+  return /\s/.test(text.trim()) ? text.replace(/^[ \t]*(?:log|next|past)[ \t].*\n/gm, '') : 'quorum none\n';
 }
 
 function malformed(reason: string): QedError {

@@ -54,6 +54,7 @@ function userIn(directory: string) {
   }
   return {
     publish,
+    headsPath,
     write: (content: string | Uint8Array): string => {
       const path = fresh();
       writeFileSync(path, content, { mode: 0o600 });
@@ -103,13 +104,21 @@ describe.each(COMMANDS)('qed %s', (line) => {
       expect(heads()).toBe(before);
     }));
 
+  it('keeps the head if --forget finds no archive', () =>
+    withUser(async ({ publish, storeHead, heads, run }) => {
+      storeHead(logOf('ab'));
+      const before = heads();
+      expect((await run(`${line} --forget`, `${await publish(logOf('a'))}-typo`)).exitCode).not.toBe(0);
+      expect(heads()).toBe(before);
+    }));
+
   it('accepts a lagging archive, and names the versions that it could not compare', () =>
     withUser(async ({ publish, storeHead, heads, run }) => {
       storeHead(logOf('abcdefg'));
       const before = heads();
       expect(await run(line, await publish(logOf('abcde')))).toEqual({
         exitCode: 0,
-        text: expect.stringContaining('whether versions 4 to 4 match the stored head') as unknown,
+        text: expect.stringMatching(/Verify: OK.*whether versions 4 to 4 match the stored head/) as unknown,
       });
       expect(await run(line, await publish(logOf('abcdef')))).toEqual({
         exitCode: 0,
@@ -129,6 +138,43 @@ describe.each([AUDIT, SEARCH])('qed %s', (line) => {
       const rewritten = await publish(logOf('abXd'));
       expect(await run(line, rewritten)).toMatchObject({ exitCode: 1 });
       expect(await run(`${line} --forget`, rewritten)).toMatchObject({ exitCode: 0 });
+    }));
+
+  it('still rejects a rewrite of a verified size after the head has advanced', () =>
+    withUser(async ({ publish, storeHead, run }) => {
+      storeHead(logOf('abcdefg'));
+      for (const events of ['abcdefghi', 'abcdefghij'])
+        expect(await run(line, await publish(logOf(events)))).toMatchObject({ exitCode: 0 });
+      expect(await run(line, await publish(logOf('abcdefX')))).toEqual(failure('consistency-mismatch'));
+      expect(await run(line, await publish(logOf('abcdefg')))).toEqual({
+        exitCode: 0,
+        text: expect.not.stringContaining('whether versions') as unknown,
+      });
+    }));
+
+  it('names the first key of a local origin, and still requires it elsewhere', () =>
+    withUser(async ({ publish, storeHead, headsPath, run }) => {
+      storeHead(logOf('a'));
+      const other = signedLog(requestsOf('XY'), { seed: 2 });
+      const archive = await publish(other);
+      expect(await run(line, archive, other.signer.vkey)).toEqual({
+        exitCode: 0,
+        text: expect.stringMatching(/Verify: OK.*under another key/) as unknown,
+      });
+      expect((await run(`${line} --heads ${headsPath}`, archive, other.signer.vkey)).text).toContain(
+        'vkey-unknown',
+      );
+    }));
+
+  it('reads the old archive with the new trust file', () =>
+    withUser(async ({ publish, run, write }) => {
+      const { log, trust } = recover('ab');
+      expect(await run(line, await publish(log), write(trust))).toMatchObject({ exitCode: 0 });
+      expect(await run(line, await publish(logOf('ab')), write(trust))).toEqual({
+        exitCode: 0,
+        text: expect.stringContaining('later events and erasures') as unknown,
+      });
+      expect(await run(line, await publish(logOf('aX')), write(trust))).toMatchObject({ exitCode: 1 });
     }));
 
   it('reports a loss once after a recovery, but rejects a rewrite of the surviving events', () =>

@@ -135,8 +135,14 @@ describe('a saved checkpoint', () => {
       expect([short.exitCode, short.out]).toEqual([2, expect.stringContaining('truncated')]);
       expect(readFileSync(saved, 'utf8')).toBe(note);
 
+      for (const log of [rewritten, truncated])
+        expect((await auditIn(directory, log, '--forget', '--save', saved)).exitCode).not.toBe(0);
+      expect(readFileSync(saved, 'utf8')).toBe(note);
+
       const grown = logOf('login', 'pay 900', 'logout', 'login');
-      expect((await auditIn(directory, grown, '--compare', saved, '--save', saved)).exitCode).toBe(0);
+      expect(
+        (await auditIn(directory, grown, '--forget', '--compare', saved, '--save', saved)).exitCode,
+      ).toBe(0);
       expect(readFileSync(saved, 'utf8')).toBe(grown.signedSnapshot(3).checkpoint);
     }));
 

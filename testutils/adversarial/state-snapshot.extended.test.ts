@@ -1,6 +1,7 @@
 // Someone with the log key removes one row from the archive's state snapshot, so that the
 // revocation of an admin key seems to have changed nothing.
 import { join } from 'node:path';
+import { encodeManifest } from '../../src/archive/manifest.ts';
 import { archiveFiles } from '../../src/archive/open-archive.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
@@ -97,4 +98,24 @@ it('fails the audit of the archive', () =>
     await expect(auditArchive(options)).rejects.toMatchObject({ code: 'archive-damaged', message: REJECTED });
     const { checks } = await auditArchive({ ...options, files: archiveFiles(store) });
     expect(checks).toContainEqual(expect.objectContaining({ name: 'state', status: 'verified' }));
+  }));
+
+it('rejects a snapshot whose declared size is not its own, or exceeds the archive', () =>
+  withTestCluster(async (cluster) => {
+    const { a, store, options } = await forgedArchive(cluster);
+    const manifest = manifestIn(store)!;
+    const snapshot = manifest.snapshots[0]!;
+    function declaring(size: number) {
+      const forged = memoryObjectStore(new Map(store.content));
+      const snapshots = [{ ...snapshot, size }];
+      forged.content.set('manifest', encodeManifest({ ...manifest, snapshots }, a.node.identity.signer));
+      return { ...options, files: archiveFiles(forged) };
+    }
+    const [smaller, larger] = [declaring(snapshot.size - 1), declaring(manifest.size + 1)];
+    await expect(auditArchive(smaller)).rejects.toThrow('the manifest declares');
+    await expect(auditArchive(larger)).rejects.toThrow('the archive has only');
+    expect(await restore({ ...smaller, tables: TABLES, hash })).toMatchObject({
+      before: 0,
+      skipped: [expect.stringContaining('the manifest declares')],
+    });
   }));

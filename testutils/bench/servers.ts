@@ -1,7 +1,7 @@
 // Starts qed and etcd for benchmarks, and encodes their requests.
 import assert from 'node:assert/strict';
 import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { readableText } from '../reference/compact.ts';
 import { createKeyFiles } from '../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../src/crypto/vkey.ts';
@@ -51,7 +51,8 @@ export async function startQed(
   const addresses = Object.entries(ports).flatMap(([name, one]) => [`--${name}-addr`, `127.0.0.1:${one}`]);
   const paths = ['--path', path, '--raftpath', `${path}-raft`];
   const options: StartOptions = {
-    env: { QED_API_KEY: API_KEY, ...env },
+    // Commands such as qed audit store heads there.
+    env: { QED_API_KEY: API_KEY, XDG_CONFIG_HOME: resolve(`${path}-config`), ...env },
     script: join(build, 'dist/bin/qed.js'),
   };
   const run = (args: readonly string[]) => processes.start(args, options);

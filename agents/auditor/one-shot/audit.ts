@@ -56,6 +56,8 @@ export interface Audit {
   readonly lastTime: number | undefined;
   readonly checks: readonly Check[];
   readonly notChecked: readonly string[];
+  /** The part of `notChecked` that concerns the stored head. */
+  readonly uncompared?: readonly string[] | undefined;
   readonly payloads: PayloadCounts | undefined;
   /** Null unless the system events were read and verified. */
   readonly changes: Changes | null;
@@ -168,6 +170,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     payloads: walked?.payloads,
     checks: found.checks,
     notChecked: limitsOf(options, found, skipped),
+    uncompared: found.uncompared,
     status,
   };
 }

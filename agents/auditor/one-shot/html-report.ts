@@ -18,8 +18,13 @@ export interface ReportOptions {
 const TITLES = { verified: 'Verified', incomplete: 'Incomplete', failed: 'Failed' };
 
 /** What the verdict means. Only evidence implicates the log; a corrupt copy does not. */
-export function verdictOf({ status, checks }: Pick<Audit, 'status' | 'checks'>): string {
-  if (status === 'verified') return 'the audited entries are exactly those that the log signed.';
+export function verdictOf({
+  status,
+  checks,
+  uncompared = [],
+}: Pick<Audit, 'status' | 'checks' | 'uncompared'>): string {
+  if (status === 'verified')
+    return `${['the audited entries are exactly those that the log signed', ...uncompared].join('; not checked: ')}.`;
   if (status === 'incomplete') return 'not every requested check could be completed.';
   return checks.some(({ evidence }) => evidence !== undefined)
     ? 'the log has contradicted itself, and there is proof.'
@@ -35,7 +40,7 @@ export function formatReport(audit: Audit, options: ReportOptions): string {
     ['With', options.software],
     ...options.evidencePaths.map((path) => ['Evidence', path] as const),
   ] as const;
-  const body = `<div class="verdict ${status}">${TITLES[status]}: ${verdictOf(audit)}<p>${escape(summary(audit))}</p></div>
+  const body = `<div class="verdict ${status}">${TITLES[status]}: ${escape(verdictOf(audit))}<p>${escape(summary(audit))}</p></div>
 ${changesSection(audit.changes)}
 ${checksSection(audit.checks)}
 ${notCheckedSection(audit.notChecked)}

@@ -36,12 +36,19 @@ export async function checkStateSnapshots(options: StateSnapshotOptions): Promis
   const checks: Check[] = [];
   let subject: string | undefined;
   try {
-    const { snapshots, segments } = await openSnapshots(options.archive, options.log);
-    for (const { size, parts } of snapshots) {
+    const { snapshots, segments, size: archived } = await openSnapshots(options.archive, options.log);
+    for (const snapshot of snapshots) {
+      const { size } = snapshot;
       if (options.first > 0 && size <= options.first) continue;
       subject = `The state snapshot of ${size} entries`;
-      await checkSnapshot(parts, segments, options);
-      checks.push({ name, status: 'verified', message: `${subject} matches the log.` });
+      if (size > archived) throw invalidSnapshot(`the archive has only ${archived} entries`);
+      await checkSnapshot(snapshot, segments, options);
+      const audited = options.replica.size;
+      const message =
+        size <= audited
+          ? `${subject} matches the log.`
+          : `${subject} was published during the audit. Only its first ${audited} entries were compared with the log.`;
+      checks.push({ name, status: 'verified', message });
     }
   } catch (error) {
     checks.push(errorCheck(name, error, subject));
@@ -50,7 +57,7 @@ export async function checkStateSnapshots(options: StateSnapshotOptions): Promis
 }
 
 async function checkSnapshot(
-  parts: AsyncIterable<Uint8Array>,
+  { parts, size: declaredSize }: ArchivedSnapshots['snapshots'][number],
   segments: ArchivedSnapshots['segments'],
   { archive, replica, memory, temporaryPath }: StateSnapshotOptions,
 ): Promise<void> {
@@ -66,7 +73,7 @@ async function checkSnapshot(
       archive,
     );
     try {
-      await unpackSnapshot(target, parts);
+      await unpackSnapshot(target, parts, declaredSize);
       // The second attempt finds the objects that have replaced those of the first.
       await completeSnapshot(target, { sources: [segments, segments], from: Infinity });
       const state = await openStateMachine({ ...target, files: target.openFiles() });

@@ -110,13 +110,13 @@ async function unpack(
   sources: JoinSources,
 ): Promise<boolean> {
   const archived = await openArchived(sources);
-  const candidates = archived?.snapshots.map(({ parts }) => parts) ?? [];
+  const candidates: { parts: AsyncIterable<Uint8Array>; size?: number }[] = [...(archived?.snapshots ?? [])];
   // The segments that the peer has evicted must come from the archive.
   if (found && (sources.evicts || found.range.first <= (archived?.sealedEnd ?? 0)))
-    candidates.push(fetchSnapshot(found.peer, sources.signal));
-  for (const parts of candidates) {
+    candidates.push({ parts: fetchSnapshot(found.peer, sources.signal) });
+  for (const { parts, size } of candidates) {
     try {
-      await unpackSnapshot(target, parts);
+      await unpackSnapshot(target, parts, size);
       return true;
     } catch (error) {
       report(error, sources);

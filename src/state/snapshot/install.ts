@@ -23,7 +23,7 @@ import {
 import { openSegments, SEGMENT_NAME, type Segments } from '../../storage/segments/open.ts';
 import { type SealedSegment, type SegmentFiles } from '../../storage/segments/types.ts';
 import { type Store, type Write, del, put } from '../../storage/store.ts';
-import { STATE_KEY } from '../balloon-rows.ts';
+import { readState, STATE_KEY } from '../balloon-rows.ts';
 import { headerRunOf } from '../chains/label-index.ts';
 import { appendTreeFile, isTreeFile, removeTreeFiles } from '../hyper-disk/tree-files.ts';
 import { openStateMachine } from '../open-state-machine.ts';
@@ -65,10 +65,11 @@ export async function prepareTarget(target: SnapshotTarget): Promise<'empty' | '
   return 'empty';
 }
 
-/** Requires an empty target, and leaves it empty on failure. */
+/** Requires an empty target, and leaves it empty on failure. `declaredSize` is from a manifest. */
 export async function unpackSnapshot(
   target: SnapshotTarget,
   parts: AsyncIterable<Uint8Array>,
+  declaredSize?: number,
 ): Promise<void> {
   // Opened before the mark is set: it refuses files without a database, which must not be deleted.
   const segments = await openSegments({ ...target, files: target.openFiles() });
@@ -85,12 +86,24 @@ export async function unpackSnapshot(
     }
     await segments.writeBuffer.flush({ durable: true });
     if (!target.store.get(INSTALLING_KEY)?.length) throw invalidSnapshot('it is truncated');
+    if (declaredSize !== undefined) checkSize(target.store, declaredSize);
   } catch (error) {
     await segments.close();
     await discardSnapshot(target);
     throw error;
   }
   await segments.close();
+}
+
+function checkSize(store: Store, declaredSize: number): void {
+  let size;
+  try {
+    ({ size } = readState(store));
+  } catch (error) {
+    throw hasCode(error, 'store-corrupt') ? invalidSnapshot(reasonOf(error)) : error;
+  }
+  if (size !== declaredSize)
+    throw invalidSnapshot(`it has ${size} entries, but the manifest declares ${declaredSize}`);
 }
 
 async function unpackFrame(
