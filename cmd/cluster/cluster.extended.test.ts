@@ -12,9 +12,10 @@ import { verifyLoad } from './local/verify-load.ts';
 import { missingEtcd } from './local/etcd.ts';
 import { dataPath, openCluster, pidPath, tracePath, urlOf } from './local/layout.ts';
 import { findLocalNode, inspectProcess } from './local/processes.ts';
-import { fetchSnapshot } from './local/node-status.ts';
+import { fetchSnapshot, fetchStatus } from './local/node-status.ts';
 import { fileTraceSource, liveTraceSource } from './watch.ts';
 import { itUnless } from '../../testutils/fixtures/prerequisites.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { useClusterDirectory } from './cluster.suite.ts';
 
 const { parent, directory, cluster, ok } = useClusterDirectory();
@@ -186,6 +187,29 @@ async function checkStrangers(): Promise<void> {
   expect(readFileSync(join(dataPath(running, node), 'node.json'), 'utf8')).toContain('"node2"');
 }
 
+it('restarts a node with its delay, and judges a log that requires a key', async () => {
+  await ok('create');
+  await ok('run');
+  const running = openCluster(directory);
+  const [first, second] = running.nodes;
+  const flags = ['--scope', 'read', '-k', running.apiKey, '--endpoint', urlOf(first!)];
+  expect(await runQed(['key', 'create', 'app', ...flags])).toMatchObject({ exitCode: 0 });
+  const none = { acknowledged: new Map<string, number>(), snapshots: new Map<number, never>(), problems: [] };
+  expect(await verifyLoad(running, none, 0)).toMatchObject({ problems: [] });
+
+  await ok('delay', 'add', '100ms');
+  await ok('stop-node', 'node2');
+  expect(await ok('start-node', 'node2')).toBe(`node2 runs at ${urlOf(second!)}`);
+  expect(await fetchStatus(running, second!)).toMatchObject({ isReady: true });
+  await until('both directions are delayed', async () => {
+    const times = Object.values((await fetchStatus(running, second!)).roundTripsMs);
+    return times.length === 2 && times.every((ms) => ms >= 190);
+  });
+
+  await ok('stop');
+  expect(await ok('start-node', 'node2')).toContain('is not ready: too few others run');
+});
+
 itUnless(missingEtcd())('delays the etcd members, and fails and restores their leader', async () => {
   await ok('create', '--engine', 'etcd');
   expect(await ok('run')).toMatch(ANY_LEADER);
@@ -217,6 +241,9 @@ itUnless(missingEtcd())('delays the etcd members, and fails and restores their l
     exitCode: 1,
     out: expect.stringMatching(/etcd2 +paused/) as string,
   });
+  const status = await runQed(['status', '-k', running.apiKey, '-e', urlOf(running.nodes[0]!)]);
+  expect(status.exitCode).not.toBe(0);
+  expect(status.out).toMatch(new RegExp(`:${running.etcd[1]!.ports.client} .*etcd-unhealthy`));
   await ok('stop');
   expect(readdirSync(join(directory, 'pids'))).toEqual([]);
   await ok('clean');

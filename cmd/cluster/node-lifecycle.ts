@@ -32,8 +32,10 @@ const commands: readonly NodeCommand[] = [
           'cannot start a single node: the cluster has not been bootstrapped',
           { hint: 'Run it: qed cluster run' },
         );
-      await startRunner(cluster, node);
-      return isEtcd(node) ? 'runs' : `runs at ${urlOf(node)}`;
+      const outcome = await startRunner(cluster, node);
+      if (isEtcd(node)) return 'runs';
+      const waiting = ', but is not ready: too few others run; see qed cluster status';
+      return `runs at ${urlOf(node)}${outcome === 'no quorum' ? waiting : ''}`;
     },
   },
   {

@@ -1,8 +1,10 @@
 // qed cluster delay: injects latency between nodes, and between etcd members. The nodes and the
 // proxy apply it, so no privileges are needed.
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
 import { usage } from '../../../src/base/errors.ts';
 import { setProxyDelay } from './etcd-proxy.ts';
-import { type Cluster } from './layout.ts';
+import { delayPath, type Cluster, type ClusterNode } from './layout.ts';
 import { inspectProcess } from './processes.ts';
 import { sendAdminCommand } from './node-status.ts';
 
@@ -21,9 +23,22 @@ export function parseDelay(text: string): number {
 /** Delays all peer messages in both directions. Returns the nodes and etcd members affected. */
 export async function setDelay(cluster: Cluster, delayMs: number): Promise<string[]> {
   const { nodes, etcd, proxy } = cluster;
+  writeFileAtomicSync(delayPath(cluster), String(delayMs));
   const running = nodes.filter((node) => inspectProcess(cluster, node).state === 'running');
-  await Promise.all(running.map((node) => sendAdminCommand(cluster, node, '/drills/delay', { delayMs })));
+  await Promise.all(running.map((node) => applyDelay(cluster, node)));
   const isProxied = proxy !== undefined && inspectProcess(cluster, proxy).state === 'running';
   if (isProxied) await setProxyDelay(cluster, proxy, delayMs);
   return [...running, ...(isProxied ? etcd : [])].map(({ nodeId }) => nodeId);
+}
+
+/** A node holds its delay only in memory, and applies it to the members that it knows. */
+export async function applyDelay(cluster: Cluster, node: ClusterNode): Promise<void> {
+  if (!existsSync(delayPath(cluster))) return;
+  const delayMs = Number(readFileSync(delayPath(cluster), 'utf8'));
+  await sendAdminCommand(cluster, node, '/drills/delay', { delayMs });
+}
+
+/** A cluster that is started as a whole has no delay. */
+export function forgetDelay(cluster: Cluster): void {
+  rmSync(delayPath(cluster), { force: true });
 }

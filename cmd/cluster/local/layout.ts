@@ -1,6 +1,7 @@
 // The directory of a cluster on this machine:
 //
 //   cluster.json        the nodes and their ports, which never change
+//   delay               the delay between the nodes in milliseconds, for those that restart
 //   keys/               the log key with its vkey, and the API key
 //   data/<node>/        the data directory of a node
 //   logs/<node>.log     stdout and stderr
@@ -34,7 +35,7 @@ const [FIRST_PORT, END_PORT] = PORT_RANGES.localClusters;
 const TRIES = 50;
 const FOLDERS = ['data', 'logs', 'pids', 'keys'];
 /** What `removeCluster` deletes besides the configuration. */
-const OWNED = [...FOLDERS, 'lock'];
+const OWNED = [...FOLDERS, 'lock', 'delay'];
 /** The API of the first node, and the publisher's WebSocket. */
 const WELL_KNOWN_PORTS = { http: 8081, ws: 6001 };
 
@@ -103,6 +104,7 @@ export const tracePath = ({ directory }: Cluster, { nodeId }: Runner): string =>
   join(directory, 'logs', `${nodeId}.trace`);
 export const pidPath = ({ directory }: Cluster, { nodeId }: ManagedProcess): string =>
   join(directory, 'pids', `${nodeId}.json`);
+export const delayPath = ({ directory }: Cluster): string => join(directory, 'delay');
 export const logKeyPath = (directory: string): string => join(directory, 'keys', 'log_key.pem');
 const apiKeyPath = (directory: string): string => join(directory, 'keys', 'api_key');
 const configPath = (directory: string): string => join(directory, 'cluster.json');

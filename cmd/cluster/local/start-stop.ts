@@ -1,14 +1,27 @@
 // Starts and stops all processes of a local cluster in dependency order.
+import { QedError } from '../../../src/base/errors.ts';
+import { applyDelay, forgetDelay } from './delay.ts';
 import { startEtcd } from './etcd.ts';
 import { startProxy } from './etcd-proxy.ts';
-import { isEtcd, markBootstrapped, processGroupsOf, type Cluster, type Runner } from './layout.ts';
-import { startNode, stopNode, type StopResult } from './processes.ts';
-import { untilSettled, type LeaderInfo } from './node-status.ts';
+import {
+  isEtcd,
+  logPath,
+  markBootstrapped,
+  processGroupsOf,
+  type Cluster,
+  type ClusterNode,
+  type Runner,
+} from './layout.ts';
+import { inspectProcess, startNode, stopNode, type StopResult } from './processes.ts';
+import { fetchStatus, until, untilSettled, type LeaderInfo } from './node-status.ts';
 
 const SETTLED_MS = 60_000;
+/** Includes the catch-up. */
+const READY_MS = 120_000;
 
 /** Resolves once the cluster has formed. Stops all nodes if one fails to start. */
 export async function startAll(cluster: Cluster): Promise<LeaderInfo> {
+  forgetDelay(cluster);
   try {
     await startProxy(cluster);
     await Promise.all(cluster.etcd.map((member) => startEtcd(cluster, member)));
@@ -21,11 +34,34 @@ export async function startAll(cluster: Cluster): Promise<LeaderInfo> {
   return untilSettled(cluster, SETTLED_MS);
 }
 
-/** Starts a node or an etcd member of a cluster that has formed. */
-export async function startRunner(cluster: Cluster, runner: Runner): Promise<void> {
-  if (!isEtcd(runner)) return startNode(cluster, runner);
-  await startProxy(cluster);
-  await startEtcd(cluster, runner);
+/**
+ * Starts a node or an etcd member of a cluster that has formed, with the current delay. Waits until
+ * a node is ready, unless too few others run for that.
+ */
+export async function startRunner(cluster: Cluster, runner: Runner): Promise<'started' | 'no quorum'> {
+  if (isEtcd(runner)) {
+    await startProxy(cluster);
+    await startEtcd(cluster, runner);
+    return 'started';
+  }
+  await startNode(cluster, runner);
+  const isReady = await untilReady(cluster, runner);
+  await applyDelay(cluster, runner);
+  return isReady ? 'started' : 'no quorum';
+}
+
+function untilReady(cluster: Cluster, node: ClusterNode): Promise<boolean> {
+  const isRunning = (runner: Runner): boolean => inspectProcess(cluster, runner).state === 'running';
+  const lacksMajority = (group: readonly Runner[]): boolean =>
+    group.length > 0 && 2 * group.filter(isRunning).length <= group.length;
+  const what = `${node.nodeId} to be ready; see qed cluster status`;
+  return until({ what, limitMs: READY_MS, everyMs: 50 }, async () => {
+    const { isReady, process } = await fetchStatus(cluster, node);
+    if (isReady) return true;
+    if (process === 'stopped')
+      throw new QedError('unreachable', `${node.nodeId} exited`, { hint: `See ${logPath(cluster, node)}.` });
+    return [cluster.nodes, cluster.etcd].some(lacksMajority) ? false : undefined;
+  });
 }
 
 /** Stops the nodes first, so that they can finish in-flight requests. */

@@ -53,6 +53,7 @@ export async function verifyLoad(
   const problems = [...load.problems];
   const [first] = cluster.nodes;
   const { tree, versionsByDigest } = await readLog(
+    cluster,
     first!,
     await fetchSnapshot(cluster, first!, 'latest'),
     since,
@@ -91,7 +92,7 @@ export async function checkServed(cluster: Cluster, node: ClusterNode, other: Cl
   const own = await fetchSnapshot(cluster, node, 'latest');
   const expected = await fetchSnapshot(cluster, other, own.version);
   try {
-    await readLog(node, own, 0);
+    await readLog(cluster, node, own, 0);
     if (equalBytes(own.historyDigest, expected.historyDigest)) return;
   } catch (error) {
     if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
@@ -133,8 +134,17 @@ async function verifyProofs(
 }
 
 /** Finds the versions of each event digest, from the bundle of version `since` on. */
-async function readLog(node: ClusterNode, head: SignedSnapshot['snapshot'], since: number) {
-  const remote = openHttpFiles({ urls: [urlOf(node)], fetch: directTransport({ agent: globalAgent }) });
+async function readLog(
+  { apiKey }: Cluster,
+  node: ClusterNode,
+  head: SignedSnapshot['snapshot'],
+  since: number,
+) {
+  const remote = openHttpFiles({
+    urls: [urlOf(node)],
+    apiKey,
+    fetch: directTransport({ agent: globalAgent }),
+  });
   // Consecutive snapshots need the same tiles.
   const cache = new Lru<string, ReturnType<typeof remote.get>>(CACHED_TILES);
   const files = { ...remote, get: (path: string) => shared(cache, path, () => remote.get(path)) };
