@@ -291,13 +291,14 @@ const kinds = (at: World): string[] =>
 const isOutage = (at: World, subject: string): boolean =>
   at.alerts.some((one) => one.kind === 'outage' && one.subject === subject);
 
-it('is ready only after it has replayed a signed head, and while the log serves it', async () => {
+it('is ready only if it has replayed the signed head, and while the log serves it', async () => {
   const at = world({ size: 0, rejection: (query) => (query === 'tile' ? 'unreachable' : undefined) });
   const started = await start(at);
   const unmet = () => started.unmet().filter((name) => name === 'log' || name === 'replay');
   await looksOn(at);
-  expect(unmet()).toEqual(['log', 'replay']);
   at.size = 4;
+  await looksOn(at);
+  at.skewMs += 301_000;
   await looksOn(at);
   expect(unmet()).toEqual(['replay']);
   at.rejection = () => undefined;
@@ -887,6 +888,20 @@ describe('membership probes', () => {
     const ends = await client(at);
     await until('both kinds', async () => (await ends('presence')) > 4 && (await ends('absence')) > 4);
     expect([kinds(at), await ends('refused')]).toEqual([[], 0]);
+  });
+
+  it('pass on an empty log, until a signed snapshot contradicts it', async () => {
+    const at = world({ size: 0, answers: ['timestamps'] });
+    const { audit, unmet } = await start(at);
+    await until('it is ready', () => unmet().length === 0);
+    audit.offer(parseSignedSnapshot(log.signedSnapshot(log.snapshots[0]!.version)));
+    await until('it is not ready', () => {
+      at.skewMs += 100_000;
+      return ['log', 'list', 'presence probes'].every((check) => unmet().includes(check));
+    });
+    const { looks } = at;
+    await until('further polls', () => at.looks >= looks + 3);
+    expect(unmet()).toContain('log');
   });
 
   it('raise no alert while a new log is empty', async () => {

@@ -165,7 +165,8 @@ async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, c
   const [{ tracker, recheck }, { replica }] = [follower, replayer];
   const client = createLogClient(agent.source, Date.now);
   const shared = { log, primitives, conditions, readiness, raise: agent.alert, now, client, replica };
-  const checks = createChecks({ ...shared, onFatal });
+  const isEmpty = (): boolean => follower.isEmpty() && replica.size === 0;
+  const checks = createChecks({ ...shared, isEmpty, onFatal });
   defer(checks.close);
   const { signal } = checks;
   const limiter = createRateLimiter({

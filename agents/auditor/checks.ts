@@ -10,6 +10,8 @@ import { isAccessDenied } from './pass.ts';
 interface ChecksOptions extends Pick<WatchContext, 'log' | 'conditions'> {
   readonly client: Pick<LogClient, 'failover'>;
   readonly readiness: Readiness;
+  /** While the log is empty, a check that finds nothing to verify has passed. */
+  readonly isEmpty: () => boolean;
   /** Called when a local failure has ended a check. */
   readonly onFatal: (error: unknown) => void;
 }
@@ -31,7 +33,14 @@ export interface Checks {
 const OUTAGE_MS = 15_000;
 const RETRY_MS = 1_000;
 
-export function createChecks({ log, client, conditions, readiness, onFatal }: ChecksOptions): Checks {
+export function createChecks({
+  log,
+  client,
+  conditions,
+  readiness,
+  isEmpty,
+  onFatal,
+}: ChecksOptions): Checks {
   const stop = new AbortController();
   const { signal } = stop;
   const loops: Promise<void>[] = [];
@@ -43,7 +52,7 @@ export function createChecks({ log, client, conditions, readiness, onFatal }: Ch
       const hasPassed = await run();
       conditions.set('outage', subject);
       conditions.set('inconsistent', subject);
-      return hasPassed;
+      return hasPassed || isEmpty();
     } catch (error) {
       if (signal.aborted) return false;
       if (!(error instanceof QedError)) throw error;
@@ -77,7 +86,7 @@ export function createChecks({ log, client, conditions, readiness, onFatal }: Ch
     loop(async () => {
       const hasPassed = await attempt(what, run);
       if (hasPassed) check.pass();
-      await sleep(hasPassed ? everyMs : Math.min(everyMs, RETRY_MS), signal);
+      await sleep(hasPassed && !isEmpty() ? everyMs : Math.min(everyMs, RETRY_MS), signal);
     });
   }
 

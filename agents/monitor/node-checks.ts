@@ -78,7 +78,7 @@ export function watchNodes(options: NodesOptions) {
       const node = nodes.get(url)!;
       node.size = error ? undefined : (head?.size ?? 0);
       if (node.size !== undefined) node.sizeMax = Math.max(node.sizeMax ?? 0, node.size);
-      if (head) checks.get(url)?.pass();
+      if (head || (!error && expected === 0)) checks.get(url)?.pass();
       const mustRespond = isLogUp && (node.sizeMax !== undefined || checks.has(url));
       const failure = error && { message: `${url} is unavailable: ${error.message}`, code: error.code };
       conditions.set('outage', `node ${url}`, mustRespond ? failure : undefined, maxOutageMs);

@@ -66,7 +66,10 @@ export function trackReadiness(now: () => number): Readiness {
   return { declare, unmet };
 }
 
-/** Returns a function that takes the tracker's saved state and the heads that nodes just served. */
+/**
+ * Returns a function that takes the tracker's saved state and the heads that nodes just served. A
+ * state without any head may be passed only if a node has just reported an empty log.
+ */
 export function declareHeadChecks({ declare }: Readiness, maxAgeMs: number, now: () => number) {
   const [log, proofs] = [declare('log', maxAgeMs), declare('proofs', maxAgeMs)];
   const startedAt = now();
@@ -74,7 +77,7 @@ export function declareHeadChecks({ declare }: Readiness, maxAgeMs: number, now:
     const sizes = served
       .filter((head) => isSameTree(head, verifiedAt(state, head.size)))
       .map(({ size }) => size);
-    if (sizes.length > 0) log.progress(Math.max(...sizes), signedSize(state));
+    if (sizes.length > 0 || signedSize(state) === 0) log.progress(Math.max(0, ...sizes), signedSize(state));
     const [oldest] = state.pending;
     if (!oldest) proofs.pass();
     // The age of a head that an earlier run left is unknown.

@@ -90,6 +90,9 @@ export async function followLog(
   /** The signed sizes that are not expected everywhere yet, oldest first. */
   const sizes: { readonly size: number; readonly at: number }[] = [];
   let expected = 0;
+  let claimsEmpty = false;
+  // The claim is unsigned. Like an old snapshot, it stands until any source shows a newer one.
+  const isEmpty = (): boolean => claimsEmpty && tracker.knownSize() === 0 && signedSize(tracker.saved) === 0;
 
   async function pollNode({ url, client }: LogNode): Promise<PolledNode> {
     try {
@@ -108,7 +111,8 @@ export async function followLog(
     const served = nodes.flatMap(({ head }) => head ?? []);
     for (const { signed } of served) await tracker.verify(signed).catch(onFailure);
     if (served.length > 0) await tracker.link();
-    if (tracker.head) confirm(tracker.saved, served);
+    claimsEmpty = nodes.some(({ head, error }) => !head && !error);
+    if (tracker.head || isEmpty()) confirm(tracker.saved, served);
     const size = signedSize(tracker.saved);
     if (size !== sizes.at(-1)?.size) sizes.push({ size, at: now() });
     while (sizes[0] && now() - sizes[0].at >= timing.maxLagMs) expected = sizes.shift()!.size;
@@ -161,6 +165,8 @@ export async function followLog(
   const stopRetries = repeat(timing.everyMs, () => tracker.retry().catch(onFailure));
   return {
     tracker,
+    /** True if a node reported an empty log in the last poll, and no signed snapshot is known. */
+    isEmpty,
     /** Polls immediately. */
     recheck: () => wake.abort(),
     close: async () => {
