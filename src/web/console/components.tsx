@@ -20,7 +20,7 @@ export function ErrorNotice({ error }: { readonly error: QedError }) {
   }, [error]);
   if (needsKey(error)) {
     return (
-      <Note tone="plain" title="API key required">
+      <Note tone="plain" title={error.code === 'forbidden' ? 'Permission denied' : 'API key required'}>
         <p>
           {error.code === 'forbidden' && 'Your API key lacks the required permission. '}
           <a href="#/sign-in">Sign in</a> with a key that allows this.

@@ -1,7 +1,7 @@
 // The web console, served at /. Connects to the node, keeps the API key in session storage, and
 // routes between the explorer and the other pages.
 import { render } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { ClusterPage } from './cluster-page.tsx';
 import { connect, type LogConnection, type Findings, storage } from './connect.tsx';
 import { parseRoute, useCounter, useQuery } from './hooks.tsx';
@@ -33,6 +33,9 @@ function Console() {
   const [findings, setFindings] = useState<Findings>({});
   const { value: log, error } = useQuery(() => connect(apiKey, setFindings), [apiKey, attempt]);
 
+  const beforeSignIn = useRef('#/');
+  if (page !== 'sign-in') beforeSignIn.current = location.hash || '#/';
+
   const origin = log?.info.origin;
   useEffect(() => {
     if (origin !== undefined) document.title = `${origin}: qed`;
@@ -42,7 +45,7 @@ function Console() {
     if (key === '') sessionStorage.removeItem(API_KEY);
     else sessionStorage.setItem(API_KEY, key);
     restart();
-    if (page === 'sign-in') location.replace('#/');
+    if (page === 'sign-in') location.replace(beforeSignIn.current);
   }
   function updatePinnedKey(pinnedKey: PinnedKey | undefined): void {
     if (pinnedKey) pinKey(storage, pinnedKey);
