@@ -83,6 +83,26 @@ it('never sends its API key to a URL from gossip', async () => {
   expect(keys.filter((key) => key !== undefined)).toEqual([]);
 });
 
+it('leaves the list of members when it stops', async () => {
+  const { privateKey } = generateKeyPairSync('ed25519');
+  const gossip = await openGossip({ ...anywhere, ...anywhere.address, privateKey });
+  opened.push(gossip.close);
+  const announcement = () => ({ name: 'node', vkeys: [], qedUrls: [] });
+  // The clock stands still, so nothing expires.
+  const { members, close } = startMembership({
+    gossip,
+    join: [],
+    announcement,
+    now: () => 0,
+    jitter: () => 0,
+  });
+  opened.push(close);
+  const agent = await agentOf({ join: [`127.0.0.1:${portOf(gossip)}`] });
+  await until('it is listed', () => members().length === 1);
+  await agent.close();
+  await until('it is gone', () => members().length === 0);
+});
+
 async function storeOf(database = openMemoryStore()) {
   const store = await serveStore({
     store: database,

@@ -159,7 +159,7 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
     return { role, health: health(), open: [...cases, ...open.filter((kind) => kind !== 'tampering')] };
   }
   const members = joinMembers({ options, gossip, source, trustResolver, conditions, onUrls, ownState });
-  defer(members.close);
+  defer(members.leave);
   const statusParts: (() => object)[] = [];
   let announced = '';
   function watch(): void {

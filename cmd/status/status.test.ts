@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { QedError } from '../../src/base/errors.ts';
 import { type NodeStatus } from '../../src/server/node-status.ts';
 import { diagnose, type Diagnosis, type Fault, type Report } from '../../src/server/status/diagnose.ts';
@@ -10,7 +11,9 @@ import {
   OPERATOR_KEY,
   withTestCluster,
 } from '../../testutils/fixtures/servers.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { createCluster } from '../cluster/local/layout.ts';
 import { statusCommand, formatDiagnosis } from './status.ts';
 
 const member = (nodeId: string, isVoter = true) => ({
@@ -47,7 +50,7 @@ const report = (nodeId: string, status: Partial<NodeStatus> = {}, more: Partial<
 
 const diagnosisOf = (responses: Record<string, Report | Fault>) =>
   diagnose(new Map(Object.entries(responses)), {
-    agents: [{ name: 'auditor0', role: 'auditor', health: 'ready', open: [], time: 0 }],
+    agents: [{ name: 'auditor0', role: 'auditor', health: 'ready', open: [], time: 0, silentSeconds: 4 }],
     stores: [{ url: 'store', error: null, total: 0, alerts: [] }],
   });
 const fault = (code: string): Fault => ({ code, message: 'cause', hint: 'own hint' });
@@ -67,7 +70,7 @@ it('prints each node, and the next step for each problem', () => {
     'Origin:  example.org/log',
     'Cluster: degraded',
     'Events:  100 (10 not archived yet)',
-    'Agents:  auditor0 (ready)',
+    'Agents:  auditor0 (ready, heard 4 s ago)',
     'Upgrade: the cluster stays at version 1 until all members are upgraded',
     '',
     'b: the node is joining (catching-up)',
@@ -126,6 +129,19 @@ it.each([
     expect(out).toMatch(/^warning: agents were not checked[^]*^warning: stored alerts were not checked/m);
   }),
 );
+
+it('names qed cluster status in the folder of a local cluster', () =>
+  withTempDir(async (parent) => {
+    await createCluster({ directory: join(parent, 'cluster'), count: 1 });
+    const before = process.cwd();
+    process.chdir(parent);
+    try {
+      const { err } = await runCommand(statusCommand, ['status', '--timeout', '0.05']);
+      expect(err).toContain('run qed cluster status.');
+    } finally {
+      process.chdir(before);
+    }
+  }));
 
 const original = process.env;
 afterEach(() => void (process.env = original));

@@ -10,13 +10,15 @@ import {
   type Diagnosis,
   type NodeSummary,
 } from '../../src/server/status/diagnose.ts';
-import { formatDisk, formatState } from '../../src/server/status/format.ts';
+import { formatDisk, formatKind, formatState } from '../../src/server/status/format.ts';
 import { mgmtOptions, parseResponse } from '../cli/admin.ts';
 import { print, type Command } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { configuredEndpoint, mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
+import { dirFlag } from '../cluster/flags.ts';
+import { DEFAULT_DIRECTORY, openCluster } from '../cluster/local/layout.ts';
 
 const EXIT_CODES = { healthy: 0, degraded: 1, tampering: 1, unavailable: EXIT_INCOMPLETE };
 /** The rest are in --json. */
@@ -44,11 +46,28 @@ export const statusCommand: Command<typeof options> = {
     ['$0 status -k "$KEY" --mgmt-endpoint 10.0.0.1:8700,10.0.0.2:8700', 'use the first reachable node'],
   ],
   async run(flags, context) {
+    const local = flags.json ? undefined : findLocalCluster();
+    if (local && (flags['mgmt-endpoint'] ?? configuredEndpoint()) === undefined)
+      context.err(`Asking the default address. For the local cluster, run qed cluster status${local.flag}.`);
     const diagnosis = await collect(flags, context);
     print(context, flags.json, diagnosis, formatDiagnosis(diagnosis));
+    if (local?.origin === diagnosis.origin && diagnosis.problems.length > 0)
+      context.err(`This is a local cluster: start a process with qed cluster start-node NAME${local.flag}.`);
     context.exit(EXIT_CODES[diagnosis.health]);
   },
 };
+
+/** The cluster of qed cluster in or below the working directory. Its nodes use other ports. */
+function findLocalCluster(): { readonly origin: string; readonly flag: string } | undefined {
+  for (const directory of [DEFAULT_DIRECTORY, '.']) {
+    try {
+      return { origin: openCluster(directory).origin, flag: dirFlag(directory) };
+    } catch {
+      // There is none, or qed cluster could not read it either.
+    }
+  }
+  return undefined;
+}
 
 async function collect(
   flags: InferredOptionTypes<typeof mgmtOptions>,
@@ -79,7 +98,9 @@ export function formatDiagnosis(diagnosis: Diagnosis): string {
     `Events:  ${events}${archiveLag === null ? '' : ` (${archiveLag} not archived yet)`}`,
   ];
   if (agents.length > 0)
-    lines.push(`Agents:  ${agents.map((one) => `${one.name} (${one.health})`).join(', ')}`);
+    lines.push(
+      `Agents:  ${agents.map((one) => `${one.name} (${one.health}, heard ${one.silentSeconds} s ago)`).join(', ')}`,
+    );
   if (nodes.some(({ status }) => status && status.peerVersion > clusterVersion))
     lines.push(`Upgrade: the cluster stays at version ${clusterVersion} until all members are upgraded`);
   for (const { nodeId, code, message, next } of problems)
@@ -96,8 +117,11 @@ function alertLines({ alerts, alertsOmitted }: Diagnosis): string[] {
   return [
     '',
     `Latest alerts, open or resolved (${shown.length} of ${alerts.length + alertsOmitted}):`,
-    ...shown.map(({ time, agent, kind, message }) =>
-      `  ${new Date(time).toISOString()}  ${agent}  ${kind}: ${message}`.replaceAll('\n', ' '),
+    ...shown.map((one) =>
+      `  ${new Date(one.time).toISOString()}  ${one.agent}  ${formatKind(one)}: ${one.message}`.replaceAll(
+        '\n',
+        ' ',
+      ),
     ),
   ];
 }

@@ -90,6 +90,8 @@ export interface ClusterEngine extends Engine {
   readonly remove: (nodeId: string, signal?: AbortSignal) => Promise<void>;
   /** Transfers leadership to the given member, or the best candidate, and waits for completion. */
   readonly transferLeadership: (nodeId?: string, signal?: AbortSignal) => Promise<void>;
+  /** Describes each configured etcd endpoint that is not healthy. Never rejects. */
+  readonly checkEtcd?: () => Promise<readonly string[]>;
   /** Injects a network fault for testing. */
   readonly setFault: (nodeId: string, fault: Fault) => void;
 }

@@ -6,6 +6,7 @@
 // connections. The announced vkey and URLs are a fallback, trusted only from a seed (`isSeed`).
 import { z } from 'zod';
 import { backoffMs } from '../base/retry.ts';
+import { sleep } from '../base/sleep.ts';
 import { encodeUtf8, decodeJson } from '../crypto/encoding.ts';
 import { type Gossip, type Message, type Verdict } from './gossip.ts';
 
@@ -40,12 +41,19 @@ const announcementSchema = z.strictObject({
   /** URLs of the log that it queries, or its own if it is a node. */
   qedUrls: texts,
   agent: agentState.optional(),
+  /** Set in the last announcement before a clean exit. */
+  isLeaving: z.literal(true).optional(),
 });
 
 export type Announcement = Readonly<z.output<typeof announcementSchema>>;
 
 export interface Member extends Announcement {
   readonly id: string;
+}
+
+export interface HeardMember extends Member {
+  /** The time since its last announcement arrived. */
+  readonly silentMs: number;
 }
 
 export type MembersEvent =
@@ -89,6 +97,8 @@ const MEMBERS_MAX = 512;
 const ANNOUNCEMENT_BYTES_MAX = 8 * 1024;
 /** A member expires after this many missed announcement intervals. */
 const SILENT_ROUNDS = 4;
+/** Gossip has no acknowledgements, and closing a connection discards what is not sent yet. */
+const LEAVE_MS = 100;
 
 interface Target {
   readonly address: string;
@@ -187,11 +197,17 @@ export function startMembership(options: MembersOptions) {
     if (announceAt > now()) return;
     announceAt = now() + intervals.announce * (0.5 + jitter() / 2);
     announcedAt = now();
+    void publish();
+  }
+
+  /** Resolves with the number of recipients. */
+  function publish(more?: Pick<Announcement, 'isLeaving'>): Promise<number> {
     const announcement: Announcement = {
       ...options.announcement(),
+      ...more,
       addresses: gossip.addresses().slice(0, LIST_MAX),
     };
-    void gossip.publish(MEMBERS_TOPIC, encodeUtf8(JSON.stringify(announcement))).catch(() => undefined);
+    return gossip.publish(MEMBERS_TOPIC, encodeUtf8(JSON.stringify(announcement))).catch(() => 0);
   }
 
   /** Announces promptly to new peers, coalescing those that connect together. */
@@ -201,7 +217,10 @@ export function startMembership(options: MembersOptions) {
   }
 
   function validate({ data, author }: Message): Verdict {
-    if (parseAnnouncement(data) === undefined) return 'reject';
+    const announcement = parseAnnouncement(data);
+    if (announcement === undefined) return 'reject';
+    // It is not repeated, so it must pass however soon it follows another.
+    if (announcement.isLeaving) return 'accept';
     const before = announced.get(author);
     return before && now() - before.at < intervals.tick / 2 ? 'ignore' : 'accept';
   }
@@ -209,6 +228,10 @@ export function startMembership(options: MembersOptions) {
   function receive({ data, author }: Message): void {
     const announcement = parseAnnouncement(data);
     if (announcement === undefined) return;
+    if (announcement.isLeaving) {
+      announced.delete(author);
+      return;
+    }
     const member = { id: author, ...announcement };
     if (!announced.has(author) && announced.size >= MEMBERS_MAX) return;
     announced.set(author, { member, at: now() });
@@ -237,14 +260,22 @@ export function startMembership(options: MembersOptions) {
   const timer = setInterval(tick, intervals.tick);
   tick();
 
+  function close(): void {
+    isClosed = true;
+    clearInterval(timer);
+    unsubscribe();
+  }
+
   return {
-    members: () => Array.from(announced.values(), ({ member }) => member),
+    members: (): readonly HeardMember[] =>
+      Array.from(announced.values(), ({ member, at }) => ({ ...member, silentMs: now() - at })),
     /** Broadcasts this member's changed metadata immediately. */
     announce,
-    close: () => {
-      isClosed = true;
-      clearInterval(timer);
-      unsubscribe();
+    close,
+    /** Closes, and tells the others to drop this member now instead of when it expires. */
+    leave: async () => {
+      close();
+      if ((await publish({ isLeaving: true })) > 0) await sleep(LEAVE_MS);
     },
   };
 }

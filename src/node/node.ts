@@ -123,7 +123,7 @@ export interface Writer {
 
 export interface Cluster extends Pick<
   ClusterEngine,
-  'status' | 'leader' | 'members' | 'peers' | 'onChange' | 'isStandalone'
+  'status' | 'leader' | 'members' | 'peers' | 'onChange' | 'isStandalone' | 'checkEtcd'
 > {
   /** The replicated cluster version (cluster-version.ts). */
   readonly version: () => number;

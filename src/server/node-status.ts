@@ -1,4 +1,4 @@
-// What a node reports about itself for qed status. It uses only local state, so it needs no leader.
+// What a node reports about itself for qed status. It needs no leader.
 import { z } from 'zod';
 import { PEER_VERSION } from '../base/versions.ts';
 import { damageWarning, type Warning } from '../node/health.ts';
@@ -39,6 +39,7 @@ export interface StatusOptions extends ArchiveProgress {
 export async function statusOf(node: Node, options: StatusOptions): Promise<NodeStatus> {
   // A failed database must not fail the report.
   const withheld = await node.firstWithheld?.().catch(() => undefined);
+  const etcdFailures = (await node.cluster.checkEtcd?.()) ?? [];
   const { error, warning, damage } = node.health.status();
   const damaged = damageWarning(damage);
   const clockError = node.clock.error();
@@ -47,6 +48,12 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
   if (warning !== undefined) warnings.push({ code: 'record-malformed', message: warning });
   if (damaged !== undefined) warnings.push({ code: 'block-damaged', message: damaged });
   if (archiveWarning) warnings.push(archiveWarning);
+  for (const message of etcdFailures)
+    warnings.push({
+      code: 'etcd-unhealthy',
+      message,
+      hint: 'Restore this etcd member before you stop another. If it was removed, correct --etcd-endpoints.',
+    });
   if (withheld !== undefined && !node.isCatchingUp?.())
     warnings.push({
       code: 'payload-withheld',

@@ -1,10 +1,11 @@
 // The console's Cluster page and qed status, against real nodes, a store and the tamper lab.
 // CLUSTER_PAGE_PNG names a file for a screenshot.
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
-import { createKeyFiles } from '../../src/crypto/keys.ts';
-import { LOG_KEY } from '../../src/crypto/vkey.ts';
+import { formatPrivateKey } from '../../src/crypto/keys.ts';
 import { runAttack } from '../chaos/tamper/detection.ts';
+import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { freePort } from '../fixtures/temp.ts';
 import { withPageAt } from './browser.ts';
 import { waitForResponse, withProcesses, type Processes } from './harness/processes.ts';
@@ -21,7 +22,8 @@ async function startCluster(processes: Processes, directory: string) {
   const store = await address();
   const storeProcess = processes.start(`notifierstore --http-addr ${store} --metrics-addr 127.0.0.1:0`);
   const keyPath = join(directory, 'log_key.pem');
-  createKeyFiles(keyPath, { name: ORIGIN, type: LOG_KEY });
+  // The key of the tamper lab, so that its evidence convicts this log.
+  writeFileSync(keyPath, formatPrivateKey(keyOfSeed(1)), { mode: 0o600 });
   await waitForResponse(`http://${store}/alert`);
 
   async function startNode(id: string, flags: string) {
@@ -43,6 +45,12 @@ async function startCluster(processes: Processes, directory: string) {
 
 const row = (page: Page, name: RegExp) => page.getByRole('row', { name }).waitFor();
 
+async function signIn(page: Page, key: string): Promise<void> {
+  await page.getByRole('main').getByRole('link', { name: 'Sign in' }).click();
+  await page.getByLabel('API key').fill(key);
+  await page.getByRole('button', { name: 'Sign in' }).click();
+}
+
 describeInBrowser((browserPath) => {
   it(
     'shows a stopped node and tampering, and never a state that it could not check',
@@ -53,8 +61,13 @@ describeInBrowser((browserPath) => {
           page.setDefaultTimeout(WAIT_MS);
           const green = page.locator('.note.good');
           await waitForText(page, 'requires a key with the admin scope');
-          await page.goto(`${first.url}/#api-key=${KEY}`);
-          await page.getByRole('link', { name: 'Cluster' }).click();
+          const reader = processes.start(
+            `key create reader --scope read --json -k ${KEY} --endpoint ${first.url}`,
+          );
+          expect(await reader.ended).toBe(0);
+          await signIn(page, (JSON.parse(reader.stdout()) as { key: string }).key);
+          await waitForText(page, 'Permission denied');
+          await signIn(page, KEY);
           await row(page, /node3 .* follower ready/);
           await waitForText(page, 'no auditor or monitor is connected');
           expect(await green.count()).toBe(0);

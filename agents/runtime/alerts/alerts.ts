@@ -19,6 +19,7 @@ import { formatNote } from '../../../src/crypto/note.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { type ErrorCode } from '../../../src/base/errors.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
+import { alertText } from '../../../src/protocol/alert-note.ts';
 import { type Store } from '../../../src/storage/store.ts';
 import { startDeliveryWorker } from '../delivery/delivery-worker.ts';
 import { type AgentIdentity } from '../identity.ts';
@@ -76,7 +77,6 @@ const ALERTS_MAX = 10_000;
 const SUBJECTS_MAX = 1_000;
 const PREFIX = 0x61; // a
 const BODY_REJECTED = [400, 413, 422];
-const HEADER = 'qed alert v1\n';
 
 function zeroCounts(): Record<AlertKind, number> {
   return { tampering: 0, inconsistent: 0, stale: 0, outage: 0, lag: 0 };
@@ -223,6 +223,6 @@ export function signAlert(
   alert: Alert,
   { privateKey, verifier }: { privateKey: KeyObject; verifier: Verifier },
 ): string {
-  const text = `${HEADER}${JSON.stringify(alert)}\n`;
+  const text = alertText(alert);
   return formatNote(text, [{ ...verifier, signature: sign(privateKey, encodeUtf8(text)) }]);
 }

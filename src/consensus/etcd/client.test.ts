@@ -64,3 +64,19 @@ it('doubles the timeout once every endpoint has timed out, until a response is f
     server.close().closeAllConnections();
   }
 });
+
+it('checks the health of every endpoint, without a failover', async () => {
+  const server = createServer(({ url }, response) => response.writeHead(url === '/health' ? 200 : 503).end());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const client = openEtcdClient({ endpoints: [url, `${url}/ill`, 'http://127.0.0.1:1'] }, nodeClock);
+  try {
+    expect((await client.checkEndpoints()).join('\n')).toMatch(
+      /^.*ill is unhealthy.*\n.*:1 is unreachable.*$/,
+    );
+    expect(client.generation).toBe(0);
+  } finally {
+    await client.close();
+    server.close().closeAllConnections();
+  }
+});

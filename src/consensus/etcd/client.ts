@@ -43,6 +43,8 @@ export interface EtcdClient {
   readonly watch: (create: unknown, signal: AbortSignal) => AsyncGenerator<readonly KeyValue[]>;
   /** Switches to the next endpoint, unless `generation` is stale. */
   readonly failOver: (generation: number) => void;
+  /** Asks every endpoint for its health, and describes each failure. Causes no failover. */
+  readonly checkEndpoints: () => Promise<readonly string[]>;
   readonly close: () => Promise<void>;
 }
 
@@ -94,6 +96,8 @@ const errorResponse = z.object({ message: z.string(), code: z.number() });
 const authResponse = z.object({ token: z.string() });
 
 const TIMEOUT_MS = 1_000;
+/** Shorter than the timeouts of those who ask a node for its status. */
+const HEALTH_MS = 1_500;
 const DOUBLINGS_MAX = 4;
 /** Assumed minimum throughput, used to scale timeouts with request size. */
 const BYTES_A_SECOND = 1024 * 1024;
@@ -206,6 +210,22 @@ export function openEtcdClient(access: EtcdAccess, clock: Clock): EtcdClient {
     return TIMEOUT_MS * 2 ** Math.min(rounds, DOUBLINGS_MAX) + (1000 * length) / BYTES_A_SECOND;
   }
 
+  async function checkEndpoint(endpoint: string): Promise<readonly string[]> {
+    const controller = new AbortController();
+    const end = (): void => controller.abort(new Error(`no response within ${HEALTH_MS} ms`));
+    const stopTimer = clock.after(HEALTH_MS, end);
+    try {
+      const response = await request(`${endpoint}/health`, { dispatcher: agent, signal: controller.signal });
+      await response.body.dump();
+      if (response.statusCode === 200) return [];
+      return [`etcd at ${endpoint} is unhealthy: /health returned status ${response.statusCode}`];
+    } catch (error) {
+      return [`etcd at ${endpoint} is unreachable: ${reasonOf(error)}`];
+    } finally {
+      stopTimer();
+    }
+  }
+
   const client: EtcdClient = {
     get generation() {
       return generation;
@@ -251,6 +271,7 @@ export function openEtcdClient(access: EtcdAccess, clock: Clock): EtcdClient {
         signal.removeEventListener('abort', end);
       }
     },
+    checkEndpoints: async () => (await Promise.all(endpoints.map(checkEndpoint))).flat(),
     close: () => agent.destroy(),
   };
   return client;

@@ -440,6 +440,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     // There is no local WAL. Physical erasure of records is up to etcd.
     rollSegment: () => readIndex(timeoutSignal(TIMEOUT_MS)),
     ...commands,
+    checkEtcd: client.checkEndpoints,
     setFault: transport.setFault,
     close: () => (closing ??= close()),
   };

@@ -1,10 +1,16 @@
 // What a node knows about the agents of its log. Two sources complement each other. Gossip says
 // which agents run and whether they have open alerts now, but anyone can join it. The snapshot
-// stores have the text of the alerts and require a key to add one, but never learn of a resolution.
+// stores have the text of the alerts, but accept any JSON and never learn of a resolution.
+import { setImmediate } from 'node:timers/promises';
 import { z } from 'zod';
 import { reasonOf } from '../../base/errors.ts';
+import { fieldOf } from '../../base/json.ts';
+import { nativeVerify } from '../../crypto/ed25519-node.ts';
+import { nativeHash } from '../../crypto/hash-node.ts';
 import { parseVkey } from '../../crypto/vkey.ts';
-import { agentState, type AgentState, type Member } from '../../gossip/members.ts';
+import { agentState, type AgentState, type HeardMember } from '../../gossip/members.ts';
+import { isAlertSigned } from '../../protocol/alert-note.ts';
+import { verifyEvidence } from '../../verify/evidence/verify.ts';
 
 const TIMEOUT_MS = 3_000;
 /** Per store. */
@@ -19,13 +25,19 @@ const alert = z.object({
   message: z.string(),
   time: z.number().describe('by the clock of the agent, in milliseconds since 1970'),
   agent: z.string(),
-  isOpenCase: z.boolean().describe('tampering that its agent has not reported as acknowledged'),
-  mayBeOpen: z.boolean().describe('a recent alert of another kind, whose agent is not connected'),
+  isOpenCase: z.boolean().describe('verified tampering that its agent has not reported as acknowledged'),
+  unverified: z.string().nullable().describe('why a claim of tampering is not accepted'),
+  mayBeOpen: z.boolean().describe('a recent alert that is unverified, or whose agent is not connected'),
 });
 
 export const agentsReport = z.object({
   agents: z
-    .array(agentState.extend({ name: z.string() }))
+    .array(
+      agentState.extend({
+        name: z.string(),
+        silentSeconds: z.int().describe('since this node last heard it'),
+      }),
+    )
     .nullable()
     .describe('as announced in gossip; null if this node has no gossip'),
   stores: z.array(
@@ -49,7 +61,7 @@ export interface AlertStore {
 
 export interface GossipView {
   /** Those heard within the last minute. */
-  readonly members: () => readonly Member[];
+  readonly members: () => readonly HeardMember[];
   readonly idOf: (publicKey: Uint8Array) => string;
 }
 
@@ -81,8 +93,10 @@ export async function reportAgents(
   const gossip = gossipView?.();
   const agents = gossip
     ?.members()
-    .flatMap(({ id, name, vkeys, agent }) =>
-      agent && vkeys.includes(log.vkey) ? [{ id, name, agent }] : [],
+    .flatMap(({ id, name, vkeys, agent, silentMs }) =>
+      agent && vkeys.includes(log.vkey)
+        ? [{ id, name, agent: { ...agent, silentSeconds: Math.floor(silentMs / 1000) } }]
+        : [],
     );
 
   /** Matched by key, because anyone can announce the name of an agent. */
@@ -95,23 +109,42 @@ export async function reportAgents(
     }
   }
 
-  function summarize(list: readonly unknown[]): Alert[] {
-    const latest = new Map<string, StoredAlert>();
+  /** A claim of tampering needs a signature, and a connected agent or conclusive evidence. */
+  function whyUnverified(json: unknown, one: StoredAlert): string | null {
+    const whole = fieldOf(json, 'alert');
+    if (!isAlertSigned(whole, fieldOf(json, 'note'), one.agent.vkey, nativeVerify))
+      return 'it has no valid signature';
+    if (stateOfAuthor(one) || isConclusive(fieldOf(whole, 'evidence'), log.vkey)) return null;
+    return 'its agent is not connected, and it has no evidence against the key of this log';
+  }
+
+  function judge(json: unknown, one: StoredAlert): Alert {
+    const { kind, subject, message, time, agent } = one;
+    const state = stateOfAuthor(one);
+    const isClaim = kind === 'tampering';
+    const unverified = isClaim ? whyUnverified(json, one) : null;
+    const isAcknowledged = state !== undefined && state.health !== 'tampering' && state.time > time;
+    const isOpenCase = isClaim && unverified === null && !isAcknowledged;
+    // In both directions, or a date in the future would keep a warning forever.
+    const isRecent = Math.abs(Date.now() - time) < RECENT_MS;
+    const mayBeOpen = isRecent && (isClaim ? unverified !== null : state === undefined);
+    return { kind, subject, message, time, agent: agent.name, isOpenCase, unverified, mayBeOpen };
+  }
+
+  async function summarize(list: readonly unknown[]): Promise<Alert[]> {
+    const latest = new Map<string, Alert>();
     for (const json of list) {
       // A store accepts any JSON, and may serve several logs.
       const one = storedAlert.safeParse(json).data?.alert;
       if (!one || (one.log ?? log.origin) !== log.origin) continue;
-      const key = JSON.stringify([one.agent.vkey, one.kind, one.subject]);
-      if (one.time >= (latest.get(key)?.time ?? 0)) latest.set(key, one);
+      // Verifying a flood of claims must not stall the node.
+      if (one.kind === 'tampering') await setImmediate();
+      const judged = judge(json, one);
+      // A forged alert must not replace a verified one.
+      const key = JSON.stringify([one.agent.vkey, one.kind, one.subject, judged.unverified]);
+      if (one.time >= (latest.get(key)?.time ?? 0)) latest.set(key, judged);
     }
-    return Array.from(latest.values(), (one) => {
-      const { kind, subject, message, time, agent } = one;
-      const state = stateOfAuthor(one);
-      const isAcknowledged = state !== undefined && state.health !== 'tampering' && state.time > time;
-      const isOpenCase = kind === 'tampering' && !isAcknowledged;
-      const mayBeOpen = kind !== 'tampering' && state === undefined && Date.now() - time < RECENT_MS;
-      return { kind, subject, message, time, agent: agent.name, isOpenCase, mayBeOpen };
-    }).sort(byUrgency);
+    return [...latest.values()].sort(byUrgency);
   }
 
   async function read({ name: url, alerts }: AlertStore): Promise<AgentsReport['stores']> {
@@ -119,7 +152,7 @@ export async function reportAgents(
       const json = await alerts?.(AbortSignal.timeout(TIMEOUT_MS));
       if (json === undefined) return [];
       if (!Array.isArray(json)) throw new Error('the response is not a list');
-      const all = summarize(json);
+      const all = await summarize(json);
       return [{ url, error: null, total: all.length, alerts: all.slice(0, ALERTS_MAX) }];
     } catch (error) {
       return [{ url, error: reasonOf(error), total: 0, alerts: [] }];
@@ -134,7 +167,20 @@ export async function reportAgents(
   };
 }
 
+function isConclusive(evidence: unknown, vkey: string): boolean {
+  try {
+    const primitives = { hash: nativeHash, verify: nativeVerify };
+    return verifyEvidence(evidence, { log: parseVkey(vkey) }, primitives).conclusive;
+  } catch {
+    return false;
+  }
+}
+
 /** Open cases come first, so that routine alerts cannot displace them. */
 export function byUrgency(a: Alert, b: Alert): number {
-  return Number(b.isOpenCase) - Number(a.isOpenCase) || b.time - a.time;
+  return (
+    Number(b.isOpenCase) - Number(a.isOpenCase) ||
+    Number(b.mayBeOpen) - Number(a.mayBeOpen) ||
+    b.time - a.time
+  );
 }

@@ -18,6 +18,9 @@ export interface AgentsDiagnosis {
   readonly warnings: readonly Finding[];
 }
 
+/** An agent announces itself at least every 15 seconds. */
+const SILENT_S = 30;
+
 /** Takes the report of one node, or why there is none. */
 export function diagnoseAgents(report: AgentsReport | { readonly message: string }): AgentsDiagnosis {
   if (!('stores' in report)) {
@@ -62,6 +65,10 @@ function agentWarnings(agents: AgentsReport['agents']): Finding[] {
           : `${name} has not completed its checks`,
       next: `Run qed agent status on the host of ${name}.`,
     }));
+  for (const { name, silentSeconds } of agents.filter((one) => one.silentSeconds >= SILENT_S)) {
+    const message = `${name} was last heard ${silentSeconds} s ago, and may have failed`;
+    warnings.push({ code: 'agent-degraded', message, next: `Run qed agent status on the host of ${name}.` });
+  }
   // A publisher does not audit the log.
   if (agents.some(({ role }) => role !== 'publisher')) return warnings;
   const message = 'no auditor or monitor is connected, so tampering may go unnoticed';
@@ -70,12 +77,20 @@ function agentWarnings(agents: AgentsReport['agents']): Finding[] {
 }
 
 function alertWarnings(alerts: readonly Alert[]): Finding[] {
-  const names = new Set(alerts.filter(({ mayBeOpen }) => mayBeOpen).map(({ agent }) => agent));
-  return Array.from(names, (name) => ({
-    code: 'agent-degraded',
-    message: `${name} has recently raised an alert, and is not connected to report its state`,
-    next: `Run qed agent status on the host of ${name}.`,
-  }));
+  const findings = alerts.filter(({ mayBeOpen }) => mayBeOpen).map(warningOf);
+  return [...new Map(findings.map((one) => [one.message, one])).values()];
+}
+
+function warningOf({ agent, unverified }: Alert): Finding {
+  if (unverified === null) {
+    const message = `${agent} has recently raised an alert, and is not connected to report its state`;
+    return { code: 'agent-degraded', message, next: `Run qed agent status on the host of ${agent}.` };
+  }
+  return {
+    code: 'alert-unverified',
+    message: `a stored alert claims tampering in the name of ${agent}, but ${unverified}`,
+    next: `Run qed agent status on the host of ${agent}. If it has no case, restrict writes to the store with an API key. This warning ends 15 minutes after the time of the alert.`,
+  };
 }
 
 function storeWarnings(stores: AgentsReport['stores']): Finding[] {

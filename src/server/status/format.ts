@@ -1,4 +1,5 @@
 // The cells that qed status and the console have in common. Loads in a browser.
+import type { Alert } from './agents.ts';
 import type { NodeSummary } from './diagnose.ts';
 
 export function formatState({ state, status }: NodeSummary, events: number): string {
@@ -10,6 +11,11 @@ export function formatState({ state, status }: NodeSummary, events: number): str
 export function formatDisk({ status }: NodeSummary): string | undefined {
   const disk = status?.disk;
   return disk ? `${(disk.free / 1e9).toFixed(1)} GB (${percent(disk.free, disk.total)})` : undefined;
+}
+
+export function formatKind({ kind, unverified, isOpenCase }: Alert): string {
+  if (kind !== 'tampering' || isOpenCase) return kind;
+  return unverified === null ? 'tampering, acknowledged' : 'unverified claim of tampering';
 }
 
 const percent = (part: number, whole: number): string => `${Math.floor((100 * part) / whole)}%`;

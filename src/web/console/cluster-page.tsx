@@ -6,7 +6,7 @@ import { type QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Finding } from '../../server/status/diagnose-agents.ts';
 import type { Diagnosis } from '../../server/status/diagnose.ts';
-import { formatDisk, formatState } from '../../server/status/format.ts';
+import { formatDisk, formatKind, formatState } from '../../server/status/format.ts';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { formatInstant } from '../explorer/time.ts';
 import { ErrorNotice, Facts, needsKey, Note } from './components.tsx';
@@ -133,13 +133,13 @@ function Agents({ agents }: Diagnosis) {
       ) : (
         <Table
           label="Agents"
-          head={['Agent', 'Role', 'State', 'Open alerts', 'Reported at']}
-          rows={agents.map(({ name, role, health, open, time }) => [
+          head={['Agent', 'Role', 'State', 'Open alerts', 'Last heard']}
+          rows={agents.map(({ name, role, health, open, silentSeconds }) => [
             revealControls(name),
             role,
             <State tone={AGENT_TONES[health]} text={health} />,
             open.join(', ') || 'none',
-            formatInstant(time),
+            `${silentSeconds} s ago`,
           ])}
         />
       )}
@@ -155,17 +155,14 @@ function Alerts({ alerts, alertsOmitted }: Diagnosis) {
       {alerts?.length === 0 && <p>The stores that responded have no alerts about this log.</p>}
       {alerts?.[0] && <p class="quiet">A store also keeps alerts that have been resolved.</p>}
       <ul class="alerts">
-        {alerts?.map(({ kind, subject, message, time, agent, isOpenCase }) => (
-          <li key={`${agent} ${kind} ${subject} ${time}`}>
-            <State
-              tone={isOpenCase ? 'bad' : undefined}
-              text={kind === 'tampering' && !isOpenCase ? 'tampering, acknowledged' : revealControls(kind)}
-            />{' '}
+        {alerts?.map((alert) => (
+          <li key={JSON.stringify(alert)}>
+            <State tone={alert.isOpenCase ? 'bad' : undefined} text={revealControls(formatKind(alert))} />{' '}
             <span class="quiet">
-              from {revealControls(agent)} at {formatInstant(time)}
+              from {revealControls(alert.agent)} at {formatInstant(alert.time)}
             </span>
             <br />
-            {revealControls(message)}
+            {revealControls(alert.message)}
           </li>
         ))}
       </ul>
