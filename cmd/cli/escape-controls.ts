@@ -5,7 +5,8 @@
  * C0, DEL and C1, except tab, LF and CR; and the characters that end a line or change the direction
  * of text. JSON.stringify escapes only C0.
  */
-const CONTROLS = /[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g; // eslint-disable-line no-control-regex
+// eslint-disable-next-line no-control-regex
+const CONTROLS = /[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g;
 
 export function hasControls(text: string): boolean {
   return text.search(CONTROLS) >= 0;
