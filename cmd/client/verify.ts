@@ -8,7 +8,7 @@ import { verifyFile, type FileRequest } from '../../src/client/verify-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { fieldTerm } from '../../src/search/parse.ts';
+import { fieldTerm } from '../../src/search/print.ts';
 import { type SavedLabel } from '../../src/verify/queries/label.ts';
 import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
 import { INDEX_NOT_CHECKED, indexNotes } from '../../src/verify/index-reliance.ts';

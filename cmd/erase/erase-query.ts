@@ -45,7 +45,7 @@ export interface Plan {
 }
 
 export async function planErasure({ client, tenant, query, now }: Selection): Promise<Plan> {
-  const search = client.search(query, omitUndefined({ tenant, order: 'asc', system: false, mentions: true }));
+  const search = client.search(query, omitUndefined({ tenant, order: 'asc', system: false, strict: true }));
   const policies = new Map<string | undefined, Policies>();
   const versions = new Map<string | undefined, number[]>();
   const blocked = new Map<string, number>();

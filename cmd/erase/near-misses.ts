@@ -2,15 +2,16 @@
 import { omitUndefined } from '../../src/base/options.ts';
 import { decodePayload, parseDocument, textsOf } from '../../src/search/document.ts';
 import { ValueCounter, type ValueCounts } from '../../src/search/folds.ts';
-import { parseQuery, wordsOf } from '../../src/search/parse.ts';
+import { parseQuery, termsOf } from '../../src/search/parse.ts';
 import { longerIdentifiers } from '../../src/search/pattern.ts';
 import { type Plan, type Selection } from './erase-query.ts';
+import { wordOf } from './selection.ts';
 
 const LISTED_MAX = 20;
 
 /** Counts the events that the plan leaves, by identifier. */
 export async function findNearMisses({ client, tenant, query }: Selection, plan: Plan): Promise<ValueCounts> {
-  const words = wordsOf(parseQuery(query));
+  const words = termsOf(parseQuery(query)).flatMap(wordOf);
   const counter = new ValueCounter();
   if (words.length === 0) return counter.result();
   const planned = new Set([...plan.versions.values()].flat());

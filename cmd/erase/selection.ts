@@ -1,7 +1,7 @@
 // Validates the query of an erasure, which cannot be undone.
 import { type TenantOption } from '../../src/client/session.ts';
-import { parseQuery, wordsOf, type Query } from '../../src/search/parse.ts';
-import { fits } from '../../src/search/pattern.ts';
+import { parseQuery, termsOf, type Query, type Term } from '../../src/search/parse.ts';
+import { compilePattern, fits, type Pattern } from '../../src/search/pattern.ts';
 import { usage } from '../cli/flags.ts';
 import { readQuery } from '../cli/query-flags.ts';
 
@@ -15,17 +15,27 @@ export function readSelection(text: string, tenant: TenantOption | undefined, re
         hint: "Check it for an empty value. To erase a tenant, use --query '*' --tenant NAME.",
       },
     );
-  if (wordsOf(query).some((word) => fits(word, reason.normalize())))
+  if (
+    termsOf(query)
+      .flatMap(wordOf)
+      .some((word) => fits(word, reason.normalize()))
+  )
     throw usage('--reason contains a word of --query, and can never be erased', {
       hint: 'Give a case number instead.',
     });
   return text;
 }
 
+/** The text of a word or phrase, to be found anywhere. An address or URL parses as a field term. */
+export function wordOf(term: Term): readonly Pattern[] {
+  if (term.type === 'text') return [compilePattern(term.literals, 'character')];
+  return term.type === 'contains' ? [compilePattern([`${term.field}:${term.value}`], 'character')] : [];
+}
+
 /** An empty phrase matches everything, which an unset shell variable must not request. */
 function isSelective(query: Query): boolean {
   if (query.type === 'and') return query.operands.some(isSelective);
   if (query.type === 'or') return query.operands.every(isSelective);
-  if (query.type === 'text') return /[\p{L}\p{N}]/u.test(query.pattern.literals.join(''));
+  if (query.type === 'text') return /[\p{L}\p{N}]/u.test(query.literals.join(''));
   return query.type !== 'not';
 }

@@ -103,7 +103,6 @@ it.each([
 it.each([
   ['--default-tenant --since 2001-01-01', /by log time since/, 0],
   ['--until 2001-01-01', /or else log time until[^]*--date date=/, 0],
-  ['verb=delete', /write verb:delete/, 0],
   ['tenant:acme', /--tenant/, 0],
   ['writer:local:default', /writer of an event is not a field/, 0],
   ['--since 900', /The log ends at version/, 0],
@@ -124,7 +123,7 @@ it('reads a term with several colons as text where it names no field', () =>
     await clientOf(log).add({ user: 'eve', agent: 'user:system:node:y' });
     for (const query of ['system:node:x', 'system:*:x', '2001:db8::1:5', 'user:system:node:x'])
       expect([query, await count(query)]).toEqual([query, 1]);
-    for (const query of ['user:system:node:y', 'system:"node:x"', 'label:system:node:x', '.ip:2001:db8'])
+    for (const query of ['user:system:node:y', '.system:node:x', 'label:system:node:x', '.ip:2001:db8'])
       expect([query, await count(query)]).toEqual([query, 0]);
     // The index skips a covered event, so a scan must not match it either.
     await qed(log, 'rules set --preset cloudtrail');

@@ -207,7 +207,7 @@ const FIND: OptionNames<FindOptions> = {
   keepProof: SWITCH,
 };
 const SEARCH: OptionNames<SearchOptions> = {
-  mentions: SWITCH,
+  strict: SWITCH,
   tenant: SCOPE,
   system: SWITCH,
   from: true,

@@ -8,7 +8,8 @@ it('lists labels and scalars, also after a deep member', () => {
 });
 
 it.each([
-  ['AB bc', '2,5 6,8'],
+  ['AB *bc', '3,5 6,8'],
+  ['user:abc', '2,5'],
   ['-ab other:*', ''],
   ['.user:*c*b', '4,5 7,8'],
   ['user.name:"İ abc ab"', '0,8'],

@@ -1,9 +1,9 @@
 // Lists an event's fields and locates matches in them. For display only: it decides no result.
 import { decodePayload, parseDocument } from './document.ts';
-import { accepts } from './evaluate.ts';
+import { testOf } from './evaluate.ts';
 import { isPathOnly } from './event.ts';
 import { type Query, type Term } from './parse.ts';
-import { locate, type Range } from './pattern.ts';
+import { type Range } from './pattern.ts';
 
 const FIELDS_MAX = 1_000;
 const PATH_CHARS_MAX = 512;
@@ -56,12 +56,13 @@ function wantedTerms(query: Query, isWanted: boolean): readonly Term[] {
 
 function rangesOf(term: Term, text: string, field: string | undefined): readonly Range[] {
   const wholeIf = (isMatch: boolean): Range[] => (isMatch ? [[0, text.length]] : []);
-  if (term.type === 'text' || term.type === 'mention') return locate(term.pattern, text, MATCHES_MAX);
   if (term.type === 'label') return wholeIf(term.label === (field === undefined ? text : `${field}:${text}`));
-  if (field === undefined || !pathOf(field).startsWith(pathOf(term.field))) return [];
-  if (term.type === 'pattern' && term.pattern.expressions.length > 0)
-    return locate(term.pattern, text, MATCHES_MAX);
-  return wholeIf(term.type === 'equals' ? text === term.value : accepts(term, text));
+  const isValue = !('field' in term) || (field !== undefined && pathOf(field).startsWith(pathOf(term.field)));
+  const test = isValue ? testOf(term) : testOf(term).pair;
+  if (!test?.accepts(text)) return [];
+  const ranges = test.locate(text, MATCHES_MAX);
+  // A match in the decoded text has no position in this one.
+  return ranges.length > 0 ? ranges : wholeIf(true);
 }
 
 function pathOf(field: string): string {

@@ -121,7 +121,12 @@ function unescapeString(quoted: string): string | undefined {
 /** The member names and scalars, or the source if it is not JSON. */
 export function textsOf(source: string, nodes: JsonDocument): readonly string[] {
   if (nodes.length === 0) return [source];
-  return nodes.flatMap(({ key, text }) => [key, text]).filter((one) => typeof one === 'string');
+  const texts: string[] = [];
+  for (const { key, text } of nodes) {
+    if (typeof key === 'string') texts.push(key);
+    if (text !== undefined) texts.push(text);
+  }
+  return texts;
 }
 
 /** The scalars at or below a dotted path, which traverses arrays and names that contain dots. */

@@ -5,9 +5,10 @@ import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { truncateRecord } from '../ingest/truncate.ts';
 import { type LabelRule } from '../protocol/label-rules/rule.ts';
-import { evaluate, matcher } from './evaluate.ts';
+import { evaluate, evaluateStrictly, matcher } from './evaluate.ts';
 import { SearchedEvent } from './event.ts';
-import { fieldTerm, parseQuery, quote } from './parse.ts';
+import { parseQuery } from './parse.ts';
+import { fieldTerm } from './print.ts';
 import { dateLabels, parseTime } from './time.ts';
 
 const LOGGED = Date.parse('2026-06-01T00:00:00Z');
@@ -17,16 +18,31 @@ const RULES = [
   ...['/a', '/b', '/a/*/b', '/b/0'].map((pointer): LabelRule => ({ name: 'a', pointer, type: 'value' })),
 ];
 const SCALARS =
-  String.raw`"x" "X" "\u0078y" "x\/y" "É" "a:x:1" "x:1" "" "\ud800" 1 1.0 -2e1 "7" true null "2026-03-01T23:00:00-02:00"`.split(
+  String.raw`"x" "X" "\u0078y" "x\/y" "É" "a:x:1" "x:1" "" "\ud800" 1 1.0 -2e1 "7" true null "2026-03-01T23:00:00-02:00" "x-y" "y\nx" "a=x" "b=xy;a=7" "a=x.y" "%78%2Fy" "\\u0078" "e\u0301" "{\"a\":\"x\"}" "张x"`.split(
     ' ',
   );
-const VALUES = ['x', 'xy', 'x/y', 'é', 'a', '', '\ufffd', '1', '1.0', 'true', 'null', '2026-03-02'];
+const VALUES = [
+  'x',
+  'xy',
+  'x/y',
+  'é',
+  'a',
+  '',
+  '\ufffd',
+  '1',
+  '1.0',
+  'true',
+  'null',
+  '2026-03-02',
+  'y',
+  '张',
+];
 const FIELDS = ['a', 'a', 'b', '.a', 'a.b', 'a.b.a', 'date'];
 
-function searched({ payload, labels, hasNames, rules, current }: ReferenceEvent): SearchedEvent {
+function searched({ payload, labels, given, hasNames, rules, current }: ReferenceEvent): SearchedEvent {
   const link = { position: 0, previous: 0 };
   const none = new Uint8Array();
-  const given = labels.map((label) => ({ position: 0, previous: 0, labelDigest: encodeUtf8(label) }));
+  const links = labels.map((label) => ({ position: 0, previous: 0, labelDigest: encodeUtf8(label) }));
   const decodedHeader = {
     salt: none,
     tenantId: none,
@@ -34,8 +50,8 @@ function searched({ payload, labels, hasNames, rules, current }: ReferenceEvent)
     expiresAt: 0,
     writer: '',
     link,
-    given,
-    derived: [],
+    given: links.slice(0, given.length),
+    derived: links.slice(given.length),
   };
   const data = { kind: 0, time: LOGGED, payload, labels: hasNames ? labels : undefined, decodedHeader };
   return new SearchedEvent(data, { rules, current, digestOf: encodeUtf8 });
@@ -45,6 +61,7 @@ function logged(payload: Uint8Array, rules: readonly LabelRule[] = [], current =
   return {
     payload,
     labels: rules.length > 0 ? referenceLabels(rules, payload) : [],
+    given: [],
     hasNames: true,
     rules,
     current,
@@ -67,10 +84,9 @@ function randomEvent(random: Random): ReferenceEvent {
     payload[random.below(payload.length)] = random.pick([0xff, ...encodeUtf8('\n,]}"\\')]);
   const rules = () => RULES.filter(() => random.chance(0.3));
   const event = logged(payload, rules(), random.chance(0.5) ? rules() : undefined);
-  const labels = [...event.labels, ...['a:x', 'b:1', '.a:x'].filter(() => random.chance(0.1))];
-  return random.chance(0.15)
-    ? erased({ ...event, labels })
-    : { ...event, labels, hasNames: random.chance(0.9) };
+  const given = ['a:x', 'b:1', '.a:x', 'b:x-y'].filter(() => random.chance(0.1));
+  const labelled = { ...event, given, labels: [...given, ...event.labels] };
+  return random.chance(0.15) ? erased(labelled) : { ...labelled, hasNames: random.chance(0.9) };
 }
 
 function randomQuery(random: Random): string {
@@ -78,7 +94,14 @@ function randomQuery(random: Random): string {
     return `(${randomQuery(random)}${random.pick([' ', ' OR ', ' -', ' OR NOT '])}${randomQuery(random)})`;
   const [field, value] = [random.pick(FIELDS), random.pick(VALUES)];
   const test = random.pick(['*', 'x*', '*Y', 'x*x', '*/*', 'x:1', '*:1', '>1', '>=1', '<1', '<=-20']);
-  return random.pick([quote(value), fieldTerm(field, value), `${field}:${test}`, `label:${field}:x`]);
+  return random.pick([
+    `"${value}"`,
+    random.pick(['x*', '*y', 'x*y']),
+    `${field}:"${value}"`,
+    fieldTerm(field, value),
+    `${field}:${test}`,
+    `label:${field}:x`,
+  ]);
 }
 
 it('agrees with the reference on random events, rules and queries', () => {
@@ -100,6 +123,62 @@ it('agrees with the reference on random events, rules and queries', () => {
       values: [...new Set(referenceValues(field, event))].sort(),
     });
   }
+});
+
+it('selects strictly only events that the search selects', () => {
+  const seed = testSeed();
+  const random = seededRandom(seed);
+  const queries = Array.from({ length: 60 }, () =>
+    parseQuery(`${random.pick(['', '-'])}${randomQuery(random)}`),
+  );
+  queries.push(parseQuery('x'));
+  const outcomes = new Set<string>();
+  for (let i = 0; i < 100; i++) {
+    const event = searched(randomEvent(random));
+    for (const query of queries)
+      if (evaluate(query, event) === true) outcomes.add(evaluateStrictly(query, event) ? 'both' : 'search');
+      else if (evaluateStrictly(query, event)) outcomes.add('erasure');
+  }
+  expect([seed, [...outcomes].sort()]).toEqual([seed, ['both', 'search']]);
+});
+
+it.each([
+  ['103.207.39.16', 'from 103.207.39.16:22', 'strict'],
+  ['103.207.39.16', 'from 103.207.39.165', 'none'],
+  ['denied', 'AccessDenied', 'none'],
+  ['"*denied"', 'AccessDenied', 'strict'],
+  ['ann', 'jo.ann@ex.com', 'search'],
+  ['-ann', 'jo.ann@ex.com', 'none'],
+  ['name:ann', '{"name":"Mary Ann"}', 'search'],
+  ['name:ann', '{"name":"Ann"}', 'strict'],
+  ['name=ann', '{"name":"Ann"}', 'none'],
+  ['name:ann', 'name="Ann Lee"', 'search'],
+  ['name:ann', '{"name":"Bo","note":"name=ann"}', 'none'],
+  ['user=test', 'user=test_1 ruser=test', 'none'],
+  ['user:*adm*', 'user=bo role=admin', 'none'],
+  ['status>=400', 'path=/ status=404 ms=3', 'strict'],
+  ['s3:GetObject', '{"Action":["s3:GetObject"]}', 'strict'],
+  ['error: failed', 'error: failed', 'strict'],
+  ['pam_unix(sshd:auth) sshd[24200]', 'sshd[24200]: pam_unix(sshd:auth): check', 'strict'],
+  ['/find?q=x', 'GET /find?q=x HTTP/1.1', 'strict'],
+  ['zoe@ex.com', 'GET /reset?email=zoe%40ex.com', 'strict'],
+  ['name:Zoë', String.raw`{"body":"{\"name\": \"Zo\\u00eb\"}"}`, 'strict'],
+  ['Zo', String.raw`app: "Zo\u00eb"`, 'search'],
+  [String.raw`CORP\rsmith ntdll.dll`, String.raw`CORP\rsmith System32\ntdll.dll`, 'strict'],
+  ['𝒳', '𝒳𝒳', 'none'],
+  ['ip:10.0.0.0/9', '{"ip":"10.127.0.1:22"}', 'strict'],
+  ['ip:10.0.0.0/9', '{"ip":["10.128.0.1","110.0.0.1","10.0.0.1.5"]}', 'none'],
+  ['10.0.0.0/8', 'from ::ffff:10.1.2.3', 'strict'],
+  ['2001:db8::/32', 'from [2001:DB8:0:1::5]:22', 'strict'],
+  ['ip="2001:db8::/32"', '{"ip":"2001:db9::"}', 'none'],
+  ['cidr:0.0.0.0/0', '{"cidr":"10.0.0.0/8"}', 'none'],
+  ['cidr:0.0.0.0/0', '{"cidr":"0.0.0.0/0"}', 'strict'],
+])('%s on %s matches: %s', (text, payload, level) => {
+  const [query, event] = [parseQuery(text), searched(logged(encodeUtf8(payload)))];
+  expect([evaluate(query, event), evaluateStrictly(query, event)]).toEqual([
+    level !== 'none',
+    level === 'strict',
+  ]);
 });
 
 it('finds a record despite a deep, wide or oversized member', () => {
@@ -180,6 +259,8 @@ it.each([
   ['-0', '=', '0.0e5'],
 ])('compares exactly: %s %s %s', (value, relation, bound) => {
   const event = searched(logged(encodeUtf8(`{"a":${value}}`), RULES));
-  for (const operator of ['', '<', '<=', '>', '>='])
-    expect(evaluate(parseQuery(`a:${operator}${bound}`), event)).toBe(operator.includes(relation));
+  for (const operator of ['=', '<', '<=', '>', '>='])
+    expect(evaluate(parseQuery(`a:${operator}${bound}`), event)).toBe(
+      operator !== '=' && operator.includes(relation),
+    );
 });

@@ -1,8 +1,19 @@
 // The meaning of a query, in three-valued logic. Only true matches.
 import { compareDecimals, isDecimal } from './decimal.ts';
-import { DATE_RULE, isPathOnly, type SearchedEvent, type Truth } from './event.ts';
-import { type Comparison, type Query } from './parse.ts';
-import { fits } from './pattern.ts';
+import { DATE_RULE, isPathOnly, needleOf, type Needle, type SearchedEvent, type Truth } from './event.ts';
+import { locateAddresses, parseNetwork } from './network.ts';
+import { type Comparison, type FieldTerm, type Query, type Term } from './parse.ts';
+import {
+  compilePair,
+  compilePairValues,
+  compilePattern,
+  fits,
+  locate,
+  readingsOf,
+  type Literals,
+  type Pattern,
+  type Range,
+} from './pattern.ts';
 import { dateLabels, type TimeRange } from './time.ts';
 
 const COMPARE: Readonly<Record<Comparison, (a: number, b: number) => boolean>> = {
@@ -12,66 +23,144 @@ const COMPARE: Readonly<Record<Comparison, (a: number, b: number) => boolean>> =
   '<=': (a, b) => a <= b,
 };
 
-export function evaluate(query: Query, event: SearchedEvent): Truth {
-  if ('word' in query && lacksField(event, query.field)) {
-    const { word, ...term } = query;
-    return combine([term, word], true, event);
+/** A term as tests on text. Search, erasure, feeds and highlighting all use these. */
+export interface TermTest {
+  /** Tests a value of the term's field or, if it has none, any text. */
+  readonly accepts: (value: string) => boolean;
+  /** Where a value matches as it is written. Empty if the term applies only to whole values. */
+  readonly locate: (value: string, matchesMax: number) => readonly Range[];
+  /** Every accepted value, and every text with such a pair, contains this. */
+  readonly needle: Needle;
+  /** Set for a field term: finds it as `name=value` in a text. */
+  readonly pair?: Pick<TermTest, 'accepts' | 'locate' | 'needle'>;
+}
+
+type TextTerm = Exclude<Term, { type: 'label' }>;
+
+const [tests, strictTests] = [new WeakMap<Term, TermTest>(), new WeakMap<Term, TermTest>()];
+const exactTerms = new WeakMap<Term, FieldTerm>();
+
+/** Compiled once per term object. */
+export function testOf(term: TextTerm, isStrict = false): TermTest {
+  const cache = isStrict ? strictTests : tests;
+  let test = cache.get(term);
+  if (!test) {
+    test = compileValue(term, isStrict);
+    if ('field' in term && !isPathOnly(term.field)) test = { ...test, pair: pairOf(term, test, isStrict) };
+    cache.set(term, test);
   }
-  switch (query.type) {
-    case 'and':
-    case 'or':
-      return combine(query.operands, query.type === 'or', event);
-    case 'not': {
-      const truth = evaluate(query.operand, event);
-      return truth === undefined ? undefined : !truth;
-    }
-    case 'label':
-      return event.carries(query.label);
+  return test;
+}
+
+function compileValue(term: TextTerm, isStrict: boolean): TermTest {
+  switch (term.type) {
     case 'text':
-      return event.hasText(query.pattern) || falseIf(event.isWhole());
-    case 'mention':
-      return event.mentions(query.pattern) || falseIf(event.isWhole());
-    case 'equals':
-      return equals(event, query.field, query.value);
+      return patternTest(compilePattern(term.literals, isStrict ? 'identifier' : 'word'), term.literals);
+    case 'contains':
+      return patternTest(compilePattern([term.value], isStrict ? 'value' : 'word'), [term.value]);
     case 'pattern':
+      return patternTest(compilePattern(term.literals, 'value'), term.literals);
+    case 'equals':
+      return wholeTest((value) => value === term.value, [term.value]);
     case 'compare':
-      return someValue(event, query);
+      return wholeTest(
+        (value) => isDecimal(value) && COMPARE[term.operator](compareDecimals(value, term.number), 0),
+        [],
+      );
+    case 'address':
+    case 'network': {
+      const network = parseNetwork(term.range)!;
+      return {
+        ...wholeTest(
+          (value) => readingsOf(value).some((text) => locateAddresses(network, text, 1).length > 0),
+          [],
+        ),
+        locate: (value, matchesMax) => locateAddresses(network, value, matchesMax),
+      };
+    }
   }
 }
 
-/** One `decisive` operand decides the result: true for OR, and false for AND. */
-function combine(operands: readonly Query[], decisive: boolean, event: SearchedEvent): Truth {
+function pairOf(term: FieldTerm, { accepts }: TermTest, isStrict: boolean): TermTest {
+  const { field } = term;
+  if ('value' in term) {
+    const unit = isStrict || term.type === 'equals' ? 'identifier' : 'word';
+    return patternTest(compilePair(field, term.value, unit), [field, term.value]);
+  }
+  const valuesIn = compilePairValues(field);
+  return wholeTest((text) => readingsOf(text).some((reading) => valuesIn(reading).some(accepts)), [field]);
+}
+
+function wholeTest(accepts: TermTest['accepts'], literals: Literals): TermTest {
+  return { accepts, locate: () => [], needle: needleOf(literals) };
+}
+
+function patternTest(pattern: Pattern, literals: Literals): TermTest {
+  return {
+    accepts: (value) => readingsOf(value).some((text) => fits(pattern, text)),
+    locate: (value, matchesMax) => locate(pattern, value, matchesMax),
+    needle: needleOf(literals),
+  };
+}
+
+export function evaluate(query: Query, event: SearchedEvent): Truth {
+  return truthOf(query, event, false);
+}
+
+/**
+ * What an erasure selects: the events that also match if each word must be a whole identifier, and
+ * each `name:text` a whole value. That reading alone would select more than a search under NOT.
+ */
+export function evaluateStrictly(query: Query, event: SearchedEvent): Truth {
+  const truth = truthOf(query, event, false);
+  return truth !== false && truthOf(query, event, true) && truth;
+}
+
+function truthOf(query: Query, event: SearchedEvent, isStrict: boolean): Truth {
+  if (query.type === 'not') {
+    const truth = truthOf(query.operand, event, isStrict);
+    return truth === undefined ? undefined : !truth;
+  }
+  if (query.type === 'label') return event.carries(query.label);
+  if ('field' in query) return fieldTruth(query, event, isStrict);
+  if (!('operands' in query)) {
+    const { accepts, needle } = testOf(query, isStrict);
+    const labels = event.givenLabels();
+    if (event.texts(needle).some(accepts) || labels?.some(accepts)) return true;
+    return falseIf(labels !== undefined && event.isWhole());
+  }
+  // One such operand decides the result.
+  const decisive = query.type === 'or';
   let result: Truth = !decisive;
-  for (const operand of operands) {
-    const truth = evaluate(operand, event);
+  for (const operand of query.operands) {
+    const truth = truthOf(operand, event, isStrict);
     if (truth === decisive) return decisive;
     if (truth === undefined) result = undefined;
   }
   return result;
 }
 
-/** Never true of a covered event, which the planner may skip. */
-function lacksField(event: SearchedEvent, field: string): boolean {
-  return !event.isCovered(field) && event.values(field).length === 0;
+/** A rule makes `name:text` exact, like a keyword field, so that it can use the index. */
+function resolve(term: FieldTerm, event: SearchedEvent): FieldTerm {
+  if (term.type !== 'contains' || !event.hasCurrentRule(term.field)) return term;
+  if (!exactTerms.has(term)) exactTerms.set(term, { ...term, type: 'equals' });
+  return exactTerms.get(term)!;
 }
 
-function equals(event: SearchedEvent, field: string, value: string): Truth {
-  const isLabelled = !isPathOnly(field) && event.carries(`${field}:${value}`);
-  if (isLabelled === true || (!isPathOnly(field) && event.isCovered(field))) return isLabelled;
-  return event.hasPayloadValue(field, value) || falseIf(isLabelled === false && event.isWhole());
-}
-
-type ValueTest = Extract<Query, { type: 'pattern' | 'compare' }>;
-
-function someValue(event: SearchedEvent, term: ValueTest): Truth {
-  if (event.values(term.field).some((value) => accepts(term, value))) return true;
-  return falseIf(event.isWhole() && (isPathOnly(term.field) || event.hasLabelNames()));
-}
-
-export function accepts(term: ValueTest, value: string): boolean {
-  return term.type === 'pattern'
-    ? fits(term.pattern, value)
-    : isDecimal(value) && COMPARE[term.operator](compareDecimals(value, term.number), 0);
+function fieldTruth(written: FieldTerm, event: SearchedEvent, isStrict: boolean): Truth {
+  const term = resolve(written, event);
+  const { field } = term;
+  const usesLabels = !isPathOnly(field);
+  const isLabelled = usesLabels && 'value' in term && event.carries(`${field}:${term.value}`);
+  const isCovered = usesLabels && event.isCovered(field);
+  // The planner relies on this: only its labels decide an exact term on a covered event.
+  if (isLabelled === true || (isCovered && term.type === 'equals')) return isLabelled;
+  const { accepts, needle, pair } = testOf(term, isStrict);
+  if (event.values(field, needle).some(accepts)) return true;
+  if (pair && !isCovered && event.mayContain(pair.needle) && event.values(field).length === 0)
+    if (event.texts().some(pair.accepts)) return true;
+  const knowsLabels = term.type === 'equals' ? isLabelled === false : !usesLabels || event.hasLabelNames();
+  return falseIf(knowsLabels && event.isWhole());
 }
 
 function falseIf(isCertain: boolean): Truth {
@@ -79,7 +168,9 @@ function falseIf(isCertain: boolean): Truth {
 }
 
 /** Evaluates the conjunction of a query and a time range. */
-export function matcher(request: TimeRange & { readonly query: Query }): (event: SearchedEvent) => Truth {
+export function matcher(
+  request: TimeRange & { readonly query: Query; readonly strict?: boolean },
+): (event: SearchedEvent) => Truth {
   const { since = -Infinity, until = Infinity } = request.bounds;
   const usesEventTime = request.time === 'event' && (since > -Infinity || until < Infinity);
   const dates = dateLabels(request);
@@ -96,7 +187,7 @@ export function matcher(request: TimeRange & { readonly query: Query }): (event:
   }
 
   return (event) => {
-    const truth = evaluate(request.query, event);
+    const truth = (request.strict ? evaluateStrictly : evaluate)(request.query, event);
     return truth !== false && isInRange(event) && truth;
   };
 }

@@ -18,7 +18,7 @@ import {
   valuesAtPath,
   type JsonDocument,
 } from './document.ts';
-import { fits, type Pattern } from './pattern.ts';
+import { compilePattern, fits, isPlain, type Literals, type Pattern } from './pattern.ts';
 
 /** Date rules of this name define event time. */
 export const DATE_RULE = 'date';
@@ -64,11 +64,23 @@ export function isPathOnly(field: string): boolean {
   return field.startsWith('.');
 }
 
+/** Text that a payload must contain to be worth parsing. */
+export interface Needle {
+  readonly pattern: Pattern;
+  readonly isEscapable: boolean;
+}
+
+export function needleOf(literals: Literals): Needle {
+  return { pattern: compilePattern(literals, 'character'), isEscapable: ESCAPABLE.test(literals.join('')) };
+}
+
 export class SearchedEvent {
   readonly data: EventData;
   readonly #context: EventContext;
   #decoded: string | undefined;
   #parsed: JsonDocument | undefined;
+  #texts: readonly string[] | undefined;
+  #isPlain: boolean | undefined;
 
   constructor(data: EventData, context: EventContext) {
     this.data = data;
@@ -106,31 +118,37 @@ export class SearchedEvent {
     return labelsOf(this.data) !== undefined;
   }
 
-  hasText(pattern: Pattern): boolean {
-    if (!this.data.payload) return false;
-    const isInSource = fits(pattern, this.#source());
-    if (!isInSource && pattern.literals.every((literal) => this.#isNeverEscaped(literal))) return false;
-    const nodes = this.#nodes();
-    return nodes.length === 0
-      ? isInSource
-      : nodes.some(({ text }) => text !== undefined && fits(pattern, text));
+  /** True if a rule of this name is in force at the snapshot. */
+  hasCurrentRule(name: string): boolean {
+    return this.#context.current.some((rule) => rule.name === name);
   }
 
-  mentions(pattern: Pattern): boolean {
-    const texts = [...(this.data.labels ?? []), ...textsOf(this.#source(), this.#nodes())];
-    return texts.some((text) => fits(pattern, text.normalize()));
+  /** The labels that the writer gave, which precede the derived ones. Undefined if unknown. */
+  givenLabels(): readonly string[] | undefined {
+    const { labels, decodedHeader: header } = this.data;
+    return header?.given.length ? labels?.slice(0, header.given.length) : [];
   }
 
-  hasPayloadValue(field: string, value: string): boolean {
-    const isAbsent = !this.#source().includes(value) && this.#isNeverEscaped(value);
+  /** False if no reading of the payload contains it. Most events then need no parsing. */
+  mayContain({ pattern, isEscapable }: Needle): boolean {
+    const source = this.#source();
+    return (
+      fits(pattern, source) || !(this.#isPlain ??= isPlain(source)) || (isEscapable && source.includes('\\'))
+    );
+  }
+
+  /** The member names and scalars, or a text payload. May omit those without `needle`. */
+  texts(needle?: Needle): readonly string[] {
+    if (!this.data.payload || (needle && !this.mayContain(needle))) return [];
+    return (this.#texts ??= textsOf(this.#source(), this.#nodes()));
+  }
+
+  /** The distinct known values of a field. May omit those without `needle`. */
+  values(field: string, needle?: Needle): readonly string[] {
     // A date rule yields the UTC day, which the payload need not contain.
-    if (isAbsent && this.#rulesNamed(field).every(({ type }) => type === 'value')) return false;
-    return this.#payloadValues(field).includes(value);
-  }
-
-  /** The distinct known values of a field. */
-  values(field: string): readonly string[] {
-    const values = this.#payloadValues(field);
+    const isAbsent =
+      needle && !this.mayContain(needle) && this.#rulesNamed(field).every(({ type }) => type === 'value');
+    const values = isAbsent ? [] : this.#payloadValues(field);
     const prefix = `${field}:`;
     if (!isPathOnly(field))
       for (const label of this.data.labels ?? [])
@@ -176,11 +194,6 @@ export class SearchedEvent {
     let tokens = tokensOf.get(rule);
     if (!tokens) tokensOf.set(rule, (tokens = pointerTokens(rule.pointer)));
     return selectPointer(this.#nodes(), tokens);
-  }
-
-  /** If so, no scalar contains the text unless the source does, and most events need no parsing. */
-  #isNeverEscaped(text: string): boolean {
-    return text === '' || !this.#source().includes(ESCAPABLE.test(text) ? '\\' : '\\u');
   }
 
   #source(): string {

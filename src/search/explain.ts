@@ -1,7 +1,8 @@
 // Advice on empty results and long scans. Across tenants, there is no single rule history.
 import { hasDateRule, isPathOnly } from './event.ts';
-import { fieldTerm, termsOf, type Term } from './parse.ts';
+import { termsOf, type Term } from './parse.ts';
 import { indexedTerms, type PlanRequest } from './plan.ts';
+import { fieldTerm } from './print.ts';
 import { type RuleHistory } from './rule-history.ts';
 
 export function explainEmpty(
@@ -52,14 +53,12 @@ export function dependsOnRules(
 
 /** Rows show `tenant=` and `writer=`, which are in neither the labels nor the payload. */
 function likelyMistake(term: Term): string | undefined {
-  const text = term.type === 'text' ? term.pattern.literals.slice(1, -1).join('*') : '';
-  const [, name, value] = /^([\w.@/-]+)=+([\w.@:/*-]+)$/.exec(text) ?? [];
-  const field = 'field' in term ? term.field : name;
+  const field = 'field' in term ? term.field : undefined;
   if (field === 'tenant')
     return 'The tenant of an event is not a field. Select it as the scope, as with --tenant.';
   if (field === 'writer')
     return 'The writer of an event is not a field. Filter a CSV export by its column "writer".';
-  return name && `"${text}" was read as text. For a field, write ${name}:${value!}.`;
+  return undefined;
 }
 
 function describeField(field: string, history: RuleHistory | undefined): string {

@@ -1,20 +1,29 @@
 import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
 import {
-  addFilter,
-  fieldTerm,
+  FIELD_CHARS_MAX,
   NESTING_MAX,
   parseQuery,
   PATTERN_CHARS_MAX,
   QUERY_CHARS_MAX,
+  type Query,
 } from './parse.ts';
+import { addFilter, fieldTerm, formatQuery } from './print.ts';
 
 it.each([
   ['a b or not c and d', '(a AND b) OR ((-c) d)'],
   ['order android notes', '"order" "android" "notes"'],
   ['.arn:aws:s3:::a/b', '.arn:"aws:s3:::a/b"'],
-  [String.raw`.a\:b:c\*\ d`, '".a:b":"c* d"'],
+  [String.raw`.a\:b:c\*\ d`, '".a:b":"c\\* d"'],
   [String.raw`user:CORP\alice`, String.raw`user:"CORP\\alice"`],
   [' * ', ''],
+  ['a = b c:=d e == f g: h i >= 1 j:< 2', 'a=b c=d e=f g:h i:>=1 j<2'],
+  ['a!=b && !c||d', '(NOT a=b NOT c) OR d'],
+  ['a:(b OR "c d" OR -1) e:(>1 AND NOT f)', '(a:b OR a:"c d" OR a:-1) (e>1 -e:f)'],
+  ['a IN (b,"c d", e*) f not in (g)', '(a=b OR a="c d" OR a:e*) -f=g'],
+  ['label:(a OR b:c) label=d', '(label:a OR label:"b:c") label:d'],
+  ['(sshd[1] /blog/ [error] f(a:b))', '"sshd[1]" "/blog/" "[error]" "f(a:b)"'],
+  ['a ::1', 'a "::1"'],
+  ['"a*b"', 'a*b'],
 ])('reads %s as %s', (text, same) => {
   expect(parseQuery(text)).toEqual(parseQuery(same));
 });
@@ -26,21 +35,37 @@ it.each([
   'a‸)',
   '(‸)',
   'a:‸"b',
-  'a:‸ b',
-  'a:‸(b OR c)',
+  'a: ‸OR b',
+  'a=‸ b=c',
+  'a:(b‸, c)',
+  'a IN (b ‸c)',
+  'a:‸in(b,c)',
+  'a:‸i(b)',
   'a:‸[1 TO 2]',
+  'a‸[0].b:c',
+  'a ‸| stats count',
+  'a ‸|= "b"',
+  '‸{a="b"}',
+  'a=‸~"b"',
+  'a !‸~ "b"',
+  '‸/failed password/',
+  '‸earliest=-1h',
+  '‸_time:5m',
+  'a:‸10.0.0.0/33',
+  'a:"C:\\Users‸\\*"',
+  'a:C:‸\\*',
+  'C:‸\\*',
   'a:>=‸x',
   'a‸~2',
   '"a b"‸~2',
   'a:b‸?',
   'a:‸/b.*/',
-  'a ‸&& b',
-  '‸!a',
+  'a ‸& b',
   '‸+a',
   'a ‸- b',
-  'a‸>1',
+  'a <‸> 1',
   '‸a*:b',
-  '‸label:a*',
+  'label:‸a*',
   '‸_exists_:a',
   'a‸\\',
 ])('rejects %s at the caret', (text) => {
@@ -53,21 +78,47 @@ it('bounds length, nesting and pattern cost', () => {
   expect(() => parseQuery(`a:${'b'.repeat(QUERY_CHARS_MAX)}`)).toThrow('it exceeds');
   for (const level of ['(', 'NOT '])
     expect(() => parseQuery(`${level.repeat(NESTING_MAX + 1)}a`)).toThrow('nested');
+  expect(() => parseQuery(`${'a'.repeat(FIELD_CHARS_MAX + 1)}=b`)).toThrow('name exceeds');
   expect(() => parseQuery('a:*b '.repeat(PATTERN_CHARS_MAX))).toThrow('wildcards exceed');
 });
 
-it('quotes any field and value', () => {
+it('prints any query so that it is parsed back', () => {
   const seed = testSeed();
   const random = seededRandom(seed);
-  const pieces = ['label', 'or', 'NOT', '_exists_', ...String.raw`aé1.:-/*"\ ()>?`.split(''), '\n'];
+  const pieces = [
+    'label',
+    'in',
+    '_time',
+    '10.0.0.0/8',
+    '1.1.1.1/99',
+    '::/0',
+    'C:*',
+    '=',
+    '|',
+    'or',
+    'NOT',
+    '_exists_',
+    ...String.raw`aé1.:-/*"\ ()>?`.split(''),
+    '\n',
+  ];
   const text = (length: number) => Array.from({ length }, () => random.pick(pieces)).join('');
   for (let i = 0; i < 400; i++) {
     const [field, value] = [text(1 + random.below(3)), text(random.below(4))];
     expect([seed, parseQuery(fieldTerm(field, value))]).toEqual([seed, { type: 'equals', field, value }]);
+    const literals = [value, text(1), text(random.below(2))];
+    const operands: Query[] = [
+      { type: 'text', literals: random.pick([literals, [value]]) },
+      { type: 'not', operand: { type: 'pattern', field, literals } },
+      { type: 'contains', field, value: text(2) },
+      { type: 'label', label: field },
+      parseQuery('a>=1 OR (::/0 b:10.0.0.0/8)'),
+    ];
+    const query: Query = { type: 'and', operands };
+    expect([seed, parseQuery(formatQuery(query))]).toEqual([seed, query]);
   }
 });
 
 it('applies a filter to the whole query', () => {
-  expect(addFilter('a OR b', 'c', 'd e', true)).toBe('(a OR b) -c:"d e"');
-  expect(addFilter('', 'c', 'd')).toBe('c:d');
+  expect(addFilter('a OR b', 'c', 'd e', true)).toBe('(a OR b) -c="d e"');
+  expect(addFilter('', 'c', 'd')).toBe('c=d');
 });

@@ -1,33 +1,41 @@
-// Parses a subset of the Lucene query syntax. The rest of that syntax is an error, because reading
-// it as text would give a verified answer to a different question.
+// Parses a query into plain data. Syntax of other query languages is accepted where it has one
+// evident meaning. The rest is an error, because reading it as text would give a verified answer
+// to a different question.
 import { QedError } from '../base/errors.ts';
 import { isDecimal } from './decimal.ts';
-import { compilePattern, compileWords, type Pattern } from './pattern.ts';
+import { parseNetwork } from './network.ts';
+import { type Literals } from './pattern.ts';
 
 export const QUERY_CHARS_MAX = 8_192;
 export const NESTING_MAX = 32;
-/** For all text and wildcard terms together: matching costs at most this per character searched. */
+/** For all terms together, except exact ones. Matching costs at most this per character. */
 export const PATTERN_CHARS_MAX = 1_024;
+/** A list repeats its field in each of its terms. */
+export const FIELD_CHARS_MAX = 512;
 
-const COMPARISONS = ['>=', '<=', '>', '<'] as const;
-export type Comparison = (typeof COMPARISONS)[number];
+export type Comparison = '>=' | '<=' | '>' | '<';
 
-type Word =
-  | { readonly type: 'text'; readonly pattern: Pattern }
-  | { readonly type: 'mention'; readonly pattern: Pattern };
-
-/** A field that starts with a dot is only a path. `word` applies to events that lack the field. */
-export type Term =
-  | Word
-  | { readonly type: 'label'; readonly label: string }
-  | { readonly type: 'equals'; readonly field: string; readonly value: string; readonly word?: Word }
-  | { readonly type: 'pattern'; readonly field: string; readonly pattern: Pattern; readonly word?: Word }
+/** A field that starts with a dot is only a path. */
+export type FieldTerm =
+  | { readonly type: 'equals'; readonly field: string; readonly value: string }
+  /** Means `equals` if a rule of that name is in force at the snapshot. */
+  | { readonly type: 'contains'; readonly field: string; readonly value: string }
+  /** Has a wildcard, and must fit a whole value. */
+  | { readonly type: 'pattern'; readonly field: string; readonly literals: Literals }
+  | { readonly type: 'network'; readonly field: string; readonly range: string }
   | {
       readonly type: 'compare';
       readonly field: string;
       readonly operator: Comparison;
       readonly number: string;
     };
+
+export type Term =
+  | FieldTerm
+  | { readonly type: 'text'; readonly literals: Literals }
+  /** A CIDR range without a field. */
+  | { readonly type: 'address'; readonly range: string }
+  | { readonly type: 'label'; readonly label: string };
 
 /** The empty query is an AND without operands. */
 export type Query =
@@ -47,21 +55,60 @@ export class QueryError extends QedError {
 }
 
 const EVERYTHING: Query = { type: 'and', operands: [] };
-const [AND, OR, NOT] = [/and(?![^\s()])/iy, /or(?![^\s()])/iy, /not(?![^\s()])|-(?![\s-])/iy];
-const [END_OF_GROUP, END_OF_TERM] = [/\)|$/y, /[\s)]|$/y];
+const [AND, OR] = [/and(?![^\s()])|&&/iy, /or(?![^\s()])|\|\|/iy];
+const NOT = /not(?![^\s()])|-(?![\s-])|!(?![=~])/iy;
+const [SPACE, END_OF_GROUP, END_OF_TERM] = [/\s+/y, /\)|$/y, /[\s)]|&&|\|\||$/y];
 const QUOTED = /"(?:[^"\\]|\\.)*"/sy;
-const NAME = /(?:[^\s()"\\:]|\\.)+/sy;
-const VALUE = /(?:[^\s()"\\]|\\.)+/sy;
-/** A `name:value` that may be an address, a time, a URL or a name of several parts instead. */
-const AMBIGUOUS = /^\d|:\/\/|:.*:/s;
+const COMPARISON = /[<>]=?/y;
+const OPERATOR = /\s*(?::=|==?|!=|[<>]=?)|:|\s+:(?!:)/y;
+const LIST = /\s+(?:not\s+)?in\s*\(/iy;
+/** What ends a word outside its brackets, depending on where it stands. */
+const END_OF_VALUE = /[\s")]|&&|\|\||\\?$/y;
+const END_OF_NAME = new RegExp(`${END_OF_VALUE.source}|[:=<>]|!=`, 'y');
+const END_OF_ITEM = new RegExp(`${END_OF_VALUE.source}|,`, 'y');
+/** An IPv6 address or range, which would otherwise be split at its first colon. */
+const IPV6 = /(?:::[\da-f:.]+|[\da-f]{0,4}:[\da-f]{0,4}:[\da-f:.]*\/\d+)(?![^\s)])/iy;
+const SPACED_REGEX = /\/[^\s/"]+(?:\s+[^\s/"]+)+\/(?![^\s)])/y;
+
 const QUOTE_HINT = 'To search for the text itself, put it in double quotes.';
+const TIME_HINT = 'For times, use since and until, as in --since 1h.';
+const REGEX_HINT = 'There are no regular expressions. Use * and OR, as in fail* OR denied.';
+const LIST_HINT = 'Write alternatives as name IN (a, b).';
+const RANGE_HINT = 'Write a range as size>=1 size<=9, and a path without array indexes.';
 const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
-  [/[[\]{}]/, 'Write a range as size:>=1 size:<=9, and a path without array indexes.'],
-  [/[?~^]|^\/(?=[^/]+\/$)/, 'The only wildcard is *.'],
-  [/&&|\|\||^[!&|]|!=/, 'The operators are AND, OR and NOT.'],
-  [/[<>]|^=/, 'Compare as in status:404 or status:>=400.'],
+  [/^\/(?=.*(?:\.[*+]|[|[($^]|\\[dsw]).*\/$)|\[\w-\w|[~^]/, REGEX_HINT],
+  [/\|/, 'There are no pipes. Combine terms with AND and OR, and count with --count or --count-by.'],
+  [/[{}]/, 'Write name=value without braces, and a range as size>=1 size<=9.'],
+  [/^(?:in|any|contains_any)\(|[[(](?=[^\])]*,)/i, LIST_HINT],
+  [
+    /^(?:i|re|seq|exact|exists|range|\w+_range|contains\w*|count|like|match|regexp?|cidrmatch|is(?:not)?null|term|case)\(/i,
+    'There are no functions. Write name:text, name=value, name:*, name>=1 or name:10.0.0.0/8.',
+  ],
+  // After a slash, a question mark belongs to a URL.
+  [/(?<!\/.*)\?/, 'The only wildcard is *.'],
+  [/^[!&]/, 'The operators are AND, OR and NOT.'],
+  [/[<>]|^=/, 'Compare as in status=404 or status>=400.'],
   [/^'/, 'Single quotes do not form a phrase.'],
 ];
+/** Names with a meaning in other languages. In quotes, they are ordinary fields. */
+const RESERVED = new Map([
+  ['_exists_', 'Write name:* instead.'],
+  ...['earliest', 'latest', '_time'].map((name) => [name, TIME_HINT] as const),
+]);
+
+/** The left side of a term, which a group or list applies to each of its values. */
+interface Subject {
+  /** Undefined for `label`. */
+  readonly field: string | undefined;
+  readonly isExact: boolean;
+}
+
+interface Token {
+  readonly start: number;
+  /** As written, without its quotes. */
+  readonly raw: string;
+  readonly isQuoted: boolean;
+}
 
 export function parseQuery(text: string): Query {
   if (text.length > QUERY_CHARS_MAX)
@@ -90,23 +137,23 @@ class Parser {
     return query;
   }
 
-  #or(depth: number): Query {
-    const operands = [this.#and(depth)];
-    while (this.#take(OR)) operands.push(this.#and(depth));
-    return operands.length === 1 ? operands[0]! : { type: 'or', operands };
+  #or(depth: number, subject?: Subject): Query {
+    const operands = [this.#and(depth, subject)];
+    while (this.#take(OR)) operands.push(this.#and(depth, subject));
+    return join('or', operands);
   }
 
-  #and(depth: number): Query {
+  #and(depth: number, subject?: Subject): Query {
     const operands: Query[] = [];
     do {
-      operands.push(this.#operand(depth));
-      this.#take(/\s+/y);
+      operands.push(this.#operand(depth, subject));
+      this.#take(SPACE);
     } while (this.#take(AND) || !(this.#sees(OR) || this.#sees(END_OF_GROUP)));
-    return operands.length === 1 ? operands[0]! : { type: 'and', operands };
+    return join('and', operands);
   }
 
-  #operand(depth: number): Query {
-    this.#take(/\s+/y);
+  #operand(depth: number, subject?: Subject): Query {
+    this.#take(SPACE);
     const start = this.#at;
     if (depth > NESTING_MAX)
       throw new QueryError(
@@ -114,85 +161,110 @@ class Parser {
         `it is nested more than ${NESTING_MAX} levels deep`,
         'Remove parentheses or negations.',
       );
-    if (this.#take(NOT)) return { type: 'not', operand: this.#operand(depth + 1) };
+    const isNegative = subject !== undefined && this.#sees(/-\d/y);
+    if (!isNegative && this.#take(NOT)) return { type: 'not', operand: this.#operand(depth + 1, subject) };
     if (this.#take(/\(/y)) {
-      const group = this.#or(depth + 1);
+      const group = this.#or(depth + 1, subject);
       if (!this.#take(/\)/y)) throw new QueryError(start, 'unmatched "("', 'Add the closing parenthesis.');
       return group;
     }
-    if ([AND, OR, END_OF_GROUP, /[+:-]/y].some((token) => this.#sees(token)))
-      throw new QueryError(start, 'expected a word, a phrase or name:value', QUOTE_HINT);
-    const term = this.#term();
+    if (!isNegative && [AND, OR, END_OF_GROUP, /[+-]/y].some((token) => this.#sees(token)))
+      throw new QueryError(start, 'expected a word, a phrase or name=value', QUOTE_HINT);
+    const term = subject ? this.#value(subject, END_OF_ITEM) : this.#term(depth);
     if (!this.#sees(END_OF_TERM))
-      throw new QueryError(this.#at, `unexpected ${this.#text[this.#at]!}`, QUOTE_HINT);
+      throw new QueryError(
+        this.#at,
+        `unexpected ${this.#text[this.#at]!}`,
+        subject ? `${LIST_HINT} ${QUOTE_HINT}` : QUOTE_HINT,
+      );
     return term;
   }
 
-  #term(): Query {
-    const start = this.#at;
+  #term(depth: number): Query {
     if (this.#take(/\*(?![^\s)])/y)) return EVERYTHING;
-    if (this.#sees(/_exists_:/y))
-      throw new QueryError(start, '_exists_ is not supported', 'Write name:* instead.');
-    const isLabel = this.#take(/label:/y);
-    const literals = this.#literals(isLabel ? VALUE : NAME);
-    if (!isLabel && !this.#take(/:/y))
-      return { type: 'text', pattern: this.#pattern(['', ...literals, ''], start) };
-    const [name] = literals;
-    if (!name || literals.length > 1)
-      throw new QueryError(
-        start,
-        `a ${isLabel ? 'label' : 'field name'} cannot be empty or contain a wildcard`,
-        'Wildcards apply to the value of a field, as in actor:al*.',
-      );
-    return isLabel ? { type: 'label', label: name } : this.#fieldTerm(name);
-  }
-
-  #fieldTerm(field: string): Term {
-    const start = this.#at;
-    const operator = COMPARISONS.find((symbol) => this.#text.startsWith(symbol, start));
-    if (operator) {
-      const number = this.#take(VALUE).slice(operator.length);
-      if (isDecimal(number)) return { type: 'compare', field, operator, number };
-      throw new QueryError(
-        start + operator.length,
-        `expected a number after ${operator}`,
-        'Compare as in status:>=400. For times, use since and until.',
-      );
+    const token = this.#token(this.#sees(IPV6) ? END_OF_VALUE : END_OF_NAME);
+    const list = this.#take(LIST);
+    if (list) return negateIf(/not/i.test(list), this.#list({ field: fieldOf(token), isExact: true }));
+    const written = this.#take(OPERATOR);
+    if (!written) {
+      if (!token.isQuoted && isRange(token)) return { type: 'address', range: this.#charge(token).raw };
+      return { type: 'text', literals: literalsOf(this.#charge(token)) };
     }
-    const isQuoted = this.#sees(QUOTED);
-    const literals = this.#literals(VALUE);
-    const term: Term =
-      literals.length === 1
-        ? { type: 'equals', field, value: literals[0]! }
-        : { type: 'pattern', field, pattern: this.#pattern(literals, start) };
-    if (isQuoted || field.startsWith('.') || !AMBIGUOUS.test(`${field}:${literals.join('')}`)) return term;
-    // Only an event can tell whether system:node:a names a field, as user:system:node does.
-    const pattern = compilePattern(['', `${field}:${literals[0]!}`, ...literals.slice(1), '']);
-    return { ...term, word: { type: 'text', pattern } };
+    const operator = written.trim();
+    const subject = { field: fieldOf(token), isExact: operator !== ':' };
+    if (/[<>]/.test(operator)) this.#at -= operator.length;
+    // In `logname= uid=0`, the first value is empty.
+    else if (written !== '=' && this.#take(SPACE) && [AND, OR, NOT].some((next) => this.#sees(next)))
+      if (!this.#sees(/-\d/y)) throw missingValue(this.#at);
+    if (/^[a-z]:\\\*/i.test(this.#text.slice(token.start))) throw ambiguousStar(this.#at);
+    const term = this.#sees(/\(/y) ? this.#operand(depth, subject) : this.#value(subject, END_OF_VALUE);
+    return negateIf(operator === '!=', term);
   }
 
-  /** Reads a phrase, or a word split at its wildcards. */
-  #literals(token: RegExp): readonly string[] {
+  #list(subject: Subject): Query {
+    const operands: Query[] = [];
+    do {
+      this.#take(SPACE);
+      operands.push(this.#value(subject, END_OF_ITEM));
+    } while (this.#take(/\s*,/y));
+    this.#take(SPACE);
+    if (!this.#take(/\)/y)) throw new QueryError(this.#at, 'expected "," or ")"', LIST_HINT);
+    return join('or', operands);
+  }
+
+  #value({ field, isExact }: Subject, end: RegExp): Term {
+    if (field === undefined) return { type: 'label', label: nameOf(this.#token(end), 'label') };
+    const operator = this.#take(COMPARISON) as Comparison | '';
+    if (operator) {
+      this.#take(SPACE);
+      const start = this.#at;
+      const number = this.#take(/[^\s),&|]+/y).replace(/^"(.*)"$/, '$1');
+      if (isDecimal(number)) return { type: 'compare', field, operator, number };
+      const hint = `Compare as in status>=400. ${TIME_HINT} ${QUOTE_HINT}`;
+      throw new QueryError(start, `expected a number after ${operator}`, hint);
+    }
+    const token = this.#token(end);
+    if (isRange(token)) return { type: 'network', field, range: this.#charge(token).raw };
+    const literals = literalsOf(token);
+    const value = literals[0]!;
+    if (literals.length === 1 && (isExact || value === '')) return { type: 'equals', field, value };
+    this.#charge(token);
+    return literals.length === 1 ? { type: 'contains', field, value } : { type: 'pattern', field, literals };
+  }
+
+  /** Reads a phrase, or a word with any brackets that it opens and closes. */
+  #token(end: RegExp): Token {
     const start = this.#at;
     const phrase = this.#take(QUOTED);
-    if (phrase) return [unescapePhrase(phrase.slice(1, -1))];
+    if (phrase) return { start, raw: phrase.slice(1, -1), isQuoted: true };
     if (this.#sees(/"/y)) throw new QueryError(start, 'unmatched quote', 'Add the closing quote.');
-    const word = this.#take(token);
-    if (word) return splitWord(word, start);
-    throw new QueryError(
-      start,
-      'expected a value',
-      `Write name:value without a space, and alternatives as name:a OR name:b. ${QUOTE_HINT}`,
-    );
+    if (this.#sees(SPACED_REGEX)) throw unsupported(start, '/', REGEX_HINT);
+    const open: number[] = [];
+    while (!this.#sees(open.length > 0 ? /[\s"]|\\?$/y : end)) {
+      const char = this.#take(/\\?./sy);
+      if (char === '(' || char === '[') open.push(this.#at - 1);
+      else if ((char === ')' || char === ']') && open.pop() === undefined)
+        throw unsupported(this.#at - 1, char, RANGE_HINT);
+    }
+    const raw = this.#text.slice(start, this.#at);
+    const masked = raw.replace(/\\[^\p{L}\d]/gu, (escape) => '_'.repeat(escape.length));
+    for (const [syntax, hint] of UNSUPPORTED) {
+      const found = syntax.exec(masked);
+      if (found) throw unsupported(start + found.index, found[0], hint);
+    }
+    for (const at of open)
+      throw unsupported(at, this.#text[at]!, this.#text[at] === '[' ? RANGE_HINT : LIST_HINT);
+    if (raw === '') throw missingValue(start);
+    return { start, raw, isQuoted: false };
   }
 
-  #pattern(literals: readonly string[], start: number): Pattern {
-    this.#patternChars += literals.join('*').length;
-    if (this.#patternChars <= PATTERN_CHARS_MAX) return compilePattern(literals);
+  #charge(token: Token): Token {
+    this.#patternChars += token.raw.length;
+    if (this.#patternChars <= PATTERN_CHARS_MAX) return token;
     throw new QueryError(
-      start,
+      token.start,
       `its words, phrases and wildcards exceed ${PATTERN_CHARS_MAX} characters`,
-      'Shorten them, or use name:value.',
+      'Shorten them, or use name=value.',
     );
   }
 
@@ -209,25 +281,80 @@ class Parser {
   }
 }
 
-/** Other backslashes are literal, as in "C:\temp". */
-function unescapePhrase(text: string): string {
-  return text.replace(/\\(["\\])/g, '$1');
+function join(type: 'and' | 'or', operands: readonly Query[]): Query {
+  return operands.length === 1 ? operands[0]! : { type, operands };
 }
 
-/** A backslash escapes punctuation, and is literal before a letter or digit, as in CORP\alice. */
-function splitWord(word: string, start: number): readonly string[] {
-  const masked = word.replace(/\\./gs, '__');
-  for (const [syntax, hint] of UNSUPPORTED) {
-    const found = syntax.exec(masked);
-    if (found)
-      throw new QueryError(start + found.index, `${found[0]} is not supported here`, `${hint} ${QUOTE_HINT}`);
+function negateIf(isNegated: boolean, operand: Query): Query {
+  return isNegated ? { type: 'not', operand } : operand;
+}
+
+function unsupported(position: number, syntax: string, hint: string): QueryError {
+  return new QueryError(position, `${syntax} is not supported here`, `${hint} ${QUOTE_HINT}`);
+}
+
+function missingValue(position: number): QueryError {
+  return new QueryError(
+    position,
+    'expected a value',
+    `Write name=value, or name:* for any value. ${QUOTE_HINT}`,
+  );
+}
+
+function ambiguousStar(position: number): QueryError {
+  return new QueryError(
+    position,
+    String.raw`\* is a literal star, but looks like the end of a Windows path`,
+    String.raw`For all paths below a folder, write "C:\\Users\\*". For a star, write C\:\\Users\*.`,
+  );
+}
+
+function isRange({ start, raw, isQuoted }: Token): boolean {
+  if (parseNetwork(raw)) return true;
+  if (isQuoted || !parseNetwork(raw.replace(/\/\d+$/, '/0'))) return false;
+  throw new QueryError(start, 'invalid CIDR range', `Write a range as 10.0.0.0/8. ${QUOTE_HINT}`);
+}
+
+/** Undefined for `label`. */
+function fieldOf(token: Token): string | undefined {
+  const { start, raw, isQuoted } = token;
+  if (!isQuoted) {
+    if (raw === 'label') return undefined;
+    const hint = RESERVED.get(raw);
+    if (hint) throw new QueryError(start, `${raw} is not supported`, `${hint} For a field, write "${raw}".`);
+    const index = /^\[|(?<!\\)\[(?:\d{0,2}\]|\*|[^\]]*\][.[])/.exec(raw);
+    if (index) throw unsupported(start + index.index, '[', RANGE_HINT);
   }
-  let at = 0;
-  return masked.split('*').map(({ length }) => {
-    const literal = word.slice(at, at + length);
-    at += length + 1;
-    return literal.replace(/\\([^\p{L}\d])/gu, '$1');
-  });
+  const name = nameOf(token, 'field name');
+  if (name.length <= FIELD_CHARS_MAX) return name;
+  throw new QueryError(start, `a field name exceeds ${FIELD_CHARS_MAX} characters`, QUOTE_HINT);
+}
+
+/** Names have no wildcards, so in quotes a star is literal. */
+function nameOf(token: Token, kind: string): string {
+  const name = token.isQuoted ? [token.raw.replace(/\\(["\\*])/g, '$1')] : literalsOf(token);
+  if (name.length === 1 && name[0]) return name[0];
+  throw new QueryError(
+    token.start,
+    `a ${kind} cannot be empty or contain a wildcard`,
+    `Wildcards apply to the value of a field, as in actor:al*. ${QUOTE_HINT}`,
+  );
+}
+
+/**
+ * Splits a token at its wildcards. A backslash escapes punctuation, or in quotes only `"`, `\` and
+ * `*`. Elsewhere it is literal, as in CORP\alice.
+ */
+function literalsOf({ start, raw, isQuoted }: Token): Literals {
+  const literals = [''];
+  let isPath = /^[a-z]:\\\*/i.test(raw);
+  for (const { 0: piece, index } of raw.matchAll(isQuoted ? /\\["\\*]|./gsu : /\\[^\p{L}\d]|./gsu)) {
+    if (piece === '\\*' && isPath) throw ambiguousStar(start + Number(isQuoted) + index);
+    isPath ||= piece === '\\';
+    if (piece === '*') literals.push('');
+    else literals.push(literals.pop()! + piece.replace(/^\\(?=.)/s, ''));
+  }
+  return literals;
 }
 
 export function termsOf(query: Query): readonly Term[] {
@@ -235,50 +362,14 @@ export function termsOf(query: Query): readonly Term[] {
   return query.type === 'not' ? termsOf(query.operand) : [query];
 }
 
-/** The words and phrases, as patterns that match anywhere in a text in NFC. */
-export function wordsOf(query: Query): readonly Pattern[] {
-  return termsOf(query)
-    .map((term) => ('word' in term ? term.word : term))
-    .filter((term) => term.type === 'text')
-    .map(({ pattern }) => compilePattern(pattern.literals.map((literal) => literal.normalize())));
-}
-
-/** Makes words and phrases match only whole identifiers, but also in member names and labels. */
-export function withMentions(query: Query): Query {
+/** Replaces each term. `isNegated` is true under an odd number of NOTs. */
+export function mapTerms(
+  query: Query,
+  replace: (term: Term, isNegated: boolean) => Query,
+  isNegated = false,
+): Query {
   if (query.type === 'and' || query.type === 'or')
-    return { ...query, operands: query.operands.map(withMentions) };
-  if (query.type === 'not') return { ...query, operand: withMentions(query.operand) };
-  if ('word' in query) return { ...query, word: asMention(query.word) };
-  return query.type === 'text' ? asMention(query) : query;
-}
-
-function asMention({ pattern }: Word): Word {
-  return { type: 'mention', pattern: compileWords(pattern.literals.slice(1, -1)) };
-}
-
-/** Writes a value or label so that it is parsed as exactly this text. */
-export function quote(text: string): string {
-  return /^[\p{L}\w.@][\p{L}\w.@:/-]*$/u.test(text) ? text : phraseOf(text);
-}
-
-function phraseOf(text: string): string {
-  return `"${text.replace(/["\\]/g, '\\$&')}"`;
-}
-
-/** Without a field, the value is a whole label. */
-export function fieldTerm(field: string | undefined, value: string): string {
-  if (field === undefined) return `label:${quote(value)}`;
-  const name = /:|^(?:label|_exists_)$/.test(field) ? phraseOf(field) : quote(field);
-  return `${name}:${AMBIGUOUS.test(`${field}:${value}`) ? phraseOf(value) : quote(value)}`;
-}
-
-/** Narrows a valid query to the events with this value, or to those without it. */
-export function addFilter(
-  text: string,
-  field: string | undefined,
-  value: string,
-  isExcluded = false,
-): string {
-  const operand = parseQuery(text).type === 'or' ? `(${text})` : text;
-  return `${operand} ${isExcluded ? '-' : ''}${fieldTerm(field, value)}`.trimStart();
+    return { ...query, operands: query.operands.map((operand) => mapTerms(operand, replace, isNegated)) };
+  if (query.type === 'not') return { ...query, operand: mapTerms(query.operand, replace, !isNegated) };
+  return replace(query, isNegated);
 }

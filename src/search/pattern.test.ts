@@ -1,4 +1,4 @@
-import { compileWords, fits } from './pattern.ts';
+import { compilePattern, fits } from './pattern.ts';
 
 it.each([
   [
@@ -15,6 +15,6 @@ it.each([
   ['42', 'id:42', '4.42 12:42:00 2026-01-01T12:42:00Z 2026-01-01T12:00:42.5Z'],
   ['علي', '(علي)', 'عليا'],
 ])('finds the identifier %s in %s, but not in %s', (word, whole, longer) => {
-  const pattern = compileWords(word.split('*'));
+  const pattern = compilePattern(word.split('*'), 'identifier');
   expect(`${whole} ${longer}`.split(' ').filter((text) => fits(pattern, text))).toEqual(whole.split(' '));
 });

@@ -1,89 +1,161 @@
-// Case-insensitive patterns with `*`. Each literal is found once, so matching never backtracks.
+// Finds text, ignoring case. Each literal of a pattern is found once, so `*` never backtracks.
 
 /** The end is exclusive. */
 export type Range = readonly [start: number, end: number];
 
+/** The text between the wildcards. It is empty before a leading one and after a trailing one. */
+export type Literals = readonly string[];
+
+/** What a match must not split, unless a wildcard is at that end. */
+export type Unit = 'character' | 'word' | 'identifier' | 'value';
+
+/** Applies to text in NFC. */
 export interface Pattern {
-  /** The text between the wildcards. It is empty before a leading one and after a trailing one. */
-  readonly literals: readonly string[];
-  readonly expressions: readonly RegExp[];
+  readonly parts: readonly Part[];
+}
+
+interface Part {
+  readonly expression: RegExp;
+  readonly start: Unit;
+  readonly end: Unit;
 }
 
 /** These scripts do not separate a name from the next word, so it can end anywhere. */
 const UNSPACED =
   /[\p{scx=Han}\p{scx=Hira}\p{scx=Kana}\p{sc=Hang}\p{sc=Thai}\p{sc=Lao}\p{sc=Khmr}\p{sc=Mymr}]/u;
+const LETTER = String.raw`(?!${UNSPACED.source})[\p{L}\p{M}\p{Nd}]`;
+const INSIDE_WORD = new RegExp(`(?<=${LETTER})(?=${LETTER})`, 'uy');
 const WORD_CHAR = String.raw`(?!${UNSPACED.source})[\p{L}\p{M}\p{Nd}_]`;
 /**
  * Joins the groups of an IPv6 address, a MAC address or a time, but not an IPv4 address
  * and its port.
  */
 const GROUP_COLON = /(?<=(?:(?<![\w.])|\dT)[\da-f]{1,4}:?):(?=:?[\da-f]{1,4}Z?(?!\w|\.\d+\.))/u;
-/** An apostrophe joins O'Neil, but not a possessive. */
-const CONNECTORS = String.raw`(?:[-.+@%]|['’](?!s\b)|${GROUP_COLON.source}){0,3}`;
+/** An apostrophe joins O'Neil, but not a possessive. An escape may stand for a letter. */
+const CONNECTORS = String.raw`(?:[-.+@%]|['’](?!s\b)|\\(?=u[\da-f]{4})|${GROUP_COLON.source}){0,3}`;
 /**
  * A position inside an identifier, which consists of word characters and the connectors
  * between them.
  */
-const INSIDE = new RegExp(`(?<=${WORD_CHAR}${CONNECTORS})(?=${CONNECTORS}${WORD_CHAR})`, 'iuy');
+const INSIDE_IDENTIFIER = new RegExp(`(?<=${WORD_CHAR}${CONNECTORS})(?=${CONNECTORS}${WORD_CHAR})`, 'iuy');
 const CONTEXT_CHARS_MAX = 100;
 const OCCURRENCES_MAX = 1_000;
+/** Between a name and its value in text, which may be JSON after a prefix or inside a string. */
+const SEPARATOR = String.raw`(?:=| = |"?:[ \t]{0,8}(?![ \t]))`;
+const PAIR_VALUE = /"([^"]*)|'([^']*)|[^\s"',;&)\]}]+/y;
+const ESCAPES = /(?:%[\da-fA-F]{2})+|\\u[\da-fA-F]{4}/g;
+/** NFC changes no character below U+0300. */
+const HAS_OTHER_READING = /%[\da-fA-F]{2}|\\u|[\u0300-\uffff]/;
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-export function compilePattern(literals: readonly string[]): Pattern {
-  return { literals, expressions: compile(literals, '^', '$') };
+/** True if the text is its only reading. */
+export function isPlain(text: string): boolean {
+  return !HAS_OTHER_READING.test(text);
 }
 
 /**
- * Matches anywhere, but without a wildcard never a part of an identifier. The text must be
- * in NFC.
+ * The text in NFC, as it is and with `%XX` and `\uXXXX` undone once. Other escapes would damage
+ * CORP\rsmith and System32\ntdll.dll.
  */
-export function compileWords(literals: readonly string[]): Pattern {
-  const normal = literals.map((literal) => literal.normalize());
-  const boundary = `(?!${INSIDE.source})`;
-  return { literals: normal, expressions: compile(normal, boundary, boundary) };
+export function readingsOf(text: string): readonly string[] {
+  if (isPlain(text)) return [text];
+  const decoded = text.replace(ESCAPES, (escape) =>
+    escape.startsWith('%')
+      ? decoder.decode(Uint8Array.from(escape.slice(1).split('%'), (hex) => parseInt(hex, 16)))
+      : String.fromCharCode(parseInt(escape.slice(2), 16)),
+  );
+  return decoded === text ? [text.normalize()] : [text.normalize(), decoded.normalize()];
 }
 
-/** Extends the occurrences that start or end inside an identifier to its ends. */
-export function longerIdentifiers(pattern: Pattern, text: string): readonly string[] {
-  function isInside(at: number): boolean {
-    INSIDE.lastIndex = at;
-    return INSIDE.test(text);
+const sourceOf = (literal: string) => literal.normalize().replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+
+function partOf(source: string, start: Unit, end: Unit): Part {
+  return { expression: new RegExp(source, 'giu'), start, end };
+}
+
+export function compilePattern(literals: Literals, unit: Unit): Pattern {
+  const unitIf = (isEnd: boolean) => (isEnd ? unit : 'character');
+  return {
+    parts: literals.flatMap((literal, i) =>
+      literal === '' ? [] : partOf(sourceOf(literal), unitIf(i === 0), unitIf(i === literals.length - 1)),
+    ),
+  };
+}
+
+/** Matches `name=value` and its like in text. As an identifier, a quoted value must be whole. */
+export function compilePair(name: string, value: string, unit: 'word' | 'identifier'): Pattern {
+  const text = sourceOf(value);
+  const quoted = unit === 'word' ? `["']${text}` : `"${text}"|'${text}'`;
+  const source = `${sourceOf(name)}${SEPARATOR}(?:${quoted}${value === '' ? '' : `|${text}`})`;
+  return { parts: [partOf(source, unit, unit)] };
+}
+
+/** Returns a function that lists the values that follow this name in a text. */
+export function compilePairValues(name: string): (text: string) => readonly string[] {
+  const key = partOf(sourceOf(name) + SEPARATOR, 'word', 'character');
+  return (text) => {
+    const values: string[] = [];
+    // Continuing after each value keeps the cost linear.
+    for (let at = 0, found; (found = find(key, text, at));) {
+      PAIR_VALUE.lastIndex = found[1];
+      const value = PAIR_VALUE.exec(text);
+      if (value) values.push(value[1] ?? value[2] ?? value[0]);
+      at = found[1] + (value?.[0].length ?? 0);
+    }
+    return values;
+  };
+}
+
+function splits(unit: Unit, text: string, at: number): boolean {
+  if (unit === 'character' || at === 0 || at === text.length) return false;
+  if (unit === 'value') return true;
+  const inside = unit === 'word' ? INSIDE_WORD : INSIDE_IDENTIFIER;
+  inside.lastIndex = at;
+  return inside.test(text);
+}
+
+function find({ expression, start, end }: Part, text: string, from: number): Range | undefined {
+  expression.lastIndex = from;
+  for (let found; (found = expression.exec(text));) {
+    const { index } = found;
+    if (!splits(start, text, index) && !splits(end, text, expression.lastIndex))
+      return [index, expression.lastIndex];
+    if (start === 'value') break;
+    // From the middle of a surrogate pair, the search would step back.
+    expression.lastIndex = index + (text.codePointAt(index)! > 0xffff ? 2 : 1);
   }
-  return locate(pattern, text, OCCURRENCES_MAX).flatMap(([start, end]) => {
-    let [from, to] = [start, end];
-    while (start - from < CONTEXT_CHARS_MAX && isInside(from)) from--;
-    while (to - end < CONTEXT_CHARS_MAX && isInside(to)) to++;
-    return from < start || to > end ? text.slice(from, to) : [];
-  });
+  return undefined;
 }
 
-function compile(literals: readonly string[], before: string, after: string): readonly RegExp[] {
-  return literals.flatMap((literal, i) => {
-    if (literal === '') return [];
-    const escaped = literal.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
-    return new RegExp(`${i === 0 ? before : ''}${escaped}${i === literals.length - 1 ? after : ''}`, 'giu');
-  });
-}
-
-export function fits({ expressions }: Pattern, text: string): boolean {
+export function fits({ parts }: Pattern, text: string): boolean {
   let at = 0;
-  for (const expression of expressions) {
-    expression.lastIndex = at;
-    if (!expression.test(text)) return false;
-    at = expression.lastIndex;
+  for (const part of parts) {
+    const found = find(part, text, at);
+    if (!found) return false;
+    at = found[1];
   }
   return true;
 }
 
 /** The positions of the literals in successive matches. */
-export function locate({ expressions }: Pattern, text: string, matchesMax: number): readonly Range[] {
+export function locate({ parts }: Pattern, text: string, matchesMax: number): readonly Range[] {
   const ranges: Range[] = [];
   for (let matches = 0; matches < matchesMax; matches++) {
-    for (const expression of expressions) {
-      expression.lastIndex = ranges.at(-1)?.[1] ?? 0;
-      const found = expression.exec(text);
-      if (!found) return ranges.slice(0, matches * expressions.length);
-      ranges.push([found.index, expression.lastIndex]);
+    for (const part of parts) {
+      const found = find(part, text, ranges.at(-1)?.[1] ?? 0);
+      if (!found) return ranges.slice(0, matches * parts.length);
+      ranges.push(found);
     }
   }
   return ranges;
+}
+
+/** Extends the occurrences that start or end inside an identifier to its ends. */
+export function longerIdentifiers(pattern: Pattern, text: string): readonly string[] {
+  return locate(pattern, text, OCCURRENCES_MAX).flatMap(([start, end]) => {
+    let [from, to] = [start, end];
+    while (start - from < CONTEXT_CHARS_MAX && splits('identifier', text, from)) from--;
+    while (to - end < CONTEXT_CHARS_MAX && splits('identifier', text, to)) to++;
+    return from < start || to > end ? text.slice(from, to) : [];
+  });
 }

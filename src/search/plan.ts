@@ -108,7 +108,11 @@ function chainsOf(query: Query, period: Period): Chains | undefined {
   }
   const term = indexedTerm(query);
   if (term?.name === undefined) return term && [{ label: term.label }];
-  return fieldChains(term.name, [term.label], period);
+  return isExactTerm(term, period) ? fieldChains(term.name, [term.label], period) : undefined;
+}
+
+function isExactTerm({ name, needsRule }: IndexedTerm, { current }: Period): boolean {
+  return !needsRule || current.some((rule) => rule.name === name);
 }
 
 function fieldChains(name: string, labels: readonly string[], period: Period): Chains | undefined {
@@ -136,8 +140,10 @@ function cheapest(options: readonly (Chains | undefined)[], { length }: Index): 
 
 function isDecidedByLabels(query: Query, period: Period): boolean {
   return indexedTerms(query).every(
-    ({ name }) =>
-      name === undefined || fieldChains(name, [], period)?.every((gap) => period.length(gap) === 0),
+    (term) =>
+      term.name === undefined ||
+      (isExactTerm(term, period) &&
+        fieldChains(term.name, [], period)?.every((gap) => period.length(gap) === 0)),
   );
 }
 
@@ -155,14 +161,16 @@ function readableClauses(query: Query, { scope, system, length }: Index): Clause
 
 interface IndexedTerm {
   readonly label: string;
-  /** Set for `name:value`, which the label decides only for covered events. */
+  /** Set for a field term, which the label decides only for covered events. */
   readonly name?: string;
+  /** True for `name:text`, which is exact only with a rule of that name at the snapshot. */
+  readonly needsRule?: boolean;
 }
 
 function indexedTerm(query: Query): IndexedTerm | undefined {
   if (query.type === 'label') return { label: query.label };
-  if (query.type !== 'equals' || isPathOnly(query.field) || !isRuleName(query.field)) return undefined;
-  return { label: `${query.field}:${query.value}`, name: query.field };
+  if (!('value' in query) || isPathOnly(query.field) || !isRuleName(query.field)) return undefined;
+  return { label: `${query.field}:${query.value}`, name: query.field, needsRule: query.type === 'contains' };
 }
 
 /** The terms outside NOT that have a chain. */
@@ -172,7 +180,7 @@ export function indexedTerms(query: Query): readonly IndexedTerm[] {
   return term ? [term] : [];
 }
 
-/** The label query with the same result if all events are covered. */
+/** The label query with the same result if the current rules cover its fields in all events. */
 export function labelClauses(query: Query): Clauses | undefined {
   if (query.type !== 'and' && query.type !== 'or') {
     const term = indexedTerm(query);

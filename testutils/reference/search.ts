@@ -1,4 +1,5 @@
 // Search by its definition, on label names and a parsed tree, without shortcuts.
+import { BlockList, isIP } from 'node:net';
 import type { LabelRule } from '../../src/protocol/label-rules/rule.ts';
 import type { Query, Term } from '../../src/search/parse.ts';
 import { monthAndDay, parse, select, type Value } from './label-rules.ts';
@@ -7,6 +8,8 @@ export interface ReferenceEvent {
   readonly payload: Uint8Array | undefined;
   /** Those in the header. */
   readonly labels: readonly string[];
+  /** Those of them that the writer gave. */
+  readonly given: readonly string[];
   readonly hasNames: boolean;
   readonly rules: readonly LabelRule[];
   readonly current: readonly LabelRule[];
@@ -21,32 +24,99 @@ export function referenceTruth(query: Query, event: ReferenceEvent): number {
 }
 
 function termTruth(term: Term, event: ReferenceEvent): number {
-  const { labels, payload } = event;
+  const { labels, given, payload, hasNames } = event;
   if (term.type === 'label') return Number(labels.includes(term.label));
-  if (term.type === 'mention') throw new Error('the parser yields no mentions');
   const miss = !payload || isPartial(treeOf(payload)) ? 0.5 : 0;
-  if (term.type === 'text') {
-    const texts = payload ? scalars(treeOf(payload)) : [];
-    return texts.some((text) => fits(term.pattern.literals, text)) ? 1 : miss;
+  const texts = payload ? namesAndScalars(treeOf(payload)) : [];
+  if (!('field' in term)) {
+    if ([...texts, ...(hasNames ? given : [])].some((text) => accepts(term, text))) return 1;
+    return !hasNames && given.length > 0 ? 0.5 : miss;
   }
-  const values = referenceValues(term.field, event);
-  if ('word' in term && values.length === 0 && !isCovered(term.field, event)) {
-    const { word, ...asField } = term;
-    return Math.max(termTruth(word, event), termTruth(asField, event));
-  }
-  const usesLabels = !term.field.startsWith('.');
-  if (term.type === 'equals') {
-    if (values.includes(term.value) || (usesLabels && labels.includes(`${term.field}:${term.value}`)))
-      return 1;
-    return isCovered(term.field, event) ? 0 : miss;
-  }
-  const isFound = values.some((value) => {
-    if (term.type === 'pattern') return fits(term.pattern.literals, value);
+  const { field } = term;
+  if (term.type === 'contains' && named(event.current, field).length > 0)
+    return termTruth({ ...term, type: 'equals' }, event);
+  const values = referenceValues(field, event);
+  const usesLabels = !field.startsWith('.');
+  if (values.some((value) => accepts(term, value))) return 1;
+  if (usesLabels && 'value' in term && labels.includes(`${field}:${term.value}`)) return 1;
+  const mayBeText = usesLabels && values.length === 0 && !isCovered(field, event);
+  if (mayBeText && texts.flatMap(readings).some((text) => hasPair(term, text))) return 1;
+  if (term.type === 'equals') return isCovered(field, event) ? 0 : miss;
+  return usesLabels && !hasNames && labels.length > 0 ? 0.5 : miss;
+}
+
+function accepts(term: Exclude<Term, { type: 'label' }>, value: string): boolean {
+  if (term.type === 'equals') return value === term.value;
+  if (term.type === 'compare') {
     const sign = /^[\d.eE+-]+$/.test(value) ? Math.sign(Number(value) - Number(term.number)) : NaN;
     return term.operator.includes('<=>'[sign + 1] ?? 'no number');
+  }
+  return readings(value).some((text) => {
+    if ('range' in term) return hasAddress(term.range, text);
+    const literals = term.type === 'contains' ? [term.value] : term.literals;
+    const whole = expressionOf(literals);
+    if (term.type === 'pattern') return whole.test(text);
+    return text.includes(fold(literals[0]!)) && wordRuns(text).some((run) => whole.test(run));
   });
-  if (isFound) return 1;
-  return usesLabels && !event.hasNames && labels.length > 0 ? 0.5 : miss;
+}
+
+/** In lower case and NFC, as it is and with its escapes undone. */
+function readings(text: string): string[] {
+  const decoded = text.replace(/(%[\da-fA-F]{2})+|\\u[\da-fA-F]{4}/g, (escape) =>
+    escape.startsWith('%')
+      ? Buffer.from(escape.replaceAll('%', ''), 'hex').toString()
+      : (JSON.parse(`"${escape}"`) as string),
+  );
+  return [text, decoded].map(fold);
+}
+
+const fold = (text: string) => text.normalize().toLowerCase();
+const isLetter = (char = '') => /[\p{L}\p{M}\p{Nd}]/u.test(char) && !/\p{sc=Han}/u.test(char);
+const splitsWord = (text: string, at: number) => isLetter(text[at - 1]) && isLetter(text[at]);
+const positions = (text: string) => Array.from({ length: text.length + 1 }, (_, at) => at);
+
+/** Every part of the text that splits no word. */
+function wordRuns(text: string): string[] {
+  const cuts = positions(text).filter((at) => !splitsWord(text, at));
+  return cuts.flatMap((start) => cuts.filter((end) => end >= start).map((end) => text.slice(start, end)));
+}
+
+/** Omits the rules for apostrophes and for the colons of addresses, which have their own test. */
+function splitsIdentifier(text: string, at: number): boolean {
+  const before = text.slice(0, at).replace(/[-.+@%]{1,3}$/, '');
+  const after = text.slice(at).replace(/^(?:[-.+@%]|\\(?=u[\da-f]{4})){1,3}/, '');
+  return [before.at(-1), after[0]].every((char) => char === '_' || isLetter(char));
+}
+
+function hasPair(term: Extract<Term, { field: string }>, text: string): boolean {
+  const splits = term.type === 'equals' ? splitsIdentifier : splitsWord;
+  const name = fold(term.field);
+  return positions(text).some((start) => {
+    if (splits(text, start) || !text.startsWith(name, start)) return false;
+    const separator = /^(?:=| = |"?:[ \t]{0,8})/.exec(text.slice(start + name.length));
+    if (!separator) return false;
+    const at = start + name.length + separator[0].length;
+    if (!('value' in term)) {
+      const [, ...forms] = /^(?:"([^"]*)|'([^']*)|([^\s"',;&)\]}]+))/.exec(text.slice(at)) ?? [];
+      return forms.some((value?: string) => value !== undefined && accepts(term, value));
+    }
+    const value = fold(term.value);
+    const quoted = ['"', "'"].map((mark) => mark + value + (term.type === 'equals' ? mark : ''));
+    return [...quoted, value].some(
+      (form) => form !== '' && text.startsWith(form, at) && !splits(text, at + form.length),
+    );
+  });
+}
+
+/** Omits addresses that are joined to other text, which have their own test. */
+function hasAddress(range: string, text: string): boolean {
+  const familyOf = (address: string) => (isIP(address) === 4 ? 'ipv4' : 'ipv6');
+  const [base = '', bits] = range.split('/');
+  const list = new BlockList();
+  list.addSubnet(base, Number(bits), familyOf(base));
+  return text
+    .split(/[^\w.:/]/)
+    .some((word) => word === range || (isIP(word) && list.check(word, familyOf(word))));
 }
 
 export function referenceValues(field: string, event: ReferenceEvent): string[] {
@@ -91,6 +161,14 @@ function scalars(value: Value): string[] {
   return typeof value === 'string' ? [value] : membersOf(value).flatMap(([, item]) => scalars(item));
 }
 
+function namesAndScalars(value: Value): string[] {
+  if (value === null || typeof value === 'string') return scalars(value);
+  return value.members.flatMap(([name, item]) => [
+    ...(value.isArray ? [] : [name]),
+    ...namesAndScalars(item),
+  ]);
+}
+
 function isPartial(value: Value): boolean {
   return membersOf(value).some(
     ([name, item]) => ['qed:truncated', 'qed:invalid'].includes(name) || isPartial(item),
@@ -106,7 +184,7 @@ function atPath(value: Value, path: string): string[] {
   });
 }
 
-function fits(literals: readonly string[], text: string): boolean {
-  const escaped = literals.map((literal) => literal.toLowerCase().replace(/\W/g, '\\$&'));
-  return new RegExp(`^${escaped.join('[^]*')}$`).test(text.toLowerCase());
+function expressionOf(literals: readonly string[]): RegExp {
+  const escaped = literals.map((literal) => fold(literal).replace(/\W/g, '\\$&'));
+  return new RegExp(`^${escaped.join('[^]*')}$`);
 }

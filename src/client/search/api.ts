@@ -23,10 +23,10 @@ export interface SearchOptions extends SearchBounds {
   /** Includes system events, which match `label:qed:<type>`. Default: if the query names one. */
   readonly system?: boolean | undefined;
   /**
-   * Words match as for `qed erase`: only whole identifiers, but also in member names and
-   * labels.
+   * Selects what `qed erase` does: the matches in which each word is a whole identifier, and each
+   * `name:text` a whole value.
    */
-  readonly mentions?: boolean | undefined;
+  readonly strict?: boolean | undefined;
   /** Writers can backdate `event` time, which the rule `date` defines. Default: `event`. */
   readonly time?: 'event' | 'log' | undefined;
   /** By version. Default: `desc`, newest first. */

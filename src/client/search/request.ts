@@ -3,7 +3,7 @@ import { QedError } from '../../base/errors.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { checkVersion } from '../../protocol/arguments.ts';
 import { KIND, kindOfChainName } from '../../protocol/entry-kinds.ts';
-import { parseQuery, termsOf, withMentions } from '../../search/parse.ts';
+import { parseQuery, termsOf } from '../../search/parse.ts';
 import { parseTime } from '../../search/time.ts';
 import { clausesOf } from '../../verify/queries/label-run.ts';
 import { checkInterval, timeOf } from '../query-pages.ts';
@@ -16,7 +16,7 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
   const { tenant, system, time = 'event', order = 'desc', signal, onProgress } = options;
   // JavaScript callers are not type-checked.
   if (typeof text !== 'string') throw new QedError('bad-request', 'search: the query must be a string');
-  const query = options.mentions ? withMentions(parseQuery(text)) : parseQuery(text);
+  const query = parseQuery(text);
   const labels = termsOf(query).flatMap((term) =>
     term.type === 'label' ? clausesOf(term.label).flat() : [],
   );
@@ -24,6 +24,7 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
   return {
     text,
     query,
+    strict: options.strict ?? false,
     bounds: readBounds(options, now),
     time,
     order,

@@ -54,7 +54,7 @@ it('finds events that precede a rule, follow a second one, or are too deep to in
   expect(await versionsOf(client.search('label:qed:rules'))).toEqual([4, 2]);
   expect(await client.search('', { system: true }).count()).toBe(7);
   expect((await client.search('').countBy('actor')).values[0]).toEqual({ value: 'ann', count: 4 });
-  const empty = client.search('actor:an');
+  const empty = client.search('actor=an');
   expect(await empty.count()).toBe(0);
   expect(empty.status.hints.join()).toMatch(/"\/user", "\/name".*\.actor.*actor:\*an\*/);
 });
@@ -96,7 +96,7 @@ it('does not verify an empty scope under a supplied tenant key', async () => {
 
 it('stops at a withheld payload', async () => {
   await client.addBulk(['a0', 'a1', 'a2']);
-  const search = connect({}, (text) => text.replace(/,"event":"a1"|,"labels":\[\]/g, '')).search('a');
+  const search = connect({}, (text) => text.replace(/,"event":"a1"|,"labels":\[\]/g, '')).search('a*');
   await expect(versionsOf(search)).rejects.toMatchObject({ code: 'payload-withheld' });
   expect(search.status).toMatchObject({ matches: 1, next: { to: 1 }, verdict: { status: 'incomplete' } });
 });

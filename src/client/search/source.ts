@@ -15,6 +15,7 @@ import { type SearchOptions } from './api.ts';
 /** Validated options. */
 export interface SearchRequest extends PlanRequest, Pick<SearchOptions, 'tenant' | 'signal' | 'onProgress'> {
   readonly text: string;
+  readonly strict: boolean;
   readonly order: 'asc' | 'desc';
   readonly limit: number;
   readonly budget: number;

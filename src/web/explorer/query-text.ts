@@ -1,6 +1,7 @@
 // Validates and completes the text of a query.
 import { highlight } from '../../search/display.ts';
-import { addFilter, fieldTerm, parseQuery, QueryError } from '../../search/parse.ts';
+import { parseQuery, QueryError } from '../../search/parse.ts';
+import { addFilter, fieldTerm } from '../../search/print.ts';
 import { labelField, type FieldSummary } from './columns.ts';
 import { type Field, type Highlighter } from './fields/message.ts';
 

@@ -61,7 +61,7 @@ it.each<[string, string | undefined, SearchOptions]>([
   expect(search.status.verdict.reliesOnIndex).toBeUndefined();
   expect(search.status.summary).not.toContain('index');
   expect(await search.count()).toBe(1);
-  expect(await textsOf(client.search('mallory', { ...options, mentions: true }))).toEqual([HIDDEN]);
+  expect(await textsOf(client.search('mallory', { ...options, strict: true }))).toEqual([HIDDEN]);
   expect(await textsOf(client.search('', options))).toContain(HIDDEN);
   expect(await textsOf(client.search('mallory', { ...options, from: 0, to: last }).follow())).toContain(
     HIDDEN,

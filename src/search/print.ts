@@ -1,0 +1,76 @@
+// Writes queries as text that is parsed back to the same meaning.
+import { parseNetwork } from './network.ts';
+import { parseQuery, type Query } from './parse.ts';
+import { type Literals } from './pattern.ts';
+
+const KEYWORD = /^(?:and|or|not|in)$/i;
+const RESERVED_NAME = /^(?:label|_exists_|earliest|latest|_time)$/;
+const PLAIN_WORD = /^[\p{L}\w.@*][\p{L}\w.@/*-]*$/u;
+const PLAIN_VALUE = /^[\p{L}\w.@*][\p{L}\w.@:/*-]*$/u;
+
+export function formatQuery(query: Query): string {
+  switch (query.type) {
+    case 'and':
+      return query.operands.length === 0 ? '*' : query.operands.map(formatOperand).join(' ');
+    case 'or':
+      return query.operands.map(formatOperand).join(' OR ');
+    case 'not':
+      return `NOT ${formatOperand(query.operand)}`;
+    case 'label':
+      return `label:${formatLiterals([query.label], PLAIN_VALUE)}`;
+    case 'text':
+      return formatLiterals(query.literals, PLAIN_WORD);
+    case 'address':
+      return query.range;
+    case 'equals':
+      return `${formatName(query.field)}=${formatLiterals([query.value], PLAIN_VALUE)}`;
+    case 'contains':
+      return `${formatName(query.field)}:${formatLiterals([query.value], PLAIN_VALUE)}`;
+    case 'pattern':
+      return `${formatName(query.field)}:${formatLiterals(query.literals, PLAIN_VALUE)}`;
+    case 'network':
+      return `${formatName(query.field)}:${query.range}`;
+    case 'compare':
+      return `${formatName(query.field)}${query.operator}${query.number}`;
+  }
+}
+
+function formatOperand(query: Query): string {
+  return 'operands' in query && query.operands.length > 1 ? `(${formatQuery(query)})` : formatQuery(query);
+}
+
+function formatName(field: string): string {
+  const isPlain = PLAIN_WORD.test(field) && !field.includes('*');
+  return isPlain && !KEYWORD.test(field) && !RESERVED_NAME.test(field) ? field : phraseOf([field]);
+}
+
+function formatLiterals(literals: Literals, plain: RegExp): string {
+  const text = literals.join('*');
+  // Even in quotes, these would be a CIDR range and the end of a Windows path.
+  if (parseNetwork(text) || /^[a-z]:\*/i.test(literals[0]!))
+    return literals.map((literal) => literal.replace(/[^\p{L}\d.]/gu, '\\$&')).join('*');
+  const isPlain = plain.test(text) && !KEYWORD.test(text) && !/\/\d+$/.test(text);
+  return isPlain && !literals.some((literal) => literal.includes('*')) ? text : phraseOf(literals);
+}
+
+function phraseOf(literals: Literals): string {
+  return `"${literals.map((literal) => literal.replace(/["\\*]/g, '\\$&')).join('*')}"`;
+}
+
+/** The term for exactly this value. Without a field, the value is a whole label. */
+export function fieldTerm(field: string | undefined, value: string): string {
+  return formatQuery(
+    field === undefined ? { type: 'label', label: value } : { type: 'equals', field, value },
+  );
+}
+
+/** Narrows a valid query to the events with this value, or to those without it. */
+export function addFilter(
+  text: string,
+  field: string | undefined,
+  value: string,
+  isExcluded = false,
+): string {
+  const operand = parseQuery(text).type === 'or' ? `(${text})` : text;
+  return `${operand} ${isExcluded ? '-' : ''}${fieldTerm(field, value)}`.trimStart();
+}
