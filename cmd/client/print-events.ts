@@ -15,7 +15,9 @@ function attributesOf(event: LoggedEvent): string {
   if (lacksLabels(event)) parts.push('(label names missing)');
   if (tenant !== undefined) parts.push(`tenant=${quoted(tenant)}`);
   if (writer !== undefined && writer !== '') parts.push(`writer=${writer}`);
-  return `[${parts.join(' ')}]  `;
+  if (parts.length > 0) return `[${parts.join(' ')}]  `;
+  // The dash keeps a payload in brackets out of their place.
+  return /^[^!-~]*\[/.test(event.text ?? '') ? '-  ' : '';
 }
 
 const quoted = (text: string): string => (/^[\w.:/@-]+$/.test(text) ? text : JSON.stringify(text));

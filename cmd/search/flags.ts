@@ -29,7 +29,7 @@ export const options = {
     time: {
       choices: ['event', 'log'] as const,
       default: 'event' as const,
-      describe: 'Use the time that an event states (by the rule "date"), or when it was logged',
+      describe: 'Use the time that an event states, or when it was logged',
     },
     system: {
       type: 'boolean',
@@ -41,6 +41,11 @@ export const options = {
     'default-tenant': { type: 'boolean', describe: 'Search only the default tenant' },
   }),
   ...inGroup('Output:', {
+    sort: {
+      choices: ['version', 'time'] as const,
+      describe: 'Sort by position in the log, or by time, which reads all matches first',
+      defaultDescription: 'version',
+    },
     order: {
       choices: ['asc', 'desc'] as const,
       describe: 'Oldest (asc) or newest (desc) first',
@@ -87,6 +92,7 @@ const FEED_FLAGS = ['follow', 'cursor', 'post'] as const;
 /** Each flag on the left excludes each on the right. */
 const CONFLICTS: readonly (readonly [readonly Name[], readonly Name[]])[] = [
   [FEED_FLAGS, ['from', 'count', 'count-by', 'save', 'until', 'order', 'json']],
+  [['sort'], [...FEED_FLAGS, 'count', 'count-by', 'save']],
   [['count'], ['count-by', 'save']],
   [['count-by'], ['save']],
   [['format'], ['count', 'save', 'post', 'json']],

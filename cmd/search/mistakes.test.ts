@@ -101,8 +101,8 @@ it.each([
 );
 
 it.each([
-  ['--default-tenant --since 2001-01-01', /by log time since/, 0],
-  ['--until 2001-01-01', /or else log time until[^]*--date date=/, 0],
+  ['--default-tenant --since 2001-01-01', /by event time since/, 0],
+  ['--until 2001-01-01', /by event time until/, 0],
   ['tenant:acme', /--tenant/, 0],
   ['writer:local:default', /writer of an event is not a field/, 0],
   ['--since 900', /The log ends at version/, 0],

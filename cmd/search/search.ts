@@ -23,6 +23,7 @@ export const searchCommand: Command<typeof options> = {
   examples: [
     [`$0 search '"failed password" -root' --since 1h`, 'a phrase without a word, in the last hour'],
     [`$0 search 'errorCode:*' --count-by eventName`, 'the most frequent values of a field'],
+    ['$0 search denied --sort time --order asc -n 10', 'the ten earliest, by their own timestamps'],
     ['$0 search user:alice --format csv', 'for a spreadsheet'],
     ['$0 search --tenant acme --save acme.ndjson', 'for offline verification'],
     ['$0 search payment --from s3://audit/log --trust log.pub', 'in an archive, without a node'],
@@ -71,7 +72,14 @@ async function searchOnce(
   }
   const limit = flags['count-by'] === undefined ? flags.limit : undefined;
   const { order = flags.save === undefined ? 'desc' : 'asc' } = flags;
-  const search = client.search(query, { ...scope, limit, order, onProgress, signal: output.failed });
+  const search = client.search(query, {
+    ...scope,
+    limit,
+    sort: flags.sort,
+    order,
+    onProgress,
+    signal: output.failed,
+  });
   try {
     if (flags.save !== undefined) await writeOutputParts(flags.save, '--save', search.save());
     if (flags.json) await output.add(await resultDocument(search, flags, uncompared));

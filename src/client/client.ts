@@ -215,6 +215,7 @@ const SEARCH: OptionNames<SearchOptions> = {
   since: true,
   until: true,
   time: ['event', 'log'],
+  sort: ['version', 'time'],
   order: ORDERS,
   limit: true,
   budget: true,

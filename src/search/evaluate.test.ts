@@ -8,6 +8,7 @@ import { type LabelRule } from '../protocol/label-rules/rule.ts';
 import { evaluate, evaluateStrictly, matcher } from './evaluate.ts';
 import { SearchedEvent } from './event.ts';
 import { parseQuery } from './parse.ts';
+import { plan } from './plan.ts';
 import { fieldTerm } from './print.ts';
 import { dateLabels, parseTime } from './time.ts';
 
@@ -222,8 +223,8 @@ describe('time', () => {
   });
 
   it.each([
-    ['2026-03-01', '2026-03-01', [true, undefined, undefined, false]],
-    ['2026-03-02', '2026-04-30', [false, false, undefined, false]],
+    ['2026-03-01', '2026-03-01', [true, undefined, undefined, undefined]],
+    ['2026-03-02', '2026-04-30', [false, false, undefined, undefined]],
     ['1h', '2026-06-01', [false, true, true, true]],
     ['2026-06-02', '2026-06-03', [false, false, false, false]],
   ])('from %s to %s is unknown only if an erased event may be in range', (since, until, truths) => {
@@ -233,6 +234,34 @@ describe('time', () => {
     expect(events.map(searched).map(matcher({ query: parseQuery(''), ...range(since, until) }))).toEqual(
       truths,
     );
+  });
+
+  it.each([
+    ['{"time":1000000000}', [], [], 1_000_000_000_000],
+    ['{"time":1000000000}', [DATE], [], LOGGED],
+    ['{"time":1000000000}', [], [DATE], LOGGED],
+    ['{"time":1000000000,"b":1000000001}', [DATE], [DATE], 1_000_000_001_000],
+    ['1000000000 text', [DATE], [DATE], 1_000_000_000_000],
+  ])('is detected in JSON only without a date rule: %s %j %j', (text, rules, current, time) => {
+    expect(searched(logged(encodeUtf8(text), rules, current)).time()).toBe(time);
+  });
+
+  it.each([
+    ['date', true],
+    ['value', false],
+  ] as const)('skips later events by the labels of a %s rule named date: %s', (type, skips) => {
+    const request = { query: parseQuery(''), ...range('2026-03-01', '2026-03-01') };
+    const rules = [{ ...DATE, type }];
+    const { steps } = plan(request, {
+      history: [{ version: -1, rules }],
+      last: 99,
+      scope: {},
+      system: [],
+      length: ({ label }) => (label === undefined ? 100 : 0),
+    });
+    expect(steps.at(-1)!.chains.length === 0).toBe(skips);
+    const event = searched(erased(logged(encodeUtf8('{}'), rules)));
+    expect(matcher(request)(event)).toBe(skips ? false : undefined);
   });
 
   it('labels a range by whole months and days', () => {

@@ -1,6 +1,6 @@
 // The meaning of a query, in three-valued logic. Only true matches.
 import { compareDecimals, isDecimal } from './decimal.ts';
-import { DATE_RULE, isPathOnly, needleOf, type Needle, type SearchedEvent, type Truth } from './event.ts';
+import { isPathOnly, needleOf, type Needle, type SearchedEvent, type Truth } from './event.ts';
 import { locateAddresses, parseNetwork } from './network.ts';
 import { type Comparison, type FieldTerm, type Query, type Term } from './parse.ts';
 import {
@@ -14,7 +14,7 @@ import {
   type Pattern,
   type Range,
 } from './pattern.ts';
-import { dateLabels, type TimeRange } from './time.ts';
+import { rangeMatcher, type TimeRange } from './time.ts';
 
 const COMPARE: Readonly<Record<Comparison, (a: number, b: number) => boolean>> = {
   '>': (a, b) => a > b,
@@ -167,27 +167,20 @@ function falseIf(isCertain: boolean): Truth {
   return isCertain ? false : undefined;
 }
 
-/** Evaluates the conjunction of a query and a time range. */
+/**
+ * Evaluates the conjunction of a query and a time range. `onDecided` receives each event that
+ * satisfies the query, and that the range either includes or excludes.
+ */
 export function matcher(
   request: TimeRange & { readonly query: Query; readonly strict?: boolean },
+  onDecided?: (event: SearchedEvent) => void,
 ): (event: SearchedEvent) => Truth {
-  const { since = -Infinity, until = Infinity } = request.bounds;
-  const usesEventTime = request.time === 'event' && (since > -Infinity || until < Infinity);
-  const dates = dateLabels(request);
-
-  function isInRange(event: SearchedEvent): Truth {
-    const isDated = usesEventTime && event.isDated();
-    const time = isDated ? event.time() : event.data.time;
-    if (time < since || since > until) return false;
-    if (time <= until) return true;
-    if (!isDated || event.data.payload) return false;
-    return falseIf(
-      dates !== undefined && event.isCovered(DATE_RULE) && !dates.some((date) => event.carries(date)),
-    );
-  }
-
+  const inRange = rangeMatcher(request);
   return (event) => {
     const truth = (request.strict ? evaluateStrictly : evaluate)(request.query, event);
-    return truth !== false && isInRange(event) && truth;
+    if (truth === false) return false;
+    const isInRange = inRange(event);
+    if (truth && isInRange !== undefined) onDecided?.(event);
+    return isInRange && truth;
   };
 }

@@ -2,12 +2,7 @@
 import { equalBytes } from '../crypto/encoding.ts';
 import { KIND, kindOfChainName } from '../protocol/entry-kinds.ts';
 import { type LabelLink } from '../protocol/header.ts';
-import {
-  labelsOfValue,
-  parseTimestamp,
-  unindexedLabel,
-  UNPARSED_LABEL,
-} from '../protocol/label-rules/derive.ts';
+import { labelsOfValue, unindexedLabel, UNPARSED_LABEL } from '../protocol/label-rules/derive.ts';
 import { pointerTokens, type LabelRule } from '../protocol/label-rules/rule.ts';
 import { labelsOf, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import {
@@ -19,8 +14,9 @@ import {
   type JsonDocument,
 } from './document.ts';
 import { compilePattern, fits, isPlain, type Literals, type Pattern } from './pattern.ts';
+import { readTimestamp, timeOfMembers, timeOfText } from './timestamp.ts';
 
-/** Date rules of this name define event time. */
+/** Date rules of this name define the event time of JSON payloads. */
 export const DATE_RULE = 'date';
 /** The members that ingestion adds to a record that it could not keep whole. */
 const PARTIAL = /qed:(?:truncated|invalid)/;
@@ -39,7 +35,6 @@ export interface EventContext {
   readonly current: Rules;
   /** The tenant's digest of a label, preferably cached. Undefined if the tenant is unknown. */
   readonly digestOf: ((label: string) => Uint8Array) | undefined;
-  readonly isRulesUnknown?: boolean;
 }
 
 const SYSTEM_CONTEXT: EventContext = { rules: [], current: [], digestOf: undefined };
@@ -81,6 +76,7 @@ export class SearchedEvent {
   #parsed: JsonDocument | undefined;
   #texts: readonly string[] | undefined;
   #isPlain: boolean | undefined;
+  #stated: number | undefined;
 
   constructor(data: EventData, context: EventContext) {
     this.data = data;
@@ -156,22 +152,45 @@ export class SearchedEvent {
     return values.length > 1 ? [...new Set(values)] : values;
   }
 
-  /** True if event time can differ from log time. */
-  isDated(): boolean {
-    const { rules, current, isRulesUnknown = false } = this.#context;
-    return isRulesUnknown || hasDateRule(rules) || hasDateRule(current);
+  /** True if the payload is absent, and could have stated any time. */
+  isTimeUnknown(): boolean {
+    return this.data.kind === KIND.client && !this.data.payload;
+  }
+
+  /** True if a stated time is always among the date labels. */
+  hasDateLabels(): boolean {
+    return hasDateRule(this.#context.rules) && this.isCovered(DATE_RULE);
   }
 
   /** Event time, which is never after log time. */
   time(): number {
-    const positions = this.#rulesNamed(DATE_RULE)
-      .filter(isDateRule)
-      .flatMap((rule) => this.#select(rule));
-    for (const position of positions.sort((a, b) => a - b)) {
-      const time = parseTimestamp(this.#nodes()[position]!.text!);
-      if (time !== undefined) return Math.min(time, this.data.time);
+    return Math.min(this.#statedTime(), this.data.time);
+  }
+
+  /** True of a client event that states no readable time, or one after its log time. */
+  isPlacedAtLogTime(): boolean {
+    return this.data.kind === KIND.client && this.#statedTime() > this.data.time;
+  }
+
+  /** Infinity if there is none. */
+  #statedTime(): number {
+    return (this.#stated ??= this.#readTime() ?? Infinity);
+  }
+
+  #readTime(): number | undefined {
+    const { kind, time: logTime } = this.data;
+    if (kind !== KIND.client) return undefined;
+    const nodes = this.#nodes();
+    // Under any rule, text carries `qed:unparsed`, so the planner reads it.
+    if (nodes.length === 0) return timeOfText(this.#source(), logTime);
+    const rules = this.#rulesNamed(DATE_RULE).filter(isDateRule);
+    // Beside a rule, other members would date events that the planner skips by their labels.
+    if (rules.length === 0) return timeOfMembers(nodes, logTime);
+    for (const position of rules.flatMap((rule) => this.#select(rule)).sort((a, b) => a - b)) {
+      const time = readTimestamp(nodes[position]!.text!, logTime);
+      if (time !== undefined) return time;
     }
-    return this.data.time;
+    return undefined;
   }
 
   #payloadValues(field: string): string[] {

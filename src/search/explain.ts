@@ -1,14 +1,12 @@
 // Advice on empty results and long scans. Across tenants, there is no single rule history.
-import { hasDateRule, isPathOnly } from './event.ts';
+import { isPathOnly } from './event.ts';
 import { termsOf, type Term } from './parse.ts';
 import { indexedTerms, type PlanRequest } from './plan.ts';
 import { fieldTerm } from './print.ts';
 import { type RuleHistory } from './rule-history.ts';
+import { isByEventTime } from './time.ts';
 
-export function explainEmpty(
-  { query, bounds, time }: PlanRequest,
-  history: RuleHistory | undefined,
-): readonly string[] {
+export function explainEmpty({ query }: PlanRequest, history: RuleHistory | undefined): readonly string[] {
   const terms = termsOf(query);
   const fields = new Set(terms.flatMap((term) => ('field' in term ? term.field : [])));
   const hints = [
@@ -24,30 +22,14 @@ export function explainEmpty(
       `${fieldTerm(field, value)} needs the exact value. Try ${wildcard} for a part in any case, or ${text} for text.`,
     );
   }
-  if (time === 'event' && (bounds.since ?? bounds.until) !== undefined)
-    hints.push(
-      isUndated(history)
-        ? 'There is no date rule named "date", so the time of an event is when it was logged.'
-        : 'If no date rule named "date" finds a timestamp in an event, its time is when it was logged.',
-      'To use a timestamp field, also of earlier events, add --date date=/FIELD to your "qed rules set".',
-    );
   return hints;
 }
 
-/** True if the time of every event is known to be its log time. */
-export function isUndated(history: RuleHistory | undefined): boolean {
-  return history?.every(({ rules }) => !hasDateRule(rules)) ?? false;
-}
-
 /** True if a rule that the verifier does not know could turn a match into a miss. */
-export function dependsOnRules(
-  { query, bounds, time }: PlanRequest,
-  history: RuleHistory | undefined,
-): boolean {
-  if (termsOf(query).some((term) => 'field' in term && !isPathOnly(term.field))) return true;
-  // Event time is never after log time, so by log time `since` excludes no match.
+export function dependsOnRules(request: PlanRequest): boolean {
   return (
-    time === 'event' && (bounds.until !== undefined || (bounds.since !== undefined && !isUndated(history)))
+    isByEventTime(request) ||
+    termsOf(request.query).some((term) => 'field' in term && !isPathOnly(term.field))
   );
 }
 

@@ -6,7 +6,7 @@ import { CHAINS_MAX, type ChainSelector, type Interval } from '../protocol/proof
 import { DATE_RULE, hasDateRule, isPathOnly, rulesCover } from './event.ts';
 import { type Query } from './parse.ts';
 import { rulesAt, type RuleHistory } from './rule-history.ts';
-import { dateLabels } from './time.ts';
+import { dateLabels, isByEventTime } from './time.ts';
 
 export interface PlanRequest {
   readonly query: Query;
@@ -72,8 +72,8 @@ export function plan(request: PlanRequest, index: Index): Plan {
 }
 
 function planPeriod(request: PlanRequest, period: Period, interval: Step['interval']): readonly Step[] {
-  const { query, time } = request;
-  const { since, until } = interval;
+  const { query } = request;
+  const { until } = interval;
   const labelled = cheapest([chainsOf(query, period)], period);
   const client = cheapest([labelled, [period.scope]], period)!;
   const step = (chains: Chains, times: Interval, isExact = false): Step => ({
@@ -82,11 +82,11 @@ function planPeriod(request: PlanRequest, period: Period, interval: Step['interv
     isExact,
     isScan: !labelled && chains === client,
   });
-  const isDated = time === 'event' && hasDateRule([...period.rules, ...period.current]);
-  if (!isDated || (since ?? until) === undefined) return [step(client, {}, isDecidedByLabels(query, period))];
+  if (!isByEventTime(request)) return [step(client, {}, isDecidedByLabels(query, period))];
   // Event time is never after log time, so `since` applies to both.
   if (until === undefined) return [step(client, {})];
-  const dates = dateLabels(request);
+  // Without a date rule, any later event may state a time in the range.
+  const dates = hasDateRule(period.rules) ? dateLabels(request) : undefined;
   const late = cheapest([client, dates && fieldChains(DATE_RULE, dates, period)], period)!;
   if (late === client) return [step(client, { until: undefined })];
   return [step(client, {}), step(late, { since: until + 1, until: undefined })];

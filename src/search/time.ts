@@ -2,7 +2,7 @@
 import { parseDuration } from '../base/duration.ts';
 import { usage } from '../base/errors.ts';
 import { parseTimestamp } from '../protocol/label-rules/derive.ts';
-import { DATE_RULE } from './event.ts';
+import { DATE_RULE, type SearchedEvent, type Truth } from './event.ts';
 
 const DAY_MS = 86_400_000;
 const LABELLED_DAYS_MAX = 100 * 366;
@@ -26,6 +26,31 @@ function timeOfText(text: string, side: 'since' | 'until', now: number): number 
   const age = parseDuration(text);
   if (age !== undefined) return Math.max(0, now - age);
   return parseTimestamp(text) ?? parseTimestamp(`${text}T${side === 'since' ? '00:00:00' : '23:59:59.999'}Z`);
+}
+
+/** True if the times that events state decide which are in the range. */
+export function isByEventTime({ bounds: { since, until }, time }: TimeRange): boolean {
+  return time === 'event' && (since ?? until) !== undefined;
+}
+
+/** An event without its payload is placed at its log time, unless that is after the range. */
+export function rangeMatcher(range: TimeRange): (event: SearchedEvent) => Truth {
+  const { since = -Infinity, until = Infinity } = range.bounds;
+  const usesEventTime = isByEventTime(range);
+  const dates = dateLabels(range);
+  return (event) => {
+    const time = usesEventTime ? event.time() : event.data.time;
+    if (time < since || since > until) return false;
+    if (time <= until) return true;
+    if (!usesEventTime || !event.isTimeUnknown()) return false;
+    const isExcluded = dates && event.hasDateLabels() && !dates.some((date) => event.carries(date));
+    return isExcluded ? false : undefined;
+  };
+}
+
+/** The log time of a removed payload would show an import as a burst of activity. */
+export function isCharted(time: TimeRange['time'], payload: string | undefined): boolean {
+  return time === 'log' || (payload !== 'erased' && payload !== 'expired');
 }
 
 /**

@@ -27,9 +27,14 @@ export interface SearchOptions extends SearchBounds {
    * `name:text` a whole value.
    */
   readonly strict?: boolean | undefined;
-  /** Writers can backdate `event` time, which the rule `date` defines. Default: `event`. */
+  /** Writers can backdate `event` time, which each payload states. Default: `event`. */
   readonly time?: 'event' | 'log' | undefined;
-  /** By version. Default: `desc`, newest first. */
+  /**
+   * With `time`, iteration reads all matches before it yields the first `limit` of them, and
+   * `status.matches` counts them all. Default: `version`.
+   */
+  readonly sort?: 'version' | 'time' | undefined;
+  /** Default: `desc`, newest first. */
   readonly order?: 'asc' | 'desc' | undefined;
   /** Stops after this many matches. */
   readonly limit?: number | undefined;
@@ -52,6 +57,11 @@ export interface SearchStatus extends Checked {
   readonly matches: number;
   /** Events that may match, but lack the data to decide. */
   readonly unknown: number;
+  /**
+   * With a range or order by event time: the events read that satisfy the query, but state no
+   * readable time up to their log time.
+   */
+  readonly placedAtLogTime: number;
   /** Events read so far. */
   readonly read: number;
   /** An upper bound of `read`. */
@@ -76,6 +86,7 @@ export interface Search extends AsyncIterable<Match> {
   readonly status: SearchStatus;
   readonly count: () => Promise<number>;
   readonly countBy: (field: string) => Promise<ValueCounts>;
+  /** By event time, it omits erased and expired events. */
   readonly histogram: (bucketsMax?: number) => Promise<TimeCounts>;
   /**
    * Streams a file for `verifyFile`. It proves completeness if a `find` query or a range has the

@@ -12,7 +12,6 @@ import {
 import { type ChainQuery } from '../../protocol/proofs/chain-verify.ts';
 import { listsPayload } from '../../protocol/proofs/list-proof.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
-import { isUndated } from '../../search/explain.ts';
 import { labelClauses, plan, requiredLabels, usefulLabels, type Step } from '../../search/plan.ts';
 import { effectiveHistory } from '../../search/rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
@@ -171,8 +170,7 @@ async function chainSource(
   if (!scope.scansByVersion || !planned.steps.every(({ isScan }) => isScan)) return byChains;
   const only = scope.isWholeLog ? undefined : { owner, inherited, isKeySupplied };
   const kinds = system.map(({ kind }) => kind!);
-  const time = isUndated(owner.history) ? 'log' : request.time;
-  const { total, pages } = await rangeSource(session, { ...request, kinds, time }, heads, only);
+  const { total, pages } = await rangeSource(session, { ...request, kinds }, heads, only);
   return { ...byChains, isByVersion: true, total, pages };
 }
 

@@ -32,17 +32,34 @@ const RULES: readonly LabelRule[] = [
   { name: 'a', pointer: '/list/*', type: 'value' },
   { name: 'b', pointer: '/c', type: 'value' },
   { name: 'date', pointer: '/at/*', type: 'date' },
+  // Its labels look like those of a date rule, but define no time.
+  { name: 'date', pointer: '/c', type: 'value' },
 ];
 
 const randomTime = (random: Random) => new Date(START + (random.below(2 * DAYS) * DAY_MS) / 2);
 
+/** In a format that search reads, but that yields no date label. */
+function unlabelledTime(random: Random): string {
+  const time = randomTime(random);
+  const [, day, month, year, clock] = time.toUTCString().split(' ');
+  return random.pick([
+    String(time.getTime()),
+    time.toISOString().replace('T', ' ').slice(0, -1),
+    `${day}/${month}/${year}:${clock} +0000`,
+    `${month} ${day} ${clock}`,
+  ]);
+}
+
 function randomPayload(random: Random, isTidy: boolean): string {
   const isOdd = () => !isTidy && random.chance(0.08);
   if (isOdd()) return 'plain text';
+  if (isOdd()) return `${unlabelledTime(random)} text`;
   const [a, b, c] = [random.below(4), random.below(4), random.below(4)];
   const deep: unknown = isOdd() ? JSON.parse('['.repeat(70) + ']'.repeat(70)) : undefined;
   const at = [...(isOdd() ? ['never'] : []), ...(random.chance(0.8) ? [randomTime(random)] : [])];
-  return JSON.stringify({ a, b, c, at, deep, list: isOdd() ? MANY : [random.below(9)] });
+  if (isOdd()) at.unshift(unlabelledTime(random));
+  const time = random.chance(0.7) ? unlabelledTime(random) : undefined;
+  return JSON.stringify({ a, b, c, at, time, deep, list: isOdd() ? MANY : [random.below(9)] });
 }
 
 function randomQuery(random: Random, depth = 2): string {
@@ -142,10 +159,12 @@ function bruteForce({ key, history, events }: TenantLog, request: PlanRequest, i
         current: history.at(-1)?.rules ?? [],
         digestOf: (label: string) => labelDigest(hash, label, key),
       };
-      const unknown = { rules: [], current: [], digestOf: undefined, isRulesUnknown: true };
+      const unknown = { rules: [], current: [], digestOf: undefined };
+      const searched = new SearchedEvent(event, isAcrossTenants && key && !event.payload ? unknown : known);
       return {
         event,
-        result: matches(new SearchedEvent(event, isAcrossTenants && key && !event.payload ? unknown : known)),
+        result: matches(searched),
+        time: request.time === 'log' ? event.time : searched.time(),
       };
     });
 }
@@ -187,6 +206,14 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
       }
       expect(found).toEqual({ text, options, versions, unknown });
 
+      const earliest = results
+        .filter(({ result }) => result === true)
+        .sort((a, b) => a.time - b.time || a.event.version - b.event.version)
+        .map(({ event }) => event.version);
+      expect(await versionsOf(client.search(text, { ...options, sort: 'time', limit: 4 }))).toEqual(
+        (options.order === 'asc' ? earliest : earliest.toReversed()).slice(0, 4),
+      );
+
       const search = client.search(text, { ...options, system: false });
       if (round % 2 === 0) expect([text, await search.count()]).toEqual([text, versions.length]);
       else {
@@ -219,6 +246,7 @@ const without = (prefix: string) =>
 const MUTANTS: Record<string, Planner> = {
   'skips unparsed events': without('qed:unparsed'),
   'skips unindexed events': without('qed:unindexed:a'),
+  'skips dates without a label': without('qed:unindexed:date'),
   'skips the date chains': without('date:'),
   'skips the last version of a step': withSteps(({ interval }) => ({
     interval: { ...interval, to: interval.to - 1 },

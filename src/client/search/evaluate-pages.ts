@@ -22,7 +22,7 @@ export interface HitPage extends Pick<SourcePage, 'proofs'> {
 const LABELS_CACHED_MAX = 1_024;
 
 export async function* evaluatePages(source: Source, progress: Progress): AsyncGenerator<HitPage, void> {
-  const matches = matcher(progress.request);
+  const matches = matcher(progress.request, (event) => progress.countTime(event));
   const open = createOpener(progress.session.primitives.hash);
 
   function* hitsOf({ events, ownerOf }: SourcePage): Generator<Hit, void> {
@@ -61,6 +61,6 @@ function createOpener(hash: Hash) {
       digesters.set(owner, digestOf);
     }
     const [rules, current] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
-    return new SearchedEvent(event, { rules, current, digestOf, isRulesUnknown: isUnknown });
+    return new SearchedEvent(event, { rules, current, digestOf });
   };
 }

@@ -1,6 +1,6 @@
 // Counts and histograms. Chain positions give them without reading events, where that is exact.
-import { hasDateRule } from '../../search/event.ts';
 import { bucketWidth, type Histogram } from '../../search/folds.ts';
+import { isCharted } from '../../search/time.ts';
 import { evaluatePages, type Hit } from './evaluate-pages.ts';
 import { mapConcurrently } from './merge.ts';
 import { type Progress } from './progress.ts';
@@ -34,12 +34,13 @@ export async function fillHistogram(
   bucketsMax: number,
 ): Promise<void> {
   const { request } = progress;
-  const isDated = request.time === 'event' && source.owner?.history.some(({ rules }) => hasDateRule(rules));
-  const count = isDated || request.limit !== Infinity ? undefined : source.count;
+  const count = request.time === 'event' || request.limit !== Infinity ? undefined : source.count;
   const all = await count?.();
   const cost = source.isByVersion ? source.total : (all?.count ?? 0);
   if (!count || !all || cost <= Math.min(request.budget, bucketsMax * EVENTS_PER_REQUEST))
-    return forEachHit(source, progress, (hit) => histogram.add(timeOfHit(hit, request)));
+    return forEachHit(source, progress, (hit) => {
+      if (isCharted(request.time, hit.event.status)) histogram.add(timeOfHit(hit, request));
+    });
   progress.hasUsedChains = true;
   const [first = 0, last = 0] = all.times;
   const width = bucketWidth(first, last, bucketsMax);

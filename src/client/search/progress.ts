@@ -1,7 +1,9 @@
 // What a search has proven so far, and its description.
 import { checkFromError } from '../../base/verdict.ts';
 import { countPayload, countPayloads, labelsOf, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { dependsOnRules, explainEmpty, fasterForms, isUndated } from '../../search/explain.ts';
+import { type SearchedEvent } from '../../search/event.ts';
+import { dependsOnRules, explainEmpty, fasterForms } from '../../search/explain.ts';
+import { isByEventTime } from '../../search/time.ts';
 import { conclude, describeInterval, passed, requireComplete, type Check } from '../../verify/checks.ts';
 import { indexNotes, RELIES_ON_INDEX, type IndexClaim } from '../../verify/index-reliance.ts';
 import { countsCheck } from '../../verify/logged-event.ts';
@@ -26,6 +28,7 @@ const UNKNOWN_CAUSES = [
 export class Progress {
   matches = 0;
   read = 0;
+  placedAtLogTime = 0;
   /** The first version to search. */
   from: number;
   /** Every version up to this one, in the order of the search, is evaluated. */
@@ -60,6 +63,13 @@ export class Progress {
   countPayload(event: VerifiedEvent): void {
     if (event.status) countPayload(this.payloads, event.status, labelsOf(event));
     if (event.status === 'withheld') requireComplete(this.session, [countsCheck(this.payloads)]);
+  }
+
+  /** Only where event time decides the result, because reading it parses the payload. */
+  countTime(event: SearchedEvent): void {
+    const { request } = this;
+    const isDecisive = isByEventTime(request) || (request.sort === 'time' && request.time === 'event');
+    if (isDecisive && event.isPlacedAtLogTime()) this.placedAtLogTime++;
   }
 
   advance(version: number): void {
@@ -108,6 +118,7 @@ export class Progress {
       ...conclude(this.session, ['search'], checks.concat(this.#failure ?? [])),
       matches,
       unknown: UNKNOWN_CAUSES.reduce((sum, [status]) => sum + this.unknown[status], 0),
+      placedAtLogTime: this.placedAtLogTime,
       read,
       total: this.#total,
       searched,
@@ -128,9 +139,7 @@ export class Progress {
 
   /** A scan checks the chain of rules only against the versions that it reads. */
   #indexClaim(source: Source): IndexClaim | undefined {
-    const relies =
-      this.hasUsedChains ||
-      (!this.#hasReadAll(source) && dependsOnRules(this.request, source.owner?.history));
+    const relies = this.hasUsedChains || (!this.#hasReadAll(source) && dependsOnRules(this.request));
     return relies && this.session.trust ? 'completeness' : undefined;
   }
 
@@ -158,13 +167,20 @@ export class Progress {
   }
 
   #summarize(source: Source): string {
-    const { scope, owner } = source;
+    const { scope } = source;
     const { matches, request } = this;
     const found = `${this.#next ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
     const system = request.system ? ' with system events' : '';
     const parts = [
-      `${found} in ${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request, owner)}`,
+      `${found} in ${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`,
     ];
+    const placed = this.placedAtLogTime;
+    if (placed > 0)
+      parts.push(
+        placed === 1
+          ? '1 event was placed at its log time'
+          : `${placed} events were placed at their log time`,
+      );
     for (const [status, cause] of UNKNOWN_CAUSES) {
       const count = this.unknown[status];
       if (count > 0)
@@ -197,10 +213,9 @@ export class Progress {
   }
 }
 
-function describeTime({ bounds, time }: SearchRequest, owner: Source['owner']): string {
+function describeTime({ bounds, time }: SearchRequest): string {
   const ends = (['since', 'until'] as const)
     .map((name) => (bounds[name] === undefined ? '' : ` ${name} ${new Date(bounds[name]).toISOString()}`))
     .join('');
-  if (time === 'log' || isUndated(owner?.history)) return `by log time${ends}`;
-  return ends === '' ? 'by event time' : `by event time or else log time${ends}`;
+  return `by ${time} time${ends}`;
 }

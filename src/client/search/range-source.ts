@@ -51,7 +51,7 @@ export async function rangeSource(
     (await runQuery(session, timeQuery(at, context), { pinned, signal })).result;
   const { since, until } = bounds;
   const from = Math.max(bounds.from ?? 0, since === undefined ? 0 : await versionAt(since));
-  // Any tenant may have a date rule, so `until` bounds only log time.
+  // A later event may state an earlier time, so `until` bounds only log time.
   const end = until === undefined || time === 'event' ? snapshot.version + 1 : await versionAt(until + 1);
   const to = Math.min(bounds.to ?? Infinity, end - 1);
   const openPage = only ? ofOneTenant(context.hash, only) : ofAllTenants(session, heads, signal);

@@ -13,7 +13,7 @@ import { type SearchRequest } from './source.ts';
 const SYSTEM_KINDS = Object.values(KIND).filter((kind) => kind !== KIND.client);
 
 export function readRequest(text: string, options: SearchOptions, now: number): SearchRequest {
-  const { tenant, system, time = 'event', order = 'desc', signal, onProgress } = options;
+  const { tenant, system, time = 'event', sort = 'version', order = 'desc', signal, onProgress } = options;
   // JavaScript callers are not type-checked.
   if (typeof text !== 'string') throw new QedError('bad-request', 'search: the query must be a string');
   const query = parseQuery(text);
@@ -27,6 +27,7 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
     strict: options.strict ?? false,
     bounds: readBounds(options, now),
     time,
+    sort,
     order,
     ...(tenant !== undefined && { tenant }),
     system: system ?? false,

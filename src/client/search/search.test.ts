@@ -59,11 +59,11 @@ it('finds events that precede a rule, follow a second one, or are too deep to in
   expect(empty.status.hints.join()).toMatch(/"\/user", "\/name".*\.actor.*actor:\*an\*/);
 });
 
-it('needs one request for an indexed page or count, and no events for its histogram', async () => {
+it('needs one request for an indexed page or count, and no events for its histogram by log time', async () => {
   await client.add('before the rule');
   await setRule('/user');
   await client.addBulk(Array.from({ length: 100 }, (_, i) => ({ user: i % 2 })));
-  const search = client.search('actor:1', { from: 1 });
+  const search = client.search('actor:1', { from: 1, time: 'log' });
   const { buckets } = await search.histogram(2);
   expect([buckets.map(({ count }) => count), search.status.read]).toEqual([[50], 0]);
   await client.search('actor:0').count();
@@ -81,7 +81,7 @@ it('searches the label of a token by its rules, and counts erased events', async
   const search = connect({ apiKey: token }).search('actor:ann');
   expect(await versionsOf(search)).toEqual([1]);
   expect(search.status.summary).toBe(
-    '1 match in label "x" of tenant "acme" from version 0 to 5, by log time; 1 erased event could not be searched; completeness relies on the log\'s index',
+    '1 match in label "x" of tenant "acme" from version 0 to 5, by event time; 1 erased event could not be searched; completeness relies on the log\'s index',
   );
 });
 

@@ -2,6 +2,7 @@
 import { hasCode, QedError } from '../../base/errors.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { Histogram, ValueCounter } from '../../search/folds.ts';
+import { TopByTime } from '../../search/time-order.ts';
 import { IncompleteError, requireComplete } from '../../verify/checks.ts';
 import { asLogged } from '../../verify/logged-event.ts';
 import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
@@ -15,7 +16,7 @@ import { countMatches, fillHistogram, forEachHit, timeOfHit } from './folds.ts';
 import { Progress } from './progress.ts';
 import { selectsRange } from './range-source.ts';
 import { readRequest } from './request.ts';
-import { type Source } from './source.ts';
+import { type SearchRequest, type Source } from './source.ts';
 import { latest as latestSnapshot } from '../proof-requests.ts';
 
 const BUCKETS_DEFAULT = 60;
@@ -35,7 +36,10 @@ export function search(session: Session, text: string, options: SearchOptions): 
       changed ? readRequest(text, { ...options, ...changed }, session.now()) : request,
     ));
   return {
-    [Symbol.asyncIterator]: () => streamMatches(start()),
+    [Symbol.asyncIterator]: () =>
+      request.sort === 'time'
+        ? sortMatches(start({ limit: Infinity }), request.limit)
+        : streamMatches(start()),
     get status() {
       return latest.status;
     },
@@ -55,12 +59,21 @@ export function search(session: Session, text: string, options: SearchOptions): 
       return histogram.result();
     },
     save() {
+      requireLogOrder(request, 'save');
       // Only a range, with its system events, proves that it has the events of all tenants.
       const isRange = isWholeLog(session, request) && selectsRange(request) && options.system !== false;
       return proofLines(session, savedParts(start(isRange ? { system: true, order: 'asc' } : undefined)));
     },
-    follow: (onError) => follow(start({ order: 'asc' }), onError),
+    follow(onError) {
+      requireLogOrder(request, 'follow');
+      return follow(start({ order: 'asc' }), onError);
+    },
   };
+}
+
+function requireLogOrder({ sort }: SearchRequest, operation: string): void {
+  if (sort === 'time')
+    throw new QedError('bad-request', `cannot ${operation} a search that is sorted by time`);
 }
 
 async function open(progress: Progress, wantsEvents: boolean): Promise<Source> {
@@ -97,6 +110,14 @@ async function* streamMatches(progress: Progress): AsyncGenerator<Match, void> {
   } catch (error) {
     rethrow(progress, error);
   }
+}
+
+/** Yields nothing once aborted, because the first of some matches would pass for those of all. */
+async function* sortMatches(progress: Progress, limit: number): AsyncGenerator<Match, void> {
+  const { order, signal } = progress.request;
+  const top = new TopByTime<Match>(order, limit);
+  for await (const match of streamMatches(progress)) top.add(match);
+  if (!signal?.aborted) yield* top.result();
 }
 
 async function* matchesOf(source: Source, progress: Progress): AsyncGenerator<Match, void> {

@@ -16,6 +16,7 @@ import { type SearchOptions } from './api.ts';
 export interface SearchRequest extends PlanRequest, Pick<SearchOptions, 'tenant' | 'signal' | 'onProgress'> {
   readonly text: string;
   readonly strict: boolean;
+  readonly sort: 'version' | 'time';
   readonly order: 'asc' | 'desc';
   readonly limit: number;
   readonly budget: number;

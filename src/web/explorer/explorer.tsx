@@ -132,7 +132,7 @@ export function Explorer(props: ExplorerProps) {
         </div>
       )}
       {isUnfinished && !problem && <ScanProgress {...loaded} />}
-      {hasRows && <Histogram results={results} />}
+      {hasRows && results.times.buckets.length > 0 && <Histogram results={results} />}
       <div class="results">
         {isUnfinished && !problem && !hasRows && <div class="panel rows" />}
         {failure && (

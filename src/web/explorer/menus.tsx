@@ -145,8 +145,7 @@ function TimeForm({ close }: FormProps) {
         Use log time
       </label>
       <p class="quiet">
-        Event time comes from the label rule <code>date</code>, if there is one. Writers can backdate it, but
-        not log time.
+        Event time is the timestamp in each event. Writers can backdate it, but not log time.
       </p>
     </form>
   );

@@ -7,6 +7,7 @@ import {
   type SearchStatus,
   type TimeCounts,
 } from '../../client/search/api.ts';
+import { isCharted } from '../../search/time.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
@@ -107,7 +108,8 @@ export async function readPage(
     bytes += sizeOf(event);
     if (bytes > LIMITS.pageBytes) break;
   }
-  return { events, times: countTimes(events.map(({ eventTime }) => eventTime)), status: search.status };
+  const charted = events.filter(({ payload }) => isCharted(options.time ?? 'event', payload));
+  return { events, times: countTimes(charted.map(({ eventTime }) => eventTime)), status: search.status };
 }
 
 /** `headTime` is the time of a snapshot that was verified before the request. */
