@@ -23,7 +23,6 @@ const MISTAKES: readonly Mistake[] = [
   ['client membership hello', 64, 'takes only flags', 'membership --help'],
   ['search "abc $LOG', 64, 'unmatched quote', 'Add the closing quote'],
   ['search --since yesterday $LOG', 64, 'not a time', 'Use an age'],
-  ['search user=alice $LOG', 0, 'was read as text', 'write user:alice'],
   ['import $DIR/nothing $LOG', 64, 'no such file', 'import --help'],
   // Connections
   ['add x -e 127.0.0.1:1', 2, 'connection refused', 'server is running'],

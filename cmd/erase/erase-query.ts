@@ -18,10 +18,10 @@ import { counted } from '../client/print-events.ts';
 import { readPolicies } from '../retention/retention-policies.ts';
 import { splitErasures, type Ranges } from './ranges.ts';
 
-const SAMPLES_MAX = 5;
+export const SAMPLES_MAX = 5;
 const FIELDS_MAX = 100;
-const VERSIONS_MAX = 10_000_000;
-const INCOMPLETE_HINT =
+export const VERSIONS_MAX = 10_000_000;
+export const INCOMPLETE_HINT =
   'An incomplete search erases nothing. Try another node, or erase lost payloads with --version.';
 
 export interface Selection {
@@ -35,6 +35,8 @@ export interface Selection {
 
 export interface Plan {
   readonly status: SearchStatus;
+  /** The first `VERSIONS_MAX` matches, erasable or not, in ascending order. */
+  readonly matched: readonly number[];
   readonly erasable: number;
   /** The erasable versions in ascending order, by tenant. */
   readonly versions: ReadonlyMap<string | undefined, readonly number[]>;
@@ -51,8 +53,10 @@ export async function planErasure({ client, tenant, query, now }: Selection): Pr
   const blocked = new Map<string, number>();
   const indexedFields = new Set<string>();
   const samples: Match[] = [];
+  const matched: number[] = [];
   let erasable = 0;
   for await (const match of search) {
+    if (matched.length < VERSIONS_MAX) matched.push(match.version);
     // An expired payload may still be on a disk.
     if (match.payload === 'erased' || match.payload === 'not-stored') continue;
     const name = tenantName(tenant) ?? match.tenant;
@@ -73,7 +77,7 @@ export async function planErasure({ client, tenant, query, now }: Selection): Pr
     throw usage(`the tenant ${JSON.stringify(tenantName(tenant))} has no events`, {
       hint: 'Check --tenant.',
     });
-  return { status: search.status, erasable, versions, blocked, samples, indexedFields };
+  return { status: search.status, matched, erasable, versions, blocked, samples, indexedFields };
 }
 
 type Policies = Awaited<ReturnType<typeof readPolicies>>;

@@ -109,6 +109,25 @@ it('lists the longer identifiers that it does not erase', () =>
     expect((await erase(`${query} --json`)).out).toContain('jo.ann@ex.com');
   }));
 
+it('erases encoded forms, and lists what only a search finds', () =>
+  withLog(async ({ api, add, erase }) => {
+    const selected = [
+      await add('GET /reset?email=ann%40ex.com'),
+      await add(JSON.stringify({ body: String.raw`{"name": "Zo\u00eb"}` })),
+      await add('{"name":"ann"}'),
+    ];
+    const other = await add('{"name":"Mary Ann"}');
+    const query = '--query ann@ex.com\tOR\tZoë\tOR\tname:Ann';
+    expect(JSON.parse((await erase(`${query} --dry-run --json`)).out)).toMatchObject({
+      matches: 3,
+      spared: { count: 1, versions: [other] },
+    });
+    expect((await erase(`${query} --yes`)).out).toMatch(/strictly.*Not erased: 1 event.*Mary Ann/s);
+    expect([...selected, other].filter((one) => api.node.reader.erasedBy(one) !== undefined)).toEqual(
+      selected,
+    );
+  }));
+
 it.each([
   ['--query nobody\tOR\t""', 'names nothing to erase'],
   ['--query **', 'names nothing to erase'],

@@ -16,9 +16,8 @@ import { erasureProof } from '../../src/client/search/erasure-proof.ts';
 import { tenantName, postJson, type TenantOption } from '../../src/client/session.ts';
 import { readCredential, readWholeCredential } from '../../src/client/tenants.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
-import { type ValueCounts } from '../../src/search/folds.ts';
 import { erasePlanned, planErasure, type Plan, type QueryResult } from './erase-query.ts';
-import { findNearMisses } from './near-misses.ts';
+import { findNearMisses, type NearMisses } from './near-misses.ts';
 import { confirm, describeNearMisses, describePlan } from './preview.ts';
 import { mergeRanges, rangesOf, type Ranges } from './ranges.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
@@ -33,7 +32,7 @@ const options = {
   version: { ...listOption, describe: 'Versions and ranges, repeated or comma-separated, such as 17,20-25' },
   query: {
     type: 'string',
-    describe: 'Erase the matches of this search, by whole identifiers, or with * a tenant; not logged',
+    describe: 'Erase the matches of qed search --strict, or with * a tenant; not logged',
   },
   yes: { type: 'boolean', default: false, describe: 'With --query: do not ask for confirmation' },
   'dry-run': { type: 'boolean', default: false, describe: 'With --query: only show the preview' },
@@ -204,7 +203,11 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   printResult({ ...result, verdict }, nearMisses, flags, context);
 }
 
-function printPlan(plan: Plan, nearMisses: ValueCounts, flags: Flags, context: ProcessContext): void {
+function nearMissesJson({ spared: { count, versions }, identifiers }: NearMisses) {
+  return { spared: { count, versions }, nearMisses: identifiers };
+}
+
+function printPlan(plan: Plan, nearMisses: NearMisses, flags: Flags, context: ProcessContext): void {
   const json = {
     matches: plan.status.matches,
     erasable: Array.from(plan.versions, ([tenant = null, versions]) => ({
@@ -213,7 +216,7 @@ function printPlan(plan: Plan, nearMisses: ValueCounts, flags: Flags, context: P
     })),
     blocked: Object.fromEntries(plan.blocked),
     indexedFields: [...plan.indexedFields],
-    nearMisses,
+    ...nearMissesJson(nearMisses),
   };
   print(context, flags.json, json, describePlan(plan, nearMisses));
   if (plan.blocked.size > 0) context.exit(EXIT_INCOMPLETE);
@@ -221,7 +224,7 @@ function printPlan(plan: Plan, nearMisses: ValueCounts, flags: Flags, context: P
 
 function printResult(
   result: QueryResult,
-  nearMisses: ValueCounts,
+  nearMisses: NearMisses,
   flags: Flags,
   context: ProcessContext,
 ): void {
@@ -232,12 +235,14 @@ function printResult(
   for (const { status, message } of verdict.checks)
     if (status !== 'verified') lines.push(`${status === 'failed' ? 'Failed' : 'Incomplete'}: ${message}.`);
   if (verified)
-    lines.push(`${withIndexNote('Verified: the log serves no payload that matches the query', verdict)}.`);
+    lines.push(
+      `${withIndexNote(`Verified: the log serves no payload that matches the query${nearMisses.spared.count > 0 ? ' strictly' : ''}`, verdict)}.`,
+    );
   if (archived !== null) lines.push(archiveLine(archived, flags));
   print(
     context,
     flags.json,
-    { verified, ...result, nearMisses },
+    { verified, ...result, ...nearMissesJson(nearMisses) },
     [...lines, ...describeNearMisses(nearMisses)].join('\n'),
   );
   context.exit(VERDICT_EXIT_CODES[verdict.status]);

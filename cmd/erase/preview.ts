@@ -1,26 +1,27 @@
 // Shows what an erasure would remove, and asks for confirmation.
-import { type ValueCounts } from '../../src/search/folds.ts';
+import { type Match } from '../../src/client/search/api.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted, eventLine, visible } from '../client/print-events.ts';
 import { type Plan } from './erase-query.ts';
+import { type NearMisses } from './near-misses.ts';
 
 const SAMPLE_CHARS_MAX = 400;
 
 export function describePlan(
   { status, erasable, versions, blocked, samples, indexedFields }: Plan,
-  nearMisses: ValueCounts,
+  nearMisses: NearMisses,
 ): string {
   const lines = [
     `Found ${status.summary}.`,
-    'Words match whole identifiers in values, member names and labels.',
+    'Words match only whole identifiers, and name:text only whole values, as in qed search --strict.',
     ...status.hints,
     ...Array.from(blocked, ([cause, count]) => `Cannot erase ${counted(count, 'payload')}: ${cause}.`),
   ];
   if (erasable > 0)
     lines.push(
       `To erase: ${counted(erasable, 'payload')} in ${counted(versions.size, 'tenant')}, such as:`,
-      ...samples.map((match) => `  ${eventLine(match).slice(0, SAMPLE_CHARS_MAX)}`),
+      ...samples.map(sampleLine),
     );
   if (indexedFields.size > 0)
     lines.push(
@@ -30,7 +31,23 @@ export function describePlan(
   return [...lines, ...describeNearMisses(nearMisses)].join('\n');
 }
 
-export function describeNearMisses({ values, overflow }: ValueCounts): readonly string[] {
+const sampleLine = (match: Match) => `  ${eventLine(match).slice(0, SAMPLE_CHARS_MAX)}`;
+
+export function describeNearMisses({ spared, identifiers }: NearMisses): readonly string[] {
+  return [...describeSpared(spared), ...describeIdentifiers(identifiers)];
+}
+
+function describeSpared({ count, versions, samples }: NearMisses['spared']): readonly string[] {
+  if (count === 0) return [];
+  const listed = `${count === 1 ? 'version' : 'versions'} ${versions.join(',')}${count > versions.length ? ',…' : ''}`;
+  return [
+    `Not erased: ${counted(count, 'event')} that qed search finds by a part of an identifier or value (${listed}), such as:`,
+    ...samples.map(sampleLine),
+    'To erase them too, add their whole values to the query, or use *word* or name:*text*.',
+  ];
+}
+
+function describeIdentifiers({ values, overflow }: NearMisses['identifiers']): readonly string[] {
   if (values.length === 0) return [];
   return [
     'Not erased: longer identifiers that contain a word of the query. Add them to it, or use *word*.',

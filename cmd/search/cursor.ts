@@ -19,6 +19,7 @@ const selectionSchema = z.strictObject({
   tenant: z.string().nullish(),
   time: z.string(),
   system: z.boolean().optional(),
+  strict: z.boolean().optional(),
 });
 
 const schema = selectionSchema.extend({

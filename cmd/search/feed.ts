@@ -18,10 +18,10 @@ interface Feed extends Connection, SearchRequest {
 
 export async function runFeed(feed: Feed, flags: Flags, context: ProcessContext): Promise<void> {
   const { client, trust, cursor, query, scope } = feed;
-  const { format = flags.post === undefined ? 'text' : 'ndjson', time, system } = flags;
+  const { format = flags.post === undefined ? 'text' : 'ndjson', time, system, strict } = flags;
   const deliver = receiverOf(flags, context);
   const tenant = scope.tenant === null ? null : client.tenant;
-  const position = cursor?.bind(trust, { query, tenant, time, system }, scope.since);
+  const position = cursor?.bind(trust, { query, tenant, time, system, strict }, scope.since);
   const from = position?.next ?? (await firstVersion(feed, flags));
   // Otherwise a restart before the first delivery would move a relative start.
   await position?.save(from);

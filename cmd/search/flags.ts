@@ -13,7 +13,7 @@ export const options = {
     type: 'string',
     array: true,
     default: [] as string[],
-    describe: 'Words, "phrases", field:value, field:*part*, field:>=400, label:name, NOT, OR, ( )',
+    describe: 'Words, "phrases", field=value, field:word, field:*part*, field>=400, label:name, NOT, OR, ( )',
     defaultDescription: 'all events',
   },
   ...inGroup('Scope:', {
@@ -35,6 +35,10 @@ export const options = {
       type: 'boolean',
       describe: 'Include system events',
       defaultDescription: 'if the query has label:qed:<type>',
+    },
+    strict: {
+      type: 'boolean',
+      describe: 'Select what qed erase would: only whole identifiers and whole values',
     },
     tenant: { ...tenantOptions.tenant, defaultDescription: 'all readable tenants' },
     'tenant-key': tenantOptions['tenant-key'],
@@ -132,6 +136,7 @@ export function readRequest(flags: Flags, now: number): SearchRequest {
       until: last.time,
       time: flags.time,
       system: flags.system,
+      strict: flags.strict,
       ...(flags['default-tenant'] && { tenant: null }),
     },
   };

@@ -116,6 +116,13 @@ it.each([
   }),
 );
 
+it('selects with --strict only whole values', () =>
+  withLog(async (log) => {
+    await clientOf(log).addBulk(['{"who":"Ann"}', '{"who":"Mary Ann"}']);
+    const count = async (flags: string) => Number((await qed(log, `search who:ann --count${flags}`)).out);
+    expect([await count(''), await count(' --strict')]).toEqual([2, 1]);
+  }));
+
 it('reads a term with several colons as text where it names no field', () =>
   withMemoryServer(async (log) => {
     const count = async (query: string) => Number((await qed(log, `search ${query} --count`)).out);
@@ -123,7 +130,7 @@ it('reads a term with several colons as text where it names no field', () =>
     await clientOf(log).add({ user: 'eve', agent: 'user:system:node:y' });
     for (const query of ['system:node:x', 'system:*:x', '2001:db8::1:5', 'user:system:node:x'])
       expect([query, await count(query)]).toEqual([query, 1]);
-    for (const query of ['user:system:node:y', '.system:node:x', 'label:system:node:x', '.ip:2001:db8'])
+    for (const query of ['user:system:node:y', '.system:node:x', 'label:system:node:x', '.ip=2001:db8'])
       expect([query, await count(query)]).toEqual([query, 0]);
     // The index skips a covered event, so a scan must not match it either.
     await qed(log, 'rules set --preset cloudtrail');

@@ -9,18 +9,22 @@ import { runQed } from '../../testutils/fixtures/run-client.ts';
 
 const SAMPLE = fileURLToPath(new URL('../../../shared/data/cloudtrail.ndjson', import.meta.url));
 
-/** Rules named after their paths index a field without changing what a query means. */
+/** Rules named after their paths. They make `name:text` exact, which changes no count here. */
 const RULES =
   'eventSource=/eventSource eventName=/eventName errorCode=/errorCode userIdentity.userName=/userIdentity/userName';
 
 /** Each query with its condition in jq. */
 const CLOUDTRAIL = {
   '"not authorized"': 'text("not authorized")',
-  'BENJAMIN bucket': 'text("benjamin") and text("bucket")',
+  'BENJAMIN *bucket*': 'text("benjamin") and text("bucket")',
   '-stratus': 'text("stratus") | not',
   'userIdentity.userName:benjamin': '.userIdentity.userName == "benjamin"',
-  'userIdentity:benjamin': 'any(.userIdentity | ..; . == "benjamin")',
+  'userIdentity=benjamin': 'any(.userIdentity | ..; . == "benjamin")',
   'errorCode:*': '.errorCode',
+  'errorCode=AccessDenied': '.errorCode == "AccessDenied"',
+  'eventName IN (StopLogging, DeleteTrail)': '.eventName == "StopLogging" or .eventName == "DeleteTrail"',
+  'errorMessage:"not authorized"': '.errorMessage // "" | test("not authorized")',
+  'sourceIPAddress:192.168.0.0/16': '.sourceIPAddress | startswith("192.168.")',
   'errorCode:AccessDenied': '.errorCode == "AccessDenied"',
   '.errorCode:AccessDenied': '.errorCode == "AccessDenied"',
   'errorCode:*notfound*': '.errorCode // "" | test("notfound"; "i")',
@@ -45,11 +49,12 @@ const SYSLOG = {
   '"Failed password"': 'grep -i "failed password"',
   '"failed password" -root': 'grep -i "failed password" | grep -v root',
   '"invalid user"': 'grep -i "invalid user"',
-  '203.0.113.1': 'grep -F 203.0.113.1',
+  '203.0.113.1': 'grep -wF 203.0.113.1',
   '"[preauth]"': 'grep -F "[preauth]"',
   '"pam_unix(sshd:auth)"': 'grep -F "pam_unix(sshd:auth)"',
   'accepted OR closed': 'grep -iE "accepted|closed"',
   '(root OR admin) AND NOT password': 'grep -E "root|admin" | grep -v password',
+  'user=root rhost:203.0.113.0/29': 'grep -E "rhost=203.0.113.[0-7] user=root"',
   '-ssh2': 'grep -v ssh2',
 };
 
@@ -114,7 +119,7 @@ describeUnless(
 )('CloudTrail', () => {
   agreesWith(Object.keys(CLOUDTRAIL), () => {
     const counts = Object.values(CLOUDTRAIL).map((condition) => `(map(select(${condition})) | length)`);
-    const program = `def text($part): [.. | strings] | join("\\n") | test($part; "i"); [${counts.join()}]`;
+    const program = `def text($part): [.. | strings, (objects | keys[])] | join("\\n") | test($part; "i"); [${counts.join()}]`;
     return {
       lines: readFileSync(SAMPLE, 'utf8').trimEnd().split('\n'),
       counts: JSON.parse(execFileSync('jq', ['-s', program, SAMPLE], { encoding: 'utf8' })) as number[],

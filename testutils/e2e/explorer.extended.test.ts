@@ -133,12 +133,12 @@ describeInBrowser((browserPath) => {
     const interactions = [
       () => page.getByRole('combobox', { name: 'Search events' }).fill('benjamin'),
       async () => {
-        await page.getByRole('option', { name: 'actor:benjamin', exact: true }).click();
-        await waitForVerdict(page, 'verified', RegExp(`^${countOf('actor:benjamin')} events for actor:benj`));
+        await page.getByRole('option', { name: 'actor=benjamin', exact: true }).click();
+        await waitForVerdict(page, 'verified', RegExp(`^${countOf('actor:benjamin')} events for actor=benj`));
       },
       async () => {
         await press(page, 'Include service:iam');
-        await waitForVerdict(page, 'verified', RegExp(`^${count} events .* service:iam, all verified, none`));
+        await waitForVerdict(page, 'verified', RegExp(`^${count} events .* service=iam, all verified, none`));
         expect(await versionsOf(page)).toHaveLength(count);
       },
       async () => {
@@ -197,13 +197,13 @@ describeInBrowser((browserPath) => {
 
     await keys('/');
     await page.keyboard.type('priy');
-    await page.getByRole('option', { name: 'actor:priya' }).waitFor();
+    await page.getByRole('option', { name: 'actor=priya' }).waitFor();
     expect(await findA11yViolations(page)).toEqual([]);
     await keys('ArrowDown', 'Enter');
-    await waitForVerdict(page, 'verified', /for actor:priya,/);
+    await waitForVerdict(page, 'verified', /for actor=priya,/);
     await page.keyboard.type(' or actor:yuki');
     await keys('Enter');
-    const either = RegExp(`for actor:priya or actor:yuki`);
+    const either = RegExp(`for actor=priya or actor:yuki`);
     await waitForVerdict(page, 'verified', either);
 
     await press(page, 'What this relies on');
@@ -324,7 +324,7 @@ describeInBrowser((browserPath) => {
     expect(await page.locator('.rows mark').first().innerText()).toBe('denied');
     await press(page, 'Exclude actor:benjamin');
     const others = denied - countOf('outcome:denied', 'actor:benjamin');
-    await waitForVerdict(page, 'verified', RegExp(`^${others} events .* -actor:benjamin,`));
+    await waitForVerdict(page, 'verified', RegExp(`^${others} events .* -actor=benjamin,`));
 
     const version = (await versionsOf(page))[5]!;
     await press(page, `open event ${version}`);

@@ -17,6 +17,7 @@ import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { tenantFromKey, tenantIdOf } from '../../protocol/tenant.ts';
 import { matcher } from '../../search/evaluate.ts';
 import { SearchedEvent } from '../../search/event.ts';
+import { mapTerms } from '../../search/parse.ts';
 import { plan, type Index, type Plan, type PlanRequest, type Step } from '../../search/plan.ts';
 import { type RuleChange } from '../../search/rule-history.ts';
 import { verifyFile, type Search, type SearchOptions } from '../index.ts';
@@ -52,9 +53,10 @@ function unlabelledTime(random: Random): string {
 
 function randomPayload(random: Random, isTidy: boolean): string {
   const isOdd = () => !isTidy && random.chance(0.08);
-  if (isOdd()) return 'plain text';
   if (isOdd()) return `${unlabelledTime(random)} text`;
-  const [a, b, c] = [random.below(4), random.below(4), random.below(4)];
+  if (isOdd()) return random.pick(['plain text', `a=${random.below(4)} b: ${random.below(4)}`]);
+  // Only `name:text` without a rule finds the longer values.
+  const [a, b, c] = [0, 1, 2].map(() => (random.chance(0.2) ? `x ${random.below(4)}` : random.below(4)));
   const deep: unknown = isOdd() ? JSON.parse('['.repeat(70) + ']'.repeat(70)) : undefined;
   const at = [...(isOdd() ? ['never'] : []), ...(random.chance(0.8) ? [randomTime(random)] : [])];
   if (isOdd()) at.unshift(unlabelledTime(random));
@@ -65,7 +67,7 @@ function randomPayload(random: Random, isTidy: boolean): string {
 function randomQuery(random: Random, depth = 2): string {
   if (depth === 0 || random.chance(0.4))
     return (
-      random.pick(['a:', 'a:', 'a:', 'b:', 'b:', 'label:a:', '.a:', 'c:>', '']) + String(random.below(4))
+      random.pick(['a:', 'a:', 'a=', 'b:', 'b=', 'label:a:', '.a:', 'c:>', '']) + String(random.below(4))
     );
   const [left, right] = [randomQuery(random, depth - 1), randomQuery(random, depth - 1)];
   return random.pick([
@@ -86,6 +88,7 @@ function randomSearch(random: Random): [string, SearchOptions] {
     ...maybe({ since: maybe(since, 0.8), until: maybe(until, 0.8) }, 0.5),
     time: maybe('log' as const, 0.2),
     order: maybe('asc' as const, 0.5),
+    strict: maybe(true, 0.2),
   };
   return [random.chance(0.1) ? '' : randomQuery(random), options];
 }
@@ -258,6 +261,14 @@ const MUTANTS: Record<string, Planner> = {
       ...index,
       history: index.history.slice(-1).map((change) => ({ ...change, version: -1 })),
     }),
+  'takes name:text as exact after its rule is removed': ({ query, ...rest }, index) =>
+    plan(
+      {
+        ...rest,
+        query: mapTerms(query, (term) => (term.type === 'contains' ? { ...term, type: 'equals' } : term)),
+      },
+      index,
+    ),
   'plans OR as AND': ({ query, ...rest }, index) =>
     plan({ ...rest, query: query.type === 'or' ? { ...query, type: 'and' } : query }, index),
   'ignores NOT': ({ query, ...rest }, index) =>
@@ -305,7 +316,10 @@ it('a plan skips only false events, and every mutant of the planner is detected'
   let survivors = Object.keys(MUTANTS);
   for (let round = 0; round < 400; round++) {
     const [text, options] = randomSearch(random);
-    const isSound = createJudge(random.pick(tenants), readRequest(text, options, 0));
+    const log = random.pick(tenants);
+    // Sometimes the next version removes all rules.
+    const history = random.chance(0.2) ? [...log.history, { version: log.last + 1, rules: [] }] : log.history;
+    const isSound = createJudge({ ...log, history, last: log.last + 1 }, readRequest(text, options, 0));
     expect([text, options, isSound(plan)]).toEqual([text, options, true]);
     survivors = survivors.filter((name) => isSound(MUTANTS[name]!));
   }

@@ -44,7 +44,7 @@ export function completions(
   const names = fields.map(({ name }) => name).filter((name) => /^[\w.]+$/.test(name) && fits(name));
   const sampled = fields.flatMap(({ name, values }) => values.map(({ value }) => ({ name, value })));
   const terms = [...labels.map(labelField), ...sampled]
-    .filter(({ name, value }) => fits(`${name}:${value}`))
+    .filter(({ name, value }) => fits(`${name}:${value}`) || fits(`${name}=${value}`))
     .map(({ name, value }) => fieldTerm(fieldOf(name), value));
   return [...new Set([...names.map((name) => `${name}:`), ...terms])].slice(0, COMPLETIONS);
 }

@@ -13,10 +13,11 @@ import { useQuery } from '../console/hooks.tsx';
 
 const DEBOUNCE_MS = 120;
 const SYNTAX = {
-  'denied  "not authorized"': 'Text anywhere in the event',
-  'user.name:alice': 'A field with exactly this value',
+  'denied  "not authorized"': 'Whole words anywhere in the event',
+  'user.name=alice': 'A field with exactly this value',
+  'message:denied': 'A field with this word',
   'action:*delete*  error:*': 'A pattern, or any value',
-  'status:>=400': 'A number',
+  'status>=400  ip:10.0.0.0/8': 'A number, or an address range',
   '(a OR b) -c': 'Either term, and not another',
 };
 
@@ -98,7 +99,7 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
         aria-controls="suggestions"
         aria-activedescendant={index < 0 ? undefined : `suggestion-${index}`}
         aria-invalid={problem !== undefined && typed === text}
-        placeholder="Search any text, or field:value"
+        placeholder="Search any text, or field=value"
         autoComplete="off"
         autoCapitalize="off"
         spellcheck={false}
