@@ -47,6 +47,7 @@ export async function runFeed(feed: Feed, flags: Flags, context: ProcessContext)
     from,
     since,
     order: 'asc',
+    notes: false,
     onProgress,
     signal: batches.failed,
   });
@@ -72,7 +73,8 @@ async function firstVersion({ client, query, scope }: Feed, flags: Flags): Promi
     const { version: to } = (await client.snapshot()).snapshot;
     let first = Math.max(from, to + 1);
     if (limit > 0 && from <= to)
-      for await (const { version } of client.search(query, { ...scope, to, limit })) first = version;
+      for await (const { version } of client.search(query, { ...scope, to, limit, notes: false }))
+        first = version;
     return first;
   } catch (error) {
     // This response is unsigned, but starting early skips nothing.

@@ -103,8 +103,14 @@ it.each([
 it.each([
   ['--default-tenant --since 2001-01-01', /by event time since/, 0],
   ['--until 2001-01-01', /by event time until/, 0],
+  [
+    'vreb:delete --count',
+    /^Note: no event has the field "vreb"; 3 have "verb", which adds 3: verb:delete$/m,
+    0,
+  ],
+  ['NOT\tvreb:delete --json', /^Note: .* which excludes 3: NOT verb:delete$/m, 0],
   ['tenant:acme', /--tenant/, 0],
-  ['writer:local:default', /writer of an event is not a field/, 0],
+  ['writer:local:default', /no event has the field "writer"; filter a CSV export/, 0],
   ['--since 900', /The log ends at version/, 0],
   ['--since 20260302', /--since: 20260302 is read as a version/, 64],
   ['--until 1772409600', /--until: 1772409600 is read as a version/, 64],

@@ -70,10 +70,18 @@ export function printer(context: ProcessContext): Deliver {
 }
 
 export function printStatus(
-  { verdict, summary, hints }: SearchStatus,
+  { verdict, summary, hints, notes }: SearchStatus,
   flags: Flags,
   context: ProcessContext,
 ): void {
   reportVerdict(verdict, summary, flags, context);
   for (const hint of hints) context.err(`  ${hint}`);
+  printNotes(notes, context);
+}
+
+export function printNotes(notes: SearchStatus['notes'], context: ProcessContext): void {
+  for (const { message, query, time } of notes) {
+    const suggestion = time ? `--time ${time}` : query;
+    context.err(`Note: ${visible(suggestion === undefined ? message : `${message}: ${suggestion}`)}`);
+  }
 }

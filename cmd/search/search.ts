@@ -11,7 +11,7 @@ import { checkReplaceable } from '../client/save-proof.ts';
 import { Batches } from './batches.ts';
 import { runFeed } from './feed.ts';
 import { checkVersions, isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
-import { countLines, matchHeader, matchLine, printer, printStatus } from './output.ts';
+import { countLines, matchHeader, matchLine, printer, printNotes, printStatus } from './output.ts';
 
 /** One JSON document is built in memory. The other formats stream. */
 const JSON_BYTES_MAX = 64 * 2 ** 20;
@@ -89,7 +89,8 @@ async function searchOnce(
     await output.drain();
   }
   exitWith(search.status.verdict, flags, context);
-  if (!flags.json) printStatus(statusOf(search, uncompared), flags, context);
+  if (flags.json) printNotes(search.status.notes, context);
+  else printStatus(statusOf(search, uncompared), flags, context);
 }
 
 /** The summary repeats these limits, because the verdict's list is printed only with --verbose. */
@@ -124,8 +125,8 @@ async function resultDocument(search: Search, flags: Flags, uncompared: readonly
   if (flags.count === true) await search.count();
   else if (flags['count-by'] !== undefined) result = await topValues(search, flags['count-by'], flags);
   else if (flags.save === undefined) result = { events: await collect(search) };
-  const { verdict, matches: count, unknown, searched, next = null } = statusOf(search, uncompared);
-  return formatJson({ ...verdictJson(verdict), count, unknown, searched, next, ...result });
+  const { verdict, matches: count, unknown, searched, next = null, notes } = statusOf(search, uncompared);
+  return formatJson({ ...verdictJson(verdict), count, unknown, searched, next, notes, ...result });
 }
 
 async function collect(search: Search): Promise<object[]> {

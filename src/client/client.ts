@@ -208,6 +208,7 @@ const FIND: OptionNames<FindOptions> = {
 };
 const SEARCH: OptionNames<SearchOptions> = {
   strict: SWITCH,
+  notes: SWITCH,
   tenant: SCOPE,
   system: SWITCH,
   from: true,

@@ -119,6 +119,11 @@ export class SearchedEvent {
     return this.#context.current.some((rule) => rule.name === name);
   }
 
+  /** True if a rule of this name is in force at the event's version or at the snapshot. */
+  hasRule(name: string): boolean {
+    return this.#rulesNamed(name).length > 0;
+  }
+
   /** The labels that the writer gave, which precede the derived ones. Undefined if unknown. */
   givenLabels(): readonly string[] | undefined {
     const { labels, decodedHeader: header } = this.data;
@@ -150,6 +155,11 @@ export class SearchedEvent {
       for (const label of this.data.labels ?? [])
         if (label.startsWith(prefix)) values.push(label.slice(prefix.length));
     return values.length > 1 ? [...new Set(values)] : values;
+  }
+
+  /** Everything that can name a field, apart from the labels. */
+  contents(): { readonly source: string; readonly nodes: JsonDocument; readonly rules: Rules } {
+    return { source: this.#source(), nodes: this.#nodes(), rules: this.#context.current };
   }
 
   /** True if the payload is absent, and could have stated any time. */

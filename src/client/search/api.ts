@@ -1,11 +1,12 @@
 // The options and results of `client.search`.
 import { type QedError } from '../../base/errors.ts';
 import { type TimeCounts, type ValueCounts } from '../../search/folds.ts';
+import { type Note, type NoteKind, type Tally } from '../../search/notes/note.ts';
 import { type Checked } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { type TenantOption } from '../session.ts';
 
-export type { TimeCounts, ValueCounts };
+export type { Note, NoteKind, TimeCounts, ValueCounts };
 
 export interface SearchBounds {
   /** The first version. */
@@ -40,6 +41,8 @@ export interface SearchOptions extends SearchBounds {
   readonly limit?: number | undefined;
   /** Stops after reading this many events. */
   readonly budget?: number | undefined;
+  /** Counts near misses, for which a small scope is scanned despite the index. Default: true. */
+  readonly notes?: boolean | undefined;
   /** Stops without an error. */
   readonly signal?: AbortSignal | undefined;
   /** Called once the search is planned, and after the matches of each page are consumed. */
@@ -72,11 +75,17 @@ export interface SearchStatus extends Checked {
   readonly next: SearchBounds | undefined;
   /** True if the log's index has no events in the scope, and the search has read none. */
   readonly isScopeEmpty: boolean;
-  /** One line with the matches, scope, kind of time, unknown events and reliance on the index. */
+  /** One line: matches, scope, kind of time, rules, unknown events and reliance on the index. */
   readonly summary: string;
   /** For a long scan: its size, and how to shorten it. */
   readonly notice: string | undefined;
-  /** Sentences that explain an empty result, or how to save a proof of completeness. */
+  /** The label rules that gave the fields their values, such as `action = /eventName, exact`. */
+  readonly rules: readonly string[];
+  /** What nearly matched among the events read, each with the query that would include it. */
+  readonly notes: readonly Note[];
+  /** The counts behind `notes`, for adding up the parts of a search. */
+  readonly tally: Tally;
+  /** Sentences that explain an empty scope, or how to save a proof of completeness. */
   readonly hints: readonly string[];
 }
 

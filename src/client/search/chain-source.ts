@@ -12,7 +12,15 @@ import {
 import { type ChainQuery } from '../../protocol/proofs/chain-verify.ts';
 import { listsPayload } from '../../protocol/proofs/list-proof.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
-import { labelClauses, plan, requiredLabels, usefulLabels, type Step } from '../../search/plan.ts';
+import { parseQuery, termsOf } from '../../search/parse.ts';
+import {
+  labelClauses,
+  plan,
+  requiredLabels,
+  usefulLabels,
+  type Index,
+  type Step,
+} from '../../search/plan.ts';
 import { effectiveHistory } from '../../search/rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
 import { hasTenant, type Clauses } from '../../verify/queries/label-run.ts';
@@ -34,6 +42,9 @@ interface Scope {
 }
 
 const SECRET: ChainSelector = { kind: KIND['tenant-secret'] };
+
+/** Up to this size, reading the whole scope is fast, and finds the near misses that labels skip. */
+const SMALL_SCOPE_EVENTS = 5_000;
 
 const UNCONFIRMED_KEY: Check = {
   name: 'tenant',
@@ -132,16 +143,21 @@ async function chainSource(
   const [own, inherited] = await Promise.all([heads.rules(OWN_RULES), heads.rules(DEFAULT_RULES)]);
   const owner = { tenant, history: effectiveHistory(own, inherited) };
   const length = (one: ChainSelector) => heads.length(one);
-  const planned = plan(request, {
-    history: owner.history,
-    last: snapshot.version,
-    scope: chain,
-    system,
-    length,
-  });
+  const index = { history: owner.history, last: snapshot.version, scope: chain, system, length };
+  const planned = plan(request, index);
+  const isScan = planned.steps.every((step) => step.isScan);
   const sizes = await mapConcurrently(planned.steps, (step) => sizeOf(heads, step, chain));
-  const steps = planned.steps.filter((_, i) => sizes[i]! > 0);
-  const clauses = steps.every(({ isExact }) => isExact) ? planned.clauses : undefined;
+  const clauses = planned.steps.every(({ isExact }, i) => isExact || sizes[i] === 0)
+    ? planned.clauses
+    : undefined;
+  // Only what is read changes. The plan still decides whether a saved file proves completeness.
+  const isWidened =
+    !isScan &&
+    wantsScan(
+      request,
+      [chain, ...system].reduce((sum, one) => sum + length(one)!, 0),
+    );
+  const { steps, total } = isWidened ? await scanOf(request, index, heads) : withEvents(planned.steps, sizes);
   const isScopeEmpty = [chain, ...system].every((one) => length(one) === 0);
   const isKeySupplied = [request.tenant, session.tenant].some(
     (given) => typeof given === 'object' && given !== null && given.name === tenant?.name,
@@ -149,11 +165,12 @@ async function chainSource(
   const byChains: Source = {
     pinned,
     isByVersion: false,
+    isNarrowed: !isScan && !isWidened,
     scope: describeScope(scope),
     isScopeEmpty,
     checks: isScopeEmpty && isKeySupplied ? [UNCONFIRMED_KEY] : [],
     owner,
-    total: sizes.reduce((sum, size) => sum + size, 0),
+    total,
     async *pages() {
       for (const step of request.order === 'asc' ? steps : steps.toReversed()) {
         const streams = step.chains.map((one) => readChain(heads, step, one));
@@ -161,17 +178,40 @@ async function chainSource(
           yield { events, ownerOf: () => owner, proofs: () => pages.map(chainProofOf) };
       }
     },
-    count: clauses && clauses.flat().length <= 1 ? createCounter(heads, request, clauses[0]?.[0]) : undefined,
+    count:
+      !isWidened && clauses && clauses.flat().length <= 1
+        ? createCounter(heads, request, clauses[0]?.[0])
+        : undefined,
     equivalent:
       clauses && (request.bounds.from ?? 0) <= snapshot.version
         ? () => labelProof(session, request, clauses, heads)
         : undefined,
   };
-  if (!scope.scansByVersion || !planned.steps.every(({ isScan }) => isScan)) return byChains;
+  if (!scope.scansByVersion || !isScan) return byChains;
   const only = scope.isWholeLog ? undefined : { owner, inherited, isKeySupplied };
   const kinds = system.map(({ kind }) => kind!);
-  const { total, pages } = await rangeSource(session, { ...request, kinds }, heads, only);
-  return { ...byChains, isByVersion: true, total, pages };
+  const range = await rangeSource(session, { ...request, kinds }, heads, only);
+  return { ...byChains, isByVersion: true, total: range.total, pages: range.pages };
+}
+
+/** Labels have no near misses, so a query of only these always uses the index. */
+function wantsScan({ notes, query, budget }: SearchRequest, scopeSize: number): boolean {
+  const isSmall = scopeSize <= Math.min(SMALL_SCOPE_EVENTS, budget);
+  return notes && isSmall && termsOf(query).some(({ type }) => type !== 'label');
+}
+
+/** Reads the chain of the scope, because its events can be few among many versions. */
+async function scanOf(request: SearchRequest, index: Index, heads: Heads) {
+  const { steps } = plan({ ...request, query: parseQuery('') }, index);
+  const sizes = await mapConcurrently(steps, (step) => sizeOf(heads, step, index.scope));
+  return withEvents(
+    steps.map((step) => ({ ...step, isExact: false })),
+    sizes,
+  );
+}
+
+function withEvents(steps: readonly Step[], sizes: readonly number[]) {
+  return { steps: steps.filter((_, i) => sizes[i]! > 0), total: sizes.reduce((sum, size) => sum + size, 0) };
 }
 
 function describeScope({ tenant, chain: { label }, isWholeLog: isAll }: Scope): string {

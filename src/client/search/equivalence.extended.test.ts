@@ -89,6 +89,8 @@ function randomSearch(random: Random): [string, SearchOptions] {
     time: maybe('log' as const, 0.2),
     order: maybe('asc' as const, 0.5),
     strict: maybe(true, 0.2),
+    // With notes, a log of this size is scanned.
+    notes: random.chance(0.25),
   };
   return [random.chance(0.1) ? '' : randomQuery(random), options];
 }
@@ -218,8 +220,14 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
       );
 
       const search = client.search(text, { ...options, system: false });
-      if (round % 2 === 0) expect([text, await search.count()]).toEqual([text, versions.length]);
-      else {
+      if (round % 2 === 0) {
+        expect([text, await search.count()]).toEqual([text, versions.length]);
+        for (const { query = text, time = options.time, added, isPartial } of search.status.notes) {
+          const suggested = await versionsOf(client.search(query, { ...options, time, system: false }));
+          const more = suggested.filter((version) => !versions.includes(version)).length;
+          expect([text, query, added]).toEqual([text, query, isPartial ? Math.min(added, more) : more]);
+        }
+      } else {
         const { content } = await verifyFile(await readText(search.save()), {}, client.trust!, NATIVE);
         expect(content).toMatchObject({ events: versions.map((version) => ({ version })) });
       }

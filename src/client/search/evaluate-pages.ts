@@ -32,6 +32,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       if (owner) progress.countPayload(event);
       const searched = owner && open(event, owner);
       const result = searched ? matches(searched) : false;
+      if (searched) progress.observe(searched, owner, result === true);
       progress.advance(event.version);
       if (result === undefined) progress.unknown[event.status ?? 'withheld']++;
       if (!searched || result !== true) continue;

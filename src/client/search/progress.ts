@@ -2,19 +2,24 @@
 import { checkFromError } from '../../base/verdict.ts';
 import { countPayload, countPayloads, labelsOf, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type SearchedEvent } from '../../search/event.ts';
-import { dependsOnRules, explainEmpty, fasterForms } from '../../search/explain.ts';
+import { dependsOnRules, describeRules, fasterForms } from '../../search/explain.ts';
+import { NearMisses } from '../../search/notes/near-misses.ts';
+import { EMPTY_TALLY, notesOf } from '../../search/notes/note.ts';
+import { rulesAt } from '../../search/rule-history.ts';
 import { isByEventTime } from '../../search/time.ts';
 import { conclude, describeInterval, passed, requireComplete, type Check } from '../../verify/checks.ts';
 import { indexNotes, RELIES_ON_INDEX, type IndexClaim } from '../../verify/index-reliance.ts';
 import { countsCheck } from '../../verify/logged-event.ts';
 import { type Session } from '../session.ts';
 import { type SearchBounds, type SearchStatus } from './api.ts';
-import { type SearchRequest, type Source } from './source.ts';
+import { type Owner, type SearchRequest, type Source } from './source.ts';
 
 const COMPLETENESS_HINT =
   'To prove completeness, save a query of label: terms in one tenant, or an empty query, bounded only by log time.';
 
 const LONG_SCAN_EVENTS = 100_000;
+/** Each tenant can have its own rules. */
+const RULES_NAMED_MAX = 8;
 
 /** Why an event is unknown, by the status of its payload. */
 const UNKNOWN_CAUSES = [
@@ -41,6 +46,10 @@ export class Progress {
   readonly unknown = countPayloads();
   readonly request: SearchRequest;
   readonly session: Session;
+  readonly #nearMisses: NearMisses | undefined;
+  /** The rules that the query has used, and the tenants whose rules they include. */
+  readonly #rules = new Set<string>();
+  readonly #owners = new WeakSet<Owner>();
   #source: Source | undefined;
   #total = 0;
   #failure: Check | undefined;
@@ -49,6 +58,7 @@ export class Progress {
     this.session = session;
     this.request = request;
     this.from = request.bounds.from ?? 0;
+    this.#nearMisses = request.notes ? new NearMisses(request) : undefined;
   }
 
   /** A search that follows the log has one source for each poll. */
@@ -56,7 +66,23 @@ export class Progress {
     this.#source = source;
     this.hasUsedChains ||= !source.isByVersion;
     this.#total = this.read + source.total;
+    if (source.owner) this.#nameRules(source.owner);
+    if (source.isNarrowed)
+      this.#nearMisses?.narrow(rulesAt(source.owner?.history ?? [], Infinity).map(({ name }) => name));
     this.report();
+  }
+
+  /** Takes only events of the scope, so that notes and rules tell nothing of other tenants. */
+  observe(event: SearchedEvent, owner: Owner, isMatch: boolean): void {
+    this.#nameRules(owner);
+    this.#nearMisses?.observe(event, isMatch);
+  }
+
+  #nameRules(owner: Owner): void {
+    if (this.#owners.has(owner)) return;
+    this.#owners.add(owner);
+    for (const rule of describeRules(this.request.query, owner.history))
+      this.#rules.add(this.#rules.size < RULES_NAMED_MAX || this.#rules.has(rule) ? rule : 'other rules');
   }
 
   /** Throws for a withheld payload, before the search passes it. */
@@ -114,6 +140,8 @@ export class Progress {
         ]
       : [];
     const savedHints = this.saved === 'inclusion' ? [COMPLETENESS_HINT] : [];
+    const tally = this.#nearMisses?.tally() ?? EMPTY_TALLY;
+    const isBounded = Object.values(this.request.bounds).some((bound) => bound !== undefined);
     return {
       ...conclude(this.session, ['search'], checks.concat(this.#failure ?? [])),
       matches,
@@ -126,6 +154,9 @@ export class Progress {
       isScopeEmpty: this.#isScopeEmpty,
       summary,
       notice: source && next && this.#notice(source),
+      notes: notesOf(tally, { isFinished: !next, isBounded }),
+      tally,
+      rules: [...this.#rules],
       hints: source && !next && matches === 0 ? this.#hints(source) : savedHints,
     };
   }
@@ -173,6 +204,7 @@ export class Progress {
     const system = request.system ? ' with system events' : '';
     const parts = [
       `${found} in ${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`,
+      ...this.#rules,
     ];
     const placed = this.placedAtLogTime;
     if (placed > 0)
@@ -202,14 +234,14 @@ export class Progress {
   }
 
   #hints(source: Source): readonly string[] {
-    const { scope, owner, pinned } = source;
+    const { scope, pinned } = source;
     // Otherwise only the index says so, and the verdict does not mention it.
     const isCovered = this.hasUsedChains || this.#hasReadAll(source);
     if (this.#isScopeEmpty)
       return [`${isCovered ? 'There are' : "The log's index has"} no events in ${scope}.`];
     const { version } = pinned.signedSnapshot.snapshot;
     if (this.from > version) return [`The log ends at version ${version}, before version ${this.from}.`];
-    return explainEmpty(this.request, owner?.history);
+    return [];
   }
 }
 

@@ -34,6 +34,7 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
     kinds: SYSTEM_KINDS.filter((kind) => system ?? isNamed(kind)),
     limit: readMaximum('limit', options.limit),
     budget: readMaximum('budget', options.budget),
+    notes: (options.notes ?? true) && !options.strict,
     signal,
     onProgress,
   };

@@ -56,19 +56,66 @@ it('finds events that precede a rule, follow a second one, or are too deep to in
   expect((await client.search('').countBy('actor')).values[0]).toEqual({ value: 'ann', count: 4 });
   const empty = client.search('actor=an');
   expect(await empty.count()).toBe(0);
-  expect(empty.status.hints.join()).toMatch(/"\/user", "\/name".*\.actor.*actor:\*an\*/);
+  expect(empty.status.summary).toContain('; actor = /user or /name, exact');
+});
+
+it('scans a small scope for its notes, and still saves a proof of completeness', async () => {
+  await setRule('/user');
+  await client.addBulk([{ user: 'ann' }, { actor: 'ann' }, { user: 'bob' }]);
+  const search = client.search('actor=ann');
+  const note = { kind: 'shadowed', query: 'actor=ann OR .actor=ann', added: 1, isPartial: false };
+  expect([await search.count(), search.status.notes]).toMatchObject([1, [note]]);
+  expect(await client.search(note.query).count()).toBe(2);
+  await readText(search.save());
+  expect(search.status.summary).toContain('the file proves completeness');
+});
+
+it('gives lower bounds if the index skips events', async () => {
+  await setRule('/user');
+  await client.addBulk([{ user: 'ann', a: 'undo' }, { user: 'bob', a: 'undo', b: 1 }, { user: 'eve' }]);
+  // This budget is too small for a scan.
+  const search = client.search('actor=ann (do OR b=1)', { budget: 2 });
+  await search.count();
+  expect(search.status.notes.map(({ message }) => message)).toEqual([
+    'no event of the 1 read has the field "b"',
+    'at least 1 more event contains "do" inside a longer word',
+  ]);
+});
+
+it('notes the events that were logged in a range but are dated outside it', async () => {
+  await client.addBulk([{ time: '2020-01-01T00:00:00Z' }, {}]);
+  const search = client.search('', { since: '1h' });
+  const message = '1 more event was logged in this range but dated outside it';
+  expect([await search.count(), search.status.notes]).toMatchObject([
+    1,
+    [{ message, time: 'log', added: 1 }],
+  ]);
+});
+
+it('notes nothing of the other tenants that a scan passes', async () => {
+  await client.add({ user: 'bob' }, { tenant: 'acme' });
+  await client.add({ secret: { name: 'ann' }, user: 'joanna' }, { tenant: 'globex' });
+  await postAs(api, 'k', '/rules', {
+    rules: [{ name: 'name', pointer: '/secret', type: 'value' }],
+    tenant: 'globex',
+  });
+  const search = client.search('name=ann OR ann', { tenant: 'acme' });
+  await search.count();
+  expect(search.status.read).toBeGreaterThan(2);
+  expect(search.status.notes.map(({ message }) => message)).toEqual(['no event has the field "name"']);
+  expect(JSON.stringify(search.status)).not.toContain('secret');
 });
 
 it('needs one request for an indexed page or count, and no events for its histogram by log time', async () => {
   await client.add('before the rule');
   await setRule('/user');
   await client.addBulk(Array.from({ length: 100 }, (_, i) => ({ user: i % 2 })));
-  const search = client.search('actor:1', { from: 1, time: 'log' });
+  const search = client.search('actor:1', { from: 1, time: 'log', notes: false });
   const { buckets } = await search.histogram(2);
   expect([buckets.map(({ count }) => count), search.status.read]).toEqual([[50], 0]);
   await client.search('actor:0').count();
   requests = 0;
-  expect(await versionsOf(client.search('actor:1', { limit: 20 }))).toHaveLength(20);
+  expect(await versionsOf(client.search('actor:1', { limit: 20, notes: false }))).toHaveLength(20);
   expect([await search.count(), requests]).toEqual([50, 2]);
 });
 
@@ -81,7 +128,7 @@ it('searches the label of a token by its rules, and counts erased events', async
   const search = connect({ apiKey: token }).search('actor:ann');
   expect(await versionsOf(search)).toEqual([1]);
   expect(search.status.summary).toBe(
-    '1 match in label "x" of tenant "acme" from version 0 to 5, by event time; 1 erased event could not be searched; completeness relies on the log\'s index',
+    '1 match in label "x" of tenant "acme" from version 0 to 5, by event time; actor = /user, exact; 1 erased event could not be searched; completeness relies on the log\'s index',
   );
 });
 

@@ -66,7 +66,7 @@ export function search(session: Session, text: string, options: SearchOptions): 
     },
     follow(onError) {
       requireLogOrder(request, 'follow');
-      return follow(start({ order: 'asc' }), onError);
+      return follow(start({ order: 'asc', notes: false }), onError);
     },
   };
 }

@@ -20,6 +20,7 @@ export interface SearchRequest extends PlanRequest, Pick<SearchOptions, 'tenant'
   readonly order: 'asc' | 'desc';
   readonly limit: number;
   readonly budget: number;
+  readonly notes: boolean;
   /** Whether all system events are in the scope, not only those that the query names. */
   readonly system: boolean;
   /** The kinds of system events in the scope. */
@@ -49,6 +50,8 @@ export interface Source {
   readonly isScopeEmpty: boolean;
   /** True if `pages` reads contiguous versions. */
   readonly isByVersion: boolean;
+  /** True if `pages` skips events of the scope by their labels. */
+  readonly isNarrowed?: boolean;
   /** Further checks for the verdict. */
   readonly checks: readonly Check[];
   /** Undefined across tenants. */

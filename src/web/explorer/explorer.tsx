@@ -10,7 +10,7 @@ import { Histogram } from './histogram/histogram.tsx';
 import { TenantMenu, TimeMenu } from './menus.tsx';
 import { type View } from './query.ts';
 import { InvalidQuery, SearchBar } from './search-bar.tsx';
-import { summarize } from './summary.ts';
+import { notesOfResults, summarize } from './summary.ts';
 import { Table } from './table.tsx';
 import { useResults } from './use-results.tsx';
 import { VerdictLine } from './verdict-line.tsx';
@@ -67,6 +67,7 @@ export function Explorer(props: ExplorerProps) {
   const summary = summarize(query, loaded.results, error, view.utc, Date.now());
   // After a failure, no earlier response is displayed either.
   const results = summary.status === 'failed' || needsKey(error) ? undefined : loaded.results;
+  const notes = results && !error ? notesOfResults(query, results) : [];
   const columns = view.columns ?? loaded.columns;
   const fields = useMemo(
     () => summarizeFields(results?.rows ?? []),
@@ -114,7 +115,13 @@ export function Explorer(props: ExplorerProps) {
         <InvalidQuery text={query.text} problem={problem} />
       ) : (
         <div class="status">
-          <VerdictLine summary={summary} verdict={results?.verdict} error={error}>
+          <VerdictLine
+            summary={summary}
+            verdict={results?.verdict}
+            notes={notes}
+            rules={error ? [] : (results?.rules ?? [])}
+            error={error}
+          >
             {head.newest && props.renderBasis(head.newest)}
           </VerdictLine>
           <div class="actions">

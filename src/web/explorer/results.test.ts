@@ -1,5 +1,6 @@
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { QedError } from '../../base/errors.ts';
+import { EMPTY_TALLY } from '../../search/notes/note.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { parseView } from './query.ts';
 import { addPage, hasOlder, pageRequest, type Results, type Step } from './results.ts';
@@ -47,7 +48,8 @@ function load(
           { from, to: to - read },
         ];
   const next = rest.from <= rest.to ? rest : undefined;
-  const status = { matches: found.length, unknown, read, searched, next, verdict } as SearchStatus;
+  const notes: Partial<SearchStatus> = { tally: EMPTY_TALLY, rules: [] };
+  const status = { ...notes, matches: found.length, unknown, read, searched, next, verdict } as SearchStatus;
   const times = countTimes(found.map(({ eventTime }) => eventTime));
   return addPage(before, { events: limit === undefined ? [] : found, times, status }, step, 5_000, LIMITS);
 }

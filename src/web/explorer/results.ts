@@ -7,6 +7,7 @@ import {
   type SearchStatus,
   type TimeCounts,
 } from '../../client/search/api.ts';
+import { mergeTallies, type Tally } from '../../search/notes/note.ts';
 import { isCharted } from '../../search/time.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
@@ -39,6 +40,8 @@ export interface Results {
   readonly count: number;
   readonly unknown: number;
   readonly times: TimeCounts;
+  readonly tally: Tally;
+  readonly rules: SearchStatus['rules'];
   /** The events that the scan has read. */
   readonly read: number;
   /** The status of the scan's latest step. Totals are lower bounds while it has a `next`. */
@@ -85,9 +88,9 @@ export function pageRequest(
       case 'live':
         return { from: to + 1, order: 'asc', limit, budget };
       case 'older':
-        return { from, to: rowsFrom - 1, limit, budget };
+        return { from, to: rowsFrom - 1, limit, budget, notes: false };
       case 'newer':
-        return { from: rows[0]!.version + 1, to, order: 'asc', limit };
+        return { from: rows[0]!.version + 1, to, order: 'asc', limit, notes: false };
     }
   }
   return { text: query.text, options: { ...searchOptionsOf(query), ...bounds() } };
@@ -121,10 +124,10 @@ export function addPage(
   limits = LIMITS,
 ): Results {
   const { events, times, status } = page;
-  const { matches, unknown, read, searched, next } = status;
+  const { matches, unknown, read, searched, next, tally, rules } = status;
   if (!before) {
     const window = { rows: events, start: 0, skipped: 0, rowsFrom: searched.from };
-    const totals = { ...searched, count: matches, unknown, times, read };
+    const totals = { ...searched, count: matches, unknown, times, tally, rules, read };
     return { ...window, ...totals, scan: status, isBehind: false, upTo: headTime, verdict: status.verdict };
   }
   const isCountOnly = events.length < matches;
@@ -141,6 +144,8 @@ export function addPage(
     count: before.count + matches,
     unknown: before.unknown + unknown,
     times: mergeTimes(before.times, times),
+    tally: mergeTallies(before.tally, tally),
+    rules: [...new Set([...before.rules, ...rules])],
   };
   if (step === 'scan') {
     return {

@@ -2,6 +2,7 @@
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
+import { notesOf, type Note } from '../../search/notes/note.ts';
 import { withIndexNote } from '../../verify/index-reliance.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';
@@ -26,6 +27,10 @@ export function limitsOf(unknown: number): readonly string[] {
 export function isUnused({ scan, count, verdict }: Results): boolean {
   const open = verdict.checks.filter(({ status }) => status !== 'verified');
   return scan.isScopeEmpty && count === 0 && open.every(({ name }) => name === 'tenant');
+}
+
+export function notesOfResults(query: ExplorerQuery, { tally, scan, isBehind }: Results): readonly Note[] {
+  return notesOf(tally, { isFinished: !scan.next && !isBehind, isBounded: hasRange(query) });
 }
 
 export function summarize(

@@ -3,13 +3,17 @@ import { type ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { type QedError } from '../../base/errors.ts';
+import { type Note } from '../../search/notes/note.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { Checks } from '../console/components.tsx';
+import { Notes } from './notes.tsx';
 import { type Summary } from './summary.ts';
 
 interface VerdictLineProps {
   readonly summary: Summary;
   readonly verdict: ClientVerdict | undefined;
+  readonly notes: readonly Note[];
+  readonly rules: readonly string[];
   readonly error: QedError | undefined;
   /** Where the trusted key comes from. */
   readonly children: ComponentChildren;
@@ -18,13 +22,17 @@ interface VerdictLineProps {
 export function VerdictLine({
   summary: { status, title, text },
   verdict,
+  notes,
+  rules,
   error,
   children,
 }: VerdictLineProps) {
   const [isOpen, setOpen] = useState(false);
   const isProblem = status === 'failed' || status === 'incomplete';
+  // The proof holds, but probably for another question than the one that was meant.
+  const isNeutral = notes.some(({ kind }) => kind === 'unknown-field');
   return (
-    <div class="panel verdict-line" data-status={status}>
+    <div class="panel verdict-line" data-status={status} data-neutral={isNeutral || undefined}>
       <p role={isProblem ? 'alert' : 'status'}>
         <strong>{title}</strong>
         {status === 'verified' ? ', ' : ': '}
@@ -53,6 +61,7 @@ export function VerdictLine({
           )}
         </>
       )}
+      <Notes notes={notes} rules={rules} />
     </div>
   );
 }

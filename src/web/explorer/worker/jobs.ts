@@ -18,7 +18,7 @@ async function countValues(
   { text, options, field }: PageRequest & { readonly field: string },
   control: JobControl,
 ) {
-  const search = client.search(text, { ...options, ...control });
+  const search = client.search(text, { ...options, ...control, notes: false });
   const { values, overflow } = await search.countBy(field);
   return { values: values.slice(0, TOP_VALUES), overflow, status: search.status };
 }

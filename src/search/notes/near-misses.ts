@@ -1,0 +1,218 @@
+// Counts, during a search, how other readings of the question would change its result. Each one is
+// parsed from the text that its note suggests and evaluated by the same matcher, so the two agree.
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { evaluate, matcher } from '../evaluate.ts';
+import { isPathOnly, type SearchedEvent, type Truth } from '../event.ts';
+import { mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../parse.ts';
+import { type PlanRequest } from '../plan.ts';
+import { formatQuery } from '../print.ts';
+import { ALTERNATIVES_MAX, keyOf, type Alternative, type Tally } from './note.ts';
+import { similarFields } from './similar-fields.ts';
+import { spelledAs, variantsOf, type Variant, type Variants } from './variants.ts';
+
+// Each alternative costs up to one more evaluation of the query for an event.
+const TERMS_MAX = 8;
+const SPELLINGS_MAX = 4;
+const FIELDS_MAX = 4;
+const SIMILAR_MAX = 16;
+
+interface Counter {
+  readonly alternative: Alternative;
+  readonly matches: (event: SearchedEvent) => Truth;
+  readonly isWitness: ((event: SearchedEvent) => boolean) | undefined;
+  /** Set if it was found after an event without a payload, whose labels it might match. */
+  readonly isPartial: boolean;
+  added: number;
+  removed: number;
+  holders: number;
+}
+
+interface WatchedTerm extends Omit<Variants, 'fixed'> {
+  readonly term: Term;
+  readonly isNegated: boolean;
+  readonly counters: Counter[];
+  readonly spellings: Set<string>;
+}
+
+/** A field of the query that no event has had so far. */
+interface UnknownField {
+  /** An event has the field if one of these is true. */
+  readonly terms: readonly Term[];
+  readonly findSimilar: (event: SearchedEvent) => ReadonlySet<string>;
+  /** By name. Undefined if the query cannot be written with that name. */
+  readonly similar: Map<string, Counter | undefined>;
+}
+
+export class NearMisses {
+  readonly #request: PlanRequest;
+  readonly #counters = new Map<string, Counter>();
+  readonly #terms: WatchedTerm[] = [];
+  readonly #unknown = new Map<string, UnknownField>();
+  readonly #byLogTime: Counter | undefined;
+  #readable = 0;
+  #unreadable = 0;
+  #isNarrowed = false;
+  #isCapped = false;
+
+  constructor(request: PlanRequest) {
+    this.#request = request;
+    mapTerms(request.query, (term, isNegated) => {
+      this.#watch(term, isNegated);
+      return term;
+    });
+    const terms = termsOf(request.query).filter((term) => 'field' in term);
+    // An address or a time such as 10.0.0.1:22 is not meant as a field.
+    const fields = new Set(terms.map(({ field }) => field).filter((field) => !/^\d/.test(field)));
+    for (const field of [...fields].slice(0, FIELDS_MAX))
+      this.#unknown.set(field, {
+        terms: [anyValue(field), ...terms.filter((term) => term.field === field)],
+        findSimilar: similarFields(pathOf(field)),
+        similar: new Map(),
+      });
+    if (request.time === 'event' && (request.bounds.since ?? request.bounds.until) !== undefined) {
+      const subject = 'were logged in this range but dated outside it';
+      this.#byLogTime = this.#add({ kind: 'dated-outside', time: 'log', subject });
+    }
+  }
+
+  /** The index skips events, among them the ones that have other values of the fields `indexed`. */
+  narrow(indexed: readonly string[]): void {
+    this.#isNarrowed = true;
+    for (const field of indexed) this.#forget(field);
+  }
+
+  /** Takes each event of the scope that the search reads, with the result of its own matcher. */
+  observe(event: SearchedEvent, isMatch: boolean): void {
+    for (const watched of this.#terms)
+      if (watched.mayDiffer(event)) this.#countVariants(watched, event, isMatch);
+    for (const [field, unknown] of this.#unknown)
+      if (this.#hasField(field, unknown, event, isMatch)) this.#forget(field);
+    const { since = -Infinity, until = Infinity } = this.#request.bounds;
+    const { time, kind, payload } = event.data;
+    if (this.#byLogTime && !isMatch && time >= since && time <= until) count(this.#byLogTime, event, false);
+    if (payload) this.#readable++;
+    else if (kind === KIND.client) this.#unreadable++;
+  }
+
+  tally(): Tally {
+    return {
+      readable: this.#readable,
+      unreadable: this.#unreadable,
+      isNarrowed: this.#isNarrowed,
+      isCapped: this.#isCapped,
+      unknownFields: [...this.#unknown.keys()],
+      alternatives: Array.from(
+        this.#counters.values(),
+        ({ alternative, added, removed, holders, isPartial }) => ({
+          ...alternative,
+          added,
+          removed,
+          holders,
+          isPartial,
+        }),
+      ),
+    };
+  }
+
+  #watch(term: Term, isNegated: boolean): void {
+    const variants = this.#terms.length < TERMS_MAX ? variantsOf(term) : undefined;
+    if (!variants) return;
+    const watched = { ...variants, term, isNegated, counters: [], spellings: new Set<string>() };
+    this.#terms.push(watched);
+    for (const variant of variants.fixed) this.#addVariant(watched, variant);
+  }
+
+  #addVariant({ term, isNegated, counters }: WatchedTerm, variant: Variant): void {
+    const { kind, replacement, isWider, subject, isWitness } = variant;
+    const query = formatQuery(mapTerms(this.#request.query, (one) => (one === term ? replacement : one)));
+    const field = 'field' in term ? { field: term.field } : {};
+    const counter = this.#add(
+      { kind, query, subject, ...field, isNarrower: isWider === isNegated },
+      isWitness,
+    );
+    if (counter) counters.push(counter);
+  }
+
+  #countVariants(watched: WatchedTerm, event: SearchedEvent, isMatch: boolean): void {
+    const { term, spellings } = watched;
+    for (const spelling of watched.spellingsIn(event)) {
+      if (!('field' in term) || spellings.has(spelling) || !this.#hasRoom(spellings, SPELLINGS_MAX)) continue;
+      spellings.add(spelling);
+      this.#addVariant(watched, spelledAs(term, spelling));
+    }
+    for (const counter of watched.counters) count(counter, event, isMatch);
+  }
+
+  #hasRoom({ size }: { readonly size: number }, sizeMax: number): boolean {
+    this.#isCapped ||= size >= sizeMax;
+    return size < sizeMax;
+  }
+
+  /** Counts the similar fields of an event that lacks this one. */
+  #hasField(field: string, unknown: UnknownField, event: SearchedEvent, isMatch: boolean): boolean {
+    const { terms, findSimilar, similar } = unknown;
+    if (terms.some((term) => evaluate(term, event) === true)) return true;
+    const names = findSimilar(event);
+    if (names.has(pathOf(field))) return true;
+    // An earlier event without this name cannot have matched the new term.
+    for (const name of names)
+      if (!similar.has(name) && this.#hasRoom(similar, SIMILAR_MAX))
+        similar.set(name, this.#rename(field, name));
+    for (const counter of similar.values()) if (counter) count(counter, event, isMatch);
+    return false;
+  }
+
+  #forget(field: string): void {
+    for (const counter of this.#unknown.get(field)?.similar.values() ?? [])
+      if (counter) this.#counters.delete(keyOf(counter.alternative));
+    this.#unknown.delete(field);
+  }
+
+  #rename(field: string, name: string): Counter | undefined {
+    const renamed = mapTerms(this.#request.query, (term) =>
+      'field' in term && term.field === field ? { ...term, field: name } : term,
+    );
+    const presence = anyValue(name);
+    return this.#add(
+      { kind: 'unknown-field', query: formatQuery(renamed), field, subject: name },
+      (event) => evaluate(presence, event) === true,
+    );
+  }
+
+  /** Undefined if the alternative is counted already, or exceeds a limit. */
+  #add(alternative: Alternative, isWitness?: Counter['isWitness']): Counter | undefined {
+    const key = keyOf(alternative);
+    if (this.#counters.has(key) || !this.#hasRoom(this.#counters, ALTERNATIVES_MAX)) return undefined;
+    const query = alternative.query === undefined ? this.#request.query : tryParse(alternative.query);
+    if (!query) return undefined;
+    const matches = matcher({ ...this.#request, query, time: alternative.time ?? this.#request.time });
+    const counter = {
+      alternative,
+      matches,
+      isWitness,
+      isPartial: this.#unreadable > 0,
+      added: 0,
+      removed: 0,
+      holders: 0,
+    };
+    this.#counters.set(key, counter);
+    return counter;
+  }
+}
+
+const anyValue = (field: string): Term => ({ type: 'pattern', field, literals: ['', ''] });
+const pathOf = (field: string): string => (isPathOnly(field) ? field.slice(1) : field);
+
+function count(counter: Counter, event: SearchedEvent, isMatch: boolean): void {
+  if ((counter.matches(event) === true) !== isMatch) counter[isMatch ? 'removed' : 'added']++;
+  if (counter.isWitness?.(event) ?? true) counter.holders++;
+}
+
+function tryParse(text: string): Query | undefined {
+  try {
+    return parseQuery(text);
+  } catch (error) {
+    if (error instanceof QueryError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,178 @@
+// Notes report what nearly matched among the events that a search has read. Each one has a count
+// and the query that changes the result by that count. They never change a verdict.
+
+export type NoteKind = 'longer' | 'case' | 'shadowed' | 'inexact' | 'dated-outside' | 'unknown-field';
+
+export interface Note {
+  readonly kind: NoteKind;
+  /** The finding, without the suggestion. Both can quote events, so escape them for display. */
+  readonly message: string;
+  /** The query to run instead, with the same options. */
+  readonly query?: string;
+  /** The option to set instead, with the same query. */
+  readonly time?: 'log';
+  /** The events that the suggestion adds to the matches. */
+  readonly added: number;
+  /** The matches that it excludes. */
+  readonly removed: number;
+  /** True if both counts are lower bounds, because some events were not read. */
+  readonly isPartial: boolean;
+}
+
+/** Another reading of the question. */
+export interface Alternative extends Pick<Note, 'kind' | 'query' | 'time'> {
+  /** Completes "3 more events". For `unknown-field`, the name of the similar field. */
+  readonly subject: string;
+  /** The field of the term that it replaces. */
+  readonly field?: string;
+  /** True if it is meant to exclude matches, as a wider term does under NOT. */
+  readonly isNarrower?: boolean;
+}
+
+export interface CountedAlternative extends Alternative, Pick<Note, 'added' | 'removed' | 'isPartial'> {
+  /** The events that make it worth a note, such as those that have the similar field. */
+  readonly holders: number;
+}
+
+/** The counts behind the notes. Those of disjoint parts of a search can be merged. */
+export interface Tally {
+  /** The events that were read with a payload. */
+  readonly readable: number;
+  readonly unreadable: number;
+  /** True if the index skipped events, which an alternative may match. */
+  readonly isNarrowed: boolean;
+  /** True if some spellings or similar fields were not counted, because there were too many. */
+  readonly isCapped: boolean;
+  /** The fields of the query that none of the events has. */
+  readonly unknownFields: readonly string[];
+  readonly alternatives: readonly CountedAlternative[];
+}
+
+/** What a tally covers. */
+export interface Coverage {
+  /** False if the search stopped early. */
+  readonly isFinished: boolean;
+  /** True if a range excludes some events of the scope. */
+  readonly isBounded: boolean;
+}
+
+export const EMPTY_TALLY: Tally = {
+  readable: 0,
+  unreadable: 0,
+  isNarrowed: false,
+  isCapped: false,
+  unknownFields: [],
+  alternatives: [],
+};
+
+export const ALTERNATIVES_MAX = 128;
+
+/** Rows show these, but they are in neither the labels nor the payload. */
+const NOT_FIELDS = new Map([
+  ['tenant', 'select a tenant as the scope, as with --tenant'],
+  ['writer', 'filter a CSV export by its column "writer"'],
+]);
+
+export const keyOf = ({ kind, query }: Alternative): string => `${kind} ${query ?? ''}`;
+
+export function mergeTallies(one: Tally, other: Tally): Tally {
+  const parts = [one, other].map((tally) => ({
+    counts: new Map(tally.alternatives.map((counted) => [keyOf(counted), counted])),
+    // A spelling that a part has not counted can still be in the label of an erased event.
+    mayHaveMissed: tally.isCapped || tally.unreadable > 0,
+  }));
+  const all = new Map(parts.flatMap(({ counts }) => [...counts]));
+  const alternatives = [...all].slice(0, ALTERNATIVES_MAX).map(([key, counted]) => {
+    const sum = (name: 'added' | 'removed' | 'holders') =>
+      parts.reduce((total, { counts }) => total + (counts.get(key)?.[name] ?? 0), 0);
+    const isPartial = parts.some(({ counts, mayHaveMissed }) => counts.get(key)?.isPartial ?? mayHaveMissed);
+    return { ...counted, added: sum('added'), removed: sum('removed'), holders: sum('holders'), isPartial };
+  });
+  return {
+    readable: one.readable + other.readable,
+    unreadable: one.unreadable + other.unreadable,
+    isNarrowed: one.isNarrowed || other.isNarrowed,
+    isCapped: one.isCapped || other.isCapped || all.size > ALTERNATIVES_MAX,
+    unknownFields: one.unknownFields.filter((field) => other.unknownFields.includes(field)),
+    alternatives,
+  };
+}
+
+export function notesOf(tally: Tally, coverage: Coverage): readonly Note[] {
+  const isPartial = tally.isNarrowed || !coverage.isFinished;
+  const alternatives = tally.alternatives.map((one) => ({ ...one, isPartial: isPartial || one.isPartial }));
+  const nobody =
+    isPartial || coverage.isBounded || tally.unreadable > 0
+      ? `no event of the ${tally.readable} read`
+      : 'no event';
+  const fields = tally.readable > 0 ? tally.unknownFields : [];
+  return [
+    ...fields.map((field) => fieldNote(nobody, field, alternatives, isPartial)),
+    ...alternatives.filter((one) => isWorthNoting(one, alternatives)).map(nearMissNote),
+  ];
+}
+
+const countOf = ({ isNarrower, added, removed }: CountedAlternative): number =>
+  isNarrower ? removed : added;
+
+function isWorthNoting(counted: CountedAlternative, all: readonly CountedAlternative[]): boolean {
+  const { kind, field, holders } = counted;
+  const isBetter = (one: CountedAlternative) =>
+    one.kind === 'case' && one.field === field && countOf(one) === countOf(counted);
+  return (
+    kind !== 'unknown-field' &&
+    holders > 0 &&
+    countOf(counted) > 0 &&
+    !(kind === 'longer' && all.some(isBetter))
+  );
+}
+
+function nearMissNote(counted: CountedAlternative): Note {
+  const { subject, isNarrower, isPartial } = counted;
+  const count = countOf(counted);
+  const predicate = count === 1 ? subject.replace(/^\w+/, singular) : subject;
+  const message = isNarrower
+    ? `of the matches ${predicate}; without ${count === 1 ? 'it' : 'them'}`
+    : `more ${count === 1 ? 'event' : 'events'} ${predicate}`;
+  return noteOf(counted, `${isPartial ? 'at least ' : ''}${count} ${message}`);
+}
+
+/** Names the similar field that changes the result most, or else the most common one. */
+function fieldNote(
+  nobody: string,
+  field: string,
+  alternatives: readonly CountedAlternative[],
+  isPartial: boolean,
+): Note {
+  const fact = `${nobody} has the field ${JSON.stringify(field)}`;
+  const [best] = alternatives
+    .filter((one) => one.kind === 'unknown-field' && one.field === field && one.holders > 0)
+    .sort((a, b) => b.added + b.removed - (a.added + a.removed) || b.holders - a.holders);
+  const advice = NOT_FIELDS.get(field);
+  if (!best || (advice !== undefined && best.added + best.removed === 0)) {
+    const message = advice === undefined ? fact : `${fact}; ${advice}`;
+    return { kind: 'unknown-field', message, added: 0, removed: 0, isPartial };
+  }
+  const { holders, subject, added, removed } = best;
+  const changes = [...(added > 0 ? [`adds ${added}`] : []), ...(removed > 0 ? [`excludes ${removed}`] : [])]
+    .map((change) => (best.isPartial ? change.replace(' ', ' at least ') : change))
+    .join(' and ');
+  const similar = `${holders} ${holders === 1 ? 'has' : 'have'} ${JSON.stringify(subject)}`;
+  return noteOf(best, `${fact}; ${similar}${changes && `, which ${changes}`}`);
+}
+
+function noteOf({ kind, query, time, added, removed, isPartial }: CountedAlternative, message: string): Note {
+  return {
+    kind,
+    message,
+    ...(query !== undefined && { query }),
+    ...(time && { time }),
+    added,
+    removed,
+    isPartial,
+  };
+}
+
+function singular(verb: string): string {
+  return { have: 'has', match: 'matches', were: 'was' }[verb] ?? `${verb}s`;
+}

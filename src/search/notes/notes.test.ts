@@ -1,0 +1,180 @@
+import { seededRandom, testSeed, type Random } from '../../../testutils/fixtures/random.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { type LabelRule } from '../../protocol/label-rules/rule.ts';
+import { matcher } from '../evaluate.ts';
+import { SearchedEvent } from '../event.ts';
+import { parseQuery } from '../parse.ts';
+import { NearMisses } from './near-misses.ts';
+import { ALTERNATIVES_MAX, mergeTallies, notesOf, type Tally } from './note.ts';
+
+type Payload = object | string | undefined;
+
+const WHOLE = { isFinished: true, isBounded: false };
+const ACTION: readonly LabelRule[] = [{ name: 'action', pointer: '/eventName', type: 'value' }];
+
+/** With rules, the event is not covered, so that its payload decides. */
+function eventOf(payload: Payload, rules: readonly LabelRule[] = [], labels: readonly string[] = []) {
+  const text = typeof payload === 'object' ? JSON.stringify(payload) : payload;
+  const data = { kind: KIND.client, time: 0, labels: [...labels, 'qed:unparsed'] };
+  return new SearchedEvent(text === undefined ? data : { ...data, payload: Buffer.from(text) }, {
+    rules,
+    current: rules,
+    digestOf: undefined,
+  });
+}
+
+const requestOf = (text: string) => ({ query: parseQuery(text), bounds: {}, time: 'log' as const });
+
+function matchesOf(text: string, events: readonly SearchedEvent[]): readonly SearchedEvent[] {
+  const matches = matcher(requestOf(text));
+  return events.filter((event) => matches(event) === true);
+}
+
+function tallyOf(text: string, events: readonly SearchedEvent[]): Tally {
+  const nearMisses = new NearMisses(requestOf(text));
+  const matches = matchesOf(text, events);
+  for (const event of events) nearMisses.observe(event, matches.includes(event));
+  return nearMisses.tally();
+}
+
+function linesOf(
+  text: string,
+  payloads: readonly Payload[],
+  rules: readonly LabelRule[] = [],
+  coverage = WHOLE,
+) {
+  const events = payloads.map((payload) => eventOf(payload, rules));
+  return notesOf(tallyOf(text, events), coverage).map(({ message, query }) =>
+    query ? `${message}: ${query}` : message,
+  );
+}
+
+const LOG = [
+  { user: { userName: 'ann' }, error: 'AccessDenied', eventName: 'Get', empty: null },
+  { user: { userName: 'Mary Ann' }, error: 'access denied', action: 'repo.destroy' },
+  'sshd: port=22 undenied',
+];
+
+it.each([
+  ['denied', '2 more events contain "denied" inside a longer word: *denied*'],
+  ['denied ann', '1 more event contains "denied" inside a longer word: *denied* ann'],
+  ['-denied', '2 of the matches contain "denied" inside a longer word; without them: NOT *denied*'],
+  ['error:denied', '1 more event contains "denied" somewhere in "error": error:*denied*'],
+  [
+    'error=accessdenied',
+    '1 more event has "AccessDenied" in "error", which differs only in case: error=accessdenied OR error=AccessDenied',
+  ],
+  ['action:get', '1 more event has "Get" in "action", which differs only in case: action:get OR action=Get'],
+  [
+    'action:repo.*',
+    '1 more event matches by the path "action", which a rule of that name shadows: action:repo.* OR .action:repo.*',
+  ],
+  [
+    'user.userName:ann',
+    '1 of the matches has a longer value than "ann" in "user.userName", or another case; without it: user.userName=ann',
+  ],
+  [
+    'userName=ann',
+    'no event has the field "userName"; 2 have "user.userName", which adds 1: user.userName=ann',
+  ],
+  ['user_name=bob', 'no event has the field "user_name"; 2 have "user.userName": user.userName=bob'],
+  ['NOT eror:*', 'no event has the field "eror"; 2 have "error", which excludes 2: NOT error:*'],
+  ['prot=22', 'no event has the field "prot"; 1 has "port", which adds 1: port=22'],
+  ['colour=red', 'no event has the field "colour"'],
+])('notes for %s: %s', (text, line) => {
+  expect(linesOf(text, LOG, ACTION)).toEqual([line]);
+});
+
+it.each([
+  '*denied*',
+  'error=AccessDenied',
+  'user.userName:mary',
+  'port=23',
+  'empty:*',
+  '10.0.0.1:22',
+  'label:x',
+  '',
+])('has no note for %j', (text) => {
+  expect(linesOf(text, LOG, ACTION)).toEqual([]);
+});
+
+it('does not say that a rule shadows the path that it reads', () => {
+  const rules = [{ name: 'action', pointer: '/action', type: 'value' }] as const;
+  expect(linesOf('action:repo', LOG, rules)).toEqual([expect.stringContaining('somewhere in')]);
+});
+
+it('speaks only of the events that were read', () => {
+  expect(linesOf('denied OR colour=red', LOG, [], { ...WHOLE, isFinished: false })).toEqual([
+    'no event of the 3 read has the field "colour"',
+    expect.stringMatching(/^at least 2 more events/),
+  ]);
+  expect(linesOf('colour=red', [...LOG, undefined])).toEqual([
+    'no event of the 3 read has the field "colour"',
+  ]);
+  expect(linesOf('colour=red', [undefined])).toEqual([]);
+});
+
+it('counts a bounded number of alternatives', () => {
+  const events = Array.from({ length: 300 }, (_, i) =>
+    eventOf({
+      [`k${i}`]: { name: 1 },
+      v: i.toString(2).padStart(9, '0').replaceAll('0', 'a').replaceAll('1', 'A'),
+    }),
+  );
+  const tallies = [0, 30, 60, 90, 120, 150, 180, 210].map((at) =>
+    tallyOf('name=1 v=aaaaaaaaa', events.slice(at)),
+  );
+  expect(tallies[0]!.alternatives.length).toBeLessThan(30);
+  expect(tallies.reduce(mergeTallies).alternatives).toHaveLength(ALTERNATIVES_MAX);
+});
+
+const VALUES = ['ann', 'Ann', 'ANN', 'Mary Ann', 'joanna', 'a%6En', 'bob', 'Bobby'];
+const NAMES = ['user', 'action', 'eventName', 'userName'];
+
+function randomEvent(random: Random): SearchedEvent {
+  const [name, value] = [random.pick(NAMES), random.pick(VALUES)];
+  const payload = random.pick([
+    undefined,
+    `${name}=${value} done`,
+    { [name]: value, [random.pick(NAMES)]: random.pick(VALUES) },
+    { [name]: value, note: 'é\u0301' },
+    { who: [{ [name]: value }], 'qed:truncated': random.pick([true, undefined]) },
+  ]);
+  const labels = random.chance(0.2) ? [`${random.pick(NAMES)}:${random.pick(VALUES)}`] : [];
+  return eventOf(payload, random.chance(0.5) ? ACTION : [], labels);
+}
+
+function randomQuery(random: Random, depth = 2): string {
+  if (depth === 0 || random.chance(0.4)) {
+    const field = random.pick([...NAMES, 'usr', 'acton', '.user', 'who.user']);
+    return `${random.pick(['', `${field}:`, `${field}=`])}"${random.pick([...VALUES, 'an*'])}"`;
+  }
+  const [left, right] = [randomQuery(random, depth - 1), randomQuery(random, depth - 1)];
+  return random.pick([`(${left} ${right})`, `(${left} OR ${right})`, `(NOT ${left})`]);
+}
+
+const seed = testSeed();
+
+it(`counts what each suggested query changes, also in parts (QED_SEED=${seed})`, () => {
+  const random = seededRandom(seed);
+  const exactKinds = new Set<string>();
+  for (let round = 0; round < 300; round++) {
+    const events = Array.from({ length: 20 }, () => randomEvent(random)).filter(
+      ({ data }) => data.payload ?? round % 2,
+    );
+    const [text, split] = [randomQuery(random), random.pick([0, random.below(20)])];
+    const tally = mergeTallies(tallyOf(text, events.slice(0, split)), tallyOf(text, events.slice(split)));
+    const before = matchesOf(text, events);
+    for (const { kind, query = text, added, removed, isPartial } of notesOf(tally, WHOLE)) {
+      const after = matchesOf(query, events);
+      const actual = [
+        after.filter((event) => !before.includes(event)).length,
+        before.filter((event) => !after.includes(event)).length,
+      ];
+      const expected = isPartial ? [Math.min(added, actual[0]!), Math.min(removed, actual[1]!)] : actual;
+      expect([text, query, added, removed]).toEqual([text, query, ...expected]);
+      if (!isPartial) exactKinds.add(kind);
+    }
+  }
+  expect([...exactKinds].sort()).toEqual(['case', 'inexact', 'longer', 'shadowed', 'unknown-field']);
+});

@@ -1,0 +1,36 @@
+// The notes of a search, and the rules that it used. Each suggestion is a link that runs it.
+import { type Note } from '../../search/notes/note.ts';
+import { useExplorer } from './context.tsx';
+import { revealControls } from './detail/payload-tokens.ts';
+
+interface NotesProps {
+  readonly notes: readonly Note[];
+  readonly rules: readonly string[];
+}
+
+export function Notes({ notes, rules }: NotesProps) {
+  const { query, search, canFilter } = useExplorer();
+  const usable = notes.filter(({ time }) => canFilter || time !== undefined);
+  const showsRules = rules.length > 0 && !query.viewerScope;
+  if (usable.length === 0 && !showsRules) return null;
+  return (
+    <ul class="notes" aria-label="Notes">
+      {usable.map((note) => {
+        const suggestion = note.time ? 'Use log time' : note.query;
+        const run = () => search({ text: note.query ?? query.text, time: note.time ?? query.time });
+        return (
+          <li key={note.message}>
+            {revealControls(note.message.slice(0, 1).toUpperCase() + note.message.slice(1))}
+            {suggestion !== undefined && ': '}
+            {suggestion !== undefined && (
+              <button type="button" class="link" onClick={run}>
+                {revealControls(suggestion)}
+              </button>
+            )}
+          </li>
+        );
+      })}
+      {showsRules && <li>Read by label rules: {revealControls(rules.join('; '))}</li>}
+    </ul>
+  );
+}
