@@ -66,7 +66,9 @@ export const add: Command<typeof options> = {
     printResult(json, fields, 'receipt for 1 event', flags, context);
     if (flags['save-receipt'] !== undefined) saveProof(flags['save-receipt'], await added.save(), context);
     if (!wantsProof(flags)) return;
-    const found = await client.membership({ event }).catch(explainMissingProof);
+    const found = await client
+      .membership({ event }, { tenant: client.tenant ?? null })
+      .catch(explainMissingProof);
     if ((found.version ?? Infinity) > version)
       throw new QedError(
         'hyper-mismatch',

@@ -2,7 +2,6 @@
 // so a proxy could drop or alter the request and report success.
 import { randomBytes } from 'node:crypto';
 import { type InferredOptionTypes } from 'yargs';
-import { omitUndefined } from '../../src/base/options.ts';
 import { hasCode } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import {
@@ -123,7 +122,7 @@ async function confirmChange<Value, Response extends { readonly version: number 
   nonce: string,
 ): Promise<readonly CheckResult[]> {
   const { version } = response;
-  const found = client.find(`qed:${type.name}`, omitUndefined({ tenant, since: version }));
+  const found = client.find(`qed:${type.name}`, { tenant: tenant ?? client.tenant ?? null, from: version });
   let logged: Value | undefined;
   const attempts = new Map<number, Value>();
   for await (const one of found) {

@@ -38,7 +38,10 @@ export const membership: Command<typeof options> = {
     const version = readVersion(flags.version, '--version');
     const { client } = await connect(flags, context);
     const orBlinded = flags['event-digest'] !== undefined;
-    const found = await client.membership({ eventDigest, orBlinded, version });
+    const found = await client.membership(
+      { eventDigest, orBlinded, version },
+      { tenant: client.tenant ?? null },
+    );
     // Each tenant logs a payload under another digest, so absence says nothing about the others.
     const tenant = tenantName(client.tenant);
     const scope = tenant === undefined ? 'the default tenant' : `tenant ${JSON.stringify(tenant)}`;

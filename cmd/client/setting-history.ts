@@ -1,5 +1,4 @@
 // Reads the history of a setting from the proven chains of a tenant and the default tenant.
-import { omitUndefined } from '../../src/base/options.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { decideVerdict, type CheckResult, type Verdict } from '../../src/base/verdict.ts';
 import { type Client } from '../../src/client/client.ts';
@@ -63,7 +62,7 @@ async function readChain<Value extends WithSalt>(
   type: SystemEvent<Value>,
   tenant: TenantOption | undefined,
 ) {
-  const found = client.find(`qed:${type.name}`, omitUndefined({ tenant, order: 'asc' }));
+  const found = client.find(`qed:${type.name}`, { tenant: tenant ?? client.tenant ?? null, order: 'asc' });
   const values = [];
   for await (const { version, time, writer, event } of found) {
     const what = `the ${type.name} event at version ${version}`;

@@ -1,5 +1,4 @@
 // Erases the matches of a search. The log is the only state, so another run erases what remains.
-import { omitUndefined } from '../../src/base/options.ts';
 import { errorTable, QedError, usage } from '../../src/base/errors.ts';
 import {
   checkFromError,
@@ -9,6 +8,7 @@ import {
   type Verdict,
 } from '../../src/base/verdict.ts';
 import { type Client } from '../../src/client/client.ts';
+import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { type Match, type SearchStatus } from '../../src/client/search/api.ts';
 import { tenantName, type TenantOption } from '../../src/client/session.ts';
 import { countVersions } from '../../src/protocol/system-events/erasure.ts';
@@ -47,7 +47,7 @@ export interface Plan {
 }
 
 export async function planErasure({ client, tenant, query, now }: Selection): Promise<Plan> {
-  const search = client.search(query, omitUndefined({ tenant, order: 'asc', system: false, strict: true }));
+  const search = client.search(query, { ...tenantOrAll(tenant), order: 'asc', system: false, strict: true });
   const policies = new Map<string | undefined, Policies>();
   const versions = new Map<string | undefined, number[]>();
   const blocked = new Map<string, number>();

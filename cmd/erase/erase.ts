@@ -2,7 +2,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
-import { omitUndefined } from '../../src/base/options.ts';
 import { withIndexNote } from '../../src/verify/index-reliance.ts';
 import { print, type Command } from '../cli/command.ts';
 import { apiOptions, parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
@@ -12,6 +11,7 @@ import { isLoopbackUrl } from '../../src/base/address.ts';
 import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { openSession, type Client } from '../../src/client/client.ts';
+import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { erasureProof } from '../../src/client/search/erasure-proof.ts';
 import { tenantName, postJson, type TenantOption } from '../../src/client/session.ts';
 import { readCredential, readWholeCredential } from '../../src/client/tenants.ts';
@@ -163,7 +163,7 @@ async function areErased(
     .filter((version) => !skipped.has(version));
   let erased = 0;
   for (const [from, to] of rangesOf(claimed))
-    for await (const { payload } of client.list(omitUndefined({ tenant, from, to })))
+    for await (const { payload } of client.list({ ...tenantOrAll(tenant), from, to }))
       if (payload === 'erased') erased++;
   return erased === claimed.length;
 }

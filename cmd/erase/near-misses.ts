@@ -1,5 +1,5 @@
 // Finds what an erasure leaves although it nearly matches. It may be the same person's data.
-import { omitUndefined } from '../../src/base/options.ts';
+import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { type Match } from '../../src/client/search/api.ts';
 import { decodePayload, parseDocument, textsOf } from '../../src/search/document.ts';
 import { ValueCounter, type ValueCounts } from '../../src/search/folds.ts';
@@ -42,7 +42,7 @@ async function findSpared(
   const to = matched[VERSIONS_MAX - 1] ?? status.searched.to;
   // Other terms have only one reading.
   if (to < 0 || !terms.some(({ type }) => type === 'text' || type === 'contains')) return spared;
-  const search = client.search(query, omitUndefined({ tenant, to, order: 'asc', system: false }));
+  const search = client.search(query, { ...tenantOrAll(tenant), to, order: 'asc', system: false });
   let at = 0;
   for await (const match of search) {
     while ((matched[at] ?? Infinity) < match.version) at++;
@@ -64,7 +64,7 @@ async function findIdentifiers(
   if (!terms.some(({ type }) => type === 'text')) return counter.result();
   const words = terms.flatMap(wordOf);
   const planned = new Set([...plan.versions.values()].flat());
-  for await (const { version, event, labels = [] } of client.search('', omitUndefined({ tenant }))) {
+  for await (const { version, event, labels = [] } of client.search('', tenantOrAll(tenant))) {
     if (!event || planned.has(version)) continue;
     const source = decodePayload(event);
     const text = readingsOf([...labels, ...textsOf(source, parseDocument(source))].join('\n')).at(-1)!;

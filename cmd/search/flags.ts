@@ -1,6 +1,7 @@
 // The flags of `qed search`, and the search that they describe.
 import { type InferredOptionTypes } from 'yargs';
 import { type Client } from '../../src/client/client.ts';
+import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { type SearchOptions } from '../../src/client/search/api.ts';
 import { isSize } from '../../src/crypto/encoding.ts';
 import { listOption, usage, inGroup } from '../cli/flags.ts';
@@ -137,7 +138,7 @@ export function readRequest(flags: Flags, now: number): SearchRequest {
       time: flags.time,
       system: flags.system,
       strict: flags.strict,
-      ...(flags['default-tenant'] && { tenant: null }),
+      ...tenantOrAll(flags['default-tenant'] ? null : undefined),
     },
   };
 }

@@ -47,7 +47,10 @@ let isRecovering = true;
 /** Checks every event, because a batch may be only partly logged. */
 async function withoutLogged(events) {
   try {
-    const logged = await log.memberships(events.map(({ text }) => text));
+    const logged = await log.memberships(
+      events.map(({ text }) => text),
+      { tenant: null },
+    );
     return events.filter((_, index) => logged.events[index] === null);
   } catch (error) {
     if (error.code === 'log-empty') return events;

@@ -97,6 +97,11 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 	if err != nil {
 		return nil, err
 	}
+	for _, event := range events {
+		if err := c.checkSelection(event.Tenant); err != nil {
+			return nil, err
+		}
+	}
 	query := receiptQuery{credential: c.writer}
 	if !chosen.hasKey {
 		chosen.key, query.createdAt = randomKey(), c.clock.millis()

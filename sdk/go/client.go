@@ -46,7 +46,8 @@ type Config struct {
 	Head *SignedSnapshot
 	// DigestsOnly appends digests instead of payloads.
 	DigestsOnly bool
-	// Tenant applies to all appends, queries and membership checks that name none.
+	// Tenant applies to all appends, queries and membership checks that name none. On a log with
+	// tenants, reads need one, which can be DefaultTenant.
 	Tenant Tenant
 	// Writer is the credential name that receipts must show. By default any is accepted.
 	Writer string
@@ -102,7 +103,7 @@ func New(config Config) (*Client, error) {
 	client := &Client{
 		trust:       trust,
 		clock:       clock{config.Now, config.PayloadsAsOf},
-		tenant:      Tenant{Name: config.Tenant.Name, Key: slices.Clone(config.Tenant.Key)},
+		tenant:      Tenant{Name: config.Tenant.Name, Key: slices.Clone(config.Tenant.Key), isSelected: config.Tenant.isSelected},
 		writer:      config.Writer,
 		digestsOnly: config.DigestsOnly,
 		maxAge:      config.MaxAge,
@@ -295,6 +296,12 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 	found, err := membershipOf(proof, digest, signed)
 	if err == nil && found.Exists && tenant.name != "" {
 		err = c.checkTenant(ctx, found.Version)
+	}
+	if err == nil && !found.Exists {
+		// Membership proofs can be public. A caller who is denied can look up no other tenant.
+		if err = c.requireTenant(ctx, c.tenant, "Config.Tenant"); CodeOf(err) == "unauthorized" || CodeOf(err) == "forbidden" {
+			err = nil
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -33,6 +33,9 @@ func readCredential(text string, given Tenant) (string, Tenant, error) {
 	case !isBound && expectsUnbound(text, given) && (strings.HasPrefix(text, "qed_bound-") || tokenClaims(text).Tenant != ""):
 		// The node would reject it too, but only if no proxy removes the request header.
 		return "", Tenant{}, fail("bad-request", "the API key is bound to a tenant, but its tenant suffix is missing")
+	case !isBound && given.isZero() && tokenClaims(text).Sub != "":
+		// A viewer token without a suffix is bound to the default tenant.
+		return text, DefaultTenant, nil
 	case !isBound:
 		return text, given, nil
 	case given.or(bound).Name != bound.Name:
@@ -57,7 +60,7 @@ func splitCredential(text string) (secret string, tenant Tenant, ok bool) {
 	}
 	name, err := base64.RawURLEncoding.Strict().DecodeString(parts[2])
 	key, ok := decodeHex(parts[3], len(id{}))
-	return parts[1], Tenant{string(name), key}, ok && err == nil && isTenantName(string(name))
+	return parts[1], Tenant{Name: string(name), Key: key}, ok && err == nil && isTenantName(string(name))
 }
 
 type viewerClaims struct{ Sub, Tenant, TenantID, Label string }

@@ -11,8 +11,9 @@ type FindOptions struct {
 	From int64
 	// Before excludes events from this version on, unless it is 0.
 	Before int64
-	// Since and Until are inclusive bounds on the log's time, in whole milliseconds.
-	Since, Until time.Time
+	// LoggedSince and LoggedUntil are inclusive bounds on the log time, in whole milliseconds. They
+	// ignore the time that an event states.
+	LoggedSince, LoggedUntil time.Time
 	// Ascending returns the oldest event first. The default is the newest first.
 	Ascending bool
 	// Limit is the maximum number of events. 0 means no limit.
@@ -21,7 +22,7 @@ type FindOptions struct {
 	CountOnly bool
 	// DigestsOnly does not request payloads.
 	DigestsOnly bool
-	// Tenant overrides the tenant of the client.
+	// Tenant overrides the tenant of the client. On a log with tenants, one of them must be set.
 	Tenant Tenant
 	// KeepProof sets Found.Proof. It excludes DigestsOnly.
 	KeepProof bool
@@ -32,11 +33,11 @@ func (o FindOptions) interval() (interval, error) {
 	if o.Before != 0 {
 		i.to = min(o.Before-1, numberMax)
 	}
-	if !o.Since.IsZero() {
-		i.since = o.Since.UnixMilli()
+	if !o.LoggedSince.IsZero() {
+		i.since = o.LoggedSince.UnixMilli()
 	}
-	if !o.Until.IsZero() {
-		i.until = min(o.Until.UnixMilli(), numberMax)
+	if !o.LoggedUntil.IsZero() {
+		i.until = min(o.LoggedUntil.UnixMilli(), numberMax)
 	}
 	if min(i.from, o.Before, i.since, i.until, int64(o.Limit)) < 0 {
 		return i, fail("bad-request", "a version or limit is negative, or a time is before 1970")
@@ -88,6 +89,11 @@ func (c *Client) Query(ctx context.Context, clauses [][]string, options FindOpti
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	options.Tenant = options.Tenant.or(c.tenant)
+	if chains, err := selectorsOf(clauses); err == nil && chains[0].Kind.hasTenant() {
+		if err := c.requireTenant(ctx, options.Tenant, "FindOptions.Tenant"); err != nil {
+			return nil, err
+		}
+	}
 	found, withheld := c.queryLabels(ctx, clauses, options)
 	if found == nil {
 		return nil, withheld

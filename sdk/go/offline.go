@@ -247,7 +247,7 @@ func (f *savedFile) withSavedBounds(options FindOptions) FindOptions {
 		return f.number(f.request[name])
 	}
 	options.From, options.Before = number("from", 0), number("to", numberMax)+1
-	options.Since, options.Until = time.UnixMilli(number("since", 0)), time.UnixMilli(number("until", numberMax))
+	options.LoggedSince, options.LoggedUntil = time.UnixMilli(number("since", 0)), time.UnixMilli(number("until", numberMax))
 	options.Limit, options.CountOnly = int(number("limit", 0)), number("limit", numberMax) == 0
 	return options
 }

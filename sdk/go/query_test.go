@@ -58,12 +58,12 @@ func TestQueries(t *testing.T) {
 		{[][]string{many}, func(i int) bool { return i%2 == 0 || i%3 == 0 }},
 	} {
 		for _, o := range []FindOptions{
-			{Since: at.Add(time.Millisecond)}, {Limit: 3}, {Limit: 3, Ascending: true}, {CountOnly: true},
-			{From: first + 7, Before: first + 30, Since: at, Until: at}, {Ascending: true},
+			{LoggedSince: at.Add(time.Millisecond)}, {Limit: 3}, {Limit: 3, Ascending: true}, {CountOnly: true},
+			{From: first + 7, Before: first + 30, LoggedSince: at, LoggedUntil: at}, {Ascending: true},
 		} {
 			want := []int64{}
 			for i, one := range added {
-				if c.matches(i) && one.Version >= o.From && (o.Before == 0 || one.Version < o.Before) && !o.Since.After(at) {
+				if c.matches(i) && one.Version >= o.From && (o.Before == 0 || one.Version < o.Before) && !o.LoggedSince.After(at) {
 					want = append(want, one.Version)
 				}
 			}
@@ -213,11 +213,11 @@ func TestTenants(t *testing.T) {
 	}})
 	key, err := client.TenantKey(ctx, other.Name)
 	must(t, err)
-	for code, tenant := range map[string]Tenant{"": {other.Name, key}, "tenant-key-missing": other, "index-mismatch": {}} {
+	for code, tenant := range map[string]Tenant{"": {Name: other.Name, Key: key}, "tenant-key-missing": other, "index-mismatch": {}} {
 		_, err = Verifier{VKey: config.VKey, Tenant: tenant}.Find(found.Proof, "shared", FindOptions{})
 		wantCode(t, err, code)
 	}
-	_, err = client.Add(ctx, data, WithTenant(Tenant{other.Name, key}))
+	_, err = client.Add(ctx, data, WithTenant(Tenant{Name: other.Name, Key: key}))
 	must(t, err)
 	_, err = client.Add(ctx, data, WithTenant(Tenant{other.Name, make([]byte, 16)}))
 	wantCode(t, err, "receipt-mismatch")
@@ -225,6 +225,7 @@ func TestTenants(t *testing.T) {
 
 func TestPayloadAccounting(t *testing.T) {
 	config, ctx := otherLog(t, "QED_TENANTS"), context.Background()
+	config.Tenant = DefaultTenant
 	found, err := connect(t, config).Find(ctx, "accounting", FindOptions{})
 	must(t, err)
 	equal(t, found.Payloads, map[PayloadStatus]int{PayloadErased: 1, PayloadPresent: 1, PayloadNotStored: 1})

@@ -68,7 +68,7 @@ func TestRecordAndPartialProofs(t *testing.T) {
 		{FindOptions{Limit: 1}, "result-incomplete"},
 		{FindOptions{CountOnly: true}, "result-incomplete"},
 		{FindOptions{From: added[1].Version}, "result-incomplete"},
-		{FindOptions{Until: time.UnixMilli(0)}, "result-incomplete"},
+		{FindOptions{LoggedUntil: time.UnixMilli(0)}, "result-incomplete"},
 		{FindOptions{From: added[0].Version, Limit: 2}, ""},
 	} {
 		c.options.KeepProof = true

@@ -13,19 +13,27 @@ import (
 
 const blindingTag = "qed blinding v2\x00"
 
-// Tenant is a namespace for events and labels. The zero value is the default tenant.
+// Tenant is a namespace for events and labels. The zero value selects none: appends then go to the
+// default tenant, and reads fail with tenant-required if the log has tenants.
 type Tenant struct {
 	Name string
 	// Key has 16 bytes and must come from a trusted source: a wrong key proves every query empty.
 	// Without it, the client derives the key from the log's tenant secret, which requires a
 	// credential that is not bound to a tenant.
 	Key []byte
+
+	isSelected bool
 }
+
+// DefaultTenant selects the events that were appended without a tenant.
+var DefaultTenant = Tenant{isSelected: true}
 
 func (t Tenant) isDefault() bool { return t.Name == "" && len(t.Key) == 0 }
 
+func (t Tenant) isZero() bool { return t.isDefault() && !t.isSelected }
+
 func (t Tenant) or(fallback Tenant) Tenant {
-	if t.isDefault() {
+	if t.isZero() {
 		return fallback
 	}
 	return t
@@ -112,6 +120,28 @@ func (c *Client) TenantKey(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	return tenant.key[:], nil
+}
+
+// checkSelection rejects DefaultTenant for a client with a named tenant. With a bound key, the node
+// would use that tenant, and its honest response would fail verification.
+func (c *Client) checkSelection(tenant Tenant) error {
+	if tenant.isDefault() && !c.tenant.isDefault() {
+		return fail("bad-request", "cannot use the default tenant: the client has the tenant %q", c.tenant.Name)
+	}
+	return nil
+}
+
+// requireTenant rejects a read that selects no tenant on a log with tenants, because an empty result
+// of the default tenant would verify. It cannot be cached: a log can get a tenant at any time.
+func (c *Client) requireTenant(ctx context.Context, tenant Tenant, field string) error {
+	if !tenant.isZero() {
+		return c.checkSelection(tenant)
+	}
+	found, err := c.queryLabels(ctx, [][]string{{"qed:tenant-secret"}}, FindOptions{CountOnly: true})
+	if err == nil && found.Count > 0 {
+		return fail("tenant-required", "the log has tenants, but none was specified: set %s to qed.Tenant{Name: name} or qed.DefaultTenant", field)
+	}
+	return err
 }
 
 func (c *Client) resolveTenant(ctx context.Context, tenant Tenant) (keyedTenant, error) {

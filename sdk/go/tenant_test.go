@@ -238,3 +238,27 @@ func TestViewerTokenRejectsInvalidScope(t *testing.T) {
 }
 
 func pointerTo(text string) *string { return &text }
+
+func TestReadsSelectATenant(t *testing.T) {
+	config, ctx, tenant := otherLog(t, "QED_TENANTS"), context.Background(), Tenant{Name: "go-scope"}
+	client, data := connect(t, config), []byte("go-scope")
+	_, err := client.Add(ctx, data, WithTenant(tenant), WithLabels("go-scope"))
+	must(t, err)
+	_, err = client.Find(ctx, "go-scope", FindOptions{})
+	wantCode(t, err, "tenant-required")
+	_, err = client.Membership(ctx, data)
+	wantCode(t, err, "tenant-required")
+	for count, selected := range []Tenant{DefaultTenant, tenant} {
+		found, err := client.Find(ctx, "go-scope", FindOptions{Tenant: selected})
+		must(t, err)
+		equal(t, len(found.Events), count)
+		config.Tenant = selected
+		member, err := connect(t, config).Membership(ctx, data)
+		must(t, err)
+		equal(t, member.Exists, count == 1)
+	}
+	_, err = connect(t, config).Find(ctx, "go-scope", FindOptions{Tenant: DefaultTenant})
+	wantCode(t, err, "bad-request")
+	_, err = connect(t, config).Add(ctx, data, WithTenant(DefaultTenant))
+	wantCode(t, err, "bad-request")
+}

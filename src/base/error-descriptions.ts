@@ -62,6 +62,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'header-missing':
     'A requested header or its label names are missing, so the event cannot be verified. Use a key with the read scope, or another node.',
   'tenant-key-missing': 'The events of a named tenant cannot be verified without its tenant key.',
+  'tenant-required': 'The log has tenants, so a read must name one, the default tenant, or all of them.',
   'tenant-unproven': 'The digest is not proven to be in the tenant, or the payload is a blinding input.',
   'payload-withheld':
     'A stored payload is missing, and is neither erased nor expired. Try another node or the archive.',

@@ -72,6 +72,7 @@ const rows = {
   // --- client: the request or the verification could not run
   'header-missing': { kind: 'unavailable', status: 503 },
   'tenant-key-missing': { kind: 'caller', status: 400 },
+  'tenant-required': { kind: 'caller', status: 400 },
   'tenant-unproven': { kind: 'caller', status: 409 },
   'payload-withheld': { kind: 'unavailable', status: 503 },
   'payload-not-stored': { kind: 'caller', status: 409 },

@@ -228,7 +228,11 @@ it('evaluates an AND of ORs like a model, online and offline', async () => {
 
 it('proves the count of a time interval in one request', async () => {
   await clientOf().addBulk(['1', '2', '3'], { labels: [['a'], [], ['a']] });
-  const found = clientOf().find('a', { since: new Date(START), until: new Date(START), limit: 1 });
+  const found = clientOf().find('a', {
+    loggedSince: new Date(START),
+    loggedUntil: new Date(START),
+    limit: 1,
+  });
   expect(await collect(found)).toMatchObject([{ text: '3', labels: ['a'], writer: 'local:default' }]);
   expect([found.count, requests]).toEqual([2, ['/events/bulk', '/proofs/label']]);
 });

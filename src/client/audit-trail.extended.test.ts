@@ -83,8 +83,10 @@ it('accepts times as text and a flat list of labels', async () => {
   const client = clientOf();
   await fill(client, 3);
   expect(await all(client.find(['all', 'user:alice']))).toEqual(['alice 1']);
-  expect(await all(client.find(['all', ['user:bob', 'none']], { since: '1s' }))).toEqual(['bob 2']);
-  expect(await all(client.find('all', { since: '2026-09-21', until: '2026-09-21' }))).toHaveLength(3);
+  expect(await all(client.find(['all', ['user:bob', 'none']], { loggedSince: '1s' }))).toEqual(['bob 2']);
+  expect(
+    await all(client.find('all', { loggedSince: '2026-09-21', loggedUntil: '2026-09-21' })),
+  ).toHaveLength(3);
   const from = new Date(START + 1000).toISOString();
   expect(await all(client.search('', { since: from, until: '2026-09-21', order: 'asc' }))).toEqual([
     'alice 1',
@@ -95,7 +97,7 @@ it('accepts times as text and a flat list of labels', async () => {
     expect((await stream.next()).value).toMatchObject({ text: 'alice 1' });
     await stream.return();
   }
-  await expect(all(client.find('all', { since: '5' }))).rejects.toThrow('not a time');
+  await expect(all(client.find('all', { loggedSince: '5' }))).rejects.toThrow('not a time');
 });
 
 it('returns events that can be serialised and cloned', async () => {
@@ -122,19 +124,19 @@ it('finds all events with a label, newest first, and reports the proven range', 
   expect(await all(client.find('user:carol'))).toEqual([]);
 
   const time = (second: number): Date => new Date(START + second * 1000);
-  expect(await all(client.find('all', { since: 3, until: 5 }))).toEqual(['alice 5', 'bob 4', 'alice 3']);
-  expect(await all(client.find('all', { since: time(3), until: time(5) }))).toEqual([
+  expect(await all(client.find('all', { from: 3, to: 5 }))).toEqual(['alice 5', 'bob 4', 'alice 3']);
+  expect(await all(client.find('all', { loggedSince: time(3), loggedUntil: time(5) }))).toEqual([
     'alice 5',
     'bob 4',
     'alice 3',
   ]);
-  expect(await all(client.find('all', { since: time(7.5) }))).toEqual(['bob 8']);
-  expect(await all(client.find('all', { until: time(0.5) }))).toEqual(['bob 0']);
-  expect(await all(client.find('all', { until: time(-1) }))).toEqual([]);
-  const later = client.find('all', { since: 9 });
+  expect(await all(client.find('all', { loggedSince: time(7.5) }))).toEqual(['bob 8']);
+  expect(await all(client.find('all', { loggedUntil: time(0.5) }))).toEqual(['bob 0']);
+  expect(await all(client.find('all', { loggedUntil: time(-1) }))).toEqual([]);
+  const later = client.find('all', { from: 9 });
   expect(await all(later)).toEqual([]);
   expect(later.proven).toBeUndefined();
-  expect(await codeOfPromise(all(client.find('all', { since: 5, until: 4 })))).toBe('range-reversed');
+  expect(await codeOfPromise(all(client.find('all', { from: 5, to: 4 })))).toBe('range-reversed');
 });
 
 it('paginates during concurrent appends and saves the result for offline verification', async () => {

@@ -18,14 +18,8 @@ import { requireComplete, type Checked } from '../verify/checks.ts';
 import { type Added, type AddedBulk } from './append/send.ts';
 import { createCoalescer } from './append/coalesce.ts';
 import { type Info } from './responses.ts';
-import {
-  incremental,
-  info,
-  snapshot,
-  type Incremental,
-  type SnapshotFound,
-  type TenantReadOptions,
-} from './proof-requests.ts';
+import { incremental, info, snapshot, type Incremental, type SnapshotFound } from './proof-requests.ts';
+import { type ReadScope } from './read-scope.ts';
 import {
   membership,
   memberships,
@@ -103,7 +97,7 @@ export interface ClientOptions {
   readonly attemptMs?: number | undefined;
   /** If false, only digests and labels are sent. Default: true. */
   readonly sendEvents?: boolean | undefined;
-  /** The tenant of appends and reads. Default: that of a bound credential, else none. */
+  /** The tenant of appends and reads. Default: that of a bound credential. See `ReadScope`. */
   readonly tenant?: TenantOption;
   /** The credential name that receipts must show. Default: not checked. */
   readonly writer?: string | undefined;
@@ -126,12 +120,12 @@ export interface Client {
   readonly add: (event: Content, options?: AddOptions) => Promise<Added>;
   readonly addBulk: (events: readonly Content[], options?: BulkOptions) => Promise<AddedBulk>;
   readonly addDigests: (eventDigests: readonly Uint8Array[], options?: BulkOptions) => Promise<AddedBulk>;
-  readonly membership: (query: MembershipQuery, options?: TenantReadOptions) => Promise<Membership>;
+  readonly membership: (query: MembershipQuery, options?: ReadScope) => Promise<Membership>;
   /** Proves membership of up to 1,000 events in one request. */
-  readonly memberships: (events: EventsQuery, options?: TenantReadOptions) => Promise<Memberships>;
+  readonly memberships: (events: EventsQuery, options?: ReadScope) => Promise<Memberships>;
   /** All events that match a query such as `actor:alice "not authorized"`, indexed or not. */
   readonly search: (query: string, options?: SearchOptions) => Search;
-  /** All events that carry the labels. It covers labels only: use `search` for payloads. */
+  /** All events that carry the labels. It reads labels only: use `search` for payloads. */
   readonly find: (query: LabelQuery, options?: FindOptions) => Found;
   /** The events in a range, in log order. */
   readonly list: (options?: ListOptions) => AsyncGenerator<LoggedEvent, void>;
@@ -146,7 +140,7 @@ export interface Client {
   /** The name of the client's tenant, from the options or a bound credential. */
   readonly tenant: string | undefined;
   /** Labels that contain the text, in any case; common ones for ''. Not proven or complete. */
-  readonly suggestLabels: (text: string, options?: TenantReadOptions) => Promise<readonly string[]>;
+  readonly suggestLabels: (text: string, options?: ReadScope) => Promise<readonly string[]>;
   /** Like `suggestLabels`, for tenant names. Needs an unbound key. */
   readonly suggestTenants: (text: string) => Promise<readonly string[]>;
   readonly info: () => Promise<Info>;
@@ -195,12 +189,14 @@ const ADD: OptionNames<AddOptions> = {
   keyCreatedAt: true,
 };
 const BULK: OptionNames<BulkOptions> = { ...ADD, tenants: true };
-const TENANT_READ: OptionNames<TenantReadOptions> = { tenant: SCOPE };
+const TENANT_READ: OptionNames<ReadScope> = { tenant: SCOPE };
 const EVENT: OptionNames<Selection> = { ...TENANT_READ, label: SCOPE };
 const FIND: OptionNames<FindOptions> = {
   ...TENANT_READ,
-  since: true,
-  until: true,
+  from: true,
+  to: true,
+  loggedSince: true,
+  loggedUntil: true,
   order: ORDERS,
   limit: true,
   digestsOnly: SWITCH,
@@ -210,6 +206,7 @@ const SEARCH: OptionNames<SearchOptions> = {
   strict: SWITCH,
   notes: SWITCH,
   tenant: SCOPE,
+  allTenants: SWITCH,
   system: SWITCH,
   from: true,
   to: true,
@@ -225,6 +222,7 @@ const SEARCH: OptionNames<SearchOptions> = {
 };
 const LIST: OptionNames<ListOptions> = {
   ...EVENT,
+  allTenants: SWITCH,
   from: true,
   to: true,
 };

@@ -5,8 +5,9 @@ import { countPayloads, countPayload } from '../protocol/proofs/payloads.ts';
 import { conclude, requireComplete, type Check, type ClientVerdict } from '../verify/checks.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import { queryPages, wantsPayloads, type QueryOptions, type QueryPage } from './query-pages.ts';
-import { type LabelQuery } from '../verify/queries/label-run.ts';
+import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';
 import { type Range } from '../verify/queries/range.ts';
+import { requireScope } from './read-scope.ts';
 import { saveProof } from './save.ts';
 import { type Session } from './session.ts';
 
@@ -81,6 +82,7 @@ async function* readEvents(
     progress.proven = from > to ? undefined : { from, to };
     progress.count = run.count;
   }
+  if (hasTenant(clausesOf(labels))) await requireScope(session, 'find', options);
   for await (const page of queryPages(session, labels, options)) {
     if (options.keepProof === true) pages.push(page);
     // Before the events, because the caller may act on them, or leave the loop early.

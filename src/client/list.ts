@@ -6,12 +6,13 @@ import { QedError } from '../base/errors.ts';
 import { latest } from './proof-requests.ts';
 import { requireComplete, rangeCheck, inclusionCheck, type Checked, conclude } from '../verify/checks.ts';
 import { withIndexNote } from '../verify/index-reliance.ts';
-import { type Session, type TenantOption } from './session.ts';
+import { checkScope, requireScope, type ReadScope, type WideScope } from './read-scope.ts';
+import { type Session } from './session.ts';
 import { countPayloads } from '../protocol/proofs/payloads.ts';
 import { queryContext, runPages, runQuery } from './run-query.ts';
 import { asLogged, type LoggedEvent, countsCheck } from '../verify/logged-event.ts';
 import { pageQuery, rangeQuery } from '../verify/queries/range.ts';
-import { type LabelQuery } from '../verify/queries/label-run.ts';
+import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 import { checkInterval, queryPages } from './query-pages.ts';
 
@@ -19,14 +20,12 @@ import { checkInterval, queryPages } from './query-pages.ts';
  * Without a tenant and a label, a read covers the whole log, including system events. With either,
  * completeness relies on the log's index.
  */
-export interface Selection {
-  /** Default: the tenant of the client. */
-  readonly tenant?: TenantOption;
+export interface Selection extends ReadScope {
   /** Required with a label-bound token. */
   readonly label?: LabelQuery;
 }
 
-export interface ListOptions extends Selection {
+export interface ListOptions extends Selection, WideScope {
   /** The first version. Default: the start of the log. */
   readonly from?: number | undefined;
   /** The last version. Default: the end of the log. */
@@ -39,6 +38,7 @@ function isSelective(session: Session, { tenant = session.tenant, label }: Selec
   return tenant !== undefined || label !== undefined;
 }
 
+/** A version identifies one event, so only a label needs a tenant. */
 export async function event(
   session: Session,
   version: number,
@@ -71,6 +71,11 @@ async function eventPage(session: Session, from: number) {
 
 /** All events are proven in the latest snapshot at the time of the call. */
 export async function* list(session: Session, options: ListOptions = {}): AsyncGenerator<LoggedEvent, void> {
+  checkScope('list', options);
+  if (options.allTenants === true && options.label !== undefined)
+    throw new QedError('bad-request', 'list: a label belongs to one tenant', {
+      hint: 'Use search with allTenants.',
+    });
   const pages = isSelective(session, options) ? chainPages : rangePages;
   for await (const { events, pinned, check } of pages(session, options)) {
     const checks = [...pinned.checks, check, countsCheck(countPayloads(events))];
@@ -79,9 +84,11 @@ export async function* list(session: Session, options: ListOptions = {}): AsyncG
   }
 }
 
-async function* rangePages(session: Session, { from = 0, to }: ListOptions) {
+async function* rangePages(session: Session, options: ListOptions) {
+  const { from = 0, to } = options;
   for (const version of [from, to]) checkVersion(version ?? 0);
   checkInterval(from, to);
+  await requireScope(session, 'list', options, true);
   const pinned = await latest(session);
   const { snapshot } = pinned.signedSnapshot;
   const range = { from, to: Math.min(snapshot.version, to ?? Infinity) };
@@ -91,7 +98,8 @@ async function* rangePages(session: Session, { from = 0, to }: ListOptions) {
 }
 
 async function* chainPages(session: Session, { label = [], tenant, from, to }: ListOptions) {
-  const options = omitUndefined({ tenant, since: from, until: to, order: 'asc' });
+  const options = omitUndefined({ tenant, from, to, order: 'asc' });
+  if (hasTenant(clausesOf(label))) await requireScope(session, 'list', options);
   for await (const { events, pinned, run } of queryPages(session, label, options))
     yield { events, pinned, check: run.check() };
 }

@@ -13,7 +13,7 @@ import {
   membershipsCheck,
   unprovenTenant,
 } from '../verify/checks.ts';
-import { type TenantReadOptions } from './proof-requests.ts';
+import { requireScopeOfAbsence, type ReadScope } from './read-scope.ts';
 import { queryPages } from './query-pages.ts';
 import { bytesOf, type Session, type Content, type Event } from './session.ts';
 import {
@@ -58,8 +58,9 @@ export interface Memberships extends ProvenMemberships, Checked {}
 export async function membership(
   session: Session,
   query: MembershipQuery,
-  { tenant }: TenantReadOptions = {},
+  scope: ReadScope = {},
 ): Promise<Membership> {
+  const { tenant } = scope;
   const { hash } = session.primitives;
   const target = typeof query === 'string' || ArrayBuffer.isView(query) ? { event: query } : query;
   rejectUnknownOptions('membership', target, {
@@ -79,13 +80,14 @@ export async function membership(
   const resolved = await session.resolveTenant(tenant);
   const lookUp = (digest: Uint8Array) => fetchMembership(session, digest, version, resolved);
   const found = await lookUp(blind(hash, eventDigest, resolved));
+  if (!found.exists) await requireScopeOfAbsence(session, 'membership', scope);
   if (!resolved) return found;
   if (found.exists) return checkTenant(session, found, [found.version!], resolved);
   if (!orBlinded) return found;
   const logged = await lookUp(eventDigest);
   if (logged.version === null) return found;
   // The proof shows only the first occurrence, which may be in another tenant.
-  const range = omitUndefined({ tenant, since: logged.version, order: 'asc', digestsOnly: true });
+  const range = omitUndefined({ tenant, from: logged.version, order: 'asc', digestsOnly: true });
   for await (const { events } of queryPages(session, [], range))
     if (events.some((event) => equalBytes(event.eventDigest, eventDigest)))
       return logged.exists ? checkTenant(session, logged, [logged.version], resolved) : logged;
@@ -116,7 +118,7 @@ async function fetchMembership(
 export async function memberships(
   session: Session,
   requested: EventsQuery,
-  options: TenantReadOptions = {},
+  options: ReadScope = {},
 ): Promise<Memberships> {
   const { hash } = session.primitives;
   if ('eventDigests' in requested) rejectUnknownOptions('memberships', requested, { eventDigests: true });
@@ -131,6 +133,7 @@ export async function memberships(
   const query = membershipsQuery(eventDigests, session.trust ? hash : 'unverified');
   const { result, pinned } = await runQuery(session, query);
   const versions = result.events.flatMap((event) => event?.version ?? []);
+  if (versions.length < digests.length) await requireScopeOfAbsence(session, 'memberships', options);
   const check = membershipsCheck(versions.length, digests.length);
   const checks = [...pinned.checks, check, ...unprovenTenant(versions.length > 0, tenant)];
   const found = { ...result, ...conclude(session, ['event'], checks) };
@@ -150,21 +153,21 @@ async function checkTenant<Found extends Checked>(
   if (!session.trust) return found;
   const name = JSON.stringify(tenant.name);
   const open = new Set(versions.toSorted((a, b) => a - b));
-  for (const since of open) {
+  for (const from of open) {
     // One query covers consecutive versions.
-    let until = since;
-    while (open.has(until + 1)) until++;
+    let to = from;
+    while (open.has(to + 1)) to++;
     try {
-      for await (const { events } of queryPages(session, [], { tenant, since, until, digestsOnly: true }))
+      for await (const { events } of queryPages(session, [], { tenant, from, to, digestsOnly: true }))
         for (const { version } of events) open.delete(version);
     } catch (error) {
       if (hasCode(error, 'unauthorized', 'forbidden')) return found;
       throw error;
     }
-    if (open.has(since))
+    if (open.has(from))
       throw new QedError(
         'tenant-unproven',
-        `the digest was first logged outside tenant ${name}, at version ${since}`,
+        `the digest was first logged outside tenant ${name}, at version ${from}`,
         { hint: "The tenant may have logged the event later. Search the tenant's events instead." },
       );
   }

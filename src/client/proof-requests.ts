@@ -22,7 +22,6 @@ import {
   acceptSnapshot,
   type Session,
   type AcceptedSnapshot,
-  type TenantOption,
 } from './session.ts';
 import { checkVersion } from '../protocol/arguments.ts';
 
@@ -41,11 +40,6 @@ export interface Incremental extends Checked, Savable {
 }
 
 export interface SnapshotFound extends SignedSnapshot, Checked, Savable {}
-
-export interface TenantReadOptions {
-  /** Default: the tenant of the client. */
-  readonly tenant?: TenantOption;
-}
 
 export async function incremental(session: Session, start: number, end: number): Promise<Incremental> {
   checkVersion(start);

@@ -10,18 +10,24 @@ import {
   type LabelRequest,
 } from '../verify/queries/label-run.ts';
 import { formatLabelRequest, labelQuery, type LabelPage } from '../verify/queries/label.ts';
-import { type TenantReadOptions } from './proof-requests.ts';
+import { type ReadScope } from './read-scope.ts';
 import { queryContext, runPages } from './run-query.ts';
 import { type SavedPart } from './save.ts';
 import { type AcceptedSnapshot, type Session } from './session.ts';
 import { isSize } from '../crypto/encoding.ts';
 import { parseTime } from '../search/time.ts';
 
-export interface QueryOptions extends TenantReadOptions {
-  /** Inclusive lower bound: a version or time. Default: the start of the log. */
-  readonly since?: RangeBound | undefined;
-  /** Inclusive upper bound: a version or time. Default: the end of the log. */
-  readonly until?: RangeBound | undefined;
+export interface QueryOptions extends ReadScope {
+  /** The first version. Default: the start of the log. */
+  readonly from?: number | undefined;
+  /** The last version. Default: the end of the log. */
+  readonly to?: number | undefined;
+  /**
+   * Inclusive bounds of the log time: a date, an age such as `1h`, a UTC day or a timestamp. For
+   * the time that events state, use `search`.
+   */
+  readonly loggedSince?: string | Date | undefined;
+  readonly loggedUntil?: string | Date | undefined;
   /** Default: `desc`, newest first. */
   readonly order?: 'asc' | 'desc' | undefined;
   /** The maximum number of events; 0 only proves `count`. Default: unlimited. */
@@ -92,16 +98,18 @@ function emptyPage(query: LabelRequest, error: NoTenantsError): QueryPage {
 }
 
 function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): LabelRequest {
-  const { order = 'desc', limit = Infinity } = options;
-  const [since, until] = (['since', 'until'] as const).map((side) => {
-    const bound = options[side];
-    return typeof bound === 'string' ? new Date(parseTime(bound, side, session.now())) : bound;
-  });
+  const { from, to, order = 'desc', limit = Infinity } = options;
+  const dateOf = (bound: string | Date | undefined, side: 'since' | 'until') =>
+    typeof bound === 'string' ? new Date(parseTime(bound, side, session.now())) : bound;
+  const [since, until] = [dateOf(options.loggedSince, 'since'), dateOf(options.loggedUntil, 'until')];
   const clauses = clausesOf(labels);
+  checkInterval(from ?? 0, to);
   checkInterval(since ?? 0, until);
   const interval: Interval = {
-    ...(typeof since === 'object' ? { since: timeOf(since) } : { from: since }),
-    ...(typeof until === 'object' ? { until: timeOf(until) } : { to: until }),
+    from,
+    to,
+    ...(since !== undefined && { since: timeOf(since) }),
+    ...(until !== undefined && { until: timeOf(until) }),
   };
   return {
     clauses,
@@ -113,12 +121,12 @@ function queryOf(session: Session, labels: LabelQuery, options: QueryOptions): L
   };
 }
 
-/** A version, or a time: a date, an age such as `1h`, a UTC day or an RFC 3339 timestamp. */
-export type RangeBound = Bound | string;
+/** A version or a time. */
 type Bound = number | Date;
 
 export function timeOf(date: Date): number {
-  const time = date.getTime();
+  // JavaScript callers are not type-checked, and a number could be meant as a version.
+  const time = typeof date === 'object' ? date.getTime() : NaN;
   if (isSize(time)) return time;
   throw new QedError('bad-request', 'the date is invalid or before 1970');
 }

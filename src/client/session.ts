@@ -48,7 +48,7 @@ export interface Session {
    * prove false absences, so a key that is passed on needs `refetch`.
    */
   readonly resolveTenant: (
-    tenant?: TenantOption,
+    tenant?: TenantOption | null,
     options?: { readonly refetch: boolean },
   ) => Promise<Tenant | undefined>;
 }
@@ -62,6 +62,16 @@ export function tenantName(tenant: TenantOption | undefined): string | undefined
   const name = fieldOf(tenant, 'name');
   if (typeof name === 'string' && ArrayBuffer.isView(fieldOf(tenant, 'key'))) return name;
   throw new QedError('bad-request', 'a tenant must be one name, as a string, or { name, key }');
+}
+
+/** The tenant of a read; undefined for the default tenant, which a call names with `null`. */
+export function selectTenant(
+  session: Pick<Session, 'tenant'>,
+  given: TenantOption | null | undefined,
+): TenantOption | undefined {
+  if (given !== null) return given ?? session.tenant;
+  if (session.tenant === undefined) return undefined;
+  throw new QedError('bad-request', 'cannot read the default tenant: the client has a named tenant');
 }
 
 /** Strings are encoded as UTF-8. */

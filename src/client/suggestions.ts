@@ -2,13 +2,13 @@
 import { QedError } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { LABEL_BYTES_MAX } from '../protocol/labels.ts';
-import { type TenantReadOptions } from './proof-requests.ts';
-import { deadline, postJson, tenantName, type Session } from './session.ts';
+import { type ReadScope } from './read-scope.ts';
+import { deadline, postJson, selectTenant, tenantName, type Session } from './session.ts';
 
 const NAMES_MAX = 20;
 
-export function suggestLabels(session: Session, text: string, { tenant }: TenantReadOptions = {}) {
-  return suggest(session, '/suggestions/labels', text, tenantName(tenant ?? session.tenant));
+export function suggestLabels(session: Session, text: string, { tenant }: ReadScope = {}) {
+  return suggest(session, '/suggestions/labels', text, tenantName(selectTenant(session, tenant)));
 }
 
 export function suggestTenants(session: Session, text: string) {

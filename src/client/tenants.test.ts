@@ -230,3 +230,37 @@ it('rejects a token that a node would not recognise as one', async () => {
   });
   await expect(client.createViewerToken()).rejects.toThrow('malformed response');
 });
+
+it('requires the scope of a read once the log has tenants', async () => {
+  const client = clientOf();
+  const texts = async (events: AsyncIterable<{ text: string | undefined }>) =>
+    (await collect(events)).map(({ text }) => text).filter((text) => text?.startsWith('of '));
+  const reads = {
+    search: (scope = {}) => texts(client.search('of', { order: 'asc', ...scope })),
+    list: (scope = {}) => texts(client.list(scope)),
+    find: (scope = {}) => texts(client.find('a', scope)),
+    listLabel: (scope = {}) => texts(client.list({ label: 'a', ...scope })),
+  };
+  await client.add('of nobody', { labels: ['a'] });
+  for (const read of Object.values(reads)) expect(await read()).toEqual(['of nobody']);
+  expect((await client.membership('of acme')).exists).toBe(false);
+
+  await client.add('of acme', { labels: ['a'], tenant: 'acme' });
+  for (const read of Object.values(reads)) {
+    expect(await codeOfPromise(read())).toBe('tenant-required');
+    expect(await read({ tenant: null })).toEqual(['of nobody']);
+    expect(await read({ tenant: 'acme' })).toEqual(['of acme']);
+  }
+  for (const read of [reads.search, reads.list]) {
+    expect(await read({ allTenants: true })).toEqual(['of nobody', 'of acme']);
+    await expect(async () => read({ allTenants: true, tenant: 'acme' })).rejects.toThrow('not both');
+  }
+  expect(await codeOfPromise(client.membership('of acme'))).toBe('tenant-required');
+  expect(await codeOfPromise(client.memberships(['of nobody', 'of acme']))).toBe('tenant-required');
+  expect((await client.membership('of nobody')).exists).toBe(true);
+  expect((await client.membership('of acme', { tenant: null })).exists).toBe(false);
+
+  const own = clientOf({ tenant: 'acme' });
+  expect(await texts(own.search('of', { allTenants: true }))).toEqual(['of acme']);
+  await expect(texts(own.find('a', { tenant: null }))).rejects.toThrow('the client has a named tenant');
+});

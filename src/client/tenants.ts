@@ -6,7 +6,7 @@ import { createTenantCache, type TenantOf } from '../protocol/tenant-cache.ts';
 import { BOUND_KEY_PREFIX, checkTenantName, tenantFromKey, UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { isIssued, parseBoundCredential, tokenClaims, tokenScope } from './bound-credential.ts';
 import { NoTenantsError, queryPages } from './query-pages.ts';
-import { tenantName, type Session, type TenantOption } from './session.ts';
+import { selectTenant, tenantName, type Session, type TenantOption } from './session.ts';
 import { type Transport } from './transport/transport.ts';
 
 /** Returns the secret to send, and the tenant of the client. */
@@ -70,8 +70,9 @@ export function tenantSelector(apiKey: string | undefined): (name: string | unde
 
 export function createTenantResolver(sessionOf: () => Session): Session['resolveTenant'] {
   let cache: Promise<TenantOf> | undefined;
-  return async (tenant = sessionOf().tenant, options) => {
+  return async (given, options) => {
     const session = sessionOf();
+    const tenant = selectTenant(session, given);
     const { hash } = session.primitives;
     if (tenantName(tenant) === undefined) return undefined;
     if (typeof tenant !== 'string') return tenantFromKey(hash, tenant!);

@@ -116,7 +116,7 @@ const search = (query: string, isMatch: (event: TrueEvent) => boolean, apiKey?: 
   operation: 'client.search',
   variant: query,
   profiles: ['key'],
-  run: (c) => stream(c, clientOf(c, { apiKey, allowIncomplete: false }).search(query)),
+  run: (c) => stream(c, clientOf(c, { apiKey, allowIncomplete: false }).search(query, { allTenants: true })),
   truth: (state) => ({ events: eventsOf(state, isMatch).toReversed() }),
 });
 
@@ -179,14 +179,14 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     operation: 'client.find',
     variant: 'since a time',
     profiles: ['key'],
-    run: (c) => stream(c, clientOf(c).find(LABEL, { since: new Date(SINCE) })),
+    run: (c) => stream(c, clientOf(c).find(LABEL, { loggedSince: new Date(SINCE) })),
     truth: (state) => ({ events: labelledOf(state, SINCE) }),
   },
   {
     operation: 'client.find',
     variant: 'ascending AND of ORs',
     profiles: ['key'],
-    run: (c) => stream(c, clientOf(c).find([['unused', LABEL], [LABEL]], { order: 'asc', until: 4 })),
+    run: (c) => stream(c, clientOf(c).find([['unused', LABEL], [LABEL]], { order: 'asc', to: 4 })),
     truth: (state) => ({ events: eventsOf(state, ({ hasLabel, version }) => hasLabel && version <= 4) }),
   },
   {

@@ -1,6 +1,5 @@
 // Each query reads through the verifying SDK, with random parameters, and compares with the model.
 import assert from 'node:assert/strict';
-import { omitUndefined } from '../../src/base/options.ts';
 import { type Client } from '../../src/client/client.ts';
 import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { isTenantKind, KIND, kindName } from '../../src/protocol/entry-kinds.ts';
@@ -79,7 +78,7 @@ function randomInterval({ random }: Context, size: number): [number, number] {
 }
 
 export function list(context: Context, client: Client): Promise<void> {
-  return compareEvents(context, client.list(), context.model.events);
+  return compareEvents(context, client.list({ allTenants: true }), context.model.events);
 }
 
 async function event(context: Context, client: Client): Promise<void> {
@@ -94,9 +93,12 @@ function randomBounds(context: Context) {
   const [first, last] = randomInterval(context, model.day + 2);
   return random.pick([
     { bounds: {}, inside: model.events },
-    { bounds: { since: from, until: to }, inside: model.events.slice(from, to + 1) },
+    { bounds: { from, to }, inside: model.events.slice(from, to + 1) },
     {
-      bounds: { since: new Date(epoch + first * DAY_MS), until: new Date(epoch + (last + 1) * DAY_MS - 1) },
+      bounds: {
+        loggedSince: new Date(epoch + first * DAY_MS),
+        loggedUntil: new Date(epoch + (last + 1) * DAY_MS - 1),
+      },
       inside: model.events.filter(({ day }) => day >= first && day <= last),
     },
   ]);
@@ -123,7 +125,7 @@ async function findLabels(context: Context, _operator: Client, node: NodeName): 
     .filter((one) => one.kind === 'client' && one.tenant === tenant)
     .filter(({ labels }) => clauses.every((clause) => clause.some((name) => labels.includes(name))));
   const client = deployment.client(node, readerOf(context, tenant));
-  const found = client.find(clauses, omitUndefined({ ...bounds, tenant, order, limit }));
+  const found = client.find(clauses, { ...bounds, tenant: tenant ?? null, order, limit });
   await compareEvents(context, found, (order === 'asc' ? matches : matches.toReversed()).slice(0, limit));
   assert.equal(found.verdict.status, 'verified');
   // The count of several chains is proven only by a complete scan.
@@ -150,7 +152,7 @@ async function search(context: Context, client: Client): Promise<void> {
   await compareEvents(context, found, expected.toReversed());
   assert.deepEqual([found.status.verified, found.status.unknown], [true, 0]);
   const all = model.events.slice(from, to + 1).filter(({ kind }) => kind === 'client');
-  await compareEvents(context, client.search('', { from, to, order: 'asc' }), all);
+  await compareEvents(context, client.search('', { from, to, order: 'asc', allTenants: true }), all);
 }
 
 function findSystem(context: Context, client: Client): Promise<void> {
@@ -160,7 +162,7 @@ function findSystem(context: Context, client: Client): Promise<void> {
   const expected = model.events.filter((one) => one.kind === kind && one.tenant === tenant);
   return compareEvents(
     context,
-    client.find(`qed:${kind}`, omitUndefined({ tenant, order: 'asc' })),
+    client.find(`qed:${kind}`, { tenant: tenant ?? null, order: 'asc' }),
     expected,
   );
 }
@@ -172,18 +174,23 @@ async function memberships({ random, model }: Context, client: Client): Promise<
   const expected = texts.map(
     (text) => logged.find((one) => one.text === text && one.tenant === tenant)?.version ?? null,
   );
-  const { events } = await client.memberships(texts, omitUndefined({ tenant }));
+  const { events } = await client.memberships(texts, { tenant: tenant ?? null });
   assert.deepEqual(
     events.map((one) => one?.version ?? null),
     expected,
   );
-  assert.equal((await client.membership(texts[0]!, omitUndefined({ tenant }))).version, expected[0]);
+  assert.equal((await client.membership(texts[0]!, { tenant: tenant ?? null })).version, expected[0]);
 }
 
 async function exportRange(context: Context, client: Client): Promise<void> {
   const [from, to] = randomInterval(context, context.model.events.length);
   const expected = context.model.events.slice(from, to + 1);
-  const { content } = await verifyFile(client.search('', { from, to }).save(), {}, client.trust!, NATIVE);
+  const { content } = await verifyFile(
+    client.search('', { from, to, allTenants: true }).save(),
+    {},
+    client.trust!,
+    NATIVE,
+  );
   assert.ok(content.kind === 'range');
   assert.deepEqual(
     [content.eventCount, content.payloads.erased],

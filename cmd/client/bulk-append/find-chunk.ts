@@ -3,6 +3,7 @@ import { omitUndefined } from '../../../src/base/options.ts';
 import { hasCode, QedError, usage } from '../../../src/base/errors.ts';
 import { type ClientVerdict } from '../../../src/verify/checks.ts';
 import { type Client } from '../../../src/client/client.ts';
+import { tenantOrAll } from '../../../src/client/read-scope.ts';
 import { SKEW_MS } from '../../../src/protocol/limits.ts';
 import { MEMBERSHIPS_MAX } from '../../../src/protocol/proofs/multiproof.ts';
 
@@ -73,7 +74,7 @@ async function hasContent(
   for (const tenant of new Set(tenants)) {
     const open = new Set([...tenants.keys()].filter((i) => tenants[i] === tenant));
     const to = from + tenants.length - 1;
-    for await (const event of client.list(omitUndefined({ tenant, from, to }))) {
+    for await (const event of client.list({ ...tenantOrAll(tenant), from, to })) {
       const i = event.version - from;
       const sent = labels[i]!;
       const hasLabels =

@@ -122,7 +122,7 @@ async function verifyProofs(
   for (const [at, [digest, version]] of [...acknowledged].entries()) {
     if (at % step !== 0) continue;
     try {
-      const proven = await client.membership({ eventDigest: Buffer.from(digest, 'hex') });
+      const proven = await client.membership({ eventDigest: Buffer.from(digest, 'hex') }, { tenant: null });
       if (proven.version !== version)
         problems.push(`${node.nodeId} proves event ${digest} at ${String(proven.version)}, not ${version}`);
     } catch (error) {

@@ -13,6 +13,7 @@ seen so far, and matches the request. `VerificationError` means that verificatio
 
 from .audit_event import salted
 from .client import Client
+from .credentials import DEFAULT_TENANT
 from .errors import IncompleteError, QedError, VerificationError
 from .headers import Kind, Tenant
 from .payloads import Erasure, LoggedEvent
@@ -23,6 +24,7 @@ from .saved import Verifier
 from .viewer import ViewerToken
 
 __all__ = [
+    "DEFAULT_TENANT",
     "Added",
     "Client",
     "Erasure",

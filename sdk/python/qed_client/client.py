@@ -12,7 +12,7 @@ from types import EllipsisType
 
 from .audit_event import Entity, audit_payload
 from .chains import Interval, Order
-from .credentials import expects_unbound, read_credential
+from .credentials import DefaultTenant, expects_unbound, read_credential, token_claims
 from .errors import (
     IncompleteError,
     QedError,
@@ -114,6 +114,7 @@ class Client:
         self._head = Tracker(read_trust(trust, vkey), head_file, head)
         self._session = Session(self._pool, self._head, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
+        self._is_viewer = bool(token_claims(api_key))
         self._secret: bytes | None = None
         check_switches(send_payloads=send_payloads, allow_incomplete=allow_incomplete, stale=stale)
         self._allow_incomplete = allow_incomplete
@@ -162,10 +163,22 @@ class Client:
         return read_viewer_token(response, resolved, only, self._head.live_key.vkey, url)
 
     def _resolve(
-        self, tenant: str | Tenant | None, deadline: float, refetch: bool = False
+        self, tenant: str | Tenant | DefaultTenant | None, deadline: float, refetch: bool = False
     ) -> Tenant | None:
+        if isinstance(tenant, DefaultTenant):
+            message = "cannot read the default tenant: the client has a named tenant"
+            require(self._tenant is None, "bad-request", message)
+            return None
         tenant = self._tenant if tenant is None else tenant
         return self._derive(tenant, deadline, refetch) if isinstance(tenant, str) else tenant
+
+    def _require_tenant(self, tenant: object, deadline: float) -> None:
+        """An empty result of the default tenant would verify, so it is never a guess."""
+        if tenant is not None or self._tenant is not None or self._is_viewer:
+            return
+        if self._session.search(Query([["qed:tenant-secret"]], limit=0), deadline, False).count:
+            hint = 'Pass tenant="NAME", or tenant=qed_client.DEFAULT_TENANT.'
+            raise QedError("tenant-required", "the log has tenants, but none was specified", hint)
 
     def _derive(self, name: str, deadline: float, refetch: bool) -> Tenant:
         """A key that is passed on needs `refetch`, because a restore can replace the secret.
@@ -334,11 +347,11 @@ class Client:
         self,
         labels: Labels = (),
         *,
-        tenant: str | Tenant | None = None,
+        tenant: str | Tenant | DefaultTenant | None = None,
         first: int | None = None,
         last: int | None = None,
-        since: Time | None = None,
-        until: Time | None = None,
+        logged_since: Time | None = None,
+        logged_until: Time | None = None,
         order: Order = "desc",
         limit: int | None = None,
         payloads: bool = True,
@@ -347,9 +360,9 @@ class Client:
         """Returns the events with these labels, and verifies that none is omitted.
 
         `["a", ["b", "c"]]` means a AND (b OR c). No labels selects all events of the tenant, and
-        `qed:<type>` a system chain. `first` and `last` bound the version, `since` and `until` the
-        time; all are inclusive. A time is a datetime, a timestamp, a UTC day or an age such as
-        `1h`. `limit=0` only counts.
+        `qed:<type>` a system chain. `first` and `last` bound the version, `logged_since` and
+        `logged_until` the log time; all are inclusive. A time is a datetime, a timestamp, a UTC day
+        or an age such as `1h`. `limit=0` only counts. A log with tenants requires a tenant.
 
         It covers labels only: an event that was logged before a rule, or that the rule could not
         index, lacks the derived label. To search payloads, use `qed search`.
@@ -359,8 +372,11 @@ class Client:
             raise QedError("bad-request", "a saved proof requires payloads")
         clauses, deadline = clauses_of(labels), self._deadline()
         now = now_ms()
-        interval = Interval(first, last, to_ms(since, now=now), to_ms(until, is_end=True, now=now))
-        resolved = self._resolve(tenant, deadline) if has_tenant(clauses) else None
+        since, until = to_ms(logged_since, now=now), to_ms(logged_until, is_end=True, now=now)
+        interval, resolved = Interval(first, last, since, until), None
+        if has_tenant(clauses):
+            self._require_tenant(tenant, deadline)
+            resolved = self._resolve(tenant, deadline)
         query = Query(clauses, resolved, interval, order, limit, payloads)
         found = self._session.search(query, deadline, keep_proof)
         return require_complete(found, found.incomplete, self._allow_incomplete)
@@ -396,7 +412,7 @@ class Client:
         self,
         payload: Payload,
         *,
-        tenant: str | Tenant | None = None,
+        tenant: str | Tenant | DefaultTenant | None = None,
         version: int | None = None,
     ) -> Membership:
         """Checks whether an event is in the log, or was at a version."""
@@ -416,6 +432,13 @@ class Client:
         found = membership_of(digest, proof.entry, accepted.signed, version)
         if resolved and proof.entry and found.exists:
             self._check_tenant(proof.entry.version, resolved, deadline)
+        if not found.exists:
+            try:
+                self._require_tenant(tenant, deadline)
+            except QedError as error:
+                # Membership proofs can be public. A denied caller can look up no other tenant.
+                if error.code not in ("unauthorized", "forbidden"):
+                    raise
         return replace(found, proof=saved)
 
     def _check_tenant(self, version: int, tenant: Tenant, deadline: float) -> None:

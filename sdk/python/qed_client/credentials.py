@@ -4,6 +4,8 @@ import json
 import re
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from contextlib import suppress
+from enum import Enum
+from typing import Final
 
 from .errors import QedError
 from .headers import Tenant
@@ -11,6 +13,14 @@ from .headers import Tenant
 _BOUND = re.compile(r"([^~]+)~([\w-]+)~([0-9a-f]{32})", re.ASCII)
 # Only logged keys and tokens reserve the separator. Local keys are free text.
 _ISSUED = re.compile(r"(?:qed_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)(~|$)", re.ASCII)
+
+
+class DefaultTenant(Enum):
+    DEFAULT_TENANT = "the default tenant"
+
+
+DEFAULT_TENANT: Final = DefaultTenant.DEFAULT_TENANT
+"""Makes a read select the events that were appended without a tenant."""
 
 
 def read_credential(

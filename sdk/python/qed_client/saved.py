@@ -200,8 +200,8 @@ class Verifier:
         *,
         first: int | None = None,
         last: int | None = None,
-        since: Time | None = None,
-        until: Time | None = None,
+        logged_since: Time | None = None,
+        logged_until: Time | None = None,
         order: Order = "desc",
         limit: int | None = None,
     ) -> Found:
@@ -210,7 +210,7 @@ class Verifier:
         Without bounds and a limit, the result is incomplete if those of the file exclude events.
         """
         clauses = clauses_of(labels)
-        interval = Interval(first, last, to_ms(since), to_ms(until, is_end=True))
+        interval = Interval(first, last, to_ms(logged_since), to_ms(logged_until, is_end=True))
         expects_whole = interval == Interval() and limit is None
         query = Query(
             clauses, self._tenant if has_tenant(clauses) else None, interval, order, limit

@@ -37,7 +37,7 @@ def run(call: Json) -> tuple[object, list[LoggedEvent]]:
     client = Client(call["endpoint"], head=head, send_payloads=sends, timeout=0.3, **trust)
     since = call.get("since") and to_datetime(call["since"])
     query = {name: call.get(name) for name in ("labels", "order", "limit")}
-    query |= {"since": since, "last": call.get("to")}
+    query |= {"logged_since": since, "last": call.get("to")}
     match call["op"]:
         case "add":
             added = client.add_all(Event(one, call["labels"]) for one in call["payloads"])

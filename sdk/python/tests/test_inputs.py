@@ -52,8 +52,8 @@ class InputsTest(unittest.TestCase):
             proof: Any = client.find(label, keep_proof=True, **options).proof
             return verifier.find(proof, label).count
 
-        self.assertEqual(verify(since="1h", limit=2), 2)
-        for part in {"limit": 1}, {"limit": 0}, {"first": added[1].version}, {"until": "1d"}:
+        self.assertEqual(verify(logged_since="1h", limit=2), 2)
+        for part in {"limit": 1}, {"limit": 0}, {"first": added[1].version}, {"logged_until": "1d"}:
             self.assertRaisesRegex(IncompleteError, "result-incomplete", verify, **part)
 
 

@@ -32,6 +32,7 @@ from typing import Any
 from unittest.mock import patch
 
 from qed_client import (
+    DEFAULT_TENANT,
     Client,
     Event,
     IncompleteError,
@@ -160,9 +161,9 @@ class LiveTest(unittest.TestCase):
             (a, {}, "5310", 4),
             (a, {"order": "asc", "limit": 2}, "01", 4),
             (a, {"limit": 0}, "", 4),
-            (a, {"since": at, "until": at}, "5310", 4),
-            (a, {"since": at + tick}, "", 0),
-            (a, {"until": at - tick}, "", 0),
+            (a, {"logged_since": at, "logged_until": at}, "5310", 4),
+            (a, {"logged_since": at + tick}, "", 0),
+            (a, {"logged_until": at - tick}, "", 0),
             ([], {"first": added[1].version, "last": added[2].version}, "21", 2),
             ([a, b], {}, "31", 2),
             ([a, unused], {}, "", 0),
@@ -271,7 +272,7 @@ class LiveTest(unittest.TestCase):
             self.assertEqual((event.labels, event.writer), ([run], added.writer))
             self.assertEqual(client.event(added.version), event)
         default = Client(endpoint, vkey=vkey, api_key=api_key, writer="another")
-        self.assertEqual((default.find(run).count, default.membership(run).exists), (0, False))
+        self.assertEqual(default.find(run, tenant=DEFAULT_TENANT).count, 0)
         self.assert_code("receipt-mismatch", lambda: default.add("x"))
         # With a given key, the secret is not requested.
         tenant = client.tenant("acme")
@@ -322,21 +323,34 @@ class LiveTest(unittest.TestCase):
                 self.assertEqual(client.tenant(name).name, name)
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
+    def test_reads_select_a_tenant(self) -> None:
+        endpoint, vkey, api_key = (TENANTS or "").split(" ")
+        client, name = Client(endpoint, vkey=vkey, api_key=api_key), new_name()
+        client.add(name, labels=[name], tenant=name)
+        self.assert_code("tenant-required", lambda: client.find(name))
+        self.assert_code("tenant-required", lambda: client.membership(name))
+        self.assertEqual(client.find(name, tenant=name).count, 1)
+        self.assertEqual(client.find(name, tenant=DEFAULT_TENANT).count, 0)
+        self.assertFalse(client.membership(name, tenant=DEFAULT_TENANT).exists)
+        named = Client(endpoint, vkey=vkey, api_key=api_key, tenant=name)
+        self.assert_code("bad-request", lambda: named.find(name, tenant=DEFAULT_TENANT))
+
+    @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_payload_accounting(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
         client = Client(endpoint, vkey=vkey, api_key=api_key)
-        events = client.find("accounting", order="asc").events
+        events = client.find("accounting", tenant=DEFAULT_TENANT, order="asc").events
         self.assertEqual([event.status for event in events], ["erased", "present", "not-stored"])
         self.assertEqual(events[0].erasure and events[0].erasure.reason, "test")
         self.assertEqual(client.events(0, 2).events, events)
         editing(client, "/proofs/label", lambda page: page["events"][-1].pop("erasedBy"))
         with self.assertRaisesRegex(IncompleteError, "payload-withheld") as caught:
-            client.find("accounting")
+            client.find("accounting", tenant=DEFAULT_TENANT)
         self.assertEqual(caught.exception.result.payloads["withheld"], 1)
         client = Client(endpoint, vkey=vkey, api_key=api_key, allow_incomplete=True)
-        self.assertIsNone(client.find("accounting").incomplete)
+        self.assertIsNone(client.find("accounting", tenant=DEFAULT_TENANT).incomplete)
         editing(client, "/proofs/label", lambda page: page["events"][-1].pop("erasedBy"))
-        found = client.find("accounting", keep_proof=True)
+        found = client.find("accounting", tenant=DEFAULT_TENANT, keep_proof=True)
         self.assertIn("payload-withheld", str(found.incomplete))
         strict, lenient = Verifier(vkey=vkey), Verifier(vkey=vkey, allow_incomplete=True)
         self.assert_code("payload-withheld", lambda: strict.find(found.proof, "accounting"))

@@ -4,7 +4,7 @@ import { type TimeCounts, type ValueCounts } from '../../search/folds.ts';
 import { type Note, type NoteKind, type Tally } from '../../search/notes/note.ts';
 import { type Checked } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { type TenantOption } from '../session.ts';
+import { type WideScope } from '../read-scope.ts';
 
 export type { Note, NoteKind, TimeCounts, ValueCounts };
 
@@ -18,9 +18,7 @@ export interface SearchBounds {
   readonly until?: string | Date | undefined;
 }
 
-export interface SearchOptions extends SearchBounds {
-  /** `null` is the default tenant. Default: the client's tenant, or else all tenants. */
-  readonly tenant?: TenantOption | null;
+export interface SearchOptions extends SearchBounds, WideScope {
   /** Includes system events, which match `label:qed:<type>`. Default: if the query names one. */
   readonly system?: boolean | undefined;
   /**

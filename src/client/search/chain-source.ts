@@ -25,6 +25,7 @@ import { effectiveHistory } from '../../search/rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
 import { hasTenant, type Clauses } from '../../verify/queries/label-run.ts';
 import { NoTenantsError, labelPages } from '../query-pages.ts';
+import { isUnscoped, tenantRequired } from '../read-scope.ts';
 import { type Session } from '../session.ts';
 import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, type ChainPage } from './heads.ts';
 import { mapConcurrently, mergePages } from './merge.ts';
@@ -75,6 +76,7 @@ export async function openSource(
     return { ...empty, pinned: error.pinned, scope: 'this tenant (the log has no tenants)' };
   }
   const heads = await Heads.prove(session, firstQuery(request, scope, wantsEvents), request.signal);
+  if (isUnscoped(session, request) && heads.length(SECRET) !== 0) throw tenantRequired('search', true);
   return scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
     ? rangeSource(session, request, heads)
     : chainSource(session, request, scope, heads);
@@ -86,7 +88,7 @@ export function isWholeLog(session: Session, { tenant }: Pick<SearchRequest, 'te
 
 async function resolveScope(session: Session, request: SearchRequest): Promise<Scope> {
   const label = session.token?.label;
-  const tenant = request.tenant === null ? undefined : await session.resolveTenant(request.tenant);
+  const tenant = await session.resolveTenant(request.tenant);
   const isReadable = (kind: number) =>
     isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind));
   const system = label === undefined ? request.kinds.filter(isReadable).map((kind) => ({ kind })) : [];

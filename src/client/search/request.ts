@@ -7,6 +7,7 @@ import { parseQuery, termsOf } from '../../search/parse.ts';
 import { parseTime } from '../../search/time.ts';
 import { clausesOf } from '../../verify/queries/label-run.ts';
 import { checkInterval, timeOf } from '../query-pages.ts';
+import { checkScope } from '../read-scope.ts';
 import { type SearchOptions } from './api.ts';
 import { type SearchRequest } from './source.ts';
 
@@ -16,6 +17,7 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
   const { tenant, system, time = 'event', sort = 'version', order = 'desc', signal, onProgress } = options;
   // JavaScript callers are not type-checked.
   if (typeof text !== 'string') throw new QedError('bad-request', 'search: the query must be a string');
+  checkScope('search', options);
   const query = parseQuery(text);
   const labels = termsOf(query).flatMap((term) =>
     term.type === 'label' ? clausesOf(term.label).flat() : [],
@@ -30,6 +32,7 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
     sort,
     order,
     ...(tenant !== undefined && { tenant }),
+    allTenants: options.allTenants,
     system: system ?? false,
     kinds: SYSTEM_KINDS.filter((kind) => system ?? isNamed(kind)),
     limit: readMaximum('limit', options.limit),

@@ -8,7 +8,7 @@ import { asLogged } from '../../verify/logged-event.ts';
 import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
 import { listPath } from '../../verify/queries/range.ts';
 import { proofLines, type SavedPart } from '../save.ts';
-import { deadline, get, type Session } from '../session.ts';
+import { deadline, get, selectTenant, type Session } from '../session.ts';
 import { type Match, type Search, type SearchOptions } from './api.ts';
 import { isWholeLog, openSource } from './chain-source.ts';
 import { evaluatePages } from './evaluate-pages.ts';
@@ -27,8 +27,8 @@ const WAIT_S = 20;
 
 export function search(session: Session, text: string, options: SearchOptions): Search {
   const request = readRequest(text, options, session.now());
-  if (options.tenant === null && session.tenant !== undefined)
-    throw new QedError('bad-request', 'cannot search the default tenant: the client has a named tenant');
+  // Throws now if the client cannot read that tenant.
+  selectTenant(session, options.tenant);
   let latest = new Progress(session, request);
   const start = (changed?: SearchOptions) =>
     (latest = new Progress(

@@ -13,7 +13,8 @@ import { type AcceptedSnapshot } from '../session.ts';
 import { type SearchOptions } from './api.ts';
 
 /** Validated options. */
-export interface SearchRequest extends PlanRequest, Pick<SearchOptions, 'tenant' | 'signal' | 'onProgress'> {
+export interface SearchRequest
+  extends PlanRequest, Pick<SearchOptions, 'tenant' | 'allTenants' | 'signal' | 'onProgress'> {
   readonly text: string;
   readonly strict: boolean;
   readonly sort: 'version' | 'time';

@@ -110,7 +110,9 @@ async function lookUp({ client, tenant }: Props, { kind, input }: Request) {
         event={await client.event(decodeDecimal(input.trim()) ?? NaN, omitUndefined({ tenant }))}
       />
     );
-  const found = await client.membership(await queryOf(kind, input), omitUndefined({ tenant }));
+  const found = await client.membership(await queryOf(kind, input), {
+    tenant: tenant ?? client.tenant ?? null,
+  });
   return <MembershipResult found={found} saved={await found.save()} />;
 }
 

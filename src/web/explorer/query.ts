@@ -1,6 +1,7 @@
 // The explorer's query and its form in the URL fragment, which is never sent to the server.
 import { omitUndefined } from '../../base/options.ts';
 import { type SearchOptions } from '../../client/search/api.ts';
+import { tenantOrAll } from '../../client/read-scope.ts';
 import { decodeDecimal } from '../../crypto/encoding.ts';
 
 export const COLUMNS_MAX = 12;
@@ -22,7 +23,7 @@ export interface ExplorerQuery {
 
 export function searchOptionsOf({ tenant, since, until, time }: ExplorerQuery): SearchOptions {
   const dateOf = (bound: number | undefined) => (bound === undefined ? undefined : new Date(bound));
-  return omitUndefined({ tenant, time, since: dateOf(since), until: dateOf(until) });
+  return omitUndefined({ ...tenantOrAll(tenant), time, since: dateOf(since), until: dateOf(until) });
 }
 
 export const hasRange = ({ since, until }: ExplorerQuery): boolean => (since ?? until) !== undefined;

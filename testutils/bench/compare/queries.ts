@@ -114,7 +114,7 @@ async function warmUp(client: Client): Promise<void> {
   let count = 0;
   const read = () =>
     countVerified(
-      client.find(`target:res_${1 + (count++ % 1_000)}`, { until: SCANNED_EVENTS - 1, limit: PAGE_EVENTS }),
+      client.find(`target:res_${1 + (count++ % 1_000)}`, { to: SCANNED_EVENTS - 1, limit: PAGE_EVENTS }),
     );
   await repeatFor(settings.warmup, Array(READERS).fill(read));
 }

@@ -203,7 +203,7 @@ func (c call) find(ctx context.Context, client *qed.Client) (any, []qed.LoggedEv
 	must(json.Unmarshal(c.Labels, &clauses))
 	options := qed.FindOptions{Ascending: c.Order == "asc"}
 	if c.Since != nil {
-		options.Since = time.UnixMilli(*c.Since)
+		options.LoggedSince = time.UnixMilli(*c.Since)
 	}
 	if c.To != nil {
 		options.Before = *c.To + 1

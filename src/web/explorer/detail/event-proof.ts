@@ -4,6 +4,7 @@ import { omitUndefined } from '../../../base/options.ts';
 import { QedError } from '../../../base/errors.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
+import { tenantOrAll } from '../../../client/read-scope.ts';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
 import { type Snapshot } from '../../../protocol/proofs/proof.ts';
@@ -32,7 +33,7 @@ export async function proveEvent(
   const search = client.search(
     selector,
     omitUndefined({
-      tenant: query.tenant,
+      ...tenantOrAll(query.tenant),
       time: query.time,
       from: version,
       to: version,
@@ -55,7 +56,11 @@ export async function findRetention(
   tenant: string | undefined,
   version: number,
 ): Promise<LoggedEvent | undefined> {
-  for await (const event of client.find('qed:retention', omitUndefined({ tenant, until: version, limit: 1 })))
+  for await (const event of client.find('qed:retention', {
+    tenant: tenant ?? client.tenant ?? null,
+    to: version,
+    limit: 1,
+  }))
     return event;
   // A client with a tenant of its own cannot read the default tenant.
   return tenant === undefined || client.tenant !== undefined

@@ -1,0 +1,65 @@
+// Decides whose events a read covers. On a log with tenants, either guess would be a verified wrong
+// answer: all tenants disclose other customers' events, and the default tenant finds nothing.
+import { hasCode, QedError } from '../base/errors.ts';
+import { queryPages } from './query-pages.ts';
+import { type Session, type TenantOption } from './session.ts';
+
+export interface ReadScope {
+  /**
+   * `null` is the default tenant. Default: the tenant of the client or its credential. Without
+   * either, a log with tenants requires it.
+   */
+  readonly tenant?: TenantOption | null;
+}
+
+export interface WideScope extends ReadScope {
+  /** Reads every tenant. A client that has a tenant still reads only that one. */
+  readonly allTenants?: boolean | undefined;
+}
+
+/** For interfaces that show "all tenants" as their default. */
+export function tenantOrAll(tenant: TenantOption | null | undefined): WideScope {
+  return tenant === undefined ? { allTenants: true } : { tenant };
+}
+
+export function checkScope(call: string, { tenant, allTenants }: WideScope): void {
+  if (allTenants === true && tenant !== undefined)
+    throw new QedError('bad-request', `${call}: specify a tenant or allTenants, not both`);
+}
+
+/** True if neither the call, the client nor its credential selects a tenant. */
+export function isUnscoped(session: Session, { tenant, allTenants }: WideScope): boolean {
+  return tenant === undefined && allTenants !== true && session.tenant === undefined && !session.isBound;
+}
+
+/** `canReadAll` is whether the call takes `allTenants`. */
+export function tenantRequired(call: string, canReadAll: boolean): QedError {
+  const all = canReadAll ? ', or { allTenants: true }' : '';
+  return new QedError('tenant-required', `${call}: the log has tenants, but none was specified`, {
+    hint: `Pass { tenant: 'NAME' }, or { tenant: null } for the default tenant${all}.`,
+  });
+}
+
+/** An unscoped read costs one more request, because a log can get its first tenant at any time. */
+export async function requireScope(
+  session: Session,
+  call: string,
+  scope: WideScope,
+  canReadAll = false,
+): Promise<void> {
+  if (!isUnscoped(session, scope)) return;
+  for await (const { run } of queryPages(session, 'qed:tenant-secret', { limit: 0 }))
+    if (run.count !== 0) throw tenantRequired(call, canReadAll);
+}
+
+/**
+ * Only an absence depends on the guess: the event may be in another tenant. Membership proofs can
+ * be public, and a caller who may not read the chain of the secret can look up no other tenant.
+ */
+export async function requireScopeOfAbsence(session: Session, call: string, scope: ReadScope): Promise<void> {
+  try {
+    await requireScope(session, call, scope);
+  } catch (error) {
+    if (!hasCode(error, 'unauthorized', 'forbidden')) throw error;
+  }
+}
