@@ -74,7 +74,7 @@ function runImport(
 async function expectEachOnce({ url, vkey }: MemoryServer): Promise<void> {
   const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
   const digests: Uint8Array[] = [];
-  for await (const { eventDigest } of client.list()) digests.push(eventDigest);
+  for await (const { eventDigest } of client.list({ allTenants: true })) digests.push(eventDigest);
   expect(digests).toEqual(LINES.map((line) => digestOf(line)));
 }
 

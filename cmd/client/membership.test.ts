@@ -133,7 +133,9 @@ it("does not find the blinding input of a tenant's event in the default tenant",
     const input = blindingInput('paid', await client.tenantKey('acme'));
     expect(await codeOfPromise(client.membership(input))).toBe('tenant-unproven');
     expect(await codeOfPromise(client.memberships(['other', input]))).toBe('tenant-unproven');
-    expect(await client.membership(concat(input, Uint8Array.of(0)))).toMatchObject({ exists: false });
+    expect(await client.membership(concat(input, Uint8Array.of(0)), { tenant: null })).toMatchObject({
+      exists: false,
+    });
 
     const [event, proof] = [join(directory, 'event'), join(directory, 'proof.json')];
     writeFileSync(event, input);

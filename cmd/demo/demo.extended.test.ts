@@ -31,7 +31,9 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
     const { snapshot } = await operator.snapshot();
     // The auditor checks timestamps every ten seconds.
     const checkedAt = Date.now() + 11_000;
-    for await (const event of operator.search('', { from: snapshot.version + 1 }).follow()) {
+    for await (const event of operator
+      .search('', { allTenants: true, from: snapshot.version + 1 })
+      .follow()) {
       expect(event.verified).toBe(true);
       if (event.time >= checkedAt) break;
     }

@@ -187,7 +187,8 @@ it('accepts only unchanged erasures as a proof of erasure, and proves no query w
   withLog(async ({ client, add, erase, verify, file }) => {
     await add('alice');
     let matches = '';
-    for await (const line of client.search('alice', { order: 'asc' }).save()) matches += line;
+    for await (const line of client.search('alice', { allTenants: true, order: 'asc' }).save())
+      matches += line;
     await erase();
     expect((await verify()).err).toMatch(/OK: proof that these erasures are logged.*that no copy remains/);
     expect((await verify(' --query alice')).exitCode).toBe(2);

@@ -203,15 +203,15 @@ it('evaluates an AND of ORs like a model, online and offline', async () => {
   for (let i = 0; i < 15; i++) {
     const query = Array.from({ length: random.pick([0, 1, 2, 3]) }, clause);
     const options = {
-      since: random.pick([0, 11]),
-      until: random.pick([11, 30, 99]),
+      from: random.pick([0, 11]),
+      to: random.pick([11, 30, 99]),
       limit: random.pick([0, 3, 99]),
       order: random.pick(['asc', 'desc'] as const),
     };
     const matches = [...labels.keys()].filter(
       (at) =>
-        at >= options.since &&
-        at <= options.until &&
+        at >= options.from &&
+        at <= options.to &&
         query.every((any) => any.some((one) => labels[at]!.includes(one))),
     );
     if (options.order === 'desc') matches.reverse();
@@ -229,6 +229,7 @@ it('evaluates an AND of ORs like a model, online and offline', async () => {
 it('proves the count of a time interval in one request', async () => {
   await clientOf().addBulk(['1', '2', '3'], { labels: [['a'], [], ['a']] });
   const found = clientOf().find('a', {
+    tenant: null,
     loggedSince: new Date(START),
     loggedUntil: new Date(START),
     limit: 1,
@@ -252,11 +253,11 @@ describe('tenants', () => {
       expect((await client.membership('1')).exists).toBe(true);
       expect((await client.memberships(['1', '2', '3'])).events.map(Boolean)).toEqual([true, false, false]);
     }
-    expect(await collect(clientOf().find('a'))).toMatchObject([{ text: '2' }]);
+    expect(await collect(clientOf().find('a', { tenant: null }))).toMatchObject([{ text: '2' }]);
   });
 
   it('are exported without the secret', async () => {
-    const text = (await collect(clientOf().search('').save())).join('');
+    const text = (await collect(clientOf().search('', { allTenants: true }).save())).join('');
     expect(verifySaved(text, {}, trust())).toMatchObject({
       eventCount: 4,
       payloads: { present: 3, withheld: 0 },

@@ -98,9 +98,12 @@ describe('an honest log', () => {
 
     const there = await client.membership('event 0');
     expect(there).toMatchObject({ exists: true, version: 0, queryVersion: 4, verified: true });
-    const before = await client.membership({ eventDigest: digestOf('event 2'), version: 1 });
+    const before = await client.membership(
+      { eventDigest: digestOf('event 2'), version: 1 },
+      { tenant: null },
+    );
     expect(before).toMatchObject({ exists: false, version: 2, queryVersion: 1, verified: true });
-    const absent = await client.membership({ event: 'event 9' });
+    const absent = await client.membership({ event: 'event 9' }, { tenant: null });
     expect(absent).toMatchObject({ exists: false, version: null, verified: true });
 
     expect(await client.incremental(0, 3)).toMatchObject({ start: 0, end: 3, verified: true });

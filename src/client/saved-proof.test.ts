@@ -38,7 +38,7 @@ describe('a saved proof', () => {
     expect(verifySaved(there, { eventDigest: digestOf('event 3'), version: 2 }, trust)).toMatchObject({
       exists: false,
     });
-    const absent = await (await client.membership({ event: 'no' })).save();
+    const absent = await (await client.membership({ event: 'no' }, { tenant: null })).save();
     expect(verifySaved(absent, {}, trust, NATIVE)).toMatchObject({ exists: false, version: null });
     const grown = await (await client.incremental(2, 7)).save();
     const increment = verifySaved(grown, {}, trust, NATIVE);
@@ -96,9 +96,9 @@ describe('a tlog-proof', () => {
   });
 
   it('does not exist for an absence', async () => {
-    await expect((await client.membership({ event: 'no' })).saveTlogProof()).rejects.toThrow(
-      'non-membership',
-    );
+    await expect(
+      (await client.membership({ event: 'no' }, { tenant: null })).saveTlogProof(),
+    ).rejects.toThrow('non-membership');
   });
 
   it('is rejected for another event, another log, or too few cosigners', async () => {

@@ -1,5 +1,4 @@
 // Tenant selection by the gateway and the OTLP receiver.
-import { omitUndefined } from '../base/options.ts';
 import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
@@ -19,10 +18,10 @@ function withBoundKey(
 
 async function textsOf(api: TestApi, tenant?: string): Promise<unknown[]> {
   const texts = [];
-  for await (const { text } of clientOf(api, { apiKey: 'admin' }).find(
-    [],
-    omitUndefined({ tenant, order: 'asc' }),
-  ))
+  for await (const { text } of clientOf(api, { apiKey: 'admin' }).find([], {
+    tenant: tenant ?? null,
+    order: 'asc',
+  }))
     texts.push(text);
   return texts;
 }

@@ -8,7 +8,6 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { omitUndefined } from '../../src/base/options.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { seededRandom } from '../fixtures/random.ts';
 import { describeMachine, megabytes, peakBytesOf, report } from './machine.ts';
@@ -81,7 +80,7 @@ async function comparePages(shared: Log, own: Log): Promise<void> {
   console.log(`first page of ${PAGE}, response only: ${served.text}`);
   const { ratio, text } = await compare(async ({ client }, tenant) => {
     let count = 0;
-    for await (const { verified, event } of client.find([], omitUndefined({ tenant, limit: PAGE })))
+    for await (const { verified, event } of client.find([], { tenant: tenant ?? null, limit: PAGE }))
       if (verified && event) count++;
     assert.equal(count, PAGE);
   });

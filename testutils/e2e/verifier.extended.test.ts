@@ -38,7 +38,7 @@ describeInBrowser((browserPath) => {
         for await (const event of limited) expect(event.text).toBe(HOSTILE);
         const proof = await (await client.membership('plain')).save();
         await client.add('\ufffd', { labels: ['odd'] });
-        const replacement = client.find('odd', { keepProof: true });
+        const replacement = client.find('odd', { tenant: null, keepProof: true });
         for await (const event of replacement) expect(event.text).toBe('\ufffd');
         const address = pathToFileURL(join(ROOT, 'dist/web/verifier.html')).href;
 
@@ -118,7 +118,7 @@ describeInBrowser((browserPath) => {
           await choose('Version,Time\r\n');
           await expectTitle('The file could not be verified');
 
-          await choose(await exported(client.search('')));
+          await choose(await exported(client.search('', { allTenants: true })));
           expect(await expectTitle('Verified: 7 events')).toContain('Every entry of the log');
           await choose(proof);
           await expectTitle('Verified: Logged at version 0');

@@ -297,7 +297,10 @@ it('finds the events since a time in one request', async () => {
   await client.add('c', { labels: ['user:a'] });
   paths = [];
   const texts = [];
-  for await (const { text } of client.find('user:a', { loggedSince: new Date(Date.now() - 60_000) }))
+  for await (const { text } of client.find('user:a', {
+    tenant: null,
+    loggedSince: new Date(Date.now() - 60_000),
+  }))
     texts.push(text);
   expect([texts, paths]).toEqual([['c', 'a'], ['/proofs/label']]);
 });

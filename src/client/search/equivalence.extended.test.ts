@@ -189,7 +189,7 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
     for (let round = 0; round < 24; round++) {
       const [text, bounds] = randomSearch(random);
       const one = random.pick([undefined, ...tenants]);
-      const options = { ...bounds, ...(one && { tenant: one.key?.name ?? null }) };
+      const options = { ...bounds, ...(one ? { tenant: one.key?.name ?? null } : { allTenants: true }) };
       const results = (one ? [one] : tenants).flatMap((log) =>
         bruteForce(log, readRequest(text, options, 0), !one),
       );

@@ -1,9 +1,9 @@
 // Writes a proof of erasure. It selects erasures by reason, so that it includes those of an
 // interrupted run, whose events no query finds any more.
-import { omitUndefined } from '../../base/options.ts';
 import { QedError } from '../../base/errors.ts';
 import { erasureIn } from '../../verify/queries/erasure.ts';
 import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
+import { tenantOrAll } from '../read-scope.ts';
 import { proofLines, type SavedPart } from '../save.ts';
 import { type Session, type TenantOption } from '../session.ts';
 import { openSource } from './chain-source.ts';
@@ -16,7 +16,7 @@ export async function* erasureProof(
   reason: string,
   required: readonly number[],
 ): AsyncGenerator<string, void> {
-  const request = readRequest('label:qed:erasure', omitUndefined({ tenant, order: 'asc' }), session.now());
+  const request = readRequest('label:qed:erasure', { ...tenantOrAll(tenant), order: 'asc' }, session.now());
   const source = await openSource(session, request, false);
   const { pinned } = source;
   const size = pinned.signedSnapshot.snapshot.version + 1;

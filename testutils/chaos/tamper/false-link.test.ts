@@ -48,7 +48,7 @@ async function textsOf(matches: AsyncIterable<Pick<Match, 'text'>>): Promise<(st
 
 it.each<[string, string | undefined, SearchOptions]>([
   ['a log without tenants', undefined, {}],
-  ['all tenants', 'acme', {}],
+  ['all tenants', 'acme', { allTenants: true }],
   ['a named tenant', 'acme', { tenant: 'acme' }],
   ['the default tenant', undefined, { tenant: null }],
 ])('a scan finds an event behind a false link in %s', async (_, tenant, options) => {
