@@ -114,7 +114,7 @@ func TestSavedProofs(t *testing.T) {
 		offline, err := v.Receipt(receipt, event)
 		must(t, err)
 		equal(t, offline.Version, added.Version)
-		for _, other := range []Event{{}, {Data: event.Data, Labels: []string{"x"}}, {Data: event.Data, Tenant: Tenant{"x", make([]byte, 16)}}} {
+		for _, other := range []Event{{}, {Data: event.Data, Labels: []string{"x"}}, {Data: event.Data, Tenant: Tenant{Name: "x", Key: make([]byte, 16)}}} {
 			_, err = v.Receipt(receipt, other)
 			wantCode(t, err, "query-mismatch")
 		}
