@@ -219,7 +219,7 @@ func TestTenants(t *testing.T) {
 	}
 	_, err = client.Add(ctx, data, WithTenant(Tenant{Name: other.Name, Key: key}))
 	must(t, err)
-	_, err = client.Add(ctx, data, WithTenant(Tenant{other.Name, make([]byte, 16)}))
+	_, err = client.Add(ctx, data, WithTenant(Tenant{Name: other.Name, Key: make([]byte, 16)}))
 	wantCode(t, err, "receipt-mismatch")
 }
 

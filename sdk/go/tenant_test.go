@@ -198,7 +198,7 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 		t.Errorf("blinding input: %v", err)
 	}
 
-	config.Tenant = Tenant{"go-member", key}
+	config.Tenant = Tenant{Name: "go-member", Key: key}
 	reader := connect(t, config)
 	found, err := reader.Membership(ctx, own)
 	if err != nil || !found.Exists {

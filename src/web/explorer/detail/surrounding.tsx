@@ -1,5 +1,5 @@
 // The events that were logged just before and after one event, whether or not they match.
-import { omitUndefined } from '../../../base/options.ts';
+import { tenantOrAll } from '../../../client/read-scope.ts';
 import { type Match } from '../../../client/search/api.ts';
 import { ErrorNotice } from '../../console/components.tsx';
 import { useQuery } from '../../console/hooks.tsx';
@@ -18,7 +18,7 @@ export function Surrounding({ event }: { readonly event: Match }) {
   const { version } = event;
   const tenant = event.tenant ?? query.tenant;
   const { value: pages, error } = useQuery(() => {
-    const options = omitUndefined({ tenant, time: query.time, limit: EACH_SIDE + 1 });
+    const options = { ...tenantOrAll(tenant), time: query.time, limit: EACH_SIDE + 1 };
     return Promise.all([
       runJob('readPage', { text: '', options: { ...options, from: version, order: 'asc' } }),
       runJob('readPage', { text: '', options: { ...options, to: version } }),
