@@ -1,6 +1,6 @@
 // Formats matches, counts and the verdict of a search.
 import { formatCsvRow } from '../../src/search/csv.ts';
-import { type Match, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
+import { type FieldCounts, type Match, type SearchStatus } from '../../src/client/search/api.ts';
 import { hasControls } from '../cli/escape-controls.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventLine, visible } from '../client/print-events.ts';
@@ -53,12 +53,20 @@ function csvPayload(payload: Uint8Array): ReturnType<typeof formatPayload> {
   return hasControls(content.event ?? '') ? { eventBase64: encodeBase64(payload) } : content;
 }
 
-export function countLines(values: ValueCounts['values'], format: Format): readonly string[] {
-  if (format === 'ndjson') return values.map(({ count, value }) => JSON.stringify({ count, value }));
+const MISSING = '(missing)';
+
+/** The last row counts the matches without the field. Its value is null, or an empty cell. */
+export function countLines({ values, missing }: FieldCounts, format: Format): readonly string[] {
+  const rows = [...values, ...(missing > 0 ? [{ count: missing, value: null }] : [])];
+  if (format === 'ndjson') return rows.map(({ count, value }) => JSON.stringify({ count, value }));
   if (format === 'csv')
-    return ['count,value\r', ...values.map(({ count, value }) => csvLine([count, value]))];
-  const width = String(values[0]?.count).length;
-  return values.map(({ count, value }) => `${String(count).padStart(width)}  ${visible(value)}`);
+    return ['count,value\r', ...rows.map(({ count, value }) => csvLine([count, value ?? undefined]))];
+  const width = String(Math.max(values[0]?.count ?? 0, missing)).length;
+  const shown = (value: string) => (value.trim() === MISSING ? JSON.stringify(value) : value);
+  return rows.map(
+    ({ count, value }) =>
+      `${String(count).padStart(width)}  ${value === null ? MISSING : visible(shown(value))}`,
+  );
 }
 
 /** Waits for a slow reader, so that results do not pile up in memory. */

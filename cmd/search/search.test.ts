@@ -49,9 +49,10 @@ it.each([
 
 it.each([
   ['alice --count', '2\n'],
-  ['--count-by user', '2  alice\n1  =bob\\n\n'],
-  ['--count-by user -n 1', '2  alice\n'],
-  ['--count-by user --format csv', `count,value\r\n2,"alice"\r\n1,"'=bob\n"\r\n`],
+  ['--count-by user', '2  alice\n1  =bob\\n\n1  (missing)\n'],
+  ['--count-by user -n 1', '2  alice\n1  (missing)\n'],
+  ['--count-by user --format csv', `count,value\r\n2,"alice"\r\n1,"'=bob\n"\r\n1,\r\n`],
+  ['help OR 007 --count-by user --format ndjson', '{"count":1,"value":"alice"}\n{"count":1,"value":null}\n'],
   ['alice --count-by user --format ndjson', '{"count":2,"value":"alice"}\n'],
 ])('%s prints only the result, and one verdict line on stderr', (line, out) =>
   withLog(async (log) => {

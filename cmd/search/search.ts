@@ -1,11 +1,12 @@
 // qed search: lists, counts, saves or follows the events that match a query.
 import { type Client } from '../../src/client/client.ts';
-import { type Search, type SearchStatus, type ValueCounts } from '../../src/client/search/api.ts';
+import { type FieldCounts, type Search, type SearchStatus } from '../../src/client/search/api.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect } from '../client/connect.ts';
+import { counted } from '../client/print-events.ts';
 import { exitWith, verdictJson } from '../client/print.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
 import { Batches } from './batches.ts';
@@ -106,16 +107,19 @@ async function* resultLines(search: Search, flags: Flags, context: ProcessContex
     yield* matchHeader(format);
     for await (const match of search) yield matchLine(match, format);
   } else {
-    const { values, overflow } = await topValues(search, field, flags);
-    yield* countLines(values, format);
+    const counts = await topValues(search, field, flags);
+    const { values, overflow, unreadable } = counts;
+    yield* countLines(counts, format);
+    if (unreadable > 0)
+      context.err(`Not listed: ${counted(unreadable, 'event')} whose payload is absent or truncated.`);
     if (overflow > 0)
       context.err(`Too many distinct values: ${overflow} occurrences are not listed. Narrow the query.`);
-    else if (values.length === 0 && flags.limit !== 0)
+    else if (values.length + unreadable === 0 && flags.limit !== 0)
       context.err(`No match has the field ${JSON.stringify(field)}.`);
   }
 }
 
-async function topValues(search: Search, field: string, { limit }: Flags): Promise<ValueCounts> {
+async function topValues(search: Search, field: string, { limit }: Flags): Promise<FieldCounts> {
   const counts = await search.countBy(field);
   return { ...counts, values: counts.values.slice(0, limit) };
 }

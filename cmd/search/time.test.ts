@@ -43,6 +43,13 @@ it('shows each event at its own time, and counts those without one', () =>
     expect(err).toContain('; 1 event was placed at its log time');
   }));
 
+it('notes the events that were logged in the range but dated outside it', () =>
+  withLog(async (log) => {
+    const { out, err } = await search(log, 'probe --since 2022-01-01 --count');
+    expect(out).toBe('1\n');
+    expect(err).toContain('Note: 3 more events were logged in this range but dated outside it: --time log');
+  }));
+
 it.each([
   ['--order asc -n 2', '10'],
   ['-n 3', '230'],

@@ -216,7 +216,7 @@ describeInBrowser((browserPath) => {
     expect(await findA11yViolations(page, ['light'])).toEqual([]);
     await page.reload();
     await waitForVerdict(page, 'verified', either);
-    await waitForText(page, 'Time (Asia/Tokyo)');
+    await page.getByRole('columnheader', { name: 'Time Asia/Tokyo' }).waitFor();
     await page.getByRole('cell', { name: 'yuki@acme.example' }).first().waitFor();
 
     await press(page, 'All time');
@@ -331,6 +331,41 @@ describeInBrowser((browserPath) => {
     await press(page, 'Surrounding events');
     await page.locator('.surrounding button').nth(10).click();
     await page.locator('#detail-title', { hasText: `Event ${version - 5}` }).waitFor();
+    expect(errors).toEqual([]);
+  });
+
+  it('sorts all matches by their own time, and shows terms that can be searched for', async () => {
+    // The earliest and the latest event are in the middle of the log, beyond the first page.
+    const events = Array.from({ length: 1_200 }, (_, i) => ({
+      '@timestamp': new Date(Date.UTC(2021, 4, 18) + ((i + 900) % 1_200) * 60_000),
+      ...(i % 4 > 0 && { user: i % 2 === 0 ? 'ann' : 'bob' }),
+      Message: 'A process has exited.\r\n\r\nSubject:\r\n\tAccount Name:\tWORKSTATION5',
+      process: { path: `C:\\Program Files\\tool ${i % 100}.exe` },
+    }));
+    const { versions } = await client.addBulk(events, { tenant: 'windows' });
+    const firstTime = (text: string) => page.locator('.open').first().filter({ hasText: text }).waitFor();
+    await openSignedIn('tenant=windows');
+    await firstTime('2021-05-18 14:59:00');
+    await press(page, /^Time$/);
+    await waitForVerdict(page, 'verified', /^1,200 events, the latest 500 verified/);
+    await firstTime('2021-05-18 19:59:00');
+    await press(page, /^Time$/);
+    await waitForVerdict(page, 'verified', /^1,200 events, the earliest 500 verified/);
+    expect((await versionsOf(page)).slice(0, 3)).toEqual(versions.slice(300, 303));
+    await press(page, /^UTC$/);
+    await firstTime('2021-05-18 09:00:00');
+
+    expect(await page.locator('.top-values .missing span').innerText()).toBe('125');
+    await press(page, 'Count all 1,200');
+    await page.locator('.top-values .missing', { hasText: '300' }).waitFor();
+    expect(await findA11yViolations(page, ['light'])).toEqual([]);
+
+    const term = await page.locator('.pair').first().innerText();
+    expect(term).toBe(String.raw`process.path="C:\\Program Files\\tool 0.exe"`);
+    await search(page, term);
+    await waitForVerdict(page, 'verified', /^12 events/);
+    await press(page, /open event/);
+    expect(await page.locator('.detail-fields').innerText()).toContain('exited.\n\nSubject:\n\tAccount');
     expect(errors).toEqual([]);
   });
 

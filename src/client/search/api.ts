@@ -87,12 +87,19 @@ export interface SearchStatus extends Checked {
   readonly hints: readonly string[];
 }
 
+export interface FieldCounts extends ValueCounts {
+  /** The matches without a value of the field. */
+  readonly missing: number;
+  /** The matches without a known value, whose payload is absent or truncated. */
+  readonly unreadable: number;
+}
+
 /** Lazy: each iteration or method call runs the search in the latest snapshot. */
 export interface Search extends AsyncIterable<Match> {
   /** Describes the latest run, up to its last match. Plain data. */
   readonly status: SearchStatus;
   readonly count: () => Promise<number>;
-  readonly countBy: (field: string) => Promise<ValueCounts>;
+  readonly countBy: (field: string) => Promise<FieldCounts>;
   /** By event time, it omits erased and expired events. */
   readonly histogram: (bucketsMax?: number) => Promise<TimeCounts>;
   /**

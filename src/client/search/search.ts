@@ -46,10 +46,15 @@ export function search(session: Session, text: string, options: SearchOptions): 
     count: async () => (await fold(start(), countMatches)).matches,
     async countBy(field) {
       const counter = new ValueCounter();
+      const without = { missing: 0, unreadable: 0 };
       await fold(start(), (source, progress) =>
-        forEachHit(source, progress, ({ searched }) => counter.add(searched.values(field))),
+        forEachHit(source, progress, ({ searched }) => {
+          const values = searched.values(field);
+          counter.add(values);
+          if (values.length === 0) without[searched.isWhole() ? 'missing' : 'unreadable']++;
+        }),
       );
-      return counter.result();
+      return { ...counter.result(), ...without };
     },
     async histogram(bucketsMax = BUCKETS_DEFAULT) {
       if (!isSize(bucketsMax - 2) || bucketsMax > BUCKETS_MAX)

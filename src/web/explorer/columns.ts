@@ -72,6 +72,10 @@ export const cellOf = (event: LoggedEvent, column: string): readonly string[] =>
 export const isUnknown = (event: LoggedEvent, column: string): boolean =>
   lacksLabels(event) && cellOf(event, column).length === 0;
 
+/** False if the payload or the names of the labels are absent, because they may have had it. */
+export const lacksField = (event: LoggedEvent, name: string): boolean =>
+  event.event !== undefined && !lacksLabels(event) && !valuesOf(event).has(name);
+
 /** The cell as text, for exports. */
 export function textOf(event: LoggedEvent, column: string): string {
   return isUnknown(event, column) ? '(label names missing)' : cellOf(event, column).join(', ');

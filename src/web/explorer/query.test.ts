@@ -7,6 +7,7 @@ it('restores a view from its URL, whatever the query contains', () => {
     query: {
       text: 'a:b&q=c d+%3A ?#/é',
       time: 'log',
+      sort: 'asc',
       tenant: 'x=y',
       since: 0,
       until: 1_770_000_000_123,
@@ -21,7 +22,7 @@ it('restores a view from its URL, whatever the query contains', () => {
 });
 
 it('ignores malformed fields', () => {
-  expect(parse('time=other&since=never&until=1960-01-01&event=-1')).toEqual(parse(''));
+  expect(parse('time=other&sort=up&since=never&until=1960-01-01&event=-1')).toEqual(parse(''));
 });
 
 it.each([undefined, null])('distinguishes all tenants from the default one (%s)', (tenant) => {

@@ -19,6 +19,8 @@ export interface ExplorerQuery {
   readonly since: number | undefined;
   readonly until: number | undefined;
   readonly time: 'event' | 'log';
+  /** The direction of a sort by time. Undefined is log order, newest first. */
+  readonly sort?: 'asc' | 'desc' | undefined;
 }
 
 export function searchOptionsOf({ tenant, since, until, time }: ExplorerQuery): SearchOptions {
@@ -53,6 +55,7 @@ export function formatView({ query, columns, utc, event }: View): string {
     if (time !== undefined) fields.set(name, new Date(time).toISOString());
   }
   if (query.time === 'log') fields.set('time', 'log');
+  if (query.sort) fields.set('sort', query.sort);
   for (const column of columns?.length === 0 ? [''] : (columns ?? [])) fields.append('column', column);
   if (!utc) fields.set('zone', 'local');
   if (event !== undefined) fields.set('event', String(event));
@@ -73,6 +76,7 @@ export function parseView(fields: URLSearchParams): View {
       since: timeOf('since'),
       until: timeOf('until'),
       time: fields.get('time') === 'log' ? 'log' : 'event',
+      sort: (['asc', 'desc'] as const).find((order) => order === fields.get('sort')),
     },
     columns: fields.has('column') ? columns.slice(0, COLUMNS_MAX) : undefined,
     utc: fields.get('zone') !== 'local',

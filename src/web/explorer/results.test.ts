@@ -1,9 +1,11 @@
+import { Readable } from 'node:stream';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { QedError } from '../../base/errors.ts';
 import { EMPTY_TALLY } from '../../search/notes/note.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
+import { type Client } from '../../client/client.ts';
 import { parseView } from './query.ts';
-import { addPage, hasOlder, pageRequest, type Results, type Step } from './results.ts';
+import { addPage, hasOlder, pageRequest, readPage, type Results, type Step } from './results.ts';
 import { summarize } from './summary.ts';
 import { type Match, type SearchStatus } from '../../client/search/api.ts';
 import { countTimes } from './histogram/buckets.ts';
@@ -117,3 +119,24 @@ it.each([0, 1, 2])('says that the totals rely on the index if step %i did', (ind
   }
   expect(summarize(ALL_EVENTS, results, undefined, true, 0).text).toMatch(/relies on the log's index$/);
 });
+
+it.each(['asc', 'desc'] as const)(
+  'keeps the first rows by time (%s) across the steps of a scan',
+  async (sort) => {
+    const log = logOf(40).map((event, i) => ({ ...event, eventTime: 1_000 * ((7 * i) % 40) }));
+    let results: Results | undefined;
+    for (const [step, part] of [
+      ['scan', log.slice(15, 30)],
+      ['scan', log.slice(0, 15)],
+      ['live', log.slice(30)],
+    ] as const) {
+      const status = { ...load(log, undefined, 'scan').scan, matches: part.length };
+      const client = { search: () => Object.assign(Readable.from(part), { status }) } as unknown as Client;
+      const page = await readPage(client, pageRequest({ ...ALL_EVENTS, sort }, results, step, LIMITS));
+      results = addPage(results, page, step, 0, LIMITS);
+      expect(hasOlder(results)).toBe(false);
+    }
+    const seconds = results!.rows.map(({ eventTime }) => eventTime / 1_000);
+    expect([results!.count, seconds]).toEqual([40, sort === 'asc' ? [0, 1, 2, 3] : [39, 38, 37, 36]]);
+  },
+);

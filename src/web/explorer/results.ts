@@ -1,13 +1,18 @@
 // A search in progress: the totals of the versions searched so far, and a bounded window of rows
 // without gaps. Each step is a `client.search` call, which proves all matches of its versions.
+// Sorted by time, the rows are instead the first page of all matches so far, and have no window.
 import { type Client } from '../../client/client.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { Histogram } from '../../search/folds.ts';
 import {
   type Match,
+  type Search,
   type SearchOptions,
   type SearchStatus,
   type TimeCounts,
 } from '../../client/search/api.ts';
 import { mergeTallies, type Tally } from '../../search/notes/note.ts';
+import { TopByTime } from '../../search/time-order.ts';
 import { isCharted } from '../../search/time.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
@@ -26,7 +31,7 @@ export const LIMITS = {
 export type Step = 'scan' | 'live' | 'older' | 'newer';
 
 export interface Results {
-  /** Newest first. */
+  /** Newest first, unless they are sorted by time. */
   readonly rows: readonly Match[];
   /** The position of `rows[0]` relative to the first row of the first page. */
   readonly start: number;
@@ -39,6 +44,7 @@ export interface Results {
   readonly to: number;
   readonly count: number;
   readonly unknown: number;
+  readonly placedAtLogTime: number;
   readonly times: TimeCounts;
   readonly tally: Tally;
   readonly rules: SearchStatus['rules'];
@@ -54,10 +60,17 @@ export interface Results {
   readonly verdict: ClientVerdict;
 }
 
+interface Top {
+  readonly order: 'asc' | 'desc';
+  readonly limit: number;
+}
+
 export interface PageRequest {
   readonly text: string;
   /** Without a limit, the matches are only counted. */
   readonly options: SearchOptions;
+  /** Reads all matches, and keeps the first by time. */
+  readonly top?: Top;
 }
 
 export interface Page {
@@ -65,6 +78,7 @@ export interface Page {
   readonly events: readonly Match[];
   readonly times: TimeCounts;
   readonly status: SearchStatus;
+  readonly top?: Top;
 }
 
 const sizeOf = ({ event }: Match): number => event?.length ?? 0;
@@ -93,15 +107,18 @@ export function pageRequest(
         return { from: rows[0]!.version + 1, to, order: 'asc', limit, notes: false };
     }
   }
-  return { text: query.text, options: { ...searchOptionsOf(query), ...bounds() } };
+  const [{ text, sort }, options] = [query, { ...searchOptionsOf(query), ...bounds() }];
+  if (!sort) return { text, options };
+  return { text, options: { ...options, limit: undefined }, top: { order: sort, limit } };
 }
 
 export async function readPage(
   client: Client,
-  { text, options }: PageRequest,
+  { text, options, top }: PageRequest,
   control: Pick<SearchOptions, 'signal' | 'onProgress'> = {},
 ): Promise<Page> {
   const search = client.search(text, { ...options, ...control });
+  if (top) return readSorted(search, top, options.time ?? 'event');
   if (options.limit === undefined)
     return { events: [], times: await search.histogram(BUCKETS_MAX), status: search.status };
   const events: Match[] = [];
@@ -115,6 +132,20 @@ export async function readPage(
   return { events, times: countTimes(charted.map(({ eventTime }) => eventTime)), status: search.status };
 }
 
+async function readSorted(search: Search, top: Top, time: ExplorerQuery['time']): Promise<Page> {
+  const first = new TopByTime<Match>(top.order, top.limit, LIMITS.bytes);
+  const histogram = new Histogram(BUCKETS_MAX);
+  let undated = 0;
+  for await (const event of search) {
+    first.add(event);
+    if (isCharted(time, event.payload)) histogram.add(event.eventTime);
+    if (time === 'event' && event.kind === KIND.client && event.eventTime === event.time) undated++;
+  }
+  // The search itself counts them only if it has a range.
+  const status = { ...search.status, placedAtLogTime: search.status.placedAtLogTime || undated };
+  return { events: first.result(), times: histogram.result(), status, top };
+}
+
 /** `headTime` is the time of a snapshot that was verified before the request. */
 export function addPage(
   before: Results | undefined,
@@ -123,11 +154,11 @@ export function addPage(
   headTime: number,
   limits = LIMITS,
 ): Results {
-  const { events, times, status } = page;
-  const { matches, unknown, read, searched, next, tally, rules } = status;
+  const { events, times, status, top } = page;
+  const { matches, unknown, placedAtLogTime, read, searched, next, tally, rules } = status;
   if (!before) {
-    const window = { rows: events, start: 0, skipped: 0, rowsFrom: searched.from };
-    const totals = { ...searched, count: matches, unknown, times, tally, rules, read };
+    const window = { rows: events, start: 0, skipped: 0, rowsFrom: top ? 0 : searched.from };
+    const totals = { ...searched, count: matches, unknown, placedAtLogTime, times, tally, rules, read };
     return { ...window, ...totals, scan: status, isBehind: false, upTo: headTime, verdict: status.verdict };
   }
   const isCountOnly = events.length < matches;
@@ -143,13 +174,15 @@ export function addPage(
   const totals = {
     count: before.count + matches,
     unknown: before.unknown + unknown,
+    placedAtLogTime: before.placedAtLogTime + placedAtLogTime,
     times: mergeTimes(before.times, times),
     tally: mergeTallies(before.tally, tally),
     rules: [...new Set([...before.rules, ...rules])],
   };
+  const sorted = top && mergeSorted(results, events, top);
   if (step === 'scan') {
     return {
-      ...(isCountOnly || hasOlder(before) ? results : append(results, page, limits)),
+      ...(sorted ?? (isCountOnly || hasOlder(before) ? results : append(results, page, limits))),
       ...totals,
       from: Math.min(before.from, searched.from),
       read: before.read + read,
@@ -157,9 +190,10 @@ export function addPage(
     };
   }
   return {
-    ...(before.skipped > 0
-      ? { ...results, skipped: before.skipped + matches }
-      : prepend(results, page, limits)),
+    ...(sorted ??
+      (before.skipped > 0
+        ? { ...results, skipped: before.skipped + matches }
+        : prepend(results, page, limits))),
     ...totals,
     to: Math.max(before.to, searched.to),
     isBehind: next !== undefined,
@@ -172,6 +206,12 @@ export function addVerdict(results: Results, verdict: ClientVerdict): Results {
   const { status, reliesOnIndex } = results.verdict;
   const isStronger = verdict.status === 'verified' && reliesOnIndex && !verdict.reliesOnIndex;
   return status !== 'verified' || isStronger ? results : { ...results, verdict };
+}
+
+function mergeSorted(results: Results, events: readonly Match[], top: Top): Results {
+  const first = new TopByTime<Match>(top.order, top.limit, LIMITS.bytes);
+  for (const row of [...results.rows, ...events]) first.add(row);
+  return { ...results, rows: first.result() };
 }
 
 function append(results: Results, { events, status }: Page, limits: typeof LIMITS): Results {

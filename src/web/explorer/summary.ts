@@ -17,6 +17,7 @@ export interface Summary {
 }
 
 const QUERY_CHARS = 60;
+const SORTED = { asc: 'earliest', desc: 'latest' };
 
 /** What "none missing" does not cover. */
 export function limitsOf(unknown: number): readonly string[] {
@@ -78,15 +79,17 @@ export function summarize(
   const part =
     skipped > 0
       ? `rows ${formatNumber(skipped + 1)} to ${formatNumber(skipped + rows.length)}`
-      : `the newest ${formatNumber(rows.length)}`;
+      : `the ${query.sort ? SORTED[query.sort] : 'newest'} ${formatNumber(rows.length)}`;
   const end = formatInstant(upTo, utc);
   const today = formatInstant(now, utc).slice(0, 'YYYY-MM-DD '.length);
   const start = scan.next ? ` from version ${formatNumber(from)}` : '';
+  const placed = results.placedAtLogTime;
   const unnamed = rows.filter(lacksLabels).length;
   const parts = [
     ...(rows.length === 0 ? [] : [`${rows.length === count && !scan.next ? 'all' : part} verified`]),
     `none missing in ${scope}${start} up to ${end.startsWith(today) ? end.slice(today.length) : end}`,
     ...(hasRange(query) ? [`range by ${query.time} time`] : []),
+    ...(placed > 0 ? [`${formatCount(placed, 'event')} placed at log time`] : []),
     ...limitsOf(unknown),
     ...(unnamed > 0 ? [`${formatCount(unnamed, 'large event')} without label names`] : []),
   ];

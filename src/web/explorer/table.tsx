@@ -23,13 +23,12 @@ interface TableProps {
 }
 
 export function Table({ results, onEdge }: TableProps) {
-  const { columns, utc, event: selected } = useExplorer();
+  const { columns, query, event: selected } = useExplorer();
   const { rows, start, skipped, count, scan } = results;
   const scroller = useRef<HTMLDivElement>(null);
   const [{ top, visible, rowHeight }, setViewport] = useState({ top: start, visible: 20, rowHeight: 36 });
   const [active, setActive] = useState<number>();
   const shown = useRef({ start, shouldFocus: false });
-  const zone = useMemo(() => zoneName(utc), [utc]);
   const widths = useMemo(() => columns.map((column) => widthOf(rows, column)), [columns.join('\n')]);
 
   function measure(): void {
@@ -125,9 +124,7 @@ export function Table({ results, onEdge }: TableProps) {
       >
         <thead>
           <tr aria-rowindex={1}>
-            <th class="time" title={zone}>
-              Time ({zone})
-            </th>
+            <TimeHeader />
             {columns.map((column, i) => (
               <th key={column} class="value" title={titleOf(column)} style={{ width: `${widths[i]! + 3}ch` }}>
                 {titleOf(column)}
@@ -154,7 +151,40 @@ export function Table({ results, onEdge }: TableProps) {
         </tbody>
       </table>
       {hasOlder(results) && <p class="more quiet">Older events load as you scroll</p>}
+      {query.sort && rows.length < count && (
+        <p class="more quiet">To see further events in this order, narrow the time range</p>
+      )}
     </div>
+  );
+}
+
+/** What each order is called, and which one a click selects. */
+const ORDERS = {
+  log: { state: undefined, arrow: '↕', next: 'desc', action: 'Sort by time, latest first' },
+  desc: { state: 'descending', arrow: '↓', next: 'asc', action: 'Sort by time, earliest first' },
+  asc: { state: 'ascending', arrow: '↑', next: undefined, action: 'Show in log order' },
+} as const;
+
+function TimeHeader() {
+  const { query, utc, search, navigate } = useExplorer();
+  const { state, arrow, next, action } = ORDERS[query.sort ?? 'log'];
+  const [zone, other] = useMemo(() => [zoneName(utc), utc ? 'local time' : 'UTC'], [utc]);
+  return (
+    <th class="time" aria-sort={state}>
+      <div>
+        <button type="button" title={action} onClick={() => search({ sort: next })}>
+          Time <span aria-hidden="true">{arrow}</span>
+        </button>
+        <button
+          type="button"
+          class="link ellipsis"
+          title={`${zone}. Switch to ${other}`}
+          onClick={() => navigate({ utc: !utc })}
+        >
+          {zone}
+        </button>
+      </div>
+    </th>
   );
 }
 

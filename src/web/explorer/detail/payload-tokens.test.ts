@@ -15,7 +15,7 @@ it('preserves large numbers and duplicate keys', () => {
 });
 
 it('reveals characters that reorder or hide text', () => {
-  expect(revealControls('a\u202eb\r\n\té')).toBe('a\\u202eb\\u000d\n\té');
+  expect(revealControls('a\u202eb\r\n\té\r\b')).toBe('a\\u202eb\n\té\n\\u0008');
   expect(revealControls('\ufeffali\u200bce\u{e0041}')).toBe('\\ufeffali\\u200bce\\udb40\\udc41');
   expect(revealControls('👩\u200d💻')).toBe('👩\u200d💻');
 });

@@ -1,9 +1,9 @@
 // The fields of the loaded rows. Each can become a column, and expands to its top values.
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { ErrorNotice } from '../../console/components.tsx';
 import { formatCount, formatNumber } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
-import { SAMPLE_ROWS, type FieldSummary } from '../columns.ts';
+import { lacksField, SAMPLE_ROWS, type FieldSummary } from '../columns.ts';
 import { revealControls } from '../detail/payload-tokens.ts';
 import { COLUMNS_MAX, searchOptionsOf } from '../query.ts';
 import { type Results } from '../results.ts';
@@ -84,10 +84,14 @@ function TopValues(props: FieldProps) {
   const { field, results } = props;
   const [wantsAll, setWantsAll] = useState(false);
   const sample = Math.min(SAMPLE_ROWS, results.rows.length);
+  const missing = useMemo(
+    () => results.rows.slice(0, sample).filter((row) => lacksField(row, field.name)).length,
+    [field],
+  );
   if (wantsAll) return <AllValues {...props} />;
   return (
     <>
-      <Bars {...field} total={sample} />
+      <Bars {...field} missing={missing} total={sample} />
       <p>
         In {formatNumber(field.events)} of{' '}
         {formatCount(sample, sample < results.count ? 'sampled event' : 'event')}.{' '}
@@ -112,24 +116,38 @@ function AllValues({ results: { from, to }, field: { name } }: FieldProps) {
   if (!value) return <p>Counting: {formatCount(counted, 'event')} so far</p>;
   return (
     <>
-      <Bars name={name} values={value.values} total={value.status.matches} />
+      <Bars name={name} values={value.values} missing={value.missing} total={value.status.matches} />
       <p>
         Counted in {formatCount(value.status.matches, 'event')}.
+        {value.unreadable > 0 && ` ${formatNumber(value.unreadable)} could not be read.`}
         {value.overflow > 0 && ` ${formatCount(value.overflow, 'further value')} did not fit in memory.`}
       </p>
     </>
   );
 }
 
-function Bars({ name, values, total }: Omit<FieldSummary, 'events'> & { readonly total: number }) {
+interface BarsProps extends Omit<FieldSummary, 'events'> {
+  /** The events without the field. */
+  readonly missing: number;
+  readonly total: number;
+}
+
+function Bars({ name, values, missing, total }: BarsProps) {
+  const share = (count: number) => ({ '--share': `${(100 * count) / total}%` });
   return (
     <ol class="top-values">
       {values.map(({ value, count }) => (
-        <li key={value} style={{ '--share': `${(100 * count) / total}%` }}>
+        <li key={value} style={share(count)}>
           <Value name={name} value={value} chars={VALUE_CHARS} />
           <span class="quiet">{formatNumber(count)}</span>
         </li>
       ))}
+      {missing > 0 && (
+        <li class="missing" style={share(missing)}>
+          <i class="quiet">(missing)</i>
+          <span class="quiet">{formatNumber(missing)}</span>
+        </li>
+      )}
     </ol>
   );
 }

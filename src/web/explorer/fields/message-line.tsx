@@ -5,7 +5,7 @@ import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { Content } from '../../console/content.tsx';
 import { payloadFields } from '../columns.ts';
 import { revealControls } from '../detail/payload-tokens.ts';
-import { isProse, messageOf } from './message.ts';
+import { isProse, messageOf, pairOf, type Field } from './message.ts';
 import { Marked } from './value.tsx';
 import { useExplorer } from '../context.tsx';
 
@@ -22,12 +22,32 @@ export function MessageLine({ event }: { readonly event: LoggedEvent }) {
       {all.length === 0 && <Marked value={text} chars={TEXT_CHARS} />}
       {fields.map((field, i) => (
         <span key={i} title={revealControls(field.name)}>
-          {(i > 0 || !isProse(field.name)) && (
-            <bdi class="quiet">{revealControls(field.name.split('.').at(-1)!)}=</bdi>
-          )}
-          <Marked {...field} chars={VALUE_CHARS} />{' '}
+          {i === 0 && isProse(field.name) ? (
+            <Marked {...field} chars={VALUE_CHARS} />
+          ) : (
+            <Pair field={field} labels={event.labels} />
+          )}{' '}
         </span>
       ))}
+    </span>
+  );
+}
+
+function Pair({ field, labels = [] }: { readonly field: Field; readonly labels: LoggedEvent['labels'] }) {
+  const { name, value } = field;
+  const { highlight } = useExplorer();
+  // A rule of this name reads another member, so only the path finds this one.
+  const isShadowed =
+    labels.some((label) => label.startsWith(`${name}:`)) && !labels.includes(`${name}:${value}`);
+  const { key, pieces } = pairOf(
+    { name: isShadowed ? `.${name}` : name, value },
+    highlight(value, name),
+    VALUE_CHARS,
+  );
+  return (
+    <span class="pair">
+      <bdi class="quiet">{revealControls(key)}</bdi>
+      <bdi>{pieces.map(({ text, isMatch }) => (isMatch ? <mark>{text}</mark> : text))}</bdi>
     </span>
   );
 }

@@ -1,7 +1,11 @@
+import { encodeUtf8 } from '../../../crypto/encoding.ts';
+import { evaluate } from '../../../search/evaluate.ts';
+import { SearchedEvent } from '../../../search/event.ts';
+import { parseQuery } from '../../../search/parse.ts';
 import { readQuery } from '../query-text.ts';
-import { excerpt, messageOf } from './message.ts';
+import { excerpt, messageOf, pairOf } from './message.ts';
 
-const { highlight } = readQuery('denied');
+const { highlight } = readQuery('*denied*');
 
 it('shows matches first, then the message, and no column again', () => {
   const event = { time: '1', ip: '::1', user: 'ann', message: 'hello', code: 'AccessDenied' };
@@ -22,4 +26,24 @@ it('cuts long text around its first match', () => {
       .join('');
   expect(show(30)).toMatch(/^…a{16}\[Denied\]b{8}…$/);
   expect(show(Infinity)).toMatch(/^a{500}\[Denied\]b{500}\[denied\]$/);
+});
+
+it.each([
+  ['user.name', 'ann', 'user.name=ann'],
+  ['why', 'was denied', 'why="was [denied]"'],
+  ['a b', '', '"a b"=""'],
+  ['path', 'C:\\*', String.raw`path="C:\\\*"`],
+  ['arn', 'arn:aws:iam::1:user/ann', 'arn=*user/ann'],
+  ['text', '\r\nIt exited.\r\nID: 4', 'text="*It exited.*"'],
+  ['text', 'Logon\r\n\twas denied', 'text="*was [denied]"'],
+  ['text', `${'a'.repeat(39)}😀`, `text=${'a'.repeat(39)}*`],
+])('shows %s with %j as the term %s, which finds its event', (name, value, marked) => {
+  const { key, pieces } = pairOf({ name, value }, highlight(value, name), 40);
+  expect(key + pieces.map(({ text, isMatch }) => (isMatch ? `[${text}]` : text)).join('')).toBe(marked);
+  const payload = encodeUtf8(JSON.stringify({ [name]: value }));
+  const event = new SearchedEvent(
+    { kind: 0, time: 0, payload, labels: [], decodedHeader: undefined },
+    { rules: [], current: [], digestOf: undefined },
+  );
+  expect(evaluate(parseQuery(key + pieces.map(({ text }) => text).join('')), event)).toBe(true);
 });

@@ -1,4 +1,5 @@
 // Chooses what one line of the table shows of an event: the matches first, then its message.
+import { fieldTerm, formatQuery } from '../../../search/print.ts';
 
 export interface Field {
   readonly name: string;
@@ -17,6 +18,8 @@ const MARKS_MAX = 100;
 const LEAD_CHARS = 16;
 /** Resource names differ only after this, and would look equal in a narrow cell. */
 const ARN_PREFIX = /^arn:(?:[^:\s]*:){4}/;
+/** What a row cannot show as it is, or a search box cannot hold. */
+const PRINTABLE = /[^\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Default_Ignorable_Code_Point}]+/gu;
 const PROSE = /(?:message|msg|description|reason|^log|^text)$/i;
 const SUBJECT = /^(?:target|resource|object|metadata|details|request(?:Parameters|URI))/;
 const BOOKKEEPING = /(?:version|time|timestamp|date|salt|occurredAt|(?:request|event|audit)_?id)$/i;
@@ -52,12 +55,50 @@ interface Piece {
   readonly isMatch: boolean;
 }
 
-/** Splits at most `chars` characters at the matches. A late first match is moved into view. */
-export function excerpt(text: string, ranges: Ranges, chars: number): readonly Piece[] {
+/** At most `chars` characters. A late first match is moved into view. */
+function windowOf(text: string, ranges: Ranges, chars: number): [start: number, end: number] {
   const prefix = chars === Infinity ? 0 : (ARN_PREFIX.exec(text)?.[0].length ?? 0);
   const first = ranges[0]?.[0] ?? prefix;
-  let at = first > prefix + chars / 4 ? Math.max(0, first - LEAD_CHARS) : Math.min(first, prefix);
-  const limit = Math.min(text.length, at + chars);
+  const start = first > prefix + chars / 4 ? Math.max(0, first - LEAD_CHARS) : Math.min(first, prefix);
+  return [start, Math.min(text.length, start + chars)];
+}
+
+/**
+ * The field as a search term that matches its event. A long or multi-line value is cut to the part
+ * with its first match, and wildcards stand for the rest.
+ */
+export function pairOf(
+  { name, value }: Field,
+  ranges: Ranges,
+  chars: number,
+): { readonly key: string; readonly pieces: readonly Piece[] } {
+  const [from, to] = windowOf(value, ranges, chars);
+  const lines = [...value.slice(from, to).matchAll(PRINTABLE)];
+  const line = lines.find((one) => from + one.index + one[0].length > (ranges[0]?.[0] ?? 0)) ?? lines[0];
+  const [part, start] = [line?.[0] ?? '', from + (line?.index ?? 0)];
+  const end = start + part.length;
+  const literals = [...(start > 0 ? [''] : []), part, ...(end < value.length ? [''] : [])];
+  const term =
+    part === value ? fieldTerm(name, value) : formatQuery({ type: 'pattern', field: name, literals });
+  const key = fieldTerm(name, '').slice(0, -'""'.length);
+  const shown = term.slice(key.length);
+  const inPart = ranges.filter(([first, last]) => first < end && last > start);
+  // Escapes move the matches, so then all of the value is marked.
+  const offset = shown.indexOf(part);
+  const marks: Ranges =
+    offset < 0
+      ? inPart.slice(0, 1).map(() => [0, shown.length])
+      : inPart.map(([first, last]) => [
+          offset + Math.max(first, start) - start,
+          offset + Math.min(last, end) - start,
+        ]);
+  return { key, pieces: excerpt(shown, marks, Infinity) };
+}
+
+/** Splits at most `chars` characters at the matches. */
+export function excerpt(text: string, ranges: Ranges, chars: number): readonly Piece[] {
+  const [from, limit] = windowOf(text, ranges, chars);
+  let at = from;
   const ellipsis = { text: '…', isMatch: false };
   const pieces = at > 0 ? [ellipsis] : [];
   function advance(to: number, isMatch: boolean): void {

@@ -19,8 +19,8 @@ async function countValues(
   control: JobControl,
 ) {
   const search = client.search(text, { ...options, ...control, notes: false });
-  const { values, overflow } = await search.countBy(field);
-  return { values: values.slice(0, TOP_VALUES), overflow, status: search.status };
+  const counts = await search.countBy(field);
+  return { ...counts, values: counts.values.slice(0, TOP_VALUES), status: search.status };
 }
 
 export const JOBS = { readPage, countValues, exportCsv, exportVerifiable };
