@@ -18,7 +18,8 @@ import { type StateMachine } from '../../src/state/state-machine.ts';
 import { PeerDirectory } from '../../src/consensus/peers/peer-directory.ts';
 import { changeMembers } from './membership.ts';
 import { type Member } from './member.ts';
-import { replaceMethod, type MutationHooks } from './mutation-hooks.ts';
+import { replaceMethod } from '../fakes/replace-method.ts';
+import { type MutationHooks } from './mutation-hooks.ts';
 import { describeFailure, simulate, type Outcome, type Scenario } from './simulate.ts';
 
 export interface Mutant {

@@ -12,7 +12,8 @@ import { Invariants } from './invariants.ts';
 import { Client } from './clients.ts';
 import { clearFaults, injectFaults, matchProcesses, mostAdvanced, settleMembership } from './faults.ts';
 import { describe, Member, type Cluster, type Settings } from './member.ts';
-import { replaceMethod, type MutationHooks } from './mutation-hooks.ts';
+import { replaceMethod } from '../fakes/replace-method.ts';
+import { type MutationHooks } from './mutation-hooks.ts';
 import { Environment } from './environment.ts';
 
 const FAULT_PHASE_MS = 10_000;

@@ -19,8 +19,8 @@ export const scrubState = z.object({
 export type ScrubState = z.output<typeof scrubState>;
 
 /** Starts over if the file is unreadable: scrubbing finds the damage again. */
-export async function readScrubState(path: string, time: number): Promise<ScrubState> {
-  const json = await readFile(path).then(decodeJson, () => undefined);
+export async function readScrubState(path: string | undefined, time: number): Promise<ScrubState> {
+  const json = path === undefined ? undefined : await readFile(path).then(decodeJson, () => undefined);
   return (
     scrubState.safeParse(json).data ?? { local: { next: 0, time }, archive: { next: 0, time }, damage: [] }
   );

@@ -12,7 +12,8 @@ import { dueSegment, readScrubState, scrubState, type ScrubState } from './scrub
 import { type RepairContext } from './sources.ts';
 
 export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health' | 'logger'> {
-  readonly path: string;
+  /** Without it, every start begins a new pass. */
+  readonly path: string | undefined;
   readonly archive: Pick<ArchiveContext, 'store' | 'publisher'> | undefined;
   readonly onRepaired: () => void;
 }
@@ -62,7 +63,7 @@ export class Scrubber {
       for (const damage of this.#progress.damage) health.reportDamage(damage);
     }
     const json = JSON.stringify(scrubState.parse({ ...this.#progress, damage: health.status().damage }));
-    if (json === this.#saved) return;
+    if (path === undefined || json === this.#saved) return;
     // The disk guard reports a full or failed disk, which must not prevent repairs of the archive.
     this.#saved = await writeFileAtomic(path, json).then(
       () => json,

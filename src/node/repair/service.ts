@@ -61,7 +61,7 @@ export function createRepairService(
     expiryCutoff,
     archive: archive && { store: archive.store, publisher: archive.publisher },
     store: archive?.store,
-    path: join(path, 'scrub.json'),
+    path: path === undefined ? undefined : join(path, 'scrub.json'),
     signal: stop.signal,
     onRepaired: () => repairs.inc(),
   };

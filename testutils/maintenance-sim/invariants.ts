@@ -1,0 +1,89 @@
+// What must hold after every step. The expectations come only from what clients were told, never
+// from the retention rule under test.
+import { type Bucket } from './bucket.ts';
+import { type Member } from './member.ts';
+import { type Place } from './place.ts';
+
+/** An acknowledged client event. */
+export interface Event {
+  readonly serial: number;
+  readonly version: number;
+  readonly tenant: string | undefined;
+  readonly expiresAt: number;
+  /** An erasure that names it may have been logged. */
+  mayBeErased: boolean;
+  /** It was past its expiry at a time when no hold was certain. */
+  mayBeExpired: boolean;
+  /** The version of its acknowledged erasure. */
+  erasedBy?: number;
+  /** The places that have reported its erasure as complete. */
+  readonly purgedFrom: Set<Place>;
+}
+
+export interface World {
+  readonly members: readonly Member[];
+  readonly bucket: Bucket;
+  readonly events: readonly Event[];
+}
+
+export const isRequired = (event: Event): boolean => !event.mayBeErased && !event.mayBeExpired;
+
+/** No required payload has lost its last copy. */
+export function findLoss({ members, bucket, events }: World): string | undefined {
+  const places = [...members, bucket].map(({ place }) => place);
+  // Some node will still take the later ones from the replicated log.
+  const applied = Math.min(...members.map(({ durableSize }) => durableSize));
+  const lost = events.find(
+    (event) =>
+      event.version < applied && isRequired(event) && !places.some((place) => place.findIntact(event.serial)),
+  );
+  return lost && `version ${lost.version} has lost its last copy`;
+}
+
+/** No erased payload is in a place that has reported it as purged. */
+export function findReturn(world: World, includesUnreferenced: boolean): string | undefined {
+  const { members, bucket } = world;
+  const erased = world.events.filter(({ erasedBy }) => erasedBy !== undefined);
+  const published = erased.length > 0 ? bucket.published() : undefined;
+  // The manifest advances before the replaced objects are deleted, and the writer reports after.
+  const reported = Math.max(
+    ...members.map(({ running }) => running?.archive.publisher.contents?.purged ?? 0),
+  );
+  for (const { serial, version, erasedBy, purgedFrom } of erased) {
+    for (const { running, place } of members)
+      if (running?.state.payloads.needsPurge === false && running.state.payloads.erasedBy(version))
+        purgedFrom.add(place);
+    if (includesUnreferenced && reported > erasedBy!) purgedFrom.add(bucket.place);
+    for (const place of purgedFrom) {
+      const name = place.find(serial);
+      if (name) return `version ${version} was purged from ${place.name}, but is in ${name}`;
+    }
+    const name = published && published.purged > erasedBy! && bucket.place.find(serial, published.names);
+    if (name) return `version ${version} was purged from the manifest, but is in ${name}`;
+  }
+  return undefined;
+}
+
+/**
+ * A node that lacks a required payload knows that it does. Otherwise it would never fetch it, and
+ * would let the archive's copy be deleted. This check flushes, so it runs only after the faults.
+ */
+export async function findForgotten({ members, events }: World): Promise<string | undefined> {
+  for (const { running, place } of members) {
+    const { payloads, sealed, balloon } = running!.state;
+    const absent = (): Event[] =>
+      events.filter(
+        (event) =>
+          isRequired(event) &&
+          event.version >= sealed.evictedEnd &&
+          event.version < balloon.size &&
+          !place.find(event.serial),
+      );
+    const before = absent();
+    const missing = await payloads.withheld(0, Infinity);
+    await running!.state.flush();
+    const forgotten = absent().find((event) => before.includes(event) && !missing.includes(event.version));
+    if (forgotten) return `${place.name} has forgotten that it lacks version ${forgotten.version}`;
+  }
+  return undefined;
+}

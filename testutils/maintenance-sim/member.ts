@@ -1,0 +1,186 @@
+// A real node with all its maintenance loops, on a fake disk. Every write takes virtual time, so
+// the loops interleave, and a crash can fall between any two writes.
+import { createPrivateKey, type KeyObject } from 'node:crypto';
+import { remoteSegments } from '../../src/archive/remote-segments.ts';
+import { Mutex } from '../../src/base/mutex.ts';
+import { sleep } from '../../src/base/sleep.ts';
+import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { purgeService } from '../../src/features/retention/purge.ts';
+import { TABLES } from '../../src/features/tables.ts';
+import { createMetrics } from '../../src/http/metrics.ts';
+import { createNodeArchive, type NodeArchive } from '../../src/node/archive/node-archive.ts';
+import { composeNode } from '../../src/node/compose-node.ts';
+import { type Node, type NodeContext } from '../../src/node/node.ts';
+import { createRepairService, type RepairService } from '../../src/node/repair/service.ts';
+import { readState } from '../../src/state/balloon-rows.ts';
+import { openStateMachine } from '../../src/state/open-state-machine.ts';
+import { type StateMachine } from '../../src/state/state-machine.ts';
+import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
+import { uncompressedCodec } from '../../src/storage/sealed/codec.ts';
+import { diskFiles } from '../../src/storage/segments/disk-files.ts';
+import { type SegmentFiles } from '../../src/storage/segments/types.ts';
+import { type Store } from '../../src/storage/store.ts';
+import { createFakeDisk, type FakeDisk } from '../fakes/fake-disk.ts';
+import { type Random } from '../fixtures/random.ts';
+import { SEGMENTS } from '../fixtures/segments.ts';
+import { loggerTo, silent } from '../fixtures/silent-logger.ts';
+import { testDisks } from '../fixtures/test-node.ts';
+import { type Bucket } from './bucket.ts';
+import { Place } from './place.ts';
+import { nodeIdOf, type ReplicatedLog } from './replicated-log.ts';
+import { treesWithImage, type ImagePart } from './tree-images.ts';
+
+export interface MemberOptions {
+  readonly id: number;
+  readonly random: Random;
+  readonly log: ReplicatedLog;
+  readonly bucket: Bucket;
+  readonly evicts: boolean;
+  readonly onChange: () => void;
+  readonly trace: ((line: string) => void) | undefined;
+}
+
+export interface Running {
+  readonly node: Node;
+  readonly state: StateMachine;
+  readonly archive: NodeArchive;
+  readonly repair: RepairService;
+}
+
+const SEGMENT_LENGTH = 256;
+const PUBLISH_MS = 1_000;
+const [LATENCY_MS_MAX, SLOW_MS_MAX] = [10, 3_000];
+/** PKCS #8, with a seed of zeros. */
+const LOG_KEY: KeyObject = createPrivateKey({
+  key: Buffer.from(`302e020100300506032b657004220420${'00'.repeat(32)}`, 'hex'),
+  format: 'der',
+  type: 'pkcs8',
+});
+
+export class Member {
+  readonly id: number;
+  readonly evicts: boolean;
+  readonly place: Place;
+  disk: FakeDisk = createFakeDisk();
+  db: MemoryDisk = memoryDisk();
+  /** Undefined while the node is down or starting. */
+  running: Running | undefined;
+  isDiskSlow = false;
+  /** After a crash, the node takes later events from the replicated log again. */
+  durableSize = 0;
+  /** Writes to this node's disk that have begun but not ended. */
+  writes = 0;
+  readonly #options: MemberOptions;
+  #image: ImagePart[] = [];
+
+  constructor(options: MemberOptions) {
+    this.#options = options;
+    this.id = options.id;
+    this.evicts = options.evicts;
+    this.place = new Place(nodeIdOf(this.id), options.onChange);
+  }
+
+  async start(): Promise<void> {
+    const { id, log, bucket, evicts, trace } = this.#options;
+    const { disk } = this;
+    const isCurrent = (): boolean => this.disk === disk;
+    const store = bucket.connect(isCurrent);
+    const state = await openStateMachine({
+      tables: TABLES,
+      hash: nativeHash,
+      store: this.#database(isCurrent),
+      files: this.#files(isCurrent),
+      segmentLength: SEGMENT_LENGTH,
+      remote: remoteSegments(store),
+      openHyper: treesWithImage(this.#image),
+    });
+    let services: Pick<Running, 'archive' | 'repair'> | undefined;
+    function archiving(node: Node, context: NodeContext): RepairService {
+      const archive = createNodeArchive({ store, everyMs: PUBLISH_MS, node, context });
+      services = { archive, repair: createRepairService(node, context, { path: undefined, archive }) };
+      return services.repair;
+    }
+    const node = await composeNode(
+      {
+        identity: { ...testDisks(nodeIdOf(id), LOG_KEY).identity, keepsEvents: true },
+        state,
+        openLog: (hooks) => Promise.resolve(log.open(id, hooks)),
+        storageBytes: () => Promise.resolve({ database: 0, log: 0 }),
+      },
+      {
+        features: [purgeService, archiving],
+        archive: { store },
+        cacheBytes: evicts ? 0 : undefined,
+        now: () => Date.now(),
+        metrics: createMetrics(),
+        logger: trace ? loggerTo((line) => isCurrent() && trace(`${nodeIdOf(id)}: ${line}`)) : silent,
+      },
+    );
+    // Stands in for the time that a node saves in its data directory.
+    await node.clock.confirm(Date.now());
+    const { reader } = node;
+    services!.archive.start(() =>
+      reader.version === undefined ? undefined : reader.latest().signedSnapshot.checkpoint,
+    );
+    this.running = { node, state, ...services! };
+  }
+
+  /** Cuts the power. The old process is cut off, and winds down on storage that nothing reads. */
+  async crash(): Promise<void> {
+    const { random, log } = this.#options;
+    const { node, archive } = this.running!;
+    this.running = undefined;
+    this.writes = 0;
+    this.disk = this.disk.restart('synced', random);
+    this.db = { values: new Map(this.db.values), undo: [...this.db.undo], holder: undefined };
+    crashDisk(this.db, random.below(this.db.undo.length + 1));
+    this.#image = [...this.#image];
+    log.disconnect(this.id);
+    void Promise.allSettled([archive.close(), node.close()]);
+    for (const name of new Set([...this.place.files.keys(), ...(await this.disk.list(SEGMENTS))]))
+      await this.#observe(name);
+  }
+
+  async #observe(name: string): Promise<void> {
+    const exists = (await this.disk.list(SEGMENTS)).includes(name);
+    this.place.update(name, exists ? this.disk.contents(`${SEGMENTS}/${name}`) : undefined);
+  }
+
+  #delay(): Promise<void> {
+    return sleep(this.#options.random.below(this.isDiskSlow ? SLOW_MS_MAX : LATENCY_MS_MAX));
+  }
+
+  async #write(isCurrent: () => boolean, write: () => Promise<void>): Promise<void> {
+    if (isCurrent()) this.writes += 1;
+    await this.#delay()
+      .then(write)
+      .finally(() => isCurrent() && (this.writes -= 1));
+  }
+
+  #database(isCurrent: () => boolean): Store {
+    const store = openMemoryStore(this.db);
+    const inOrder = new Mutex();
+    const write: Store['write'] = async (writes, options) => {
+      await store.write(writes, options);
+      if (!isCurrent() || this.db.undo.length > 0) return;
+      this.durableSize = readState(store).size;
+      this.#options.onChange();
+    };
+    return { ...store, write: (...args) => inOrder.run(() => this.#write(isCurrent, () => write(...args))) };
+  }
+
+  #files(isCurrent: () => boolean): SegmentFiles {
+    const files = diskFiles(this.disk, SEGMENTS);
+    const change = (name: string, write: () => Promise<void>): Promise<void> =>
+      this.#write(isCurrent, () => write().then(() => (isCurrent() ? this.#observe(name) : undefined)));
+    return {
+      ...files,
+      compress: uncompressedCodec.compress,
+      pause: () => Promise.resolve(),
+      read: (...range) => sleep(1).then(() => files.read(...range)),
+      write: (name, ...rest) => change(name, () => files.write(name, ...rest)),
+      truncate: (name, size) => change(name, () => files.truncate(name, size)),
+      remove: (name) => change(name, () => files.remove(name)),
+    };
+  }
+}

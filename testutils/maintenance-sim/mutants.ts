@@ -1,0 +1,27 @@
+// Bugs that have lost payloads before. The simulation must detect each of them.
+import { ManifestWriter } from '../../src/archive/publish/manifest-writer.ts';
+import { Payloads } from '../../src/storage/segments/payloads.ts';
+import { replaceMethod } from '../fakes/replace-method.ts';
+import { type SimulationOptions } from './simulate.ts';
+
+export const MUTANTS = {
+  /** Forgets that a payload is missing if a copy arrives while its corrupt block is discarded. */
+  'early-unmark': () =>
+    replaceMethod(Payloads.prototype, 'add', function (add, rows) {
+      add(rows);
+      this.clearWithheld(rows.map(({ version }) => version));
+    }),
+  /** Deletes an unreferenced object without restoring the payloads that only it has. */
+  'blind-sweep': ({ bucket }) =>
+    replaceMethod(ManifestWriter.prototype, 'sweep', function* (sweep) {
+      const steps = sweep();
+      for (let step = steps.next(); !step.done;) {
+        if (step.value.name === 'remove') bucket.delete(step.value.args[0]);
+        try {
+          step = steps.next(yield step.value);
+        } catch (error) {
+          step = steps.throw(error);
+        }
+      }
+    }),
+} satisfies Record<string, SimulationOptions['mutate']>;

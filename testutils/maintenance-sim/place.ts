@@ -1,0 +1,54 @@
+// The payloads on one disk or in the bucket, found by searching the stored bytes. Nothing is
+// compressed in the simulation, so this does not depend on what an index or a manifest claims.
+
+/** Events have serial numbers, because their versions are unknown until they are acknowledged. */
+export const payloadOf = (serial: number): string => `<event ${serial}>`;
+
+export function serialsIn(bytes: Uint8Array): Set<number> {
+  const text = Buffer.from(bytes).toString('latin1');
+  return new Set(Array.from(text.matchAll(/<event (\d+)>/g), (match) => Number(match[1])));
+}
+
+export class Place {
+  readonly name: string;
+  readonly #onChange: () => void;
+  /** The serial numbers in each payloads file or object. */
+  readonly files = new Map<string, ReadonlySet<number>>();
+  /** Those that a flipped bit has made unreadable. */
+  readonly #damaged = new Map<string, ReadonlySet<number>>();
+
+  constructor(name: string, onChange: () => void) {
+    this.name = name;
+    this.#onChange = onChange;
+  }
+
+  /** Records the present content of a file, or its deletion. */
+  update(name: string, bytes: Uint8Array | undefined): void {
+    if (!name.includes('payloads')) return;
+    if (bytes) this.files.set(name, serialsIn(bytes));
+    else for (const map of [this.files, this.#damaged]) map.delete(name);
+    this.#onChange();
+  }
+
+  isDamaged(name: string): boolean {
+    return this.#damaged.has(name);
+  }
+
+  markDamaged(name: string, serials: ReadonlySet<number>): void {
+    this.#damaged.set(name, serials);
+    this.#onChange();
+  }
+
+  /** The first of these files with a readable copy. */
+  findIntact(serial: number, names: Iterable<string> = this.files.keys()): string | undefined {
+    for (const name of names)
+      if (this.files.get(name)?.has(serial) && !this.#damaged.get(name)?.has(serial)) return name;
+    return undefined;
+  }
+
+  /** The first of these files with the payload's bytes, readable or not. */
+  find(serial: number, names: Iterable<string> = this.files.keys()): string | undefined {
+    for (const name of names) if (this.files.get(name)?.has(serial)) return name;
+    return undefined;
+  }
+}

@@ -1,0 +1,346 @@
+// Runs all maintenance loops of one or three real nodes together: sealing, purging, expiry,
+// publishing, sweeping, rewriting, eviction, scrubbing, repair and refilling. Clients append, erase
+// and change holds, while nodes crash, leaders change, the bucket misbehaves and bits flip.
+//
+// The invariants (invariants.ts) are checked after every step that changes a disk or the bucket.
+// At the end the faults stop, and every node and the archive must have exactly the right payloads.
+import { hasCode, QedError } from '../../src/base/errors.ts';
+import { sleep } from '../../src/base/sleep.ts';
+import { decodeUtf8 } from '../../src/crypto/encoding.ts';
+import { eraseEvents } from '../../src/features/erasure/service.ts';
+import { setRetention } from '../../src/features/retention/service.ts';
+import { readAll } from '../../src/ingest/http/append-bodies.ts';
+import { decodeHeader } from '../../src/protocol/header.ts';
+import { seededRandom, type Random } from '../fixtures/random.ts';
+import { flipBit } from './bit-flips.ts';
+import { Bucket, LATE_MS_MAX, type BucketFault } from './bucket.ts';
+import { findForgotten, findLoss, findReturn, isRequired, type Event, type World } from './invariants.ts';
+import { Member, type Running } from './member.ts';
+import { payloadOf } from './place.ts';
+import { ReplicatedLog } from './replicated-log.ts';
+import { virtualProcess, type VirtualProcess } from './virtual-process.ts';
+
+/** Sequences of faults that chance alone would rarely produce. Every run may include them. */
+export const SCENARIOS = ['failed-commit', 'slow-purge', 'late-upload'] as const;
+export type Scenario = (typeof SCENARIOS)[number];
+
+export interface SimulationOptions {
+  /** Runs only this, on a tiny log. */
+  readonly scenario?: Scenario | undefined;
+  /** Also requires that no unreferenced object of the archive has a purged payload. */
+  readonly includesUnreferenced?: boolean | undefined;
+  /** Inserts a bug, and returns the function that removes it. */
+  readonly mutate?: ((world: World) => () => void) | undefined;
+  readonly trace?: ((line: string) => void) | undefined;
+}
+
+const ACTIONS = 30;
+const [MINUTE_MS, DAY_MS] = [60_000, 86_400_000];
+const TENANTS = [undefined, 'acme'] as const;
+const BUCKET_FAULTS: readonly BucketFault[] = [
+  'outage',
+  'failing commits',
+  'lost responses',
+  'slow requests',
+  'late uploads',
+];
+const SCENARIO_NODES: Record<Scenario, number> = { 'failed-commit': 1, 'slow-purge': 3, 'late-upload': 1 };
+const SETTLE_ROUNDS_MAX = 12;
+/** In virtual time. */
+const RUN_MS_MAX = 60 * MINUTE_MS;
+
+/** Resolves with the first violation, if any. The same seed gives the same run. */
+export async function simulate(seed: number, options: SimulationOptions = {}): Promise<string | undefined> {
+  const time = virtualProcess(seededRandom(~seed));
+  const simulation = new Simulation(seededRandom(seed), time, options);
+  const undo = options.mutate?.(simulation);
+  let outcome: { readonly violation: string | undefined } | undefined;
+  try {
+    void simulation.run().then(
+      (violation) => (outcome ??= { violation }),
+      (error: unknown) => (outcome ??= { violation: (error as Error).stack }),
+    );
+    await time.clock.run(() => {
+      const violation = time.clock.now() > RUN_MS_MAX ? 'the run does not end' : simulation.check();
+      if (violation) outcome ??= { violation };
+      return outcome !== undefined;
+    });
+    return outcome ? outcome.violation : 'all timers have stopped';
+  } finally {
+    undo?.();
+    time.restore();
+  }
+}
+
+class Simulation implements World {
+  readonly members: readonly Member[];
+  readonly bucket: Bucket;
+  readonly events: Event[] = [];
+  readonly #random: Random;
+  readonly #time: VirtualProcess;
+  readonly #options: SimulationOptions;
+  readonly #log: ReplicatedLog;
+  readonly #trace: (line: string) => void;
+  /** The tenants whose hold is acknowledged. That of the default tenant covers all. */
+  readonly #held = new Set<string | undefined>();
+  #serials = 0;
+  #hasChanged = false;
+
+  constructor(random: Random, time: VirtualProcess, options: SimulationOptions) {
+    this.#random = random;
+    this.#time = time;
+    this.#options = options;
+    this.#trace = (line) => options.trace?.(`${(time.clock.now() / 1000).toFixed(3)} s  ${line}`);
+    const onChange = (): void => void (this.#hasChanged = true);
+    const nodes = options.scenario ? SCENARIO_NODES[options.scenario] : random.pick([1, 1, 3]);
+    const [log, bucket] = [new ReplicatedLog(nodes, random), new Bucket(random, onChange)];
+    const trace = options.trace && this.#trace;
+    [this.#log, this.bucket] = [log, bucket];
+    this.members = Array.from(
+      { length: nodes },
+      (_, id) => new Member({ id, random, log, bucket, evicts: random.chance(0.5), onChange, trace }),
+    );
+  }
+
+  check(): string | undefined {
+    if (!this.#hasChanged) return undefined;
+    this.#hasChanged = false;
+    this.#markExpired();
+    return findLoss(this) ?? findReturn(this, this.#options.includesUnreferenced ?? false);
+  }
+
+  async run(): Promise<string | undefined> {
+    this.#trace(`nodes that evict: ${this.members.map(({ evicts }) => evicts).join()}`);
+    for (const member of this.members) await member.start();
+    const { scenario } = this.#options;
+    await (scenario ? this.#play(scenario) : this.#actAtRandom());
+    return this.#settle();
+  }
+
+  async #actAtRandom(): Promise<void> {
+    const actions: readonly (readonly [weight: number, run: () => unknown])[] = [
+      [9, () => this.#append(1 + this.#random.below(this.#random.pick([20, 300])))],
+      [2, () => this.#play(this.#random.pick(SCENARIOS))],
+      [2, () => this.#erase(this.#someEvent())],
+      [5, () => this.#damage()],
+      [1, () => this.#read()],
+      [2, () => this.#setLifetime()],
+      [2, () => this.#setHold(this.#random.pick(TENANTS), this.#random.chance(0.4))],
+      [2, () => this.#skip(this.#random.pick([6 * MINUTE_MS, 20 * MINUTE_MS, 8 * DAY_MS]))],
+      [2, () => this.#crashOrRestart()],
+      [1, () => this.#log.elect()],
+      [3, () => this.#disturbBucket()],
+      [1, () => this.#slowDisk()],
+    ];
+    const weighted = actions.flatMap(([weight, run]) => Array.from({ length: weight }, () => run));
+    for (let i = 0; i < ACTIONS; i++) {
+      await this.#random.pick(weighted)();
+      await sleep(this.#random.below(this.#random.pick([50, 1_000, 3_000])));
+    }
+  }
+
+  async #play(scenario: Scenario): Promise<void> {
+    const member = this.#random.pick(this.members);
+    await this.#append(3);
+    await sleep(2_000);
+    if (scenario === 'failed-commit') this.#disturbBucket('failing commits', 5_000);
+    if (scenario === 'late-upload') this.#disturbBucket('late uploads', 2_000);
+    await this.#append(3);
+    await sleep(2_000 + this.#random.below(scenario === 'slow-purge' ? 10_000 : 1_000));
+    const event = this.events.at(-1);
+    if (event && scenario !== 'late-upload') await this.#flipBit(event, member);
+    if (scenario === 'slow-purge') this.#slowDisk(member, 15_000);
+    await this.#erase(event);
+    await sleep(scenario === 'slow-purge' ? 15_000 : 3_000);
+  }
+
+  #markExpired(): void {
+    const now = Date.now();
+    for (const event of this.events)
+      if (event.expiresAt > 0 && event.expiresAt <= now && !this.#isHeld(event)) event.mayBeExpired = true;
+  }
+
+  #isHeld({ tenant }: Event): boolean {
+    return this.#held.has(undefined) || this.#held.has(tenant);
+  }
+
+  /** Mostly a recent one, because the tail changes most often. */
+  #someEvent(): Event | undefined {
+    const candidates = this.#random.chance(0.6) ? this.events.slice(-20) : this.events;
+    return candidates.length > 0 ? this.#random.pick(candidates) : undefined;
+  }
+
+  /** Resolves with undefined if the request fails, as it may during a fault. */
+  async #request<Result>(what: string, send: (to: Running) => Promise<Result>): Promise<Result | undefined> {
+    const { running, place } = this.#random.pick(this.members);
+    if (!running) return undefined;
+    this.#trace(`${what} on ${place.name}`);
+    try {
+      return await send(running);
+    } catch (error) {
+      if (!(error instanceof QedError) || error.code === 'bug') throw error;
+      this.#trace(`failed: ${error.message}`);
+      return undefined;
+    }
+  }
+
+  async #append(count: number): Promise<void> {
+    const tenants = Array.from({ length: count }, () => this.#random.pick(TENANTS));
+    const first = this.#serials;
+    this.#serials += count;
+    await this.#request(`append ${count} events`, async ({ node }) => {
+      const read = (at: number) => ({ event: payloadOf(first + at), tenant: tenants[at] });
+      const { versionFirst } = await node.writer.add({
+        key: undefined,
+        ...readAll(count, node.reader, read),
+      });
+      for (const [at, tenant] of tenants.entries()) {
+        const version = versionFirst + at;
+        const { expiresAt } = decodeHeader(node.reader.header(version))!;
+        const status = { mayBeErased: false, mayBeExpired: false, purgedFrom: new Set<never>() };
+        this.events.push({ serial: first + at, version, tenant, expiresAt, ...status });
+      }
+    });
+  }
+
+  async #erase(event: Event | undefined): Promise<void> {
+    if (!event || event.mayBeErased) return;
+    const { version, tenant } = event;
+    await this.#request(`erase version ${version}`, async ({ node }) => {
+      event.mayBeErased = true;
+      try {
+        const erased = await eraseEvents(node, { ranges: [[version, version]], reason: 'request', tenant });
+        if (erased.ignored.length === 0) event.erasedBy = erased.version;
+      } catch (error) {
+        if (hasCode(error, 'system-event-rejected')) event.mayBeErased = false;
+        throw error;
+      }
+    });
+  }
+
+  /** A purge that meets a corrupt block drops it, which is when a copy is easiest to lose. */
+  async #damage(): Promise<void> {
+    const event = this.#someEvent();
+    const member = this.#random.chance(0.8) ? this.#random.pick(this.members) : undefined;
+    if (!event || !(await this.#flipBit(event, member))) return;
+    if (this.#random.chance(0.3)) this.#slowDisk(member);
+    if (this.#random.chance(0.7)) await this.#erase(event);
+  }
+
+  async #flipBit(event: Event, member: Member | undefined): Promise<boolean> {
+    const name = await flipBit(this, event, member, this.#random);
+    if (name) this.#trace(`flipped a bit at version ${event.version} in ${name}`);
+    return name !== undefined;
+  }
+
+  async #read(): Promise<void> {
+    const versions = this.events.map(({ version }) => version);
+    if (versions.length > 0) await this.#request('read', ({ node }) => node.reader.payloads(versions));
+  }
+
+  async #setLifetime(): Promise<void> {
+    const change = {
+      tenant: this.#random.pick(TENANTS),
+      lifetimeMs: this.#random.pick([0, 1, 15]) * MINUTE_MS,
+    };
+    await this.#request(`set ${JSON.stringify(change)}`, ({ node }) => setRetention(node, change));
+  }
+
+  async #setHold(tenant: string | undefined, hold: boolean): Promise<void> {
+    await this.#request(`set ${JSON.stringify({ tenant, hold })}`, async ({ node }) => {
+      if (!hold) this.#held.delete(tenant);
+      await setRetention(node, { tenant, hold });
+      this.#markExpired();
+      if (hold) this.#held.add(tenant);
+    });
+  }
+
+  #skip(ms: number): void {
+    this.#trace(`skip ${ms / MINUTE_MS} minutes`);
+    this.#time.skip(ms);
+  }
+
+  /** At most one node is down, and a lone node not for long. */
+  async #crashOrRestart(): Promise<void> {
+    const member = this.members.find(({ running }) => !running) ?? this.#random.pick(this.members);
+    if (member.running) {
+      this.#trace(`crash ${member.place.name}`);
+      await member.crash();
+      if (this.members.length > 1 && this.#random.chance(0.6)) return;
+    }
+    this.#trace(`restart ${member.place.name}`);
+    await member.start();
+  }
+
+  #disturbBucket(fault = this.#random.pick(BUCKET_FAULTS), ms = this.#random.below(10_000)): void {
+    this.#trace(`the bucket has ${fault} for ${ms} ms`);
+    this.bucket.fault = fault;
+    setTimeout(() => this.bucket.fault === fault && (this.bucket.fault = undefined), ms);
+  }
+
+  #slowDisk(member = this.#random.pick(this.members), ms = this.#random.below(15_000)): void {
+    this.#trace(`the disk of ${member.place.name} is slow`);
+    member.isDiskSlow = true;
+    setTimeout(() => (member.isDiskSlow = false), ms);
+  }
+
+  /** Ends the faults, and lets enough time pass for scrubbing, expiry and the daily sweep. */
+  async #settle(): Promise<string | undefined> {
+    this.#trace('the faults end');
+    this.bucket.fault = undefined;
+    for (const member of this.members) {
+      member.isDiskSlow = false;
+      if (!member.running) await member.start();
+    }
+    await sleep(LATE_MS_MAX);
+    let problem = await findForgotten(this);
+    if (problem) return problem;
+    for (let round = 0; round < SETTLE_ROUNDS_MAX; round++) {
+      this.#skip(31 * DAY_MS);
+      // Only a requested repair searches unreferenced objects.
+      if (round === SETTLE_ROUNDS_MAX / 2)
+        for (const { running } of this.members) running!.repair.request({});
+      await sleep(3_000 * (round + 1));
+      this.#markExpired();
+      problem = (await this.#findUnserved()) ?? this.#findUnarchived() ?? this.#findUndeleted();
+      if (!problem) break;
+      this.#trace(`not settled: ${problem}`);
+    }
+    return problem;
+  }
+
+  async #findUnserved(): Promise<string | undefined> {
+    const required = this.events.filter(isRequired);
+    for (const { running, place } of required.length > 0 ? this.members : []) {
+      try {
+        const rows = await running!.node.reader.payloads(required.map(({ version }) => version));
+        const absent = required.find(
+          ({ serial }, at) => !rows[at] || decodeUtf8(rows[at].payload) !== payloadOf(serial),
+        );
+        if (absent) return `${place.name} does not serve version ${absent.version}`;
+      } catch (error) {
+        return `${place.name} cannot read: ${String(error)}`;
+      }
+    }
+    return undefined;
+  }
+
+  #findUnarchived(): string | undefined {
+    const names = this.bucket.published()?.names ?? [];
+    const absent = this.events.find(
+      (one) => isRequired(one) && !this.bucket.place.findIntact(one.serial, names),
+    );
+    return absent && `the archive lacks version ${absent.version}`;
+  }
+
+  #findUndeleted(): string | undefined {
+    for (const event of this.events) {
+      if (event.erasedBy === undefined && (!event.mayBeExpired || this.#isHeld(event))) continue;
+      for (const { place } of [...this.members, this.bucket]) {
+        const name = place.find(event.serial);
+        if (name) return `version ${event.version} is still in ${name} of ${place.name}`;
+      }
+    }
+    return undefined;
+  }
+}
