@@ -204,6 +204,16 @@ it('matches wildcards without backtracking', () => {
   ).toBe(false);
 });
 
+it.each([
+  ['unordered marks', '\u0301\u0323'],
+  ['escapes', '%61'],
+  ['pairs', 'a='],
+  ['addresses', '1:'],
+])('reads a long run of %s in linear time', (_, piece) => {
+  const event = searched(logged(encodeUtf8(piece.repeat(50_000))));
+  expect(evaluate(parseQuery('b OR a:*b OR 10.0.0.0/8'), event)).toBe(false);
+});
+
 describe('time', () => {
   const range = (since: string, until: string) =>
     ({

@@ -13,7 +13,7 @@ import {
   valuesAtPath,
   type JsonDocument,
 } from './document.ts';
-import { compilePattern, fits, isPlain, type Literals, type Pattern } from './pattern.ts';
+import { compilePattern, fits, isPlain, readingsOf, type Literals, type Pattern } from './pattern.ts';
 import { readTimestamp, timeOfMembers, timeOfText } from './timestamp.ts';
 
 /** Date rules of this name define the event time of JSON payloads. */
@@ -76,6 +76,7 @@ export class SearchedEvent {
   #parsed: JsonDocument | undefined;
   #texts: readonly string[] | undefined;
   #isPlain: boolean | undefined;
+  #readings: string | undefined;
   #stated: number | undefined;
 
   constructor(data: EventData, context: EventContext) {
@@ -133,9 +134,11 @@ export class SearchedEvent {
   /** False if no reading of the payload contains it. Most events then need no parsing. */
   mayContain({ pattern, isEscapable }: Needle): boolean {
     const source = this.#source();
-    return (
-      fits(pattern, source) || !(this.#isPlain ??= isPlain(source)) || (isEscapable && source.includes('\\'))
-    );
+    if (fits(pattern, source)) return true;
+    if ((this.#isPlain ??= isPlain(source)) && !(isEscapable && source.includes('\\'))) return false;
+    // Without JSON escapes, the source has every text as it is.
+    this.#readings ??= (source.includes('\\') ? this.texts() : [source]).flatMap(readingsOf).join('\n');
+    return fits(pattern, this.#readings);
   }
 
   /** The member names and scalars, or a text payload. May omit those without `needle`. */

@@ -64,10 +64,15 @@ export function readingsOf(text: string): readonly string[] {
       ? decoder.decode(Uint8Array.from(escape.slice(1).split('%'), (hex) => parseInt(hex, 16)))
       : String.fromCharCode(parseInt(escape.slice(2), 16)),
   );
-  return decoded === text ? [text.normalize()] : [text.normalize(), decoded.normalize()];
+  return decoded === text ? [normalize(text)] : [normalize(text), normalize(decoded)];
 }
 
-const sourceOf = (literal: string) => literal.normalize().replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+/** NFC sorts adjacent marks in quadratic time, so a joiner ends each long run, as in UAX #15. */
+function normalize(text: string): string {
+  return text.replace(/\p{M}{30}(?=\p{M})/gu, '$&\u034f').normalize();
+}
+
+const sourceOf = (literal: string) => normalize(literal).replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
 
 function partOf(source: string, start: Unit, end: Unit): Part {
   return { expression: new RegExp(source, 'giu'), start, end };
