@@ -377,6 +377,16 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(page, 'verified', /^1 event/);
   });
 
+  it('is not green for an unknown field, and runs the query of a note', async () => {
+    await client.addBulk([{ user: { name: 'ann' } }, { user: { name: 'joanna' } }], { tenant: 'notes' });
+    await openSignedIn('q=NOT name:ann&tenant=notes');
+    await waitForVerdict(page, 'verified', /^2 events/);
+    expect(await page.locator('.verdict-line[data-neutral]').count()).toBe(1);
+    await press(page, 'NOT user.name:ann');
+    await waitForVerdict(page, 'verified', /^1 event for NOT user.name:ann,/);
+    expect(await page.locator('.verdict-line[data-neutral]').count()).toBe(0);
+  });
+
   it('keeps the fields of a link after a question mark in a label', async () => {
     await client.add('request', { tenant: 'links', labels: ['url:/a?b=c'] });
     await openSignedIn('q=url:"/a?b=c"&tenant=links');
