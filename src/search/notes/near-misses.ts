@@ -2,7 +2,7 @@
 // parsed from the text that its note suggests and evaluated by the same matcher, so the two agree.
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { evaluate, matcher } from '../evaluate.ts';
-import { isPathOnly, type SearchedEvent, type Truth } from '../event.ts';
+import { isPathOnly, needleOf, type Needle, type SearchedEvent, type Truth } from '../event.ts';
 import { mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../parse.ts';
 import { type PlanRequest } from '../plan.ts';
 import { formatQuery } from '../print.ts';
@@ -15,12 +15,14 @@ const TERMS_MAX = 8;
 const SPELLINGS_MAX = 4;
 const FIELDS_MAX = 4;
 const SIMILAR_MAX = 16;
+/** Looking for similar fields parses each payload, which a long scan otherwise avoids. */
+const PROBED_EVENTS_MAX = 10_000;
 
 interface Counter {
   readonly alternative: Alternative;
   readonly matches: (event: SearchedEvent) => Truth;
   readonly isWitness: ((event: SearchedEvent) => boolean) | undefined;
-  /** Set if it was found after an event without a payload, whose labels it might match. */
+  /** Set if it might match an earlier event, such as an erased one by its labels. */
   readonly isPartial: boolean;
   added: number;
   removed: number;
@@ -38,6 +40,8 @@ interface WatchedTerm extends Omit<Variants, 'fixed'> {
 interface UnknownField {
   /** An event has the field if one of these is true. */
   readonly terms: readonly Term[];
+  /** The last part of its name. */
+  readonly needle: Needle;
   readonly findSimilar: (event: SearchedEvent) => ReadonlySet<string>;
   /** By name. Undefined if the query cannot be written with that name. */
   readonly similar: Map<string, Counter | undefined>;
@@ -66,6 +70,7 @@ export class NearMisses {
     for (const field of [...fields].slice(0, FIELDS_MAX))
       this.#unknown.set(field, {
         terms: [anyValue(field), ...terms.filter((term) => term.field === field)],
+        needle: needleOf(field.split('.').slice(-1)),
         findSimilar: similarFields(pathOf(field)),
         similar: new Map(),
       });
@@ -150,14 +155,16 @@ export class NearMisses {
 
   /** Counts the similar fields of an event that lacks this one. */
   #hasField(field: string, unknown: UnknownField, event: SearchedEvent, isMatch: boolean): boolean {
-    const { terms, findSimilar, similar } = unknown;
-    if (terms.some((term) => evaluate(term, event) === true)) return true;
-    const names = findSimilar(event);
-    if (names.has(pathOf(field))) return true;
-    // An earlier event without this name cannot have matched the new term.
-    for (const name of names)
-      if (!similar.has(name) && this.#hasRoom(similar, SIMILAR_MAX))
-        similar.set(name, this.#rename(field, name));
+    const { terms, needle, findSimilar, similar } = unknown;
+    if (this.#hasRoom({ size: this.#readable }, PROBED_EVENTS_MAX) || mayHaveField(event, field, needle)) {
+      if (terms.some((term) => evaluate(term, event) === true)) return true;
+      const names = findSimilar(event);
+      if (names.has(pathOf(field))) return true;
+      // An earlier event without this name cannot have matched the new term.
+      for (const name of names)
+        if (!similar.has(name) && this.#hasRoom(similar, SIMILAR_MAX))
+          similar.set(name, this.#rename(field, name));
+    }
     for (const counter of similar.values()) if (counter) count(counter, event, isMatch);
     return false;
   }
@@ -190,7 +197,8 @@ export class NearMisses {
       alternative,
       matches,
       isWitness,
-      isPartial: this.#unreadable > 0,
+      isPartial:
+        this.#unreadable > 0 || (this.#readable > PROBED_EVENTS_MAX && alternative.kind === 'unknown-field'),
       added: 0,
       removed: 0,
       holders: 0,
@@ -202,6 +210,16 @@ export class NearMisses {
 
 const anyValue = (field: string): Term => ({ type: 'pattern', field, literals: ['', ''] });
 const pathOf = (field: string): string => (isPathOnly(field) ? field.slice(1) : field);
+
+function mayHaveField(event: SearchedEvent, field: string, needle: Needle): boolean {
+  const { payload, labels = [] } = event.data;
+  return (
+    !payload ||
+    event.hasRule(field) ||
+    event.mayContain(needle) ||
+    labels.some((label) => label.startsWith(`${field}:`))
+  );
+}
 
 function count(counter: Counter, event: SearchedEvent, isMatch: boolean): void {
   if ((counter.matches(event) === true) !== isMatch) counter[isMatch ? 'removed' : 'added']++;

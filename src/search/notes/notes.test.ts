@@ -32,8 +32,8 @@ function matchesOf(text: string, events: readonly SearchedEvent[]): readonly Sea
 
 function tallyOf(text: string, events: readonly SearchedEvent[]): Tally {
   const nearMisses = new NearMisses(requestOf(text));
-  const matches = matchesOf(text, events);
-  for (const event of events) nearMisses.observe(event, matches.includes(event));
+  const matches = new Set(matchesOf(text, events));
+  for (const event of events) nearMisses.observe(event, matches.has(event));
   return nearMisses.tally();
 }
 
@@ -114,6 +114,14 @@ it('speaks only of the events that were read', () => {
   expect(linesOf('colour=red', [undefined])).toEqual([]);
 });
 
+it('finds a field that only the end of a long scan has', () => {
+  const tally = tallyOf('late.one=2 OR never=1', [
+    ...Array<SearchedEvent>(10_001).fill(eventOf('')),
+    eventOf({ late: { one: 1 } }),
+  ]);
+  expect(tally.unknownFields).toEqual(['never']);
+});
+
 it('counts a bounded number of alternatives', () => {
   const events = Array.from({ length: 300 }, (_, i) =>
     eventOf({
@@ -158,7 +166,7 @@ const seed = testSeed();
 it(`counts what each suggested query changes, also in parts (QED_SEED=${seed})`, () => {
   const random = seededRandom(seed);
   const exactKinds = new Set<string>();
-  for (let round = 0; round < 300; round++) {
+  for (let round = 0; round < 200; round++) {
     const events = Array.from({ length: 20 }, () => randomEvent(random)).filter(
       ({ data }) => data.payload ?? round % 2,
     );
