@@ -24,13 +24,13 @@ it.each([
   ['search label:a:1', /1 event of a query[^]*&lt;b&gt;paid/],
   ['search --system', /complete and unchanged[^]*&lt;b&gt;paid/],
   ['add personal', /Logged at version[^]*Event digest/],
-  ['erase --query personal --reason r17 --yes', /1 logged erasure[^]*credential local:default[^]*r17/],
+  ['erase --query personal --reason r17 --yes', /1 logged erasure[^]*r17[^]*credential local:default/],
 ])('reports the proof of %s', (command, expected) =>
   withLog(async (log) => {
     await qed(log, `${command} --save DIR/proof`);
     const { exitCode, html } = await report(log);
     expect(html).toMatch(expected);
-    expect([exitCode, html.includes('verdict verified')]).toEqual([0, true]);
+    expect([exitCode, html.includes('verdict verified')]).toEqual([0, command !== 'search paid']);
   }),
 );
 
@@ -41,7 +41,7 @@ it('replaces an earlier report, without events, unless the file is verified', ()
       return [exitCode, /"verdict (\w+)"/.exec(html)![1], html.includes('<pre>')];
     }
     await qed(log, 'search paid --save DIR/proof');
-    expect(await outcome()).toEqual([0, 'verified', true]);
+    expect(await outcome()).toEqual([0, 'incomplete', true]);
     expect(await outcome(' --query paid')).toEqual([2, 'incomplete', false]);
     const path = `${log.directory}/proof`;
     writeFileSync(path, readFileSync(path, 'utf8').replace('<b>paid', '<b>owed'));

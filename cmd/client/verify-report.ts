@@ -15,12 +15,8 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { type CheckedFile } from '../../src/verify/saved/file.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';
-import {
-  describeEvent,
-  describeFile,
-  TOO_LARGE,
-  type FileReport,
-} from '../../src/web/verifier/verify-file.ts';
+import { describeFile, TOO_LARGE, type FileReport } from '../../src/web/verifier/verify-file.ts';
+import { eventTable } from '../../src/web/verifier/event-table.ts';
 import { usage } from '../cli/flags.ts';
 import { writeOutputFile } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -89,10 +85,15 @@ function headline(status: string, title: string, detail: string): string {
 function eventsSection(events: FileReport['events']): string {
   if (!events) return `<h2>Events</h2>\n<section>${TOO_LARGE}</section>`;
   if (events.length === 0) return '';
-  const rows = events
-    .slice(0, EVENTS_MAX)
-    .map(describeEvent)
-    .map(({ heading, text }) => `<small>${escape(heading)}</small>${text && `<pre>${escape(text)}</pre>`}`);
+  const { titles, rows } = eventTable(events.slice(0, EVENTS_MAX));
+  const line = (tag: string, cells: readonly string[]) =>
+    `<tr>${cells.map((cell) => `<${tag}>${escape(cell)}</${tag}>`).join('')}</tr>`;
+  const bodies = rows.map(({ cells, heading, payload }) => {
+    const details = payload
+      ? `<details><summary>${escape(heading)}</summary><pre>${escape(payload)}</pre></details>`
+      : escape(heading);
+    return `<tbody>${line('td', cells)}<tr><td colspan="${titles.length}">${details}</td></tr></tbody>`;
+  });
   const title = events.length > EVENTS_MAX ? `The first ${EVENTS_MAX} events` : 'Events';
-  return `<h2>${title}</h2>\n<section class="changes">\n${rows.join('\n')}\n</section>`;
+  return `<h2>${title}</h2>\n<section class="events"><table>\n<thead>${line('th', titles)}</thead>\n${bodies.join('\n')}\n</table></section>`;
 }

@@ -10,6 +10,8 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { fieldTerm } from '../../src/search/print.ts';
 import { type SavedLabel } from '../../src/verify/queries/label.ts';
+import { COMPLETENESS_HINT } from '../../src/verify/queries/matches.ts';
+import { TOO_LARGE } from '../../src/web/verifier/verify-file.ts';
 import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
 import { INDEX_NOT_CHECKED, indexNotes } from '../../src/verify/index-reliance.ts';
 import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
@@ -57,6 +59,9 @@ const options = {
     defaultDescription: 'as in the file',
   },
   query: { type: 'string', describe: 'Search whose complete result the file must prove' },
+  since: { type: 'string', describe: 'First UTC day of that search, such as 2026-03-01' },
+  until: { type: 'string', describe: 'Last UTC day of that search' },
+  'show-events': { type: 'boolean', default: false, describe: 'Also print the events in the file' },
   report: { type: 'string', describe: 'Write an HTML report to this file' },
   ...verboseOption,
   ...tenantOptions,
@@ -93,6 +98,10 @@ export const verify: Command<typeof options> = {
       'whether this document is in the log of this key',
     ],
     ['$0 verify account-42.json --label account:42 --trust "$VKEY"', 'these are all events of this label'],
+    [
+      '$0 verify march.ndjson --tenant acme --query action=login --since 2026-03-01 --until 2026-03-31',
+      'these are all logins of that month',
+    ],
     ['$0 verify log.ndjson --trust "$VKEY"', 'this part of the log is whole and unchanged'],
     ['$0 verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
   ],
@@ -108,6 +117,8 @@ export const verify: Command<typeof options> = {
       version: readVersion(flags.version, '--version'),
       label: flags.label?.map((label) => [label]),
       query: flags.query === undefined ? undefined : readQuery(flags.query),
+      since: flags.since,
+      until: flags.until,
       now: context.now(),
       allowIncomplete: true,
       ...scope,
@@ -178,6 +189,7 @@ async function readDeclaredVkey(path: string): Promise<string | undefined> {
 
 interface PrintOptions extends VerdictFlags {
   readonly json: boolean;
+  readonly 'show-events': boolean;
   /** If the caller named no event, only its digest tells which one the file is about. */
   readonly isNamed: boolean;
 }
@@ -195,7 +207,9 @@ function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContex
     context.out(formatJson({ verified, verdict, events: events?.map(eventJson), ...fields }));
     return;
   }
-  for (const event of events ?? []) context.out(eventLine(event));
+  const rows = verified && flags['show-events'] && 'eventCount' in content ? content.events : [];
+  if (!rows) context.err(TOO_LARGE);
+  for (const event of rows ?? []) context.out(eventLine(event));
   if (content.kind === 'evidence') {
     const { kind, statement, conclusive } = content.evidence;
     const summary = conclusive
@@ -210,8 +224,9 @@ function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContex
   }
   // Event time depends on the label rules, which no file proves.
   const time =
-    content.kind !== 'erasure' && (events ?? []).length > 0 ? '; rows show log time, not event time' : '';
+    content.kind !== 'erasure' && (rows ?? []).length > 0 ? '; rows show log time, not event time' : '';
   reportVerdict(verdict, summaryOf(checked) + time, flags, context);
+  if (content.kind === 'matches') context.err(`  ${COMPLETENESS_HINT}`);
 }
 
 /** The file chooses its own subject, so its scope and limits are stated even without --verbose. */
@@ -254,6 +269,8 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
     case 'label':
       return {
         Query: describeQuery(proven.query, (label) => fieldTerm(undefined, label)),
+        ...(proven.tenant && { Tenant: proven.tenant.name }),
+        ...(proven.period && { 'UTC days': `${proven.period.since} to ${proven.period.until}` }),
         ...timeBounds(proven),
         ...(proven.bounds.limit === 0
           ? { Count: proven.count ?? null }

@@ -2,9 +2,11 @@
 import { QedError } from '../base/errors.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { notExtended, PORTABLE } from '../protocol/proofs/verify.ts';
-import { parseQuery, termsOf } from '../search/parse.ts';
+import { rulesOf } from '../search/label-form.ts';
+import { parseQuery } from '../search/parse.ts';
 import { labelClauses } from '../search/plan.ts';
 import { requireComplete } from '../verify/checks.ts';
+import { parseDay } from '../verify/queries/period.ts';
 import { concludeFile, openFile, type CheckedFile } from '../verify/saved/file.ts';
 import { splitLines, startsProof, type ProofFile } from '../verify/saved/format.ts';
 import { type Expected } from '../verify/saved/kind.ts';
@@ -13,7 +15,7 @@ import { latest } from './proof-requests.ts';
 import { anchorLine, anchorTlogProof } from './save.ts';
 import { tenantName, type Session } from './session.ts';
 
-export interface FileRequest extends Expected {
+export interface FileRequest extends Omit<Expected, 'rules'> {
   /** Unix time in milliseconds. Default: the system clock. */
   readonly now?: number | undefined;
   /** Returns a partly verified result instead of throwing. Default: false. */
@@ -25,6 +27,8 @@ const OPTIONS: OptionNames<FileRequest> = {
   version: true,
   label: true,
   query: true,
+  since: true,
+  until: true,
   tenant: true,
   payloadsAsOf: true,
   now: true,
@@ -35,15 +39,24 @@ function readRequest(request: FileRequest) {
   const { now = Date.now(), ...expected } = rejectUnknownOptions('cannot verify the file', request, OPTIONS);
   // Throws for a value of another type.
   tenantName(expected.tenant);
+  checkPeriod(expected);
   return { expected: withLabelQuery(expected), now };
 }
 
-/** A search for fields or text stays unproven, because no file has the rules or all payloads. */
-function withLabelQuery<Request extends Expected>(expected: Request): Request {
+function checkPeriod({ since, until }: Expected): void {
+  if ((since ?? until) === undefined) return;
+  if ((parseDay(since ?? '') ?? NaN) <= (parseDay(until ?? '') ?? NaN)) return;
+  throw new QedError('option-malformed', 'since and until must be the first and last UTC day of a period', {
+    hint: 'Specify both, as in 2026-03-01 and 2026-03-31.',
+  });
+}
+
+/** Any other search stays unproven, because no file has all payloads. */
+function withLabelQuery(expected: Expected): Expected {
   if (expected.query === undefined || expected.label !== undefined) return expected;
   const query = parseQuery(expected.query);
-  const label = termsOf(query).every(({ type }) => type === 'label') && labelClauses(query);
-  return label ? { ...expected, label, query: undefined } : expected;
+  const label = labelClauses(query);
+  return label ? { ...expected, label, rules: rulesOf(query), query: undefined } : expected;
 }
 
 /**

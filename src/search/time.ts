@@ -33,6 +33,10 @@ export function isByEventTime({ bounds: { since, until }, time }: TimeRange): bo
   return time === 'event' && (since ?? until) !== undefined;
 }
 
+export function isWholeDays({ bounds: { since = NaN, until = NaN } }: TimeRange): boolean {
+  return since % DAY_MS === 0 && (until + 1) % DAY_MS === 0;
+}
+
 /** An event without its payload is placed at its log time, unless that is after the range. */
 export function rangeMatcher(range: TimeRange): (event: SearchedEvent) => Truth {
   const { since = -Infinity, until = Infinity } = range.bounds;

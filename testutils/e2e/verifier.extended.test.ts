@@ -32,7 +32,7 @@ describeInBrowser((browserPath) => {
           tenant: 'acme',
           labels: [['alice', 'pay'], ['bob', 'pay'], ['alice', 'pay'], [HOSTILE]],
         });
-        const selection = { tenant: 'acme', since: new Date(1e12), order: 'asc' } as const;
+        const selection = { tenant: 'acme', since: new Date(1e12), time: 'log', order: 'asc' } as const;
         const honest = await exported(client.search('label:alice label:pay', selection));
         const limited = client.find(HOSTILE, { tenant: 'acme', limit: 1, keepProof: true });
         for await (const event of limited) expect(event.text).toBe(HOSTILE);
@@ -74,7 +74,7 @@ describeInBrowser((browserPath) => {
           expect(await findA11yViolations(page)).toEqual([]);
           await key.fill(vkey);
           expect(await expectTitle('Verified: 2 events')).toMatch(
-            /Query\s+"alice" AND "pay"\s+Tenant\s+ID \w+\. The file calls it "acme"[^]*at or after 2001-09-09 01:46:40.000 UTC/,
+            /Query\s+"alice" AND "pay"\s+Tenant\s+"acme", with ID \w+\. Only[^]*at or after 2001-09-09 01:46:40.000 UTC/,
           );
           await page.getByText('Compare with the query').click();
           expect(await findA11yViolations(page)).toEqual([]);

@@ -42,19 +42,29 @@ const RANGES_SHOWN = 10;
 /** Takes events in log order, after a replay has validated them. */
 export function createDescriber(): (event: ReplayedEvent) => Change | undefined {
   const held = new Set<string | null>();
+  /** By tenant ID. An erasure has only the ID, but a tenant's own settings have both. */
+  const names = new Map<string, string>();
+
+  function remember<Value extends { readonly tenant: string | null }>(
+    value: Value,
+    tenantId: Uint8Array,
+  ): Value {
+    if (value.tenant !== null) names.set(encodeHex(tenantId), value.tenant);
+    return value;
+  }
 
   function word(kind: number, payload: Uint8Array, tenantId: Uint8Array): Wording | undefined {
     switch (kind) {
       case KIND.erasure:
-        return wordErasure(erasureEvent.decode(payload)!, tenantId);
+        return wordErasure(erasureEvent.decode(payload)!, tenantId, names.get(encodeHex(tenantId)));
       case KIND.recovery:
         return wordRecovery(recoveryEvent.decode(payload)!);
       case KIND.rules:
-        return wordRules(rulesEvent.decode(payload)!);
+        return wordRules(remember(rulesEvent.decode(payload)!, tenantId));
       case KIND.credential:
         return wordCredential(credentialEvent.decode(payload)!);
       case KIND.retention: {
-        const policy = retentionEvent.decode(payload)!;
+        const policy = remember(retentionEvent.decode(payload)!, tenantId);
         const wasHeld = held.delete(policy.tenant);
         if (policy.hold) held.add(policy.tenant);
         return wordPolicy(policy, wasHeld);
@@ -77,14 +87,16 @@ export function createDescriber(): (event: ReplayedEvent) => Change | undefined 
   };
 }
 
-function wordErasure({ ranges, reason }: Erasure, tenantId: Uint8Array): Wording {
+function wordErasure({ ranges, reason }: Erasure, tenantId: Uint8Array, name: string | undefined): Wording {
   const shown = ranges
     .slice(0, RANGES_SHOWN)
     .map(([first, last]) => (first === last ? first : `${first}–${last}`));
   const more = ranges.length > RANGES_SHOWN ? ` and others up to ${ranges.at(-1)![1]}` : '';
   const tenant = equalBytes(tenantId, DEFAULT_TENANT_ID)
     ? 'the default tenant'
-    : `tenant ID ${encodeHex(tenantId)}`;
+    : name === undefined
+      ? `tenant ID ${encodeHex(tenantId)}`
+      : scopeOf(name);
   const description = `Erasure of ${count(countVersions(ranges), 'entry')} (${shown.join(', ')}${more}), limited to the content of ${tenant}.`;
   return { topic: 'erasure', description, reason };
 }

@@ -75,6 +75,8 @@ export interface SearchStatus extends Checked {
   readonly isScopeEmpty: boolean;
   /** One line: matches, scope, kind of time, rules, unknown events and reliance on the index. */
   readonly summary: string;
+  /** What the file proves, once `save` has finished. */
+  readonly saved?: 'completeness' | 'inclusion' | undefined;
   /** For a long scan: its size, and how to shorten it. */
   readonly notice: string | undefined;
   /** The label rules that gave the fields their values, such as `action = /eventName, exact`. */
@@ -105,6 +107,7 @@ export interface Search extends AsyncIterable<Match> {
   /**
    * Streams a file for `verifyFile`. It proves completeness if a `find` query or a range has the
    * same result, and otherwise only that the matches are in the log. `status.summary` says which.
+   * Exact terms of one tenant within whole UTC days qualify if rules have labelled every match.
    * An empty query over all tenants saves a range, which includes system events.
    */
   readonly save: () => AsyncGenerator<string, void>;

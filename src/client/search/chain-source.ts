@@ -21,6 +21,7 @@ import {
   type Index,
   type Step,
 } from '../../search/plan.ts';
+import { labelForm } from '../../search/label-form.ts';
 import { effectiveHistory } from '../../search/rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
 import { hasTenant, type Clauses } from '../../verify/queries/label-run.ts';
@@ -164,6 +165,8 @@ async function chainSource(
   const isKeySupplied = [request.tenant, session.tenant].some(
     (given) => typeof given === 'object' && given !== null && given.name === tenant?.name,
   );
+  const form =
+    chain.label === undefined && system.length === 0 ? labelForm(request, owner.history) : undefined;
   const byChains: Source = {
     pinned,
     isByVersion: false,
@@ -187,6 +190,10 @@ async function chainSource(
     equivalent:
       clauses && (request.bounds.from ?? 0) <= snapshot.version
         ? () => labelProof(session, request, clauses, heads)
+        : undefined,
+    candidate:
+      form && (request.bounds.from ?? 0) <= snapshot.version
+        ? () => labelProof(session, { ...request, bounds: form.bounds }, form.clauses, heads)
         : undefined,
   };
   if (!scope.scansByVersion || !isScan) return byChains;

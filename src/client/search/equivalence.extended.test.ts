@@ -229,7 +229,11 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
         }
       } else {
         const { content } = await verifyFile(await readText(search.save()), {}, client.trust!, NATIVE);
-        expect(content).toMatchObject({ events: versions.map((version) => ({ version })) });
+        // A label proof can also have the events that may match, without their payloads.
+        const saved = ('eventCount' in content ? content.events! : []).filter(
+          ({ version, event }) => event ?? versions.includes(version),
+        );
+        expect(saved.map(({ version }) => version)).toEqual(versions);
       }
       expect(search.status).toMatchObject({
         verified: true,

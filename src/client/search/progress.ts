@@ -10,12 +10,10 @@ import { isByEventTime } from '../../search/time.ts';
 import { conclude, describeInterval, passed, requireComplete, type Check } from '../../verify/checks.ts';
 import { indexNotes, RELIES_ON_INDEX, type IndexClaim } from '../../verify/index-reliance.ts';
 import { countsCheck } from '../../verify/logged-event.ts';
+import { COMPLETENESS_HINT } from '../../verify/queries/matches.ts';
 import { type Session } from '../session.ts';
 import { type SearchBounds, type SearchStatus } from './api.ts';
 import { type Owner, type SearchRequest, type Source } from './source.ts';
-
-const COMPLETENESS_HINT =
-  'To prove completeness, save a query of label: terms in one tenant, or an empty query, bounded only by log time.';
 
 const LONG_SCAN_EVENTS = 100_000;
 /** Each tenant can have its own rules. */
@@ -39,7 +37,7 @@ export class Progress {
   /** Every version up to this one, in the order of the search, is evaluated. */
   reached: number | undefined;
   /** What a saved file proves. */
-  saved: 'completeness' | 'inclusion' | undefined;
+  saved: SearchStatus['saved'];
   /** Set once any part of the result comes from chains. */
   hasUsedChains = false;
   readonly payloads = countPayloads();
@@ -157,7 +155,8 @@ export class Progress {
       notes: notesOf(tally, { isFinished: !next, isBounded }),
       tally,
       rules: [...this.#rules],
-      hints: source && !next && matches === 0 ? this.#hints(source) : savedHints,
+      hints: source && !next && matches === 0 ? [...this.#hints(source), ...savedHints] : savedHints,
+      saved: this.saved,
     };
   }
 

@@ -5,9 +5,8 @@ import { Histogram, ValueCounter } from '../../search/folds.ts';
 import { TopByTime } from '../../search/time-order.ts';
 import { IncompleteError, requireComplete } from '../../verify/checks.ts';
 import { asLogged } from '../../verify/logged-event.ts';
-import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
 import { listPath } from '../../verify/queries/range.ts';
-import { proofLines, type SavedPart } from '../save.ts';
+import { proofLines } from '../save.ts';
 import { deadline, get, selectTenant, type Session } from '../session.ts';
 import { type Match, type Search, type SearchOptions } from './api.ts';
 import { isWholeLog, openSource } from './chain-source.ts';
@@ -16,6 +15,7 @@ import { countMatches, fillHistogram, forEachHit, timeOfHit } from './folds.ts';
 import { Progress } from './progress.ts';
 import { selectsRange } from './range-source.ts';
 import { readRequest } from './request.ts';
+import { savedParts } from './saved-parts.ts';
 import { type SearchRequest, type Source } from './source.ts';
 import { latest as latestSnapshot } from '../proof-requests.ts';
 
@@ -67,7 +67,11 @@ export function search(session: Session, text: string, options: SearchOptions): 
       requireLogOrder(request, 'save');
       // Only a range, with its system events, proves that it has the events of all tenants.
       const isRange = isWholeLog(session, request) && selectsRange(request) && options.system !== false;
-      return proofLines(session, savedParts(start(isRange ? { system: true, order: 'asc' } : undefined)));
+      const run = () => start(isRange ? { system: true, order: 'asc' } : undefined);
+      return proofLines(
+        session,
+        savedParts(run(), run, (progress) => open(progress, false)),
+      );
     },
     follow(onError) {
       requireLogOrder(request, 'follow');
@@ -131,51 +135,6 @@ async function* matchesOf(source: Source, progress: Progress): AsyncGenerator<Ma
       yield Object.assign(asLogged(hit.event, progress.session.trust !== undefined), {
         eventTime: timeOfHit(hit, progress.request),
       });
-}
-
-/** Cancellation throws, because it leaves the file unusable. */
-async function* savedParts(progress: Progress): AsyncGenerator<SavedPart, void> {
-  try {
-    const source = await open(progress, false);
-    const { budget, limit } = progress.request;
-    const proof = source.total <= budget && limit > 0 && source.equivalent?.();
-    if (!proof) return yield* inclusionParts(source, progress);
-    for await (const page of proof) {
-      progress.hasUsedChains ||= page.kind === 'label';
-      for (const event of page.events) {
-        progress.countPayload(event);
-        if (event.version > source.pinned.signedSnapshot.snapshot.version) continue;
-        progress.advance(event.version);
-        progress.matches++;
-      }
-      yield page;
-      progress.report();
-    }
-    if (progress.matches < limit) progress.finish();
-    progress.saved = 'completeness';
-  } catch (error) {
-    progress.fail(error);
-    throw error;
-  }
-}
-
-async function* inclusionParts(source: Source, progress: Progress) {
-  const { pinned } = source;
-  const { hash } = progress.session.primitives;
-  const size = pinned.signedSnapshot.snapshot.version + 1;
-  const request = { query: progress.request.text, order: progress.request.order };
-  const part = (response: object): SavedPart => ({
-    kind: 'matches',
-    request,
-    pinned,
-    inputs: [{ response }],
-  });
-  for await (const { hits, proofs } of evaluatePages(source, progress)) {
-    const events = Array.from(hits, ({ event }) => event);
-    for (const group of splitMatches(events)) yield part(formatMatches(hash, group, proofs(), size));
-  }
-  yield part(END_OF_MATCHES);
-  progress.saved = 'inclusion';
 }
 
 async function* follow(

@@ -64,8 +64,12 @@ export interface Source {
   /** Set if one chain has exactly the matches. Counts them, optionally in a range of log time. */
   readonly count?: ((times?: Pick<Interval, 'since' | 'until'>) => Promise<Counted>) | undefined;
   /** Set if a saved proof of another kind has exactly the matches. */
-  readonly equivalent?: (() => AsyncIterable<EventPage & SavedPart>) | undefined;
+  readonly equivalent?: (() => ProofPages) | undefined;
+  /** Set if a label query may have exactly the matches. Only running both shows whether it has. */
+  readonly candidate?: (() => ProofPages) | undefined;
 }
+
+export type ProofPages = AsyncIterable<EventPage & SavedPart>;
 
 export interface Counted {
   readonly count: number;

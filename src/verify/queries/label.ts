@@ -20,6 +20,7 @@ import {
   isExpectedTenant,
   tenantOmitted,
   readTenant,
+  ruleNameOf,
   tenantChecks,
   type Expected,
   type SavedContext,
@@ -28,6 +29,7 @@ import {
 } from '../saved/kind.ts';
 import { chainPage } from './chain.ts';
 import { clausesOf, hasTenant, QueryRun, type Clauses, type LabelRequest } from './label-run.ts';
+import { describePeriod, PERIOD_RULE, periodOf, type Period } from './period.ts';
 import { type EventPage, type Query, type QueryContext } from './query.ts';
 
 export interface LabelPage extends EventPage {
@@ -56,6 +58,8 @@ export function tenantSecretOf({ events, run }: LabelPage): Uint8Array {
 export interface SavedLabel extends SavedEvents {
   readonly kind: 'label';
   readonly query: Clauses;
+  /** Set if the last clause selects these days by event time. */
+  readonly period: Period | undefined;
   readonly tenant: Tenant | undefined;
   /** A limit can end the result before the interval does. With 0, only `count` is proven. */
   readonly bounds: Pick<LabelRequest, 'interval' | 'order' | 'limit'>;
@@ -68,7 +72,7 @@ export interface SavedLabel extends SavedEvents {
 
 export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<SavedLabel> {
   const { expected } = context;
-  const request = guarded(() => readRequest(context.hash, json, expected));
+  const { period, ...request } = guarded(() => readRequest(context.hash, json, expected));
   const { clauses: query, tenant, interval, order, limit } = request;
   if (expected.tenant !== undefined && !isExpectedTenant(tenant, expected.tenant))
     throw new QedError('query-mismatch', 'the proof is for another tenant');
@@ -76,24 +80,67 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
   if (tenant && expected.tenant === undefined && expected.label !== undefined) throw tenantOmitted(tenant);
   const [statement, tally] = [run.check(), context.tally()];
   const bounds = { interval, order, limit };
+  const derived = context.derivedNames();
+  const isRequested = (expected.label ?? expected.since) !== undefined;
+  // Without a request, any name may be a rule's, unless the events show that writers give it.
+  const fields =
+    expected.label === undefined
+      ? namesOf(query).filter((name) => tally.eventCount === 0 || derived.has(name))
+      : (expected.rules ?? []);
+  const rules = [...new Set([...fields, ...(period ? [PERIOD_RULE] : [])])];
+  const gap = isRequested
+    ? ((run.isWhole ? undefined : partialResult(statement)) ??
+      otherPeriod(period, expected) ??
+      unseenRules(rules.filter((name) => !derived.has(name))))
+    : undefined;
   return {
-    content: { kind: 'label', query, tenant, bounds, count: run.count, statement, ...run.span(), ...tally },
+    content: {
+      kind: 'label',
+      query,
+      period,
+      tenant,
+      bounds,
+      count: run.count,
+      statement,
+      ...run.span(),
+      ...tally,
+    },
     checks: [
-      expected.label === undefined || run.isWhole ? statement : partialResult(statement),
+      gap === undefined ? statement : { name: 'label', status: 'incomplete', message: gap },
       ...tenantChecks(tenant, tally.eventCount > 0, expected),
       ...(limit === 0 ? [] : [countsCheck(tally.payloads)]),
     ],
     assumed: expected.label === undefined && query.length > 0 ? 'label' : undefined,
+    caveats: rules.length > 0 ? [`that ${describeRules(rules)} labelled every event`] : [],
   };
 }
 
 /** Anyone can narrow the bounds or the limit of a file, and cut off the pages beyond them. */
-function partialResult(statement: Check): Check {
-  return {
-    name: 'label',
-    status: 'incomplete',
-    message: `the file proves only a part of the result: ${statement.message}; to verify that part, name no query or label`,
-  };
+function partialResult({ message }: Check): string {
+  return `the file proves only a part of the result: ${message}; to verify that part, name no query or label`;
+}
+
+/** An export of fewer days is just as valid, so only the caller can choose the period. */
+function otherPeriod(period: Period | undefined, { since, until }: Expected): string | undefined {
+  if (period?.since === since && period?.until === until) return undefined;
+  if (!period) return 'the file does not select whole UTC days by event time; to verify it, name no days';
+  return `the file covers only ${describePeriod(period)}; if you expect those, specify them, as with --since ${period.since} --until ${period.until}`;
+}
+
+/** For a field without a rule, the empty result of its label is valid whatever the events say. */
+function unseenRules(names: readonly string[]): string | undefined {
+  if (names.length === 0) return undefined;
+  return `no event in the file has a label from ${describeRules(names)}, which may not exist; to verify only the labels, name no query or days`;
+}
+
+function describeRules(names: readonly string[]): string {
+  const list = names.map((name) => JSON.stringify(name)).join(' and ');
+  return `the ${names.length === 1 ? 'rule' : 'rules'} ${list}`;
+}
+
+/** The prefixes that a rule can have derived. */
+function namesOf(clauses: Clauses): readonly string[] {
+  return clauses.flat().flatMap((label) => ruleNameOf(label) ?? []);
 }
 
 export function formatLabelRequest(query: LabelRequest): object {
@@ -124,9 +171,17 @@ const parseRequest = object('request', {
 });
 
 /** Always requests payloads, so that a file cannot remove that check. */
-function readRequest(hash: Hash, json: unknown, { label }: Expected): LabelRequest {
+function readRequest(
+  hash: Hash,
+  json: unknown,
+  { label }: Expected,
+): LabelRequest & Pick<SavedLabel, 'period'> {
   const { labels, tenant: key, order, limit = Infinity, ...interval } = parseRequest(json);
-  const [clauses, tenant] = [clausesOf(label ?? labels), readTenant(hash, key)];
+  const [terms, tenant] = [clausesOf(label ?? labels), readTenant(hash, key)];
+  // Only the period may come from the file. `otherPeriod` compares it with the request.
+  const period =
+    label === undefined || labels.length === terms.length + 1 ? periodOf(labels.at(-1)) : undefined;
+  const clauses = period && label !== undefined ? [...terms, labels.at(-1)!] : terms;
   if (tenant && !hasTenant(clauses)) throw malformed('tenant', 'does not apply to this chain');
-  return { clauses, tenant, interval, order, limit, payloads: true };
+  return { clauses, tenant, interval, order, limit, payloads: true, period };
 }

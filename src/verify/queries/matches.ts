@@ -37,6 +37,9 @@ export interface PageProof {
   readonly history: readonly Uint8Array[];
 }
 
+export const COMPLETENESS_HINT =
+  'For a complete export, search one tenant for label: terms, or for exact values that rules have indexed, within whole UTC days or by log time. An empty query by log time is always complete.';
+
 export const END_OF_MATCHES = { matches: [], history: [] };
 
 const GROUP_BYTES = 1024 * 1024;

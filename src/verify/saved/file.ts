@@ -111,10 +111,10 @@ function openEvidence(json: unknown, { trust, primitives }: FileContext): Opened
   };
 }
 
-const SEARCH_HINT = '; save and verify a query of labels in one tenant, such as label:actor:alice';
+const SEARCH_HINT = '; save and verify labels or exact terms in one tenant, such as action=login';
 
 export function concludeFile(
-  { content, checks, assumed, history }: OpenedFile,
+  { content, checks, assumed, caveats: limits = [], history }: OpenedFile,
   { expected, trust }: FileContext,
 ): CheckedFile {
   const { by, quorumTime = null } = history?.authenticate() ?? {};
@@ -133,6 +133,7 @@ export function concludeFile(
     })),
   ];
   const caveats = assumed ? [`that this is your ${assumed} (none was specified)`] : [];
+  caveats.push(...limits);
   if (content.kind === 'matches') caveats.push('completeness');
   if (content.kind === 'erasure') caveats.push('what the named versions contained', 'that no copy remains');
   const checked = conclude({ trust: { policy } }, requested, results, caveats);
@@ -144,12 +145,13 @@ function requestedChecks({
   version,
   label,
   query,
+  since,
   tenant,
   payloadsAsOf,
 }: Expected): CheckName[] {
   const names: CheckName[] = [];
   if (eventDigest !== undefined || version !== undefined) names.push('event');
-  if (label !== undefined) names.push('label');
+  if (label !== undefined || since !== undefined) names.push('label');
   if (query !== undefined) names.push('search');
   // With an event, the tenant is checked only if the event is present.
   if (tenant !== undefined && !eventDigest) names.push('tenant');

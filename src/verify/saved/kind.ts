@@ -2,6 +2,7 @@
 import { QedError } from '../../base/errors.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
+import { isRuleName } from '../../protocol/label-rules/rule.ts';
 import { readTenantKey } from '../../protocol/proofs/listed-entry.ts';
 import { type PayloadCounts } from '../../protocol/proofs/payloads.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
@@ -19,8 +20,13 @@ export interface Expected {
   readonly version?: number | undefined;
   /** The label query whose whole result is expected. Default: taken from the file. */
   readonly label?: LabelQuery | undefined;
-  /** The expected search. A file can prove only one that consists of `label:` terms. */
+  /** The expected search. A file can prove only one that consists of labels and exact terms. */
   readonly query?: string | undefined;
+  /** The first and last UTC day of that search, as YYYY-MM-DD. Default: no period. */
+  readonly since?: string | undefined;
+  readonly until?: string | undefined;
+  /** The rules that `label` relies on, because it stands for the field terms of a search. */
+  readonly rules?: readonly string[] | undefined;
   /** The tenant of that event or label. Default: the default tenant. */
   readonly tenant?: string | TenantKey | undefined;
   /** Requires the payloads that had not expired at this past date. */
@@ -39,6 +45,14 @@ export interface SavedContext extends QueryContext {
   readonly expected: Expected;
   /** The events of the pages so far. */
   readonly tally: () => SavedEvents;
+  /** The rules that have derived a label of those events. */
+  readonly derivedNames: () => ReadonlySet<string>;
+}
+
+/** Undefined for a label that no rule can derive. */
+export function ruleNameOf(label: string): string | undefined {
+  const name = label.slice(0, Math.max(0, label.indexOf(':')));
+  return isRuleName(name) ? name : undefined;
 }
 
 export interface Statement<Content> {
@@ -46,6 +60,8 @@ export interface Statement<Content> {
   readonly checks: readonly Check[];
   /** What the file's request decided, because the caller did not specify it. */
   readonly assumed?: 'event' | 'label' | undefined;
+  /** What the file cannot prove. */
+  readonly caveats?: readonly string[];
 }
 
 export type SavedQuery<Content> = Query<Statement<Content>, EventPage>;
@@ -113,7 +129,7 @@ export function tenantChecks(
   if (!tenant) return [];
   const name = JSON.stringify(tenant.name);
   if (typeof request.tenant === 'object') return [passed('tenant', `${name}, by the given tenant key`)];
-  const message = `id ${encodeHex(tenant.id)}; the name ${name} is unconfirmed without the tenant key`;
+  const message = `${name} (id ${encodeHex(tenant.id)}), unconfirmed without the tenant key`;
   return [
     hasEvents
       ? passed('tenant', message)

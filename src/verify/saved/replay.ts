@@ -20,7 +20,7 @@ import { savedReceipt } from '../queries/receipt.ts';
 import { savedIncremental, savedSnapshot } from '../queries/snapshot.ts';
 import { ANCHORS_MAX, readLine } from './format.ts';
 import { type FileHistory } from './history.ts';
-import { type Expected, type SavedEvents, type SavedQuery, type Statement } from './kind.ts';
+import { ruleNameOf, type Expected, type SavedEvents, type SavedQuery, type Statement } from './kind.ts';
 
 const KINDS = {
   snapshot: savedSnapshot,
@@ -66,8 +66,8 @@ export function* replay(
   { history, onEvents, ...context }: ReplayOptions,
 ): LineReader<Statement<SavedContent>> {
   const { snapshot } = head;
-  const { add, tally } = createTally();
-  const query: SavedQuery<KindContent> = KINDS[kind](request, { ...context, snapshot, tally });
+  const { add, ...summary } = createTally();
+  const query: SavedQuery<KindContent> = KINDS[kind](request, { ...context, snapshot, ...summary });
   let step = query.next();
   while (step.done !== true) {
     const { value } = step;
@@ -95,17 +95,24 @@ function readResponse(line: string | undefined, head: SignedSnapshot): object {
 }
 
 const KEPT_BYTES_MAX = 32 * 1024 * 1024;
+const RULE_NAMES_MAX = 10_000;
 const EVENT_OVERHEAD_BYTES = 512;
 
 function createTally() {
   let events: LoggedEvent[] | undefined = [];
   let [eventCount, bytes, payloads] = [0, 0, countPayloads()];
+  const derived = new Set<string>();
   function add(page: readonly VerifiedEvent[]): void {
     eventCount += page.length;
     payloads = countPayloads(page, payloads);
     for (const { payload } of page) bytes += EVENT_OVERHEAD_BYTES + (payload?.length ?? 0);
+    for (const { labels = [], decodedHeader } of page)
+      for (const label of labels.slice(decodedHeader?.given.length ?? Infinity)) {
+        const name = ruleNameOf(label);
+        if (name !== undefined && derived.size < RULE_NAMES_MAX) derived.add(name);
+      }
     if (bytes > KEPT_BYTES_MAX) events = undefined;
     events?.push(...page.map((event) => asLogged(event, true)));
   }
-  return { add, tally: (): SavedEvents => ({ events, eventCount, payloads }) };
+  return { add, tally: (): SavedEvents => ({ events, eventCount, payloads }), derivedNames: () => derived };
 }

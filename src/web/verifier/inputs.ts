@@ -7,6 +7,10 @@ import { checkLookupPayload, TENANT_KEY_BYTES } from '../../protocol/tenant.ts';
 
 /** An empty field is not compared. */
 export interface Expectation {
+  readonly query: string;
+  /** UTC days. */
+  readonly since: string;
+  readonly until: string;
   /** One clause per line, with ` OR ` between alternatives. */
   readonly labels: string;
   readonly tenant: string;
@@ -14,7 +18,8 @@ export interface Expectation {
   readonly event: Uint8Array | undefined;
 }
 
-export function requestOf({ labels, tenant: name, tenantKey, event }: Expectation): FileRequest {
+export function requestOf(expectation: Expectation): FileRequest {
+  const { query, since, until, labels, tenant: name, tenantKey, event } = expectation;
   const clauses = labels
     .split('\n')
     .filter((line) => line.trim() !== '')
@@ -27,6 +32,9 @@ export function requestOf({ labels, tenant: name, tenantKey, event }: Expectatio
     );
   return {
     eventDigest: event && portableHash.digest(checkLookupPayload(event)),
+    query: query.trim() || undefined,
+    since: since || undefined,
+    until: until || undefined,
     label: clauses.length === 0 ? undefined : clauses,
     tenant: key ? { name, key } : name === '' ? undefined : name,
   };

@@ -13,9 +13,18 @@ import { sentence, formatNumber } from '../console/format.ts';
 import { asQedError, useQuery } from '../console/hooks.tsx';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { requestOf, type Expectation } from './inputs.ts';
-import { describeEvent, TOO_LARGE, verifySavedFile, type FileReport } from './verify-file.ts';
+import { eventTable } from './event-table.ts';
+import { TOO_LARGE, verifySavedFile, type FileReport } from './verify-file.ts';
 
-const NO_EXPECTATION: Expectation = { labels: '', tenant: '', tenantKey: '', event: undefined };
+const NO_EXPECTATION: Expectation = {
+  query: '',
+  since: '',
+  until: '',
+  labels: '',
+  tenant: '',
+  tenantKey: '',
+  event: undefined,
+};
 const SNIFF_BYTES = 65_536;
 const SHOWN_EVENTS = 20;
 
@@ -137,19 +146,43 @@ function Result({ tone, title, detail, scope, verdict, events }: FileReport) {
 
 function Events({ events }: { readonly events: readonly LoggedEvent[] }) {
   const [count, setCount] = useState(SHOWN_EVENTS);
+  const { titles, rows } = useMemo(() => eventTable(events.slice(0, count)), [events, count]);
   if (events.length === 0) return null;
   return (
     <>
       <h2>{events.length > count ? `The first ${formatNumber(count)} events` : 'Events'} in the file</h2>
-      {events
-        .slice(0, count)
-        .map(describeEvent)
-        .map(({ heading, text }) => (
-          <div key={heading}>
-            <p class="quiet">{heading}</p>
-            {text !== '' && <pre>{text}</pre>}
-          </div>
+      <table class="verifier-events">
+        <thead>
+          <tr>
+            {titles.map((title, i) => (
+              <th key={i}>{title}</th>
+            ))}
+          </tr>
+        </thead>
+        {rows.map(({ version, cells, heading, payload }) => (
+          <tbody key={version}>
+            <tr>
+              {cells.map((cell, i) => (
+                <td key={i}>
+                  <bdi>{cell}</bdi>
+                </td>
+              ))}
+            </tr>
+            <tr>
+              <td colSpan={titles.length} class="quiet">
+                {payload === '' ? (
+                  heading
+                ) : (
+                  <details>
+                    <summary>{heading}</summary>
+                    <pre>{payload}</pre>
+                  </details>
+                )}
+              </td>
+            </tr>
+          </tbody>
         ))}
+      </table>
       {events.length > count && (
         <button type="button" onClick={() => setCount(5 * count)}>
           Show more
@@ -166,6 +199,9 @@ function Compare({ onChange }: { readonly onChange: (expectation: Expectation) =
     const hasFile = file instanceof File && file.name !== '';
     const event = hasFile ? new Uint8Array(await file.arrayBuffer()) : encodeUtf8(text);
     onChange({
+      query: fieldOf(form, 'query'),
+      since: fieldOf(form, 'since'),
+      until: fieldOf(form, 'until'),
       labels: fieldOf(form, 'labels'),
       tenant: fieldOf(form, 'tenant'),
       tenantKey: fieldOf(form, 'tenantKey'),
@@ -177,11 +213,25 @@ function Compare({ onChange }: { readonly onChange: (expectation: Expectation) =
       <summary>Compare with the query or event that you expect</summary>
       <form autoComplete="off" onSubmit={onSubmit(submit)} onReset={() => onChange(NO_EXPECTATION)}>
         <label>
-          Labels <span class="quiet">one condition per line, with OR between alternatives</span>
+          Search <span class="quiet">as it was typed</span>
+          <input name="query" placeholder="action=role.granted" />
+        </label>
+        <label>
+          First UTC day
+          <input name="since" type="date" />
+        </label>
+        <label>
+          Last UTC day
+          <input name="until" type="date" />
+        </label>
+        <label>
+          Labels{' '}
+          <span class="quiet">instead of a search: one condition per line, with OR between alternatives</span>
           <textarea name="labels" rows={2} placeholder={'actor:alice\naction:read OR action:write'} />
         </label>
         <label>
-          Tenant name <span class="quiet">with labels or an event, empty means the default tenant</span>
+          Tenant name{' '}
+          <span class="quiet">with a search, labels or an event, empty means the default tenant</span>
           <input name="tenant" />
         </label>
         <label>

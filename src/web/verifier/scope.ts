@@ -1,6 +1,7 @@
 // States which events a verified query file covers, and which it does not.
 import { type SavedLabel } from '../../verify/queries/label.ts';
 import { describeQuery } from '../../verify/queries/label-run.ts';
+import { describePeriod } from '../../verify/queries/period.ts';
 import { type FileContent } from '../../verify/saved/file.ts';
 import { type FileRequest } from '../../client/verify-file.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
@@ -27,10 +28,14 @@ export function scopeOf(content: FileContent, request: FileRequest): readonly Fa
   ];
 }
 
-function selectionFacts({ query, tenant, bounds }: SavedLabel, request: FileRequest): readonly Fact[] {
+function selectionFacts(
+  { query, period, tenant, bounds }: SavedLabel,
+  request: FileRequest,
+): readonly Fact[] {
   const { interval, order, limit } = bounds;
   const { since, until, from, to } = interval;
   const range = [
+    period && `dated on ${describePeriod(period)}`,
     since !== undefined && `logged at or after ${instant(since)}`,
     until !== undefined && `logged at or before ${instant(until)}`,
     from !== undefined && `from version ${formatNumber(from)}`,
@@ -45,7 +50,7 @@ function selectionFacts({ query, tenant, bounds }: SavedLabel, request: FileRequ
         ? 'The default tenant'
         : typeof request.tenant === 'object'
           ? `${name}, confirmed by your tenant key`
-          : `ID ${encodeHex(tenant.id)}. The file calls it ${name}; only the tenant key confirms that name.`,
+          : `${name}, with ID ${encodeHex(tenant.id)}. Only the tenant key confirms that name.`,
     ],
     ['Range', range.length === 0 ? 'All time' : `Only events ${range.join(' and ')}`],
   ];

@@ -1,15 +1,14 @@
 // Describes a verified proof, export or evidence file.
 import { verifyFile, type FileRequest } from '../../client/verify-file.ts';
-import { KIND, kindName } from '../../protocol/entry-kinds.ts';
-import { erasureEvent } from '../../protocol/system-events/erasure.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { indexNotes } from '../../verify/index-reliance.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
+import { COMPLETENESS_HINT } from '../../verify/queries/matches.ts';
+import { describePeriod } from '../../verify/queries/period.ts';
 import { type CheckedFile, type FileContent } from '../../verify/saved/file.ts';
 import { type ProofFile } from '../../verify/saved/format.ts';
 import { type TrustRoot } from '../../verify/trust.ts';
 import { sentence, formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
-import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { formatInstant, describeLogged } from '../explorer/time.ts';
 import { scopeOf, type Fact } from './scope.ts';
 
@@ -19,7 +18,7 @@ interface Summary {
 }
 
 export interface FileReport extends Summary {
-  /** `bad` for evidence against the log. */
+  /** `bad` for evidence against the log, and `warn` for a search that may lack matches. */
   readonly tone: 'good' | 'warn' | 'bad';
   readonly verdict: ClientVerdict;
   /** The query that the file covers, if it has one. */
@@ -54,7 +53,7 @@ export function describeFile(
       ? `${summary.title}; ${formatCount(gone, 'payload')} erased or expired`
       : summary.title;
     const detail = [summary.detail, ...indexNotes(verdict).map(sentence)].join(' ');
-    return { title, detail, tone: 'good', verdict, scope, events };
+    return { title, detail, tone: content.kind === 'matches' ? 'warn' : 'good', verdict, scope, events };
   }
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
     ? 'The file lacks payloads that are neither erased nor expired.'
@@ -64,38 +63,6 @@ export function describeFile(
 
 export const TOO_LARGE =
   'The events are verified, but too large to list. Save a narrower search to see them.';
-const SHOWN_CHARS = 2_000;
-
-export function describeEvent(event: LoggedEvent): { readonly heading: string; readonly text: string } {
-  const { version, time, kind, tenant, writer } = event;
-  const heading = [
-    `Version ${formatNumber(version)}`,
-    `logged at ${formatInstant(time)}`,
-    kind !== KIND.client && `system event ${kindName(kind) ?? kind}`,
-    tenant && `tenant ${tenant}`,
-    writer && `credential ${writer}`,
-    absenceOf(event),
-  ];
-  const text = contentOf(event);
-  return {
-    heading: revealControls(heading.filter(Boolean).join(', ')),
-    text: revealControls(text.length > SHOWN_CHARS ? `${text.slice(0, SHOWN_CHARS)}…` : text),
-  };
-}
-
-/** Part of the heading, so that a payload cannot imitate it. */
-function absenceOf({ text, payload, erasure }: LoggedEvent): string | undefined {
-  if (erasure) return `erased at version ${formatNumber(erasure.version)}: ${erasure.reason}`;
-  if (payload !== 'present') return `payload ${payload}`;
-  return text === undefined ? 'binary payload' : undefined;
-}
-
-function contentOf({ kind, event, text = '' }: LoggedEvent): string {
-  const erasure = kind === KIND.erasure && event && erasureEvent.decode(event);
-  if (!erasure) return text;
-  const ranges = erasure.ranges.map(([from, to]) => (from === to ? from : `${from} to ${to}`));
-  return `Reason: ${JSON.stringify(erasure.reason)}. Erased versions: ${ranges.join(', ')}`;
-}
 
 function summarize(proven: FileContent, { log }: TrustRoot): Summary {
   switch (proven.kind) {
@@ -152,13 +119,13 @@ function summarize(proven: FileContent, { log }: TrustRoot): Summary {
     case 'matches':
       return {
         title: `${formatCount(proven.eventCount, 'event')}, unchanged; completeness is not proven`,
-        detail: 'These events are in the log. The file does not prove that they are the result of a query.',
+        detail: `These events are in the log, but matches of the search may be missing. ${COMPLETENESS_HINT}`,
       };
     case 'label':
       if (proven.bounds.limit === 0)
         return { title: 'A count, without its events', detail: sentence(proven.statement.message) };
       return {
-        title: `${formatCount(proven.eventCount, 'event')} of a query, unchanged`,
+        title: `${formatCount(proven.eventCount, 'event')} of a query${proven.period ? ` on ${describePeriod(proven.period)}` : ''}, unchanged`,
         detail: sentence(`The file covers this query and no other: ${proven.statement.message}`),
       };
   }

@@ -1,6 +1,7 @@
 // Exports the current query. A file is saved without confirmation only if its verdict is verified.
 import { useState } from 'preact/hooks';
 import { formatVkey } from '../../../crypto/vkey.ts';
+import { COMPLETENESS_HINT } from '../../../verify/queries/matches.ts';
 import { ErrorNotice, Note, saveAs } from '../../console/components.tsx';
 import { sentence, formatCount } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
@@ -58,7 +59,7 @@ export function ExportMenu() {
 function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly isVerifiable: boolean }) {
   const { trust } = useExplorer().client;
   const { name, parts } = file;
-  const { matches, summary, verdict } = file.status;
+  const { matches, summary, verdict, saved } = file.status;
   if (verdict.status !== 'verified') {
     return (
       <Note tone="warn" title="This export is incomplete">
@@ -69,9 +70,14 @@ function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly is
       </Note>
     );
   }
+  const isPartial = saved === 'inclusion';
   return (
-    <Note tone="good" title={`Exported ${formatCount(matches, 'event')}`}>
+    <Note
+      tone={isPartial ? 'warn' : 'good'}
+      title={`Exported ${formatCount(matches, 'event')}${isPartial ? ' without a proof of completeness' : ''}`}
+    >
       <p>{sentence(summary)}</p>
+      {isPartial && <p>{COMPLETENESS_HINT}</p>}
       <p>{name}</p>
       {isVerifiable && trust && (
         <>

@@ -1,0 +1,117 @@
+// Chooses the proof of a saved search. It is complete only if a label query or a range has the same
+// result; the planner and the evaluator are never part of a proof format.
+import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { isByEventTime } from '../../search/time.ts';
+import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
+import { type SavedPart } from '../save.ts';
+import { evaluatePages } from './evaluate-pages.ts';
+import { type Progress } from './progress.ts';
+import { type ProofPages, type Source } from './source.ts';
+
+/**
+ * `restart` begins another run of the search, and `open` plans a run. Cancellation throws, because
+ * it leaves the file unusable.
+ */
+export async function* savedParts(
+  progress: Progress,
+  restart: () => Progress,
+  open: (progress: Progress) => Promise<Source>,
+): AsyncGenerator<SavedPart, void> {
+  try {
+    let source = await open(progress);
+    const { request } = progress;
+    const isAffordable = source.total <= request.budget && request.limit > 0;
+    // Its bounds would be log times.
+    if (isAffordable && source.equivalent && !isByEventTime(request))
+      return yield* equivalentParts(source.equivalent(), source, progress);
+    if (isAffordable && source.candidate && request.limit === Infinity) {
+      if (await hasSameResult(source.candidate(), source, progress))
+        return yield* comparedParts(source.candidate(), progress);
+      source = await open((progress = restart()));
+    }
+    yield* inclusionParts(source, progress);
+  } catch (error) {
+    progress.fail(error);
+    throw error;
+  }
+}
+
+async function* equivalentParts(proof: ProofPages, source: Source, progress: Progress) {
+  for await (const page of proof) {
+    progress.hasUsedChains ||= page.kind === 'label';
+    for (const event of page.events) {
+      progress.countPayload(event);
+      if (event.version > source.pinned.signedSnapshot.snapshot.version) continue;
+      progress.advance(event.version);
+      progress.matches++;
+    }
+    yield page;
+    progress.report();
+  }
+  if (progress.matches < progress.request.limit) progress.finish();
+  progress.saved = 'completeness';
+}
+
+/**
+ * Runs the search beside the label query. True if that has exactly the matches, and the events that
+ * may match but have lost their payloads: an erasure must not make a period impossible to export.
+ */
+async function hasSameResult(proof: ProofPages, source: Source, progress: Progress): Promise<boolean> {
+  const labelled = eventsOf(proof, source.pinned.signedSnapshot.snapshot.version);
+  const { since = 0 } = progress.request.bounds;
+  let undecided = 0;
+
+  /** Undefined is the end of the result. */
+  async function isNext(version: number | undefined): Promise<boolean> {
+    for (;;) {
+      const { done, value: event } = await labelled.next();
+      if (done === true) return version === undefined;
+      if (event.version === version) return true;
+      if (event.payload || event.time < since) return false;
+      undecided++;
+    }
+  }
+
+  try {
+    for await (const { hits } of evaluatePages(source, progress))
+      for (const { event } of hits) if (!(await isNext(event.version))) return false;
+    progress.request.signal?.throwIfAborted();
+    return (await isNext(undefined)) && undecided === progress.status.unknown;
+  } finally {
+    await labelled.return();
+  }
+}
+
+/** The proof can have a later snapshot than the search. */
+async function* eventsOf(proof: ProofPages, last: number): AsyncGenerator<VerifiedEvent, void> {
+  for await (const { events } of proof) yield* events.filter(({ version }) => version <= last);
+}
+
+/** The search has counted its events already, but the log could withhold a payload only now. */
+async function* comparedParts(proof: ProofPages, progress: Progress) {
+  progress.hasUsedChains = true;
+  for await (const page of proof) {
+    for (const event of page.events) if (event.status === 'withheld') progress.countPayload(event);
+    yield page;
+  }
+  progress.saved = 'completeness';
+}
+
+async function* inclusionParts(source: Source, progress: Progress) {
+  const { pinned } = source;
+  const { hash } = progress.session.primitives;
+  const size = pinned.signedSnapshot.snapshot.version + 1;
+  const request = { query: progress.request.text, order: progress.request.order };
+  const part = (response: object): SavedPart => ({
+    kind: 'matches',
+    request,
+    pinned,
+    inputs: [{ response }],
+  });
+  for await (const { hits, proofs } of evaluatePages(source, progress)) {
+    const events = Array.from(hits, ({ event }) => event);
+    for (const group of splitMatches(events)) yield part(formatMatches(hash, group, proofs(), size));
+  }
+  yield part(END_OF_MATCHES);
+  progress.saved = 'inclusion';
+}

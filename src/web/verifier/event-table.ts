@@ -1,0 +1,85 @@
+// The events of a file in the columns of the viewer, for the offline verifier and the HTML report.
+import { KIND, kindName } from '../../protocol/entry-kinds.ts';
+import { erasureEvent } from '../../protocol/system-events/erasure.ts';
+import { SearchedEvent } from '../../search/event.ts';
+import { type LoggedEvent } from '../../verify/logged-event.ts';
+import { formatNumber } from '../console/format.ts';
+import { defaultColumns, payloadFields, textOf, titleOf } from '../explorer/columns.ts';
+import { formatJson, revealControls } from '../explorer/detail/payload-tokens.ts';
+import { messageOf } from '../explorer/fields/message.ts';
+import { formatInstant } from '../explorer/time.ts';
+
+const [CELL_CHARS, PAYLOAD_CHARS] = [300, 2_000];
+
+/** All text is free of control characters, but not escaped for HTML. */
+export interface EventRow {
+  readonly version: number;
+  /** One for each title. */
+  readonly cells: readonly string[];
+  /** What the log states about the event. Shown apart, so that a payload cannot imitate it. */
+  readonly heading: string;
+  /** Empty if the payload is missing or binary. */
+  readonly payload: string;
+}
+
+export interface EventTable {
+  readonly titles: readonly string[];
+  readonly rows: readonly EventRow[];
+}
+
+export function eventTable(events: readonly LoggedEvent[]): EventTable {
+  const columns = defaultColumns(events.filter(({ kind }) => kind === KIND.client));
+  const rows = events.map((event) => ({
+    version: event.version,
+    cells: [
+      formatInstant(eventTime(event)),
+      ...columns.map((column) => (event.kind === KIND.client ? textOf(event, column) : '')),
+      summaryOf(event, columns),
+    ].map((cell) => shown(cell, CELL_CHARS)),
+    heading: revealControls(headingOf(event)),
+    payload: shown(formatJson(event.text ?? '') ?? event.text ?? '', PAYLOAD_CHARS),
+  }));
+  return { titles: ['Time', ...columns.map(titleOf), 'Message'], rows };
+}
+
+const shown = (text: string, chars: number): string =>
+  revealControls(text.length > chars ? `${text.slice(0, chars)}…` : text);
+
+/** A file has no rules, so this is the time that a search finds without them. */
+function eventTime({ kind, time, event: payload, labels }: LoggedEvent): number {
+  const context = { rules: [], current: [], digestOf: undefined };
+  return new SearchedEvent({ kind, time, payload, labels, decodedHeader: undefined }, context).time();
+}
+
+function summaryOf(event: LoggedEvent, columns: readonly string[]): string {
+  const { kind, event: payload, text = '' } = event;
+  const erasure = kind === KIND.erasure && payload && erasureEvent.decode(payload);
+  if (erasure) {
+    const ranges = erasure.ranges.map(([from, to]) => (from === to ? from : `${from} to ${to}`));
+    return `Reason: ${JSON.stringify(erasure.reason)}. Erased versions: ${ranges.join(', ')}`;
+  }
+  const fields = payloadFields(event);
+  if (fields.length === 0) return text;
+  return messageOf(fields, columns, () => [])
+    .map(({ name, value }) => `${name}=${value}`)
+    .join(' ');
+}
+
+function headingOf(event: LoggedEvent): string {
+  const { version, time, kind, tenant, writer } = event;
+  const parts = [
+    `Version ${formatNumber(version)}`,
+    `logged at ${formatInstant(time)}`,
+    kind !== KIND.client && `system event ${kindName(kind) ?? kind}`,
+    tenant && `tenant ${tenant}`,
+    writer && `credential ${writer}`,
+    absenceOf(event),
+  ];
+  return parts.filter(Boolean).join(', ');
+}
+
+function absenceOf({ text, payload, erasure }: LoggedEvent): string | undefined {
+  if (erasure) return `erased at version ${formatNumber(erasure.version)}: ${erasure.reason}`;
+  if (payload !== 'present') return `payload ${payload}`;
+  return text === undefined ? 'binary payload' : undefined;
+}
