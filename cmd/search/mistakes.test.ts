@@ -76,7 +76,7 @@ it('explains why a file cannot prove the field query that saved it', () =>
   withLog(async (log) => {
     await qed(log, 'search --default-tenant actor:alice --save FILE');
     const { err, exitCode } = await qed(log, 'verify FILE --query actor:alice');
-    expect(err).toContain('such as label:actor:alice');
+    expect(err).toContain('For a complete export');
     expect(exitCode).toBe(2);
   }));
 
@@ -96,7 +96,7 @@ it.each([
 ] as const)('verify writes to %s: %s', (stream, text) =>
   withLog(async (log) => {
     await qed(log, 'search --default-tenant label:actor:alice -n 3 --until 2 --save FILE');
-    expect((await qed(log, 'verify FILE --query label:actor:alice'))[stream]).toContain(text);
+    expect((await qed(log, 'verify FILE --query label:actor:alice --show-events'))[stream]).toContain(text);
   }),
 );
 

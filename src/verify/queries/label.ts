@@ -82,10 +82,11 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
   const bounds = { interval, order, limit };
   const derived = context.derivedNames();
   const isRequested = (expected.label ?? expected.since) !== undefined;
-  // Without a request, any name may be a rule's, unless the events show that writers give it.
+  // Without a request, the events show which names are rules. An empty period relies on all.
+  const isEmptyPeriod = period !== undefined && tally.eventCount === 0;
   const fields =
     expected.label === undefined
-      ? namesOf(query).filter((name) => tally.eventCount === 0 || derived.has(name))
+      ? namesOf(query).filter((name) => derived.has(name) || isEmptyPeriod)
       : (expected.rules ?? []);
   const rules = [...new Set([...fields, ...(period ? [PERIOD_RULE] : [])])];
   const gap = isRequested
