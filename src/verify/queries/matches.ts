@@ -38,7 +38,7 @@ export interface PageProof {
 }
 
 export const COMPLETENESS_HINT =
-  'For a complete export, search one tenant for label: terms, or for exact values that rules have indexed, within whole UTC days or by log time. An empty query by log time is always complete.';
+  'For a complete export, search one tenant for label: terms, or for exact values that rules have indexed, within whole UTC days or by log time. Or save an empty query by log time.';
 
 export const END_OF_MATCHES = { matches: [], history: [] };
 
