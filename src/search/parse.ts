@@ -60,8 +60,10 @@ const NOT = /not(?![^\s()])|-(?![\s-])|!(?![=~])/iy;
 const [SPACE, END_OF_GROUP, END_OF_TERM] = [/\s+/y, /\)|$/y, /[\s)]|&&|\|\||$/y];
 const QUOTED = /"(?:[^"\\]|\\.)*"/sy;
 const COMPARISON = /[<>]=?/y;
-const OPERATOR = /\s*(?::=|==?|!=|[<>]=?)|:|\s+:(?!:)/y;
-const LIST = /\s+(?:not\s+)?in\s*\(/iy;
+const OPERATOR = /\s*(?::=|==?|:?!=|[<>]=?)|:|\s+:(?!:)/y;
+const LIST = /(?:\s+(?:not\s+)?in\s*|:in)\(/iy;
+/** Lucene's range of numbers. A brace excludes its bound, and a star omits it. */
+const INTERVAL = /([[{])\s*([^\s\]}]+)\s+TO\s+([^\s\]}]+)\s*([\]}])/iy;
 /** What ends a word outside its brackets, depending on where it stands. */
 const END_OF_VALUE = /[\s")]|&&|\|\||\\?$/y;
 const END_OF_NAME = new RegExp(`${END_OF_VALUE.source}|[:=<>]|!=`, 'y');
@@ -75,10 +77,11 @@ const TIME_HINT = 'For times, use since and until, as in --since 1h.';
 const REGEX_HINT = 'There are no regular expressions. Use * and OR, as in fail* OR denied.';
 const LIST_HINT = 'Write alternatives as name IN (a, b).';
 const RANGE_HINT = 'Write a range as size>=1 size<=9, and a path without array indexes.';
+const PIPE_HINT = 'There are no pipes: write |= "a" != "b" | json | c="d" as "a" NOT "b" c=d.';
 const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
   [/^\/(?=.*(?:\.[*+]|[|[($^]|\\[dsw]).*\/$)|\[\w-\w|[~^]/, REGEX_HINT],
-  [/\|/, 'There are no pipes. Combine terms with AND and OR, and count with --count or --count-by.'],
-  [/[{}]/, 'Write name=value without braces, and a range as size>=1 size<=9.'],
+  [/\|/, `${PIPE_HINT} Count with --count or --count-by.`],
+  [/[{}]/, `Write name=value without braces, and choose a tenant with --tenant. ${PIPE_HINT}`],
   [/^(?:in|any|contains_any)\(|[[(](?=[^\])]*,)/i, LIST_HINT],
   [
     /^(?:i|re|seq|exact|exists|range|\w+_range|contains\w*|count|like|match|regexp?|cidrmatch|is(?:not)?null|term|case)\(/i,
@@ -197,8 +200,28 @@ class Parser {
     else if (written !== '=' && this.#take(SPACE) && [AND, OR, NOT].some((next) => this.#sees(next)))
       if (!this.#sees(/-\d/y)) throw missingValue(this.#at);
     if (/^[a-z]:\\\*/i.test(this.#text.slice(token.start))) throw ambiguousStar(this.#at);
-    const term = this.#sees(/\(/y) ? this.#operand(depth, subject) : this.#value(subject, END_OF_VALUE);
-    return negateIf(operator === '!=', term);
+    const term = this.#sees(/\(/y)
+      ? this.#operand(depth, subject)
+      : (this.#interval(subject) ?? this.#value(subject, END_OF_VALUE));
+    return negateIf(operator.endsWith('!='), term);
+  }
+
+  #interval({ field }: Subject): Query | undefined {
+    const start = this.#at;
+    if (field === undefined || !this.#take(INTERVAL)) return undefined;
+    INTERVAL.lastIndex = start;
+    const [, open, low, high, close] = INTERVAL.exec(this.#text)!;
+    const bounds = [
+      { operator: open === '[' ? '>=' : '>', number: low! },
+      { operator: close === ']' ? '<=' : '<', number: high! },
+    ] as const;
+    const given = bounds.filter(({ number }) => number !== '*');
+    if (given.length === 0 || !given.every(({ number }) => isDecimal(number)))
+      throw new QueryError(start, 'expected a range of numbers', `Write size:[1 TO 9]. ${TIME_HINT}`);
+    return join(
+      'and',
+      given.map((bound) => ({ type: 'compare', field, ...bound })),
+    );
   }
 
   #list(subject: Subject): Query {
