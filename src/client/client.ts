@@ -19,7 +19,6 @@ import { type Added, type AddedBulk } from './append/send.ts';
 import { createCoalescer } from './append/coalesce.ts';
 import { type Info } from './responses.ts';
 import { incremental, info, snapshot, type Incremental, type SnapshotFound } from './proof-requests.ts';
-import { type ReadScope } from './read-scope.ts';
 import {
   membership,
   memberships,
@@ -39,7 +38,7 @@ import { find, type FindOptions, type Found } from './find.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
 import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
-import { tenantName, type Content, type Session, type TenantOption } from './session.ts';
+import { tenantName, type Content, type Session, type TenantOption, type ReadScope } from './session.ts';
 import { suggestLabels, suggestTenants } from './suggestions.ts';
 import { createViewerToken, type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
 import { createQuorumTracker } from './witness-quorum.ts';

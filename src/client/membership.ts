@@ -13,9 +13,9 @@ import {
   membershipsCheck,
   unprovenTenant,
 } from '../verify/checks.ts';
-import { requireScopeOfAbsence, type ReadScope } from './read-scope.ts';
+import { requireScopeOfAbsence } from './read-scope.ts';
 import { queryPages } from './query-pages.ts';
-import { bytesOf, type Session, type Content, type Event } from './session.ts';
+import { bytesOf, type Session, type Content, type Event, type ReadScope } from './session.ts';
 import {
   membershipQuery,
   membershipsQuery,

@@ -10,10 +10,9 @@ import {
   type LabelRequest,
 } from '../verify/queries/label-run.ts';
 import { formatLabelRequest, labelQuery, type LabelPage } from '../verify/queries/label.ts';
-import { type ReadScope } from './read-scope.ts';
 import { queryContext, runPages } from './run-query.ts';
 import { type SavedPart } from './save.ts';
-import { type AcceptedSnapshot, type Session } from './session.ts';
+import { type AcceptedSnapshot, type Session, type ReadScope } from './session.ts';
 import { isSize } from '../crypto/encoding.ts';
 import { parseTime } from '../search/time.ts';
 

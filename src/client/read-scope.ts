@@ -2,15 +2,7 @@
 // answer: all tenants disclose other customers' events, and the default tenant finds nothing.
 import { hasCode, QedError } from '../base/errors.ts';
 import { queryPages } from './query-pages.ts';
-import { type Session, type TenantOption } from './session.ts';
-
-export interface ReadScope {
-  /**
-   * `null` is the default tenant. Default: the tenant of the client or its credential. Without
-   * either, a log with tenants requires it.
-   */
-  readonly tenant?: TenantOption | null;
-}
+import { type ReadScope, type Session, type TenantOption } from './session.ts';
 
 export interface WideScope extends ReadScope {
   /** Reads every tenant. A client that has a tenant still reads only that one. */

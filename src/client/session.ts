@@ -64,6 +64,14 @@ export function tenantName(tenant: TenantOption | undefined): string | undefined
   throw new QedError('bad-request', 'a tenant must be one name, as a string, or { name, key }');
 }
 
+export interface ReadScope {
+  /**
+   * `null` is the default tenant. Default: the tenant of the client or its credential. Without
+   * either, a log with tenants requires it.
+   */
+  readonly tenant?: TenantOption | null;
+}
+
 /** The tenant of a read; undefined for the default tenant, which a call names with `null`. */
 export function selectTenant(
   session: Pick<Session, 'tenant'>,

@@ -2,8 +2,7 @@
 import { QedError } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { LABEL_BYTES_MAX } from '../protocol/labels.ts';
-import { type ReadScope } from './read-scope.ts';
-import { deadline, postJson, selectTenant, tenantName, type Session } from './session.ts';
+import { deadline, postJson, selectTenant, tenantName, type Session, type ReadScope } from './session.ts';
 
 const NAMES_MAX = 20;
 
