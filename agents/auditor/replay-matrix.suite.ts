@@ -7,7 +7,7 @@ import { encodeHeaderPage, encodePayloadPage } from '../../src/node/catch-up/cat
 import { createCatchUpServer } from '../../src/node/catch-up/catch-up-server.ts';
 import { catchUp } from '../../src/node/catch-up/catch-up.ts';
 import { restore } from '../../src/recovery/restore.ts';
-import { isOwed } from '../../src/node/read/withheld-payloads.ts';
+import { isRequired } from '../../src/state/retention.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
@@ -167,7 +167,7 @@ export const callers = {
     expect(local.balloon.snapshot).toEqual(signed.snapshot);
     const missing = await local.payloads.withheld(0, size);
     return missing
-      .filter((version) => isOwed(local, version, Date.now()))
+      .filter((version) => isRequired(local, version, Date.now()))
       .map((version) => ({
         code: 'payload-withheld',
         message: `${version}`,

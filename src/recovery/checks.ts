@@ -9,12 +9,12 @@ import { inspectEpoch } from '../consensus/etcd/registration.ts';
 import { lastPublishedHead } from '../node/publish/outbox.ts';
 import { type Mirror } from '../node/publish/publishing.ts';
 import { payloadMatches } from '../node/read/payload-matches.ts';
-import { isOwed } from '../node/read/withheld-payloads.ts';
 import { relationOf, type LocalTree, type TreeHead } from '../node/safety/fork-guard.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { decodeHeader } from '../protocol/header.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { recoveryEvent } from '../protocol/system-events/recovery.ts';
+import { isRequired } from '../state/retention.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -130,11 +130,10 @@ export async function checkEtcd(
 export async function scanData(state: StateMachine, now: number): Promise<string[]> {
   const { balloon, entries, payloads } = state;
   // The list of withheld payloads would miss those that were deleted while the clock was ahead.
-  const isRequired = (version: number): boolean =>
+  const mustExist = (version: number): boolean =>
     entries.kind(version) === KIND.client &&
     decodeHeader(entries.header(version))!.stored &&
-    payloads.erasedBy(version) === undefined &&
-    isOwed(state, version, now - SKEW_MS);
+    isRequired(state, version, now - SKEW_MS);
   let missing = 0;
   for (let from = state.sealed.evictedEnd; from < balloon.size;) {
     const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
@@ -149,7 +148,7 @@ export async function scanData(state: StateMachine, now: number): Promise<string
         },
       );
     const present = new Set(rows.map(({ version }) => version));
-    for (; from < next; from++) if (!present.has(from) && isRequired(from)) missing += 1;
+    for (; from < next; from++) if (!present.has(from) && mustExist(from)) missing += 1;
   }
   return missing > 0 ? [`missing payloads that are neither erased nor expired: ${missing}`] : [];
 }

@@ -36,7 +36,7 @@ import { NO_PAYLOADS, openPrivateReaders } from '../archive/private-reader.ts';
 import { createAccounting, eventsIn, type PrivateSource } from '../archive/private-source.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { restoreSnapshot } from './restore-snapshot.ts';
-import { isOwed } from '../node/read/withheld-payloads.ts';
+import { isRequired } from '../state/retention.ts';
 
 export interface RestoreOptions extends StateOptions {
   readonly files: Files;
@@ -221,7 +221,7 @@ async function recountOwed(counts: PayloadCounts, state: StateMachine, time: num
     const versions = await state.payloads.withheld(from, IMPORT_ENTRIES);
     if (versions.length === 0) break;
     for (const version of versions) {
-      if (!isOwed(state, version, time)) continue;
+      if (!isRequired(state, version, time)) continue;
       const { expiresAt } = decodeHeader(state.entries.header(version))!;
       owed += 1;
       if (expiresAt === 0 || expiresAt > time) unexpired += 1;

@@ -4,7 +4,8 @@ import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { HEADER_STORED_AT } from '../protocol/header.ts';
 import { erasureEvent } from '../protocol/system-events/erasure.ts';
-import { tenantIdIn, versionsFrom } from './payloads.ts';
+import { versionsFrom } from './payloads.ts';
+import { tenantIdIn } from './retention.ts';
 import { type ErasureScope } from './request.ts';
 import { type Entries } from '../storage/segments/entries.ts';
 

@@ -10,7 +10,7 @@ import { ENTRY_KIND_AT, type Entry } from '../trees/history/entry.ts';
 import { type Plan } from './balloon.ts';
 import { lastEntryOf, type EncodedBatch } from './batch.ts';
 import { loadScope, namedVersions, scopeOf } from './erasure-scope.ts';
-import { tenantIdIn } from './payloads.ts';
+import { tenantIdIn } from './retention.ts';
 import { type ErasureScope } from './request.ts';
 import { planSystemEvent, type ValidSystemEvent } from './system-rows.ts';
 import { addRun, planTables, type WriterRun } from './table.ts';

@@ -4,14 +4,14 @@
 //   'b' 'l' → u64 purge generation: set while the replicated log needs purging
 import { readU64 } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { HEADER_EXPIRES_AT, HEADER_TENANT_AT } from '../protocol/header.ts';
+import { HEADER_EXPIRES_AT } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
-import { holdOn } from '../protocol/system-events/retention.ts';
-import { blindAll, TENANT_ID_BYTES } from '../protocol/tenant.ts';
+import { blindAll } from '../protocol/tenant.ts';
 import { type Holds } from '../storage/segments/types.ts';
 import { type Effect } from './applied-records.ts';
 import { type Balloon } from './balloon.ts';
 import { type AppendRequest } from './request.ts';
+import { retentionAt } from './retention.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
 import { type Segments } from '../storage/segments/open.ts';
 import { del, putNumber, readNumber } from '../storage/store.ts';
@@ -34,10 +34,6 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
   let purgeGeneration = readNumber(writeBuffer, PURGE_GENERATION_KEY);
 
   function requestPurge(): void {
-    /**
-     * Read before purging the replicated log, then pass to `markPurged`. Undefined if no purge is
-     * due.
-     */
     purgeGeneration = (purgeGeneration ?? 0) + 1;
     writeBuffer.add([putNumber(PURGE_GENERATION_KEY, purgeGeneration)]);
   }
@@ -59,7 +55,7 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
   }
 
   /** `isHeld` reads the current view, because a hold may be logged during a long expiry. */
-  function holds(): Holds {
+  function holds(cutoff: number): Holds {
     const initial = view().policies;
     const policies = [...initial.values()];
     const hasHold = policies.some(({ hold }) => hold);
@@ -68,7 +64,8 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
       // During an import, a payload can precede its header.
       isHeld: (version) =>
         (hasHold || view().policies !== initial) &&
-        (version >= entries.size || holdOn(view(), tenantIdIn(entries.header(version))) !== undefined),
+        (version >= entries.size ||
+          retentionAt({ entries, payloads, view: view() }, version, cutoff) !== 'deletable'),
     };
   }
 
@@ -102,10 +99,10 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
       const found = await payloads.read(versionsFrom(from, Math.min(to - from, PAGE_VERSIONS_MAX)), bytesMax);
       return { rows: found.filter((row) => row !== undefined), next: from + found.length };
     },
-    isExpiryDue: (before: number) => payloads.isExpiryDue(before, holds()),
+    isExpiryDue: (before: number) => payloads.isExpiryDue(before, holds(before)),
     /** Deletes payloads that expired by `before` and are not held, until the signal aborts. */
     expire(before: number, signal?: AbortSignal) {
-      const held = holds();
+      const held = holds(before);
       if (!payloads.isExpiryDue(before, held)) return Promise.resolve();
       // First, so that the request survives a crash after the deletion.
       requestPurge();
@@ -117,6 +114,10 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     },
     /** Purges erased payloads from all segments. */
     removeErased: () => payloads.purge(),
+    /**
+     * Read before purging the replicated log, then pass to `markPurged`. Undefined if no purge is
+     * due.
+     */
     get purgeGeneration() {
       return purgeGeneration;
     },
@@ -132,8 +133,4 @@ export function versionsFrom(first: number, length: number): number[] {
   const versions: number[] = [];
   for (let i = 0; i < length; i++) versions.push(first + i);
   return versions;
-}
-
-export function tenantIdIn(header: Uint8Array): Uint8Array {
-  return header.subarray(HEADER_TENANT_AT, HEADER_TENANT_AT + TENANT_ID_BYTES);
 }

@@ -8,6 +8,7 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { decodeHeader, type Header } from '../../protocol/header.ts';
 import { isTenantName } from '../../protocol/tenant.ts';
 import { payloadProblem } from '../../protocol/named-payload.ts';
+import { type RetainedEvent, type Retention } from '../../state/retention.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import {
@@ -31,8 +32,7 @@ import { type Copy } from './copies.ts';
 
 export interface SalvageOptions {
   readonly state: Pick<StateMachine, 'balloon' | 'sealed' | 'payloads' | 'tenantOf'>;
-  /** `optional` if a hold began after the expiry, so that the payload may be deleted already. */
-  readonly retention: (header: Header) => Promise<'owed' | 'optional' | 'expired'>;
+  readonly retention: (event: RetainedEvent) => Promise<Retention>;
   readonly signal: AbortSignal;
   /** Accepts the loss of this many events. Without it, a loss throws `block-damaged`. */
   readonly onLoss?: ((events: number) => void) | undefined;
@@ -40,7 +40,7 @@ export interface SalvageOptions {
 
 interface Wanted extends Entry {
   readonly header: Header;
-  readonly isOwed: boolean;
+  readonly isRequired: boolean;
 }
 
 /** Payloads that will share an object, and their latest expiry. */
@@ -78,7 +78,7 @@ export class Salvage {
     throw this.#outage ? this.#outage.error : noCopyError(range, 'their entries', 'see qed recover --help');
   }
 
-  /** The payloads of verified entries, and the versions that are owed but in no copy. */
+  /** The payloads of verified entries, and the versions that are required but in no copy. */
   async payloads(bundle: Omit<Bundle, 'systemPayloads'>): Promise<{ rows: NewPayload[]; missing: number[] }> {
     const wanted = await this.#wanted(bundle);
     const rows: NewPayload[] = [];
@@ -92,7 +92,10 @@ export class Salvage {
         wanted.delete(row.version);
       }
     }
-    return { rows, missing: [...wanted].flatMap(([version, { isOwed }]) => (isOwed ? [version] : [])) };
+    return {
+      rows,
+      missing: [...wanted].flatMap(([version, { isRequired }]) => (isRequired ? [version] : [])),
+    };
   }
 
   /** New objects for a sealed segment, of which `knownMissing` payloads were withheld before. */
@@ -138,10 +141,12 @@ export class Salvage {
     const wanted = new Map<number, Wanted>();
     for (const [i, bytes] of headers.entries()) {
       const [entry, header] = [entryIn(entries, i)!, decodeHeader(bytes)!];
-      if (entry.kind !== KIND.client || !header.stored || state.payloads.erasedBy(first + i) !== undefined)
-        continue;
-      const status = await retention(header);
-      if (status !== 'expired') wanted.set(first + i, { ...entry, header, isOwed: status === 'owed' });
+      if (entry.kind !== KIND.client || !header.stored) continue;
+      const { expiresAt, tenantId } = header;
+      const isErased = state.payloads.erasedBy(first + i) !== undefined;
+      const status = await retention({ expiresAt, tenantId, isErased });
+      if (status !== 'deletable')
+        wanted.set(first + i, { ...entry, header, isRequired: status === 'required' });
     }
     return wanted;
   }

@@ -2,11 +2,11 @@
 // bounded number of headers, newest first, and reads a payload only if it has an unknown name.
 import { setImmediate } from 'node:timers/promises';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
-import { isOwed } from '../../node/read/withheld-payloads.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { decodeHeader, type Header, type Link } from '../../protocol/header.ts';
 import { LABEL_BYTES_MAX } from '../../protocol/labels.ts';
 import { isDefaultTenant } from '../../protocol/tenant.ts';
+import { isRequired } from '../../state/retention.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { Names, type Name } from './names.ts';
 import { type Reader } from '../../node/read/reader.ts';
@@ -191,8 +191,7 @@ export class Directory {
         stored &&
         // Only client events have labels, and reading the entry is slow.
         (given.length + derived.length > 0 || source.entry(version).kind === KIND.client) &&
-        source.erasedBy(version) === undefined &&
-        isOwed({ entries: source, view: source.view }, version, Date.now()),
+        isRequired({ entries: source, payloads: source, view: source.view }, version, Date.now()),
     );
   }
 }

@@ -20,7 +20,7 @@ import { sendJson, type App } from '../../http/create-server.ts';
 import { type Node, type ArchiveProgress } from '../../node/node.ts';
 import { addedBulkResponse, version, decimal } from '../../http/schemas.ts';
 import { tenantFromSecret } from '../../protocol/tenant.ts';
-import { tenantIdIn } from '../../state/payloads.ts';
+import { tenantIdIn } from '../../state/retention.ts';
 
 const RANGES_MAX = 1_000;
 const LINEARIZE_MS = 10_000;

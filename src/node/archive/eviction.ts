@@ -10,13 +10,13 @@ import { sleep } from '../../base/sleep.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
+import { isRequired } from '../../state/retention.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { readBlock, readObject } from '../../storage/sealed/object.ts';
 import { payloadsFooter } from '../../storage/sealed/payloads-object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { type SealedSegment, type StoredPayload } from '../../storage/segments/types.ts';
 import { type ArchiveFloor, type NodeClock } from '../node.ts';
-import { isOwed } from '../read/withheld-payloads.ts';
 import { download, payloadsOf, rowsIn, storedSource } from './archived-objects.ts';
 import { catalogReader } from '../../archive/read/layout.ts';
 
@@ -105,7 +105,7 @@ async function compare(options: EvictionOptions, segment: SealedSegment, part: P
   for (const file of segment.payloads.filter((one) => !files.has(one))) {
     for (const block of (await readBlock(file, payloadsFooter(codec, file))).blocks()) {
       const missing = block.versions.find(
-        (version) => !versions.has(version) && isOwed(state, version, time),
+        (version) => !versions.has(version) && isRequired(state, version, time),
       );
       if (missing !== undefined) throw damaged(`the archive lacks the payload of version ${missing}`);
     }

@@ -10,6 +10,7 @@ import { type LogView } from '../../protocol/system-events/index.ts';
 import { holdOn } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantIdOf } from '../../protocol/tenant.ts';
 import { namedVersions } from '../../state/erasure-scope.ts';
+import { retentionOf } from '../../state/retention.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { despiteDamage } from '../../storage/sealed/damage.ts';
 import { type EncodedObject } from '../../storage/sealed/object.ts';
@@ -128,8 +129,12 @@ export class PayloadRewriter {
     const held = new Set<number>();
     for (const object of holds === '' ? [] : expired(part))
       for await (const rows of rowsIn(object))
-        for (const { version, tenant } of rows)
-          if (holdOn(view, tenantIdOf(state.tenantOf(tenant)))) held.add(version);
+        for (const { version, tenant } of rows) {
+          // The headers may be evicted. No payload expires after the deadline of its object.
+          const expiresAt = object.descriptor.deadline;
+          const event = { expiresAt, tenantId: tenantIdOf(state.tenantOf(tenant)), isErased: false };
+          if (retentionOf(event, view, before) !== 'deletable') held.add(version);
+        }
     await this.#rewrite(part, {
       expiry: { before, isHeld: (version) => held.has(version) },
       isAllowed: () => holdsIn(state.view) === holds,

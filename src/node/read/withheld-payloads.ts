@@ -1,15 +1,13 @@
 // Fetches the payloads that catch-up or a restore could not obtain, until a peer supplies them or
 // they are erased or expire. A hold suspends expiry, because peers then keep their copies.
 import { repeat, sleep } from '../../base/sleep.ts';
-import { decodeHeader } from '../../protocol/header.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
-import { heldSince, outlivesExpiry } from '../../protocol/system-events/retention.ts';
+import { isRequired } from '../../state/retention.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
 import { verifiedPayloads } from './payload-matches.ts';
 import { logThrottled } from '../../base/logger.ts';
-import { type Reader } from './reader.ts';
 
 const RETRY_MS = 10_000;
 const BACKOFF_MS_MAX = 3_600_000;
@@ -48,9 +46,9 @@ export async function fetchWithheld(
   for (let from = 0; !signal.aborted;) {
     const marked = await payloads.withheld(from, SPAN);
     if (marked.length === 0) break;
-    const isExpiryDue = (await owedAmong(state, marked, now() - SKEW_MS)).length < marked.length;
+    const isExpiryDue = (await requiredAmong(state, marked, now() - SKEW_MS)).length < marked.length;
     // A cleared payload is never fetched again.
-    const versions = isExpiryDue ? await owedAmong(state, marked, await expiryCutoff(signal)) : marked;
+    const versions = isExpiryDue ? await requiredAmong(state, marked, await expiryCutoff(signal)) : marked;
     payloads.clearWithheld(marked.filter((version) => !versions.includes(version)));
     from = marked.at(-1)! + 1;
     if (versions.length === 0) continue;
@@ -63,7 +61,7 @@ export async function fetchWithheld(
   return missing;
 }
 
-/** Looks on this node and its peers for those of the ascending versions that are still owed. */
+/** Looks on this node and its peers for those of the ascending versions that are still required. */
 export async function findPayloads(
   { state, now }: Pick<NodeContext, 'state' | 'now'>,
   fetchPage: PeerPayloads,
@@ -77,13 +75,13 @@ export async function findPayloads(
   const found: NewPayload[] = [];
   for (let rest = versions, bytes = 0; rest.length > 0 && bytes < FIND_BYTES;) {
     const end = rest[0]! + SPAN;
-    const owed = await owedAmong(
+    const required = await requiredAmong(
       state,
       rest.filter((version) => version < end),
       now() - SKEW_MS,
     );
     const { rows, next } =
-      owed.length > 0 ? await fetchSpan(state, fetchAnywhere, owed) : { rows: [], next: end };
+      required.length > 0 ? await fetchSpan(state, fetchAnywhere, required) : { rows: [], next: end };
     found.push(...rows);
     for (const { payload } of rows) bytes += payload.length;
     rest = rest.filter((version) => version >= next);
@@ -109,23 +107,12 @@ async function fetchSpan(
   return { rows, next: page.next };
 }
 
-function owedAmong(
+function requiredAmong(
   state: NodeContext['state'],
   versions: readonly number[],
   time: number,
 ): Promise<number[]> {
   return state.entries.loadHeaders(versions, () =>
-    versions.filter((version) => isOwed(state, version, time)),
+    versions.filter((version) => isRequired(state, version, time)),
   );
-}
-
-/** False once a missing payload has expired. Call after an import, when all holds are known. */
-export function isOwed(
-  { entries, view }: { readonly entries: Pick<Reader, 'header'>; readonly view: Reader['view'] },
-  version: number,
-  time: number,
-): boolean {
-  const { expiresAt, tenantId } = decodeHeader(entries.header(version))!;
-  if (expiresAt === 0 || expiresAt > time) return true;
-  return outlivesExpiry(expiresAt, heldSince(view, tenantId), time);
 }

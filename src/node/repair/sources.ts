@@ -7,9 +7,9 @@ import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { fieldOf } from '../../base/json.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
-import { heldSince, outlivesExpiry } from '../../protocol/system-events/retention.ts';
 import { type HeaderItem } from '../../replay/log-source.ts';
 import { versionsFrom } from '../../state/payloads.ts';
+import { retentionOf } from '../../state/retention.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
@@ -39,12 +39,11 @@ export function within<Item extends { readonly first: number }>(
 export function salvageOf(context: RepairContext, copies: readonly Copy[]): Salvage {
   const { state, now, expiryCutoff, signal } = context;
   let requested: Promise<number> | undefined;
-  const retention: SalvageOptions['retention'] = async ({ expiresAt, tenantId }) => {
-    if (expiresAt === 0 || expiresAt > now()) return 'owed';
+  const retention: SalvageOptions['retention'] = async (event) => {
+    // Only a payload that may have expired is worth a round of consensus.
+    if (retentionOf(event, state.view, now()) === 'required') return 'required';
     const cutoff = await (requested ??= expiryCutoff(signal));
-    const holdStart = heldSince(state.view, tenantId);
-    if (expiresAt > cutoff || outlivesExpiry(expiresAt, holdStart, cutoff)) return 'owed';
-    return holdStart === null ? 'expired' : 'optional';
+    return retentionOf(event, state.view, cutoff);
   };
   return new Salvage({ ...context, retention }, copies);
 }

@@ -47,7 +47,7 @@ import { seekKey } from '../balloon-rows.ts';
 import { ChainGrouper, LINK_WORDS } from '../chains/batch-chains.ts';
 import { headerRunOf, seekRowOf } from '../chains/label-index.ts';
 import { loadScope, namedVersions } from '../erasure-scope.ts';
-import { tenantIdIn } from '../payloads.ts';
+import { tenantIdIn } from '../retention.ts';
 import { type StateMachine, type StateMachineOptions } from '../state-machine.ts';
 import { planSystemEvent, readSystemEvent } from '../system-rows.ts';
 import { addRun, openTables, planTables, type SequencedBatch, type Table, type WriterRun } from '../table.ts';
