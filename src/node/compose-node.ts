@@ -42,7 +42,7 @@ import {
 import { clusterVersionService } from './cluster-version.ts';
 import { createCluster, watchLeader } from './cluster.ts';
 import { acceptsForwarded, createWriter } from './write/writer.ts';
-import { withheldPayloadService } from './read/withheld-payloads.ts';
+import { missingPayloadService } from './read/withheld-payloads.ts';
 import { holdPurgeLease } from './catch-up/purge-lease.ts';
 import { sealingService } from './storage/sealing.ts';
 import { registerNodeMetrics, type StorageBytes } from './metrics.ts';
@@ -143,7 +143,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   const clocks = registerSkewGuard(context);
   runtime.clocks = clocks;
   services.push(
-    withheldPayloadService(node, context),
+    missingPayloadService(node, context),
     clusterVersionService(context),
     sealingService(context),
     snapshotService(context),

@@ -6,11 +6,17 @@ import { type SimulationOptions } from './simulate.ts';
 
 export const MUTANTS = {
   /** Forgets that a payload is missing if a copy arrives while its corrupt block is discarded. */
-  'early-unmark': () =>
-    replaceMethod(Payloads.prototype, 'add', function (add, rows) {
-      add(rows);
-      this.clearWithheld(rows.map(({ version }) => version));
-    }),
+  'early-unmark': () => {
+    const undo = [
+      replaceMethod(Payloads.prototype, 'add', function (add, rows) {
+        add(rows);
+        this.clearWithheld(rows.map(({ version }) => version));
+      }),
+      // `restore` would otherwise wait for the block to be gone, which also prevents the bug.
+      replaceMethod(Payloads.prototype, 'has', () => false),
+    ];
+    return () => undo.forEach((one) => one());
+  },
   /** Deletes an unreferenced object without restoring the payloads that only it has. */
   'blind-sweep': ({ bucket }) =>
     replaceMethod(ManifestWriter.prototype, 'sweep', function* (sweep) {

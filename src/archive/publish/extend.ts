@@ -15,11 +15,8 @@ export interface LocalSegments {
   readonly render: (part: VersionRange) => AsyncIterable<EncodedObject>;
   /** Changes whenever `render` would give other payloads. */
   readonly revision: (part: VersionRange) => number;
-  /**
-   * Durably copies from an object the payloads that the node owes but lacks. Rejects in an
-   * outage.
-   */
-  readonly fillWithheld: (name: string) => Promise<void>;
+  /** Durably copies from an object the payloads that the node lacks. Rejects in an outage. */
+  readonly restoreFrom: (name: string) => Promise<void>;
   readonly hasErasure: (range: VersionRange) => Promise<boolean>;
   /** The checkpoint of the last batch that ends within the range, if one does. */
   readonly lastCheckpoint: (range: VersionRange) => Promise<string | undefined>;
@@ -55,7 +52,7 @@ export async function extend(
   if (checkpoint === base.checkpoint && kept.every(Boolean)) return undefined;
   const replaced = base.tail.filter((part) => !kept.includes(part));
   // So that the new parts lack nothing that the old ones have.
-  for (const { name } of replaced.flatMap(({ objects }) => objects)) await log.fillWithheld(name);
+  for (const { name } of replaced.flatMap(({ objects }) => objects)) await log.restoreFrom(name);
 
   const segments: Part[] = [];
   const tail: Part[] = [];

@@ -42,7 +42,7 @@ export class Publisher {
     this.#store = store;
     this.#log = log;
     // Every deletion passes here. Even an unreferenced object may be the last copy of a payload.
-    const remove = (name: string) => log.fillWithheld(name).then(() => store.remove(name));
+    const remove = (name: string) => log.restoreFrom(name).then(() => store.remove(name));
     this.#effects = { ...log, ...storeEffects(store), remove };
     this.#writer = new ManifestWriter({ location: store.name, signer: log.signer, random: randomBytes });
   }

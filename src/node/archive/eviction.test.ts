@@ -65,7 +65,7 @@ async function openPair(path: string, alter: Alter) {
     hasEvicted: () => Promise.resolve(false),
     isPrefix: () => Promise.resolve(true),
     hasErasure: () => Promise.resolve(false),
-    fillWithheld: () => Promise.resolve(),
+    restoreFrom: () => Promise.resolve(),
     lastCheckpoint: () => Promise.resolve(undefined),
   });
   await publisher.publish();

@@ -13,9 +13,8 @@ import {
   type ObjectSource,
   type VersionRange,
 } from '../../storage/sealed/object.ts';
-import { groupBy, pageOf } from '../../storage/segments/layout.ts';
+import { restore } from '../maintenance/restore.ts';
 import { type Node } from '../node.ts';
-import { verifiedPayloads } from '../read/payload-matches.ts';
 import { segmentOf } from '../repair/local-repair.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 
@@ -40,7 +39,7 @@ export function publishedLog(
     sealed: (range) => sealedObjects(state, range),
     render: (range) => sealed.render(range),
     revision: (range) => sealed.revision(range),
-    fillWithheld: (name) => fillWithheld(state, store, name),
+    restoreFrom: (name) => restoreFrom(state, store, name),
     async hasErasure({ first, end }) {
       for await (const { kind } of state.systemEvents(first, end)) if (kind === KIND.erasure) return true;
       return false;
@@ -71,29 +70,15 @@ async function* sealedObjects(
     });
 }
 
-async function fillWithheld(state: StateMachine, store: ObjectStore, name: string): Promise<void> {
-  const { payloads, sealed, flush } = state;
+/** Rejects in an outage, because the caller is about to delete the object with its old versions. */
+async function restoreFrom(state: StateMachine, store: ObjectStore, name: string): Promise<void> {
   const object = parseObjectName(name);
   if (object?.kind !== 'payloads') return;
-  const { end } = segmentOf(state, object.first);
-  const withheld = (await payloads.withheld(object.first, sealed.segmentLength)).filter((one) => one < end);
-  if (withheld.length === 0) return;
-  const reads = [() => store.get(name)];
-  for await (const { version } of store.listOldVersions(name)) reads.push(() => store.get(name, version));
-  const copies = objectCopies(
-    reads.map((get) => ({ ...object, name, read: async () => (await get())?.bytes })),
-  );
-  for (const wanted of groupBy(withheld, pageOf).values()) {
-    const range = { first: wanted[0]!, end: wanted.at(-1)! + 1 };
-    const rows = (await Promise.all(copies.map((copy) => copy.payloads(range)))).flat();
-    const found = verifiedPayloads(
-      state,
-      rows.filter(({ version }) => wanted.includes(version)),
-    );
-    // A corrupt block is marked before it is dropped, and until then `add` ignores its versions.
-    const stored = found.find(({ version }) => payloads.has(version));
-    if (stored) await payloads.discardDamaged(stored.version);
-    payloads.add(found);
-    if (found.length > 0) await flush({ durable: true });
-  }
+  const range = { first: object.first, end: segmentOf(state, object.first).end };
+  const { outage } = await restore(state, range, async () => {
+    const reads = [() => store.get(name)];
+    for await (const { version } of store.listOldVersions(name)) reads.push(() => store.get(name, version));
+    return objectCopies(reads.map((get) => ({ ...object, name, read: async () => (await get())?.bytes })));
+  });
+  if (outage) throw outage.error;
 }

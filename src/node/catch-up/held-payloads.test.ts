@@ -7,7 +7,7 @@ import { append, exportBatches, openState, START } from '../../../testutils/fixt
 import { NO_PAYLOADS } from '../../archive/private-reader.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { TABLES } from '../../features/tables.ts';
-import { fetchWithheld } from '../read/withheld-payloads.ts';
+import { fetchMissing } from '../read/withheld-payloads.ts';
 import { restore } from '../../recovery/restore.ts';
 
 const now = () => START + 3_600_000;
@@ -45,7 +45,7 @@ describe.each([
     await state.importBatches(...(await exportBatches(peer)));
     const { signal } = new AbortController();
     const context = { state, hash, now, expiryCutoff: () => Promise.resolve(now()) };
-    await fetchWithheld(context, (from, to) => peer.payloads.page(from, to, 1024), signal);
+    await fetchMissing(context, (from, to) => peer.payloads.page(from, to, 1024), signal);
     expect([state.payloads.has(1), await state.payloads.withheld(0, 10)]).toEqual([owed === 1, []]);
   });
 });

@@ -3,7 +3,7 @@ import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { setRetention } from '../../features/retention/service.ts';
 import { readAll } from '../../ingest/http/append-bodies.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
-import { fetchWithheld } from './withheld-payloads.ts';
+import { fetchMissing } from './withheld-payloads.ts';
 
 it('accepts only matching payloads and names from peers, and retries until they expire', () =>
   withApi({}, async ({ node, state }) => {
@@ -19,7 +19,7 @@ it('accepts only matching payloads and names from peers, and retries until they 
     expect([2, 3].filter(state.payloads.has)).toEqual([]);
     state.payloads.markWithheld([2, 3]);
     const retry = (rows: readonly StoredPayload[], time = Date.now(), cutoff = time) =>
-      fetchWithheld(
+      fetchMissing(
         { state, now: () => time, expiryCutoff: () => Promise.resolve(cutoff) },
         (_from, next) => Promise.resolve({ rows, next }),
         new AbortController().signal,

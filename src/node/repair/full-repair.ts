@@ -11,7 +11,7 @@ import { sleep } from '../../base/sleep.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { split } from '../../storage/segments/layout.ts';
 import { rebuildManifest, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
-import { checkFiles, fillWithheld, repairFiles } from './local-repair.ts';
+import { checkFiles, repairFiles, restoreFromAnywhere } from './local-repair.ts';
 import { type ScrubberOptions } from './scrubber.ts';
 import { within } from './sources.ts';
 
@@ -57,9 +57,9 @@ export async function repairAll(
       await retryBusy(context, () => repairFiles(context, damage));
       for (const one of [damage, ...known]) health.clearDamage(one);
     }
-    const { filled, missing } = await fillWithheld(context, segment);
+    const { restored, missing } = await restoreFromAnywhere(context, segment);
     withheld += missing;
-    return damage !== undefined || filled > 0;
+    return damage !== undefined || restored > 0;
   });
   // Not the sum: a loss that was just accepted is withheld too.
   progress.lost = Math.max(progress.lost, withheld);

@@ -1,4 +1,5 @@
 // Checks and repairs the files of one segment. A damaged file stays until its content is found.
+import { type Copy } from '../../archive/repair/copies.ts';
 import { type Salvage } from '../../archive/repair/salvage.ts';
 import { QedError } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
@@ -8,6 +9,8 @@ import { split } from '../../storage/segments/layout.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { type SealedSegment } from '../../storage/segments/types.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
+import { type Restored } from '../maintenance/restore.ts';
+import { restoreRequired } from '../read/withheld-payloads.ts';
 import { copiesOf, salvageOf, type RepairContext } from './sources.ts';
 
 /** The segment of a version, as far as it exists. */
@@ -38,14 +41,14 @@ export async function repairFiles(context: RepairContext, damage: Damage): Promi
   const range = segmentOf(state, damage.first);
   const segment = state.sealed.at(range.first);
   if (segment?.isLocal === false) return false;
-  const salvage = salvageOf(context, await copiesOf(context, range));
+  const copies = await copiesOf(context, range);
   // A sealed segment has unsealed files too, for payloads that arrived late.
   if (
     !segment ||
     !(filesOf(segment).some(({ name }) => name === damage.name) || (await checkFiles(state, range)))
   )
-    return repairUnsealed(state, range, salvage);
-  await replaceSealed(state, segment, salvage);
+    return repairUnsealed(context, range, copies);
+  await replaceSealed(state, segment, salvageOf(context, copies));
   return true;
 }
 
@@ -66,7 +69,13 @@ async function replaceSealed(
   );
 }
 
-async function repairUnsealed(state: StateMachine, range: VersionRange, salvage: Salvage): Promise<boolean> {
+async function repairUnsealed(
+  context: RepairContext,
+  range: VersionRange,
+  copies: readonly Copy[],
+): Promise<boolean> {
+  const { state, signal } = context;
+  const salvage = salvageOf(context, copies);
   const { sealed, payloads } = state;
   const check = (bundle: VersionRange) => damageOf(() => sealed.checkUnsealed(bundle));
   const damaged: VersionRange[] = [];
@@ -88,32 +97,14 @@ async function repairUnsealed(state: StateMachine, range: VersionRange, salvage:
     const damage = await check(bundle);
     if (damage?.kind === 'payloads') await payloads.discardDamaged(damage.first);
   }
-  await addWithheld(state, range, salvage);
+  await restoreRequired(context, range, () => copies, signal);
   for (const bundle of damaged) await sealed.checkUnsealed(bundle);
   return damaged.length > 0;
 }
 
-/** Unlike withheld-payloads.ts, this also uses the archive and a backup. */
-export async function fillWithheld(context: RepairContext, range: VersionRange) {
-  const [next = Infinity] = await context.state.payloads.withheld(range.first, 1);
-  if (next >= range.end) return { filled: 0, missing: 0 };
-  return addWithheld(context.state, range, salvageOf(context, await copiesOf(context, range)));
-}
-
-async function addWithheld(state: StateMachine, range: VersionRange, salvage: Salvage) {
-  const counts = { filled: 0, missing: 0 };
-  for (const bundle of bundlesOf(range)) {
-    const { withheld } = await state.sealed.absences(bundle);
-    if (withheld.length === 0) continue;
-    const { rows, missing } = await payloadsOf(state, bundle, salvage);
-    const found = rows.filter(({ version }) => withheld.includes(version));
-    state.payloads.add(found);
-    // A sweep may delete their source next.
-    await state.flush({ durable: true });
-    counts.filled += found.length;
-    counts.missing += missing.length;
-  }
-  return counts;
+/** Restores missing payloads from local files, the archive, any backup and the peers. */
+export function restoreFromAnywhere(context: RepairContext, range: VersionRange): Promise<Restored> {
+  return restoreRequired(context, range, () => copiesOf(context, range), context.signal);
 }
 
 function payloadsOf({ entries }: StateMachine, { first, end }: VersionRange, salvage: Salvage) {

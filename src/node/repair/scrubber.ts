@@ -7,7 +7,7 @@ import { type Damage } from '../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { type NodeContext } from '../node.ts';
 import { checkObjects, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
-import { checkFiles, fillWithheld, repairFiles, segmentOf } from './local-repair.ts';
+import { checkFiles, repairFiles, restoreFromAnywhere, segmentOf } from './local-repair.ts';
 import { dueSegment, readScrubState, scrubState, type ScrubState } from './scrub-state.ts';
 import { type RepairContext } from './sources.ts';
 
@@ -45,7 +45,7 @@ export class Scrubber {
     const local = { first: state.sealed.evictedEnd, end: state.entries.size };
     await this.#scrub('local', local, async (segment) => {
       const damage = await checkFiles(state, segment);
-      if (!damage) await fillWithheld(this.#options, segment);
+      if (!damage) await restoreFromAnywhere(this.#options, segment);
       return damage;
     });
     const writer = this.#writer();
