@@ -42,9 +42,9 @@ import {
 import { clusterVersionService } from './cluster-version.ts';
 import { createCluster, watchLeader } from './cluster.ts';
 import { acceptsForwarded, createWriter } from './write/writer.ts';
-import { missingPayloadService } from './read/withheld-payloads.ts';
+import { missingPayloadService } from './maintenance/missing-payloads.ts';
 import { holdPurgeLease } from './catch-up/purge-lease.ts';
-import { sealingService } from './storage/sealing.ts';
+import { sealingService } from './maintenance/sealing.ts';
 import { registerNodeMetrics, type StorageBytes } from './metrics.ts';
 import { logThrottled, withHint } from '../base/logger.ts';
 import { nativeHash } from '../crypto/hash-node.ts';

@@ -24,7 +24,7 @@ import { createMetrics } from '../http/metrics.ts';
 import { type Node } from './node.ts';
 import { openNode, type OpenNodeOptions } from './startup/open-node.ts';
 import { TABLES } from '../features/tables.ts';
-import { purgeService } from '../features/retention/purge.ts';
+import { purgeService } from './maintenance/purge.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 

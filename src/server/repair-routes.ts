@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { QedError } from '../base/errors.ts';
 import { type App } from '../http/create-server.ts';
 import { optionalBody } from '../http/request-body.ts';
-import { type RepairService } from '../node/repair/service.ts';
+import { type RepairService } from '../node/maintenance/repair/service.ts';
 import { repairStatus } from './node-status.ts';
 
 const config = { scope: 'admin' } as const;

@@ -6,7 +6,7 @@ import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
 import { watchUnconfigured } from '../node/archive/unconfigured.ts';
-import { createRepairService, type RepairService } from '../node/repair/service.ts';
+import { createRepairService, type RepairService } from '../node/maintenance/repair/service.ts';
 import { buildApi, type ApiOptions } from './api.ts';
 import { type App, type HttpLimits, type Tls } from '../http/create-server.ts';
 import { type Addresses } from './info-routes.ts';
@@ -31,7 +31,7 @@ import { reportService } from './status/routes.ts';
 import { startAccessLog } from '../features/usage/access-log.ts';
 import { TABLES } from '../features/tables.ts';
 import { logThrottled } from '../base/logger.ts';
-import { purgeService } from '../features/retention/purge.ts';
+import { purgeService } from '../node/maintenance/purge.ts';
 
 export interface ServerOptions
   extends

@@ -122,7 +122,7 @@ function parseHeaders(headers: readonly Uint8Array[], kind: number, versionFirst
     if (!header || !fitsKind(header, kind)) throw invalid(versionFirst + i, 'the header is malformed');
     if (kind !== KIND.client) continue;
     addRun(runs, header.writer, versionFirst + i, 1);
-    // Even if it has expired: a later batch may place a hold. See withheld-payloads.ts.
+    // Even if it has expired: a later batch may place a hold. See missing-payloads.ts.
     if (header.stored) owed.push(versionFirst + i);
   }
   return { runs, owed };

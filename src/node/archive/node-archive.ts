@@ -7,12 +7,12 @@ import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
-import { hasGaps } from '../repair/archive-repair.ts';
+import { hasGaps } from '../maintenance/repair/archive-repair.ts';
 import { startSnapshots } from '../snapshot/publish.ts';
-import { startPublishLoop, type PublishLoop } from './publish-loop.ts';
+import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
-import { startTiering } from './tiering.ts';
+import { startTiering } from '../maintenance/tiering.ts';
 import { gauge } from '../../base/metrics.ts';
 import { hasCode } from '../../base/errors.ts';
 

@@ -15,7 +15,7 @@ import {
 } from '../../storage/sealed/object.ts';
 import { restore } from '../maintenance/restore.ts';
 import { type Node } from '../node.ts';
-import { segmentOf } from '../repair/local-repair.ts';
+import { segmentOf } from '../maintenance/repair/local-repair.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 
 export function publishedLog(

@@ -7,7 +7,7 @@ import { append, exportBatches, openState, START } from '../../../testutils/fixt
 import { NO_PAYLOADS } from '../../archive/private-reader.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { TABLES } from '../../features/tables.ts';
-import { fetchMissing } from '../read/withheld-payloads.ts';
+import { fetchMissing } from '../maintenance/missing-payloads.ts';
 import { restore } from '../../recovery/restore.ts';
 
 const now = () => START + 3_600_000;

@@ -17,7 +17,7 @@ import {
 import { type StateMachine } from '../../state/state-machine.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { verifiedPayloads } from '../read/payload-matches.ts';
-import { createPeerPayloads } from '../read/peer-payloads.ts';
+import { createPeerPayloads } from '../maintenance/peer-payloads.ts';
 import { fetchRange, fetchSnapshot, peerSegments } from './transfer.ts';
 import { type Logger } from '../../base/logger.ts';
 

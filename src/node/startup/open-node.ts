@@ -67,7 +67,7 @@ import { checkLocation, STARTUP_CHECK_MS } from '../archive/startup-checks.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { type Store } from '../../storage/store.ts';
-import { openRepairing } from '../repair/startup-repair.ts';
+import { openRepairing } from '../maintenance/repair/startup-repair.ts';
 import { openTracing } from '../tracing.ts';
 import { storedPosition } from '../../state/state-rows.ts';
 import { type BalloonEvent } from '../../state/hyper-disk/open-hyper.ts';

@@ -1,15 +1,15 @@
 // The repair that an operator requests. It checks everything at once, also uses unreferenced
 // objects, their old versions and a backup, and may replace the manifest.
-import { parseObjectName } from '../../archive/object-names.ts';
-import { emptyLocationError } from '../../archive/publish/ownership.ts';
-import { type Candidate } from '../../archive/repair/copies.ts';
-import { listObjects } from '../../archive/repair/discover.ts';
-import { type ObjectStore } from '../../archive/store/object-store.ts';
-import { QedError, hasCode } from '../../base/errors.ts';
-import { backoffMs } from '../../base/retry.ts';
-import { sleep } from '../../base/sleep.ts';
-import { type VersionRange } from '../../storage/sealed/object.ts';
-import { split } from '../../storage/segments/layout.ts';
+import { parseObjectName } from '../../../archive/object-names.ts';
+import { emptyLocationError } from '../../../archive/publish/ownership.ts';
+import { type Candidate } from '../../../archive/repair/copies.ts';
+import { listObjects } from '../../../archive/repair/discover.ts';
+import { type ObjectStore } from '../../../archive/store/object-store.ts';
+import { QedError, hasCode } from '../../../base/errors.ts';
+import { backoffMs } from '../../../base/retry.ts';
+import { sleep } from '../../../base/sleep.ts';
+import { type VersionRange } from '../../../storage/sealed/object.ts';
+import { split } from '../../../storage/segments/layout.ts';
 import { rebuildManifest, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
 import { checkFiles, repairFiles, restoreFromAnywhere } from './local-repair.ts';
 import { type ScrubberOptions } from './scrubber.ts';

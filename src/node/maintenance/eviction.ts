@@ -1,5 +1,8 @@
 // Deletes the oldest local segments while they exceed the cache size. The archive then has the only
 // copy, so a segment goes only after it was read back under a manifest that the floor protects.
+//
+// Eviction ends no payload's life, and never changes the archive. From then on the archive's writer
+// alone erases and expires the segment's payloads (payload-rewriter.ts).
 import { isDeepStrictEqual } from 'node:util';
 import { type Part } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';

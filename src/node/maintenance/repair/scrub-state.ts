@@ -1,8 +1,8 @@
 // The progress of scrubbing and the known damage, which both survive a restart.
 import { readFile } from 'node:fs/promises';
 import { z } from 'zod';
-import { decodeJson } from '../../crypto/encoding.ts';
-import { type VersionRange } from '../../storage/sealed/object.ts';
+import { decodeJson } from '../../../crypto/encoding.ts';
+import { type VersionRange } from '../../../storage/sealed/object.ts';
 
 const version = z.int().nonnegative();
 /** The next segment, and when the previous one was checked. */

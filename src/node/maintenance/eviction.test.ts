@@ -21,7 +21,7 @@ import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import { readObject } from '../../storage/sealed/object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
-import { findPayloads } from '../read/withheld-payloads.ts';
+import { findPayloads } from './missing-payloads.ts';
 import { evictExcess } from './eviction.ts';
 import { PayloadRewriter } from './payload-rewriter.ts';
 

@@ -1,28 +1,28 @@
 // Opening a log reads its newest entries, so damage to those is repaired before the node runs.
-import { type Copy } from '../../archive/repair/copies.ts';
-import { hashBundle } from '../../archive/repair/salvage.ts';
-import { QedError } from '../../base/errors.ts';
-import { type Peer } from '../../consensus/peers/peer.ts';
-import { equalBytes } from '../../crypto/encoding.ts';
-import { type SnapshotTarget } from '../../state/snapshot/install.ts';
-import { DamageError, unlessDamaged, type Damage } from '../../storage/sealed/damage.ts';
+import { type Copy } from '../../../archive/repair/copies.ts';
+import { hashBundle } from '../../../archive/repair/salvage.ts';
+import { QedError } from '../../../base/errors.ts';
+import { type Peer } from '../../../consensus/peers/peer.ts';
+import { equalBytes } from '../../../crypto/encoding.ts';
+import { type SnapshotTarget } from '../../../state/snapshot/install.ts';
+import { DamageError, unlessDamaged, type Damage } from '../../../storage/sealed/damage.ts';
 import {
   encodeBundle,
   encodeEntriesObject,
   type Bundle,
   type EncodedBundle,
-} from '../../storage/sealed/entries-object.ts';
-import { type VersionRange } from '../../storage/sealed/object.ts';
-import { pageOf, split } from '../../storage/segments/layout.ts';
-import { openSegments, type Segments } from '../../storage/segments/open.ts';
-import { ENTRY_BYTES } from '../../trees/history/entry.ts';
-import { perfectRoot } from '../../trees/history/merkle.ts';
-import { TILE_WIDTH } from '../../trees/history/position.ts';
-import { tileKey } from '../../trees/history/store-layout.ts';
-import { hashAt } from '../../trees/history/tile.ts';
+} from '../../../storage/sealed/entries-object.ts';
+import { type VersionRange } from '../../../storage/sealed/object.ts';
+import { pageOf, split } from '../../../storage/segments/layout.ts';
+import { openSegments, type Segments } from '../../../storage/segments/open.ts';
+import { ENTRY_BYTES } from '../../../trees/history/entry.ts';
+import { perfectRoot } from '../../../trees/history/merkle.ts';
+import { TILE_WIDTH } from '../../../trees/history/position.ts';
+import { tileKey } from '../../../trees/history/store-layout.ts';
+import { hashAt } from '../../../trees/history/tile.ts';
 import { archivedCopies, fileCopies, peerCopy } from './sources.ts';
-import { type JoinSources, openJoinedState } from '../snapshot/join.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type JoinSources, openJoinedState } from '../../snapshot/join.ts';
+import { type StateMachine } from '../../../state/state-machine.ts';
 
 type StartupSources = JoinSources & { readonly members: () => Promise<readonly Peer[]> };
 

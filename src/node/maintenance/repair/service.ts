@@ -1,14 +1,14 @@
 // Runs the scrubber and the repairs that an operator requests, one at a time.
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { parseObjectName } from '../../archive/object-names.ts';
-import { openStore } from '../../archive/store/open-store.ts';
-import { waitAtMost } from '../../base/clock.ts';
-import { QedError } from '../../base/errors.ts';
-import { counter, gauge } from '../../base/metrics.ts';
-import { Mutex } from '../../base/mutex.ts';
-import { repeat } from '../../base/sleep.ts';
-import { type Node, type NodeContext, type Service } from '../node.ts';
+import { parseObjectName } from '../../../archive/object-names.ts';
+import { openStore } from '../../../archive/store/open-store.ts';
+import { waitAtMost } from '../../../base/clock.ts';
+import { QedError } from '../../../base/errors.ts';
+import { counter, gauge } from '../../../base/metrics.ts';
+import { Mutex } from '../../../base/mutex.ts';
+import { repeat } from '../../../base/sleep.ts';
+import { type Node, type NodeContext, type Service } from '../../node.ts';
 import { repairAll, type RepairProgress } from './full-repair.ts';
 import { segmentOf } from './local-repair.ts';
 import { DAMAGED_PATH, Scrubber, type ScrubberOptions } from './scrubber.ts';

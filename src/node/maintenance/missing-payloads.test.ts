@@ -3,7 +3,7 @@ import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { setRetention } from '../../features/retention/service.ts';
 import { readAll } from '../../ingest/http/append-bodies.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
-import { fetchMissing } from './withheld-payloads.ts';
+import { fetchMissing } from './missing-payloads.ts';
 
 it('accepts only matching payloads and names from peers, and retries until they expire', () =>
   withApi({}, async ({ node, state }) => {

@@ -1,11 +1,17 @@
 // Finds damage before a request does, and repairs whatever is reported. Each node covers its own
 // files, and the leader also the archive. A step checks at most one segment of each.
-import { parseObjectName } from '../../archive/object-names.ts';
-import { writeFileAtomic } from '../../base/atomic-file.ts';
-import { backoffMs } from '../../base/retry.ts';
-import { type Damage } from '../../storage/sealed/damage.ts';
-import { type VersionRange } from '../../storage/sealed/object.ts';
-import { type NodeContext } from '../node.ts';
+//
+// Old segments are rarely read, so a flipped bit could go unnoticed until the other copies are
+// damaged too. The list of damage belongs to `health`: any read adds to it, and only a repair
+// removes from it. service.ts never runs a step concurrently with another or with a requested
+// repair, so the fields here need no lock.
+import { parseObjectName } from '../../../archive/object-names.ts';
+import { writeFileAtomic } from '../../../base/atomic-file.ts';
+import { assert } from '../../../base/errors.ts';
+import { backoffMs } from '../../../base/retry.ts';
+import { type Damage } from '../../../storage/sealed/damage.ts';
+import { type VersionRange } from '../../../storage/sealed/object.ts';
+import { type NodeContext } from '../../node.ts';
 import { checkObjects, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
 import { checkFiles, repairFiles, restoreFromAnywhere, segmentOf } from './local-repair.ts';
 import { dueSegment, readScrubState, scrubState, type ScrubState } from './scrub-state.ts';
@@ -27,7 +33,9 @@ const REPORT_LIMITS = { bytesMax: 0, timeoutMs: 5_000 };
 
 export class Scrubber {
   readonly #options: ScrubberOptions;
+  /** The backoff of each damaged file and of each cursor. */
   readonly #retries = new WeakMap<object, { readonly attempts: number; readonly at: number }>();
+  /** Loaded by the first `save`, with which every step begins. */
   #progress: ScrubState | undefined;
   #saved = '';
 
@@ -93,7 +101,8 @@ export class Scrubber {
   ): Promise<void> {
     const { state, health, now } = this.#options;
     const { segmentLength } = state.sealed;
-    const progress = this.#progress!;
+    const progress = this.#progress;
+    assert(progress !== undefined, 'scrubbing began before its progress was loaded');
     const first = dueSegment(progress[place], { ...range, segmentLength, periodMs: PERIOD_MS[place] }, now());
     if (first === undefined) return;
     await this.#attempt(progress[place], `check the ${place} segment at version ${first}`, async () => {

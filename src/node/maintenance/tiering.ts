@@ -1,4 +1,8 @@
 // Runs eviction on every node and the rewrites of the archive on its writer, and reports on them.
+//
+// Each task has its own loop and backoff, so a failing one does not delay an erasure. They take no
+// lock. A rewrite commits only if its segment is unchanged, and otherwise fails with `busy`, which
+// is not a failure: the next round starts from the new state.
 import { Gauge } from 'prom-client';
 import { type Publisher } from '../../archive/publish/publisher.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
@@ -7,8 +11,8 @@ import { backoffMs } from '../../base/retry.ts';
 import { repeat, sleep } from '../../base/sleep.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
-import { createPeerPayloads } from '../read/peer-payloads.ts';
-import { findPayloads } from '../read/withheld-payloads.ts';
+import { createPeerPayloads } from './peer-payloads.ts';
+import { findPayloads } from './missing-payloads.ts';
 import { evictExcess } from './eviction.ts';
 import { PayloadRewriter } from './payload-rewriter.ts';
 import { gauge } from '../../base/metrics.ts';

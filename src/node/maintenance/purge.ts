@@ -1,10 +1,15 @@
 // Deletes erased and expired payloads in the background: first from the segments, then from the
 // replicated log. Resumes after a crash.
+//
+// Applying an erasure only hides its payloads and records that a purge is due, because apply must
+// not wait for a rewrite. This loop is the only one that deletes payloads from a node's disk for
+// these reasons. It never uses the bucket, so an outage of the archive cannot delay it.
+// The archive's copies are deleted by payload-rewriter.ts.
 import { repeat, sleep } from '../../base/sleep.ts';
-import { type Node, type NodeContext, type Service } from '../../node/node.ts';
+import { type Node, type NodeContext, type Service } from '../node.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
-import { createPurgeLease } from '../../node/catch-up/purge-lease.ts';
-import { checkWritableAfter } from '../../node/safety/disk-guard.ts';
+import { createPurgeLease } from '../catch-up/purge-lease.ts';
+import { checkWritableAfter } from '../safety/disk-guard.ts';
 import { logThrottled } from '../../base/logger.ts';
 import { despiteDamage } from '../../storage/sealed/damage.ts';
 

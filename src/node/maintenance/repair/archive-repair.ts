@@ -5,20 +5,20 @@ import {
   type Contents,
   type ObjectRef,
   type Part,
-} from '../../archive/manifest.ts';
-import { type Publisher, type Transaction } from '../../archive/publish/publisher.ts';
-import { readManifest } from '../../archive/read/layout.ts';
-import { entriesOf } from '../../archive/read/object-reader.ts';
-import { objectCopies, type Candidate } from '../../archive/repair/copies.ts';
-import { listObjects, type ListedObject } from '../../archive/repair/discover.ts';
-import { type ObjectStore } from '../../archive/store/object-store.ts';
-import { QedError } from '../../base/errors.ts';
-import { equalBytes } from '../../crypto/encoding.ts';
-import { type Damage } from '../../storage/sealed/damage.ts';
-import { describeObject, type VersionRange } from '../../storage/sealed/object.ts';
-import { split } from '../../storage/segments/layout.ts';
-import { type SealedSegment } from '../../storage/segments/types.ts';
-import { TILE_WIDTH } from '../../trees/history/position.ts';
+} from '../../../archive/manifest.ts';
+import { type Publisher, type Transaction } from '../../../archive/publish/publisher.ts';
+import { readManifest } from '../../../archive/read/layout.ts';
+import { entriesOf } from '../../../archive/read/object-reader.ts';
+import { objectCopies, type Candidate } from '../../../archive/repair/copies.ts';
+import { listObjects, type ListedObject } from '../../../archive/repair/discover.ts';
+import { type ObjectStore } from '../../../archive/store/object-store.ts';
+import { QedError } from '../../../base/errors.ts';
+import { equalBytes } from '../../../crypto/encoding.ts';
+import { type Damage } from '../../../storage/sealed/damage.ts';
+import { describeObject, type VersionRange } from '../../../storage/sealed/object.ts';
+import { split } from '../../../storage/segments/layout.ts';
+import { type SealedSegment } from '../../../storage/segments/types.ts';
+import { TILE_WIDTH } from '../../../trees/history/position.ts';
 import { copiesOf, salvageOf, within, type RepairContext } from './sources.ts';
 
 export interface ArchiveContext extends RepairContext {

@@ -1,16 +1,20 @@
 // Checks and repairs the files of one segment. A damaged file stays until its content is found.
-import { type Copy } from '../../archive/repair/copies.ts';
-import { type Salvage } from '../../archive/repair/salvage.ts';
-import { QedError } from '../../base/errors.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
-import { DamageError, type Damage } from '../../storage/sealed/damage.ts';
-import { readObject, type EncodedObject, type VersionRange } from '../../storage/sealed/object.ts';
-import { split } from '../../storage/segments/layout.ts';
-import { filesOf } from '../../storage/segments/sealed-files.ts';
-import { type SealedSegment } from '../../storage/segments/types.ts';
-import { TILE_WIDTH } from '../../trees/history/position.ts';
-import { type Restored } from '../maintenance/restore.ts';
-import { restoreRequired } from '../read/withheld-payloads.ts';
+//
+// A sealed segment is reassembled from all copies and replaces the old files in one commit. In an
+// unsealed one, entries are overwritten in place, while corrupt payload blocks are dropped and then
+// restored. Each payload of such a block is first shown to exist elsewhere, or its loss accepted.
+import { type Copy } from '../../../archive/repair/copies.ts';
+import { type Salvage } from '../../../archive/repair/salvage.ts';
+import { QedError } from '../../../base/errors.ts';
+import { type StateMachine } from '../../../state/state-machine.ts';
+import { DamageError, type Damage } from '../../../storage/sealed/damage.ts';
+import { readObject, type EncodedObject, type VersionRange } from '../../../storage/sealed/object.ts';
+import { split } from '../../../storage/segments/layout.ts';
+import { filesOf } from '../../../storage/segments/sealed-files.ts';
+import { type SealedSegment } from '../../../storage/segments/types.ts';
+import { TILE_WIDTH } from '../../../trees/history/position.ts';
+import { type Restored } from '../restore.ts';
+import { restoreRequired } from '../missing-payloads.ts';
 import { copiesOf, salvageOf, type RepairContext } from './sources.ts';
 
 /** The segment of a version, as far as it exists. */

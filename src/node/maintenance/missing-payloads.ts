@@ -15,7 +15,7 @@ import {
   type OpenSources,
   type PayloadSource,
   type Restored,
-} from '../maintenance/restore.ts';
+} from './restore.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
 

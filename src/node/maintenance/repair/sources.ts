@@ -1,21 +1,21 @@
 // Where a node finds copies of a segment, and what it must retain of them.
-import { type ArchivedObject } from '../../archive/manifest.ts';
-import { openArchive } from '../../archive/open-archive.ts';
-import { objectCopies, type Candidate, type Copy } from '../../archive/repair/copies.ts';
-import { Salvage, type SalvageOptions } from '../../archive/repair/salvage.ts';
-import { type ObjectStore } from '../../archive/store/object-store.ts';
-import { fieldOf } from '../../base/json.ts';
-import { type Peer } from '../../consensus/peers/peer.ts';
-import { type Verifier } from '../../crypto/vkey.ts';
-import { type HeaderItem } from '../../replay/log-source.ts';
-import { versionsFrom } from '../../state/payloads.ts';
-import { retentionOf } from '../../state/retention.ts';
-import { unlessDamaged } from '../../storage/sealed/damage.ts';
-import { type VersionRange } from '../../storage/sealed/object.ts';
-import { filesOf } from '../../storage/segments/sealed-files.ts';
-import { type SealedSegment, type StoredPayload } from '../../storage/segments/types.ts';
-import { decodeHeaderPage, decodePayloadPage, PAGE_BYTES_MAX } from '../catch-up/catch-up-protocol.ts';
-import { type Node, type NodeContext } from '../node.ts';
+import { type ArchivedObject } from '../../../archive/manifest.ts';
+import { openArchive } from '../../../archive/open-archive.ts';
+import { objectCopies, type Candidate, type Copy } from '../../../archive/repair/copies.ts';
+import { Salvage, type SalvageOptions } from '../../../archive/repair/salvage.ts';
+import { type ObjectStore } from '../../../archive/store/object-store.ts';
+import { fieldOf } from '../../../base/json.ts';
+import { type Peer } from '../../../consensus/peers/peer.ts';
+import { type Verifier } from '../../../crypto/vkey.ts';
+import { type HeaderItem } from '../../../replay/log-source.ts';
+import { versionsFrom } from '../../../state/payloads.ts';
+import { retentionOf } from '../../../state/retention.ts';
+import { unlessDamaged } from '../../../storage/sealed/damage.ts';
+import { type VersionRange } from '../../../storage/sealed/object.ts';
+import { filesOf } from '../../../storage/segments/sealed-files.ts';
+import { type SealedSegment, type StoredPayload } from '../../../storage/segments/types.ts';
+import { decodeHeaderPage, decodePayloadPage, PAGE_BYTES_MAX } from '../../catch-up/catch-up-protocol.ts';
+import { type Node, type NodeContext } from '../../node.ts';
 
 export interface RepairContext
   extends

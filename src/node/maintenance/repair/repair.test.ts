@@ -1,6 +1,6 @@
 import { readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
+import { memoryObjectStore } from '../../../../testutils/fakes/memory-object-store.ts';
 import {
   EVENTS,
   fill,
@@ -9,13 +9,13 @@ import {
   readRepaired,
   segmentFiles,
   SEGMENTS,
-} from '../../../testutils/fixtures/damaged-log.ts';
-import { filesContaining } from '../../../testutils/fixtures/files-containing.ts';
-import { add, isReady, joining, withTestCluster } from '../../../testutils/fixtures/servers.ts';
-import { manifestIn } from '../../../testutils/fixtures/store-contents.ts';
-import { until } from '../../../testutils/fixtures/wait-until.ts';
-import { eraseEvents } from '../../features/erasure/service.ts';
-import { statusOf } from '../../server/node-status.ts';
+} from '../../../../testutils/fixtures/damaged-log.ts';
+import { filesContaining } from '../../../../testutils/fixtures/files-containing.ts';
+import { add, isReady, joining, withTestCluster } from '../../../../testutils/fixtures/servers.ts';
+import { manifestIn } from '../../../../testutils/fixtures/store-contents.ts';
+import { until } from '../../../../testutils/fixtures/wait-until.ts';
+import { eraseEvents } from '../../../features/erasure/service.ts';
+import { statusOf } from '../../../server/node-status.ts';
 import { dueSegment } from './scrub-state.ts';
 
 it('repairs every kind of segment file from a peer', () =>

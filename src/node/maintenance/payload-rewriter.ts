@@ -1,4 +1,4 @@
-// Applies erasure and expiry to the sealed segments of the archive, and adds withheld payloads. It
+// Applies erasure and expiry to the sealed segments of the archive, and adds missing payloads. It
 // rewrites the archive's own objects: local files may be evicted, or lack payloads that it has.
 // Each segment is one commit, so a new leader repeats no rewrite.
 import { replaceObjects, type ArchivedObject, type Contents, type Part } from '../../archive/manifest.ts';
@@ -40,7 +40,7 @@ interface Change extends Pick<Revision, 'expiry'> {
 /** Its methods do nothing unless this node is the writer, and reject with `busy` after a race. */
 export class PayloadRewriter {
   readonly #options: RewriterOptions;
-  /** The names of expired objects that have only held payloads, under these holds. */
+  /** Expired objects that have only held payloads, under these holds. Only `expire` uses it. */
   #held = { holds: '', names: new Set<string>() };
 
   constructor(options: RewriterOptions) {
