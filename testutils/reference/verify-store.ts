@@ -1,4 +1,4 @@
-// Independent store verifier, based only on docs/design/architecture.md and docs/reference/spec.md.
+// Independent store verifier, based only on docs/design/storage.md and docs/reference/spec.md.
 // It recomputes everything from entries and headers, and lists the problems found. It shares only
 // the segment reader with the writer.
 import { hash } from 'node:crypto';

@@ -1,5 +1,5 @@
 // Serves a node's headers and payloads as archive chunks. Only local state is read, so a slow peer
-// cannot delay an archiver; withheld-payloads.ts fetches what the node lacks.
+// cannot delay an archiver; missing-payloads.ts fetches what the node lacks.
 import { CHUNK_BYTES } from '../../archive/chunks.ts';
 import { serveChunk, type PrivateReaders } from '../../archive/private-reader.ts';
 import { versionsFrom } from '../../state/payloads.ts';

@@ -20,7 +20,7 @@ export interface SnapshotPart {
 }
 
 /**
- * The keys (architecture.md) that describe a node's files or its replicated log. The catch-up that
+ * The keys (storage.md) that describe a node's files or its replicated log. The catch-up that
  * follows an installation supplies the current tables of records and requests.
  */
 const LOCAL_KEY = /^([FS]|b[filpq])/;

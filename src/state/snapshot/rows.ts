@@ -1,5 +1,5 @@
 // The kinds of database row in a state snapshot, and their comparison with rows that are derived
-// from the log. The keys are listed in architecture.md.
+// from the log. The keys are listed in storage.md.
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { ROW } from '../../storage/segments/layout.ts';
 import { type Store, type Write } from '../../storage/store.ts';
