@@ -25,7 +25,8 @@ export class Place {
   /** Records the present content of a file, or its deletion. */
   update(name: string, bytes: Uint8Array | undefined): void {
     if (!name.includes('payloads')) return;
-    if (bytes) this.files.set(name, serialsIn(bytes));
+    // A flipped bit hides a payload from the search, but does not remove it.
+    if (bytes) this.files.set(name, new Set([...serialsIn(bytes), ...(this.#damaged.get(name) ?? [])]));
     else for (const map of [this.files, this.#damaged]) map.delete(name);
     this.#onChange();
   }

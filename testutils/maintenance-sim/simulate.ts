@@ -148,7 +148,9 @@ class Simulation implements World {
     await this.#append(3);
     await sleep(2_000 + this.#random.below(scenario === 'slow-purge' ? 10_000 : 1_000));
     const event = this.events.at(-1);
-    if (event && scenario !== 'late-upload') await this.#flipBit(event, member);
+    // No writer can prevent an upload that arrives after the purge.
+    if (scenario === 'late-upload') await sleep(LATE_MS_MAX);
+    else if (event) await this.#flipBit(event, member);
     if (scenario === 'slow-purge') this.#slowDisk(member, 15_000);
     await this.#erase(event);
     await sleep(scenario === 'slow-purge' ? 15_000 : 3_000);
