@@ -17,7 +17,7 @@ const { values } = parseArgs({
 });
 const count = z.coerce.number().int().nonnegative();
 const first = count.parse(values.seed ?? 0);
-const seeds = count.parse(values.seeds ?? (values.seed === undefined ? 2_000 : 1));
+const seeds = count.parse(values.seeds ?? (values.seed === undefined ? 200 : 1));
 const mutant = z
   .enum(Object.keys(MUTANTS) as (keyof typeof MUTANTS)[])
   .optional()

@@ -81,6 +81,24 @@ it('makes one request a minute while the log is idle, and then notices a rollbac
   expect([await codeOfPromise(round()), await codeOfPromise(round())]).toEqual(['busy', 'archive-damaged']);
 });
 
+it('sweeps again ten minutes after a takeover, and then daily', async () => {
+  const { store, source, publisher, publish } = setUp();
+  await publish(10);
+  const [late, bytes] = [...store.content].find(([name]) => name.startsWith('payloads/'))!;
+  await publish(300);
+  let time = 0;
+  const round = createSchedule({ publisher, log: source, everyMs: 5_000, monotonic: () => time });
+  await round();
+  const sweeps: number[] = [];
+  for (const minutes of [9, 10, 20, 24 * 60, 24 * 60 + 10]) {
+    store.content.set(late, bytes);
+    time = minutes * 60_000;
+    await round();
+    if (!store.content.has(late)) sweeps.push(minutes);
+  }
+  expect(sweeps).toEqual([10, 24 * 60 + 10]);
+});
+
 it('recovers from a timeout of any request that took effect', async () => {
   for (let failAt = 1, hasFailed = true; hasFailed; failAt++) {
     const { store, publisher, publish } = setUp();

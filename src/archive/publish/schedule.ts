@@ -21,6 +21,8 @@ export interface Round {
 export const POLL_MS = 250;
 const IDLE_CHECK_MS = 60_000;
 const SWEEP_MS = 24 * 3_600_000;
+/** An upload of the previous writer, or one that timed out, may arrive after the first sweep. */
+const SECOND_SWEEP_MS = 600_000;
 const SWEEP_RETRY_MS = 300_000;
 const LOCK_MS = 3_600_000;
 const LOCK_RETRY_MS = 60_000;
@@ -37,6 +39,7 @@ export function createSchedule({
   const pollMs = Math.min(POLL_MS, everyMs);
   let checkAt = 0;
   let sweep: { readonly at: number; readonly error?: unknown } = { at: 0 };
+  let secondSweepAt = 0;
   // Not persisted: a new process locks at once, so restarts and elections never postpone a lock.
   let lock: { readonly at: number; readonly size: number; readonly error?: unknown } = { at: 0, size: 0 };
   let waitingSince: number | undefined;
@@ -81,15 +84,21 @@ export function createSchedule({
     }
   }
 
+  async function sweepIfDue(): Promise<void> {
+    if (!publisher.contents || (publisher.hasSwept && monotonic() < sweep.at)) return;
+    const start = monotonic();
+    if (!publisher.hasSwept) secondSweepAt = start + SECOND_SWEEP_MS;
+    sweep = await publisher.sweep().then(
+      () => ({ at: start < secondSweepAt ? secondSweepAt : monotonic() + SWEEP_MS }),
+      (error: unknown) => ({ at: monotonic() + SWEEP_RETRY_MS, error }),
+    );
+  }
+
   return async (isLast = false) => {
     if (await awaitsErasure()) return { pauseMs: pollMs, maintenanceError: lock.error ?? sweep.error };
     const pauseMs = await publish();
     await lockIfDue(isLast);
-    if (publisher.contents && (!publisher.hasSwept || monotonic() >= sweep.at))
-      sweep = await publisher.sweep().then(
-        () => ({ at: monotonic() + SWEEP_MS }),
-        (error: unknown) => ({ at: monotonic() + SWEEP_RETRY_MS, error }),
-      );
+    await sweepIfDue();
     return { pauseMs, maintenanceError: lock.error ?? sweep.error };
   };
 }
