@@ -95,11 +95,9 @@ it.each(['intact', 'corrupt'])(
     }),
 );
 
-it('starts during an outage, but not on a copy, an unsafe store or the archive of another key', () =>
+it('first starts during an outage, but not on a copy, an unsafe store or the archive of another key', () =>
   withTestCluster(async (cluster) => {
     const { store, options } = newArchive();
-    store.onCall = () => 'lost';
-    await cluster.stop(await cluster.start('a', options));
     store.onCall = ({ name }) => Promise.reject(new QedError('store-failed', `cannot read ${name}`));
     await expect(cluster.start('a', options)).rejects.toThrow('cannot read manifest');
     store.onCall = ({ method }) =>
@@ -107,7 +105,11 @@ it('starts during an outage, but not on a copy, an unsafe store or the archive o
         ? Promise.reject(new QedError('store-failed', 'no conditional writes'))
         : undefined;
     expect(await codeOfPromise(cluster.start('a', options))).toBe('store-failed');
+    // A failed first start does not turn the next one into a restart.
+    expect(await codeOfPromise(cluster.start('a', options))).toBe('store-failed');
     expect(store.content.size).toBe(0);
+    store.onCall = () => 'lost';
+    await cluster.stop(await cluster.start('a', options));
     store.onCall = undefined;
     const server = await cluster.start('a', options);
     await addMany(server, 1);
@@ -115,6 +117,31 @@ it('starts during an outage, but not on a copy, an unsafe store or the archive o
     await expect(cluster.start('b', { ...options, ...newKey(cluster) })).rejects.toThrow('another log');
     store.content.set(COPY_MARK, new Uint8Array(0));
     await expect(cluster.start('a', options)).rejects.toThrow('is a copy');
+  }));
+
+it('restarts while the archive refuses access, and does not sign if it turns out to be ahead', () =>
+  withTestCluster(async ({ start, stop, copy, restore }) => {
+    const { store, reaches, options } = newArchive();
+    const refuse = () => Promise.reject(new QedError('store-failed', 'the token has expired'));
+    let server = await start('a', options);
+    await addMany(server, 1);
+    await stop(server);
+    await copy('a');
+
+    store.onCall = ({ method }) => (method === 'get' ? undefined : refuse());
+    server = await start('a', options);
+    await addMany(server, 2);
+    await until('it is reported', async () => (await metric(server, 'qed_archive_failures_total')) > 0);
+    store.onCall = undefined;
+    await reaches(3);
+    await stop(server);
+
+    await restore('a');
+    store.onCall = refuse;
+    server = await start('a', options);
+    expect(codeOf(server)).toBe('busy');
+    store.onCall = undefined;
+    await until('the rollback is detected', () => codeOf(server) === 'head-rollback');
   }));
 
 it('keeps its archive across a key change', () =>

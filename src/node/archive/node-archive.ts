@@ -54,8 +54,15 @@ export function createNodeArchive(options: NodeArchiveOptions) {
   return {
     store,
     publisher,
-    /** Rejects if this log cannot use the location. An outage does not prevent a start. */
-    checkLocation: () => waitAtMost(STARTUP_CHECK_MS, checkLocation(store, key, !node.isReadOnly)),
+    /**
+     * Rejects if the location belongs to something else. A refusal is only logged: credentials
+     * expire on all nodes at once, and a rolling restart would then stop the log.
+     */
+    checkLocation: () =>
+      waitAtMost(STARTUP_CHECK_MS, checkLocation(store, key, !node.isReadOnly)).catch((error: unknown) => {
+        if (!hasCode(error, 'store-failed')) throw error;
+        context.logger.error({ err: error }, `cannot use the archive ${store.name}; starting anyway`);
+      }),
     /** Queried before the node signs. */
     mirror: { name: `the archive ${store.name}`, checkpoint: () => archivedCheckpoint(store, key) },
     /** Starts publishing. `published` returns the last cosigned checkpoint. */

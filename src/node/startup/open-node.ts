@@ -118,8 +118,10 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
   }
   try {
     // A first start with wrong credentials must not fix the origin and the keys.
-    if (options.archive && !hasIdentity(path))
-      await waitAtMost(STARTUP_CHECK_MS, checkLocation(options.archive.store));
+    if (options.archive && !hasIdentity(path)) {
+      const isWriter = stateOf(path) !== 'read-only';
+      await waitAtMost(STARTUP_CHECK_MS, checkLocation(options.archive.store, undefined, isWriter));
+    }
     await makeDataDirectory(path);
     checkRestoreFinished(path);
     const rejoined = options.isRebuilt ? await discardData(raftPath, options) : undefined;
