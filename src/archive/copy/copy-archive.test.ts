@@ -140,12 +140,17 @@ it('writes nothing for a rollback, a fork, or a destination that is not a copy',
   const [to, live] = [await backupOf(from), clone(from)];
   const { size } = to.content;
   expect(await refusal(await archiveOf(small), to)).toBe('head-rollback');
-  expect(await refusal(resigned(from, { sequence: 0 }), to)).toBe('head-rollback');
+  expect(await refusal(resigned(from, { purged: 0 }), to)).toBe('head-rollback');
   expect(await refusal(await archiveOf(sealed), to)).toBe('consistency-mismatch');
   expect(await refusal(from, live)).toBe('archive-foreign');
   expect([to.content.size, live.content.size]).toEqual([size, size - 1]);
   to.content.delete('manifest');
   expect(await refusal(from, to)).toBe('archive-damaged');
+});
+
+it('continues after a repair has restarted the sequence of the source', async () => {
+  const to = await backupOf(resigned(await archiveOf(small), { sequence: 99 }));
+  expect((await copy(await archiveOf(grown), to)).size).toBe(3);
 });
 
 it('follows a key change under the trust file, and never back', async () => {

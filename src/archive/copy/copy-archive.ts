@@ -125,12 +125,13 @@ async function transferNewest(run: Run): Promise<SignedArchive> {
 async function checkExtends(run: Run, archive: SignedArchive): Promise<void> {
   const { from, to, trust, destination } = run;
   const old = destination.archive;
-  // A new key may publish to a new location, where the sequence starts again.
-  const isOlder = old && (old.key === archive.key ? archive.sequence < old.sequence : old.key === trust.next);
+  // Sequences say nothing here, because a repair restarts them. A source that has purged less could
+  // bring erased payloads back. A new key starts purging anew.
+  const isOlder = old && (old.key === archive.key ? archive.purged < old.purged : old.key === trust.next);
   if (old && (isOlder || archive.size < old.size))
     throw new QedError(
       'head-rollback',
-      `${from.name} (${archive.size} events, sequence ${archive.sequence}) is older than ${to.name} (${old.size} events, sequence ${old.sequence})`,
+      `${from.name} (${archive.size} events, purged to ${archive.purged}) is older than ${to.name} (${old.size} events, purged to ${old.purged})`,
       { hint: 'Keep the copy. Repair the source with qed archive repair --from, or copy to a new location.' },
     );
   if (archive.size === 0) throw new QedError('log-empty', `cannot copy ${from.name}: it has no events`);
