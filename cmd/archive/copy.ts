@@ -1,5 +1,7 @@
 // qed archive copy: updates a verified backup of an archive.
 import { copyVerdict } from '../../src/archive/copy-verdict.ts';
+import type { Reread } from '../../src/archive/copy/reread.ts';
+import { UNIT_MS } from '../../src/base/duration.ts';
 import { type CheckResult } from '../../src/base/verdict.ts';
 import { type Command } from '../cli/command.ts';
 import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
@@ -19,7 +21,8 @@ export const copyCommand: Command<typeof options> = {
   describe: 'Create or update a verified backup of an archive',
   options,
   epilogue:
-    'Copies and verifies what has changed. The backup loses a payload only through a logged erasure or expiry.\n\n' +
+    'Copies and verifies what has changed, rereads what it checked longest ago, and replaces damaged objects. ' +
+    'The backup loses a payload only through a logged erasure or expiry.\n\n' +
     'Exit codes: 0 copied, 1 rejected, 2 incomplete, 64 usage error.',
   examples: [['$0 archive copy --from s3://audit/log --to /mnt/backup --trust log.pub', 'run periodically']],
   async run(flags, context) {
@@ -41,12 +44,15 @@ export const copyCommand: Command<typeof options> = {
     const skipped = result.skipped.map((name): CheckResult => ({
       name: 'checkpoints',
       status: 'incomplete',
-      message: `${name} of ${from.name} is corrupt and was not copied.`,
+      message: `${name} is corrupt, and could not be copied from ${from.name}.`,
     }));
     printVerdict(
       context,
       flags.json,
-      copyVerdict({ ...result, uncompared: heads.notChecked() }, 'payloads', skipped),
+      copyVerdict({ ...result, uncompared: heads.notChecked() }, 'payloads', [
+        ...rereadCheck(result.reread, context.now()),
+        ...skipped,
+      ]),
       {
         json: { archive: to.name, ...result },
         uncompared: heads.notChecked(),
@@ -59,3 +65,23 @@ export const copyCommand: Command<typeof options> = {
     );
   },
 };
+
+/** Empty for a first copy. */
+function rereadCheck({ objects, of, bytes, damaged, oldestCheck }: Reread, now: number): CheckResult[] {
+  if (of === 0) return [];
+  const message = [
+    `Reread ${objects} of ${of} earlier objects (${(bytes / 2 ** 20).toFixed(1)} MiB).`,
+    oldestCheck === null
+      ? 'Some objects have no recorded check yet.'
+      : `The oldest check is ${formatAge(now - oldestCheck)} old.`,
+    ...(damaged.length > 0
+      ? [`ATTENTION: replaced damaged objects: ${damaged.length}. Check the storage.`]
+      : []),
+  ];
+  return [{ name: 'objects', status: 'verified', message: message.join(' ') }];
+}
+
+function formatAge(ms: number): string {
+  const [unit, unitMs] = [...UNIT_MS].find(([, length]) => ms >= 2 * length) ?? ['s', 1_000];
+  return `${Math.ceil(ms / unitMs)}${unit}`;
+}

@@ -8,6 +8,7 @@ import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { erasureOf, readersOf, retention, secret } from '../../../testutils/fixtures/replay-inputs.ts';
 import { keyOfSeed, signedLog, type SignedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { manifestIn, storeContains } from '../../../testutils/fixtures/store-contents.ts';
+import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { createLogSigner } from '../../crypto/signer.ts';
 import { type PayloadItem } from '../../replay/log-source.ts';
 import { type AppendRequest } from '../../state/request.ts';
@@ -83,6 +84,44 @@ it('copies a sealed object again if its length is wrong', async () => {
     expect((await copy(from, to)).objects.copied).toBe(1);
     expect(to.content.get(name)).toEqual(bytes);
   }
+});
+
+it('replaces any object of the copy in which a bit has flipped', async () => {
+  const from = await archiveOf(sealed);
+  const backup = await backupOf(from);
+  for (const [name, bytes] of from.content) {
+    if (name === 'manifest') continue;
+    const to = clone(backup);
+    to.content.set(name, bytes.with(40, bytes[40]! ^ 1));
+    const { reread } = await copy(from, to);
+    expect([name, to.content.get(name), reread.damaged]).toEqual([name, bytes, [name]]);
+  }
+});
+
+it('fails while neither the copy nor the source has an intact object', async () => {
+  const from = await archiveOf(sealed);
+  const to = await backupOf(from);
+  const [name, bytes] = [...from.content].find(([one]) => one.startsWith('payloads/'))!;
+  for (const { content } of [from, to]) content.set(name, bytes.with(40, bytes[40]! ^ 1));
+  await expect(copy(from, to)).rejects.toMatchObject({
+    code: 'block-damaged',
+    hint: expect.stringContaining('The copy is damaged too') as unknown,
+  });
+});
+
+it('rereads within its budget what it checked longest ago, also in a copy without such records', async () => {
+  const from = await archiveOf(sealed);
+  const to = await backupOf(from);
+  to.content.set('copy', encodeUtf8(JSON.stringify({ size: 262, config: [0], incomplete: [] })));
+  const count = from.content.size - 1;
+  const oldest = [];
+  for (let day = 1; day <= count + 1; day++) {
+    const { reread } = await copy(from, to, { rereadBytes: 1, now: () => START + day * DAY });
+    expect(reread).toMatchObject({ objects: 1, of: count });
+    oldest.push(reread.oldestCheck);
+  }
+  expect(oldest).toEqual([...Array<null>(count - 1).fill(null), START + DAY, START + 2 * DAY]);
+  expect((await copy(from, to)).reread).toMatchObject({ objects: count, oldestCheck: START });
 });
 
 it('follows a source that replaces its tail meanwhile', async () => {

@@ -1,8 +1,9 @@
 // Copies an archive to a backup, which may be the last copy of the log. Neither damage to the
 // source nor the log key may empty it: only logged erasures and expiry remove payloads.
 //
-// A run uploads the missing objects, verifies them as the destination returns them, and only then
-// replaces the manifest and deletes objects. A run that fails leaves the previous copy intact.
+// A run rereads a part of the copy (reread.ts), uploads the missing and damaged objects, verifies
+// the new ones as the destination returns them, and only then replaces the manifest and deletes
+// objects. A run that fails leaves the previous copy no worse than it was.
 import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
@@ -20,6 +21,7 @@ import { archiveFiles, mayBeOutdated } from '../open-archive.ts';
 import { lockCheckpoint } from '../publish/lock-checkpoint.ts';
 import { type LockClass, type ObjectStore } from '../store/object-store.ts';
 import { openDestination, openSignedArchive, type Destination, type SignedArchive } from './destination.ts';
+import { dueObjects, recordChecks, type Reread } from './reread.ts';
 import { verifyCopy } from './verify-copy.ts';
 
 export interface CopyOptions {
@@ -30,13 +32,16 @@ export interface CopyOptions {
   readonly now: () => number;
   /** Rejects the history of the source, by throwing, before anything is written. */
   readonly checkHistory?: CheckHistory | undefined;
+  /** Replaces the default budget for rereading the copy. */
+  readonly rereadBytes?: number;
   readonly onProgress?: (events: number, of: number) => void;
 }
 
 export interface Copied extends CopyResult {
   readonly checkpoint: string;
   readonly objects: { readonly copied: number; readonly deleted: number; readonly locked: number };
-  /** Corrupt objects in `checkpoints/`, which a restore from the manifest does not need. */
+  readonly reread: Reread;
+  /** Objects in `checkpoints/` without an intact copy. A restore from the manifest needs none. */
   readonly skipped: readonly string[];
 }
 
@@ -44,15 +49,35 @@ interface Run extends CopyOptions {
   readonly destination: Destination;
   /** The hashes of the objects that the destination is known to have. */
   readonly present: Map<string, Uint8Array>;
+  /** The objects to reread. */
+  readonly due: ReadonlySet<string>;
+  readonly bytesRead: Map<string, number>;
+  /** The objects that this run has reread or copied, and that are now intact. */
+  readonly checked: Set<string>;
+  readonly damaged: Set<string>;
 }
 
 const CONCURRENCY = 8;
 const ATTEMPTS_MAX = 20;
 
 export async function copyArchive(options: CopyOptions): Promise<Copied> {
-  const destination = await openDestination(options.to, options.trust);
-  const kept = await completeObjects(destination);
-  const run = { ...options, destination, present: new Map(kept.map(({ name, sha256 }) => [name, sha256])) };
+  const { trust } = options;
+  const destination = await openDestination(options.to, options.from, trust);
+  const { archive: old, listed, mark: oldMark } = destination;
+  const oldCheckpoints = [...listed].filter((name) => isCovered(name, trust, old?.size ?? 0));
+  const earlier = [...(old ? referencesOf(old) : []), ...oldCheckpoints.map((name) => ({ name, length: 0 }))];
+  const startedAt = options.now();
+  const run: Run = {
+    ...options,
+    destination,
+    present: new Map(),
+    due: dueObjects(earlier, oldMark.checkedAt, startedAt, options.rereadBytes),
+    bytesRead: new Map(),
+    checked: new Set(),
+    damaged: new Set(),
+  };
+  await findIntact(run);
+  const kept = run.present.size;
   const archive = await transferNewest(run);
 
   // Payloads that await a purge must not be hidden from verification.
@@ -64,29 +89,59 @@ export async function copyArchive(options: CopyOptions): Promise<Copied> {
     source: { ...files.readers(), hash, tree },
   });
   const skipped = await copyCheckpoints(run, tree);
-  await destination.commit(archive.stored.bytes, mark);
-  const objects = { copied: run.present.size - kept.length, ...(await sweep(run, archive)) };
+  const checkpoints = [...oldCheckpoints, ...[...run.checked].filter(parseCheckpointName)];
+  const { checkedAt, oldestCheck } = recordChecks(
+    [...referencesOf(archive).map(({ name }) => name), ...checkpoints],
+    (name) => run.checked.has(name),
+    oldMark.checkedAt,
+    startedAt,
+  );
+  await destination.commit(archive.stored.bytes, { ...mark, checkedAt });
+  const objects = { copied: run.present.size - kept, ...(await sweep(run, archive)) };
   await lockCheckpoint(options.to, archive.checkpoint, archive.key);
   return {
-    from: destination.mark.size,
+    from: oldMark.size,
     size: archive.size,
     checkpoint: archive.checkpoint,
     payloads,
     objects,
+    reread: {
+      objects: run.bytesRead.size,
+      of: earlier.length,
+      bytes: [...run.bytesRead.values()].reduce((sum, length) => sum + length, 0),
+      damaged: [...run.damaged],
+      oldestCheck,
+    },
     skipped,
   };
 }
 
-/** Checks only lengths, because hashing would read the whole backup on every run. */
-async function completeObjects({ store, archive }: Destination): Promise<ObjectRef[]> {
-  const complete: ObjectRef[] = [];
+/** Hashes the objects that are due, and checks the length of the others. */
+async function findIntact(run: Run): Promise<void> {
+  const { to, destination, due, present, checked, damaged } = run;
+  async function isIntact(object: ObjectRef): Promise<boolean> {
+    if (!due.has(object.name)) return (await to.getRange(object.name, object.length - 1, 2))?.length === 1;
+    const bytes = await reread(run, object.name);
+    return bytes !== undefined && matchesRef(bytes, object);
+  }
+  async function check(object: ObjectRef): Promise<void> {
+    if (!(await isIntact(object))) return void damaged.add(object.name);
+    present.set(object.name, object.sha256);
+    if (due.has(object.name)) checked.add(object.name);
+  }
   const limiter = createConcurrencyLimiter(CONCURRENCY);
-  for (const object of archive ? referencesOf(archive) : [])
-    await limiter.run(async () => {
-      if ((await store.getRange(object.name, object.length - 1, 2))?.length === 1) complete.push(object);
-    });
+  for (const object of destination.archive ? referencesOf(destination.archive) : []) {
+    // One at a time, because they are large.
+    if (parseObjectName(object.name)?.kind === 'state') await check(object);
+    else await limiter.run(() => check(object));
+  }
   await limiter.end();
-  return complete;
+}
+
+async function reread({ to, bytesRead }: Run, name: string): Promise<Uint8Array | undefined> {
+  const bytes = (await to.get(name))?.bytes;
+  bytesRead.set(name, bytes?.length ?? 0);
+  return bytes;
 }
 
 /** A live source deletes what it replaces, so only a failure under its newest manifest counts. */
@@ -163,7 +218,7 @@ async function transfer(run: Run, { tail, catalog, segments, snapshots }: Signed
 }
 
 async function copyObject(
-  { from, to, destination, present }: Run,
+  { from, to, destination, present, checked, damaged }: Run,
   object: ObjectRef,
   lock?: LockClass,
 ): Promise<void> {
@@ -171,7 +226,7 @@ async function copyObject(
   const known = present.get(name);
   if (known && equalBytes(known, sha256)) return;
   if (known) throw corruptFile(from, MANIFEST, `it reuses the name ${name}`);
-  // An interrupted run may have uploaded it, or it has the wrong length.
+  // An interrupted run may have uploaded it, or it is damaged.
   const leftover = destination.listed.has(name) ? await to.get(name) : undefined;
   if (!leftover || !matchesRef(leftover.bytes, object)) {
     const found = await from.get(name);
@@ -180,7 +235,7 @@ async function copyObject(
         'block-damaged',
         `cannot copy ${name} of ${from.name}: it is ${found ? 'corrupt' : 'missing'}`,
         {
-          hint: 'The previous copy is intact. Run qed archive repair for the source.',
+          hint: `${damaged.size > 0 ? 'The copy is damaged too' : 'The previous copy is unchanged'}. Run qed archive repair for the source.`,
         },
       );
     if (leftover) await to.remove(name);
@@ -188,19 +243,37 @@ async function copyObject(
       throw corruptFile(to, name, 'it differs from the source');
   }
   present.set(name, sha256);
+  checked.add(name);
 }
 
-/** Copies those that the tree and the trust file cover. Returns the names of corrupt ones. */
-async function copyCheckpoints({ from, to, trust, destination }: Run, tree: Tree): Promise<string[]> {
+/** Whether the object is a checkpoint that the trust file and a tree of this size can verify. */
+function isCovered(name: string, trust: TrustRoot, treeSize: number): boolean {
+  const { size = Infinity, keyId } = parseCheckpointName(name) ?? {};
+  return size <= treeSize && keysOf(trust).some(({ id }) => id === keyId);
+}
+
+/** Copies new and damaged ones. Returns the names of those without an intact copy. */
+async function copyCheckpoints(run: Run, tree: Tree): Promise<string[]> {
+  const { from, to, trust, destination, due, checked, damaged } = run;
+  const names = new Set(due);
+  for await (const name of from.list(CHECKPOINTS)) if (!destination.listed.has(name)) names.add(name);
   const corrupt: string[] = [];
-  for await (const name of from.list(CHECKPOINTS)) {
-    const { size = Infinity, keyId } = parseCheckpointName(name) ?? {};
-    const isTrusted = keysOf(trust).some(({ id }) => id === keyId);
-    if (!isTrusted || size > tree.size || destination.listed.has(name)) continue;
-    const found = await from.get(name);
+  for (const name of names) {
+    if (!isCovered(name, trust, tree.size)) continue;
+    const { size } = parseCheckpointName(name)!;
     const head = { size, root: await tree.rootAt(size) };
-    if (found && isCheckpointOf(found.bytes, trust, head)) await to.create(name, found.bytes, 'entries');
-    else corrupt.push(name);
+    const own = due.has(name) ? await reread(run, name) : undefined;
+    if (!own || !isCheckpointOf(own, trust, head)) {
+      const found = await from.get(name);
+      const isReplaceable = found && isCheckpointOf(found.bytes, trust, head);
+      if (!isReplaceable || (own && !(await to.remove(name)))) {
+        corrupt.push(name);
+        continue;
+      }
+      await to.create(name, found.bytes, 'entries');
+      if (own) damaged.add(name);
+    }
+    checked.add(name);
   }
   return corrupt;
 }

@@ -6,7 +6,7 @@ import { decodeJson, encodeUtf8 } from '../../crypto/encoding.ts';
 import { parseNote } from '../../crypto/note.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { keysOf, type TrustRoot } from '../../verify/trust.ts';
-import { type Contents, type Manifest } from '../manifest.ts';
+import { matchesRef, type Contents, type Manifest } from '../manifest.ts';
 import { COPY_MARK, MANIFEST } from '../object-names.ts';
 import { openOwnManifest } from '../publish/ownership.ts';
 import { PROBE_PREFIX, type ObjectStore, type StoredObject } from '../store/object-store.ts';
@@ -19,6 +19,8 @@ const markSchema = z.object({
   config: z.array(version),
   /** The first versions of the parts with withheld payloads, which every run counts again. */
   incomplete: z.array(version),
+  /** See `CheckTimes`. */
+  checkedAt: z.record(z.string(), z.number()).default({}),
 });
 
 export type Mark = z.infer<typeof markSchema>;
@@ -30,10 +32,11 @@ export interface SignedArchive extends Manifest, Contents {
 
 export type Destination = Awaited<ReturnType<typeof openDestination>>;
 
-const NOTHING_VERIFIED: Mark = { size: 0, config: [], incomplete: [] };
+const NEW_LOCATION_HINT = 'Keep this copy, and copy to a new location.';
+const NOTHING_VERIFIED: Mark = { size: 0, config: [], incomplete: [], checkedAt: {} };
 
 export async function openSignedArchive(
-  store: ObjectStore,
+  store: Pick<ObjectStore, 'name' | 'get'>,
   stored: StoredObject,
   keys: readonly Verifier[],
 ): Promise<SignedArchive> {
@@ -43,8 +46,24 @@ export async function openSignedArchive(
   return { ...manifest, segments: await readSegments(store, manifest), stored, key };
 }
 
-/** Writes nothing. */
-export async function openDestination(store: ObjectStore, trust: TrustRoot) {
+/** The manifest and the catalog say which payloads the copy must not lose, so both are required. */
+async function openPrevious(store: ObjectStore, source: ObjectStore, stored: StoredObject, trust: TrustRoot) {
+  try {
+    const { catalog } = openOwnManifest(stored.bytes, keysOf(trust), store.name);
+    async function get(name: string): Promise<StoredObject | undefined> {
+      const own = await store.get(name);
+      const isIntact = own && catalog.some((page) => page.name === name && matchesRef(own.bytes, page));
+      return isIntact ? own : ((await source.get(name)) ?? own);
+    }
+    return await openSignedArchive({ name: store.name, get }, stored, keysOf(trust));
+  } catch (cause) {
+    if (!(cause instanceof QedError) || cause.code !== 'archive-damaged') throw cause;
+    throw new QedError(cause.code, cause.message, { cause, hint: NEW_LOCATION_HINT });
+  }
+}
+
+/** Writes nothing. `source` may supply a damaged catalog page. */
+export async function openDestination(store: ObjectStore, source: ObjectStore, trust: TrustRoot) {
   // Fails first without access, so that the error does not name the mark.
   await store.getRange(MANIFEST, 0, 1);
   const storedMark = await store.get(COPY_MARK);
@@ -57,12 +76,11 @@ export async function openDestination(store: ObjectStore, trust: TrustRoot) {
       });
     listed.add(name);
   }
-  const archive = stored && (await openSignedArchive(store, stored, keysOf(trust)));
+  const archive = stored && (await openPrevious(store, source, stored, trust));
   const mark = markSchema.safeParse(storedMark && decodeJson(storedMark.bytes)).data ?? NOTHING_VERIFIED;
-  // The manifest says which payloads the copy must not lose.
   if (mark.size > (archive?.size ?? 0))
     throw new QedError('archive-damaged', `the manifest of ${store.name} is missing or was rolled back`, {
-      hint: 'Keep this copy, and copy to a new location.',
+      hint: NEW_LOCATION_HINT,
     });
   let markTag = storedMark?.tag;
 

@@ -31,7 +31,7 @@ const CONFIG_KINDS: readonly number[] = [KIND.retention, KIND['tenant-secret']];
 /** Counts the payloads of the parts that it reads. */
 export async function verifyCopy(
   verification: Verification,
-): Promise<{ mark: Mark; payloads: PayloadCounts }> {
+): Promise<{ mark: Omit<Mark, 'checkedAt'>; payloads: PayloadCounts }> {
   const { destination, archive, source, now, onProgress } = verification;
   // A separate pass, because a hold also covers earlier events.
   const { view, config } = await checkRetention(verification);
