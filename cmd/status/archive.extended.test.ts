@@ -81,3 +81,24 @@ it.each(['entries/', 'payloads/'])('suggests a repair of missing %s, and reports
     await until('the gap is reported', async () => (await problems(server, 'archive-incomplete')).length > 0);
   }),
 );
+
+it('reports a leader whose archive is empty, which starts a second one only on request', () =>
+  withTestCluster(async ({ start }) => {
+    const [store, unmounted] = [memoryObjectStore(), memoryObjectStore()];
+    const a = await start('a', { archive: { store, everyMs: 20 } });
+    await add(a, 'a secret');
+    await until('it is archived', () => manifestIn(store)?.size === 1);
+    const b = await start('b', { ...joining(a), archive: { store: unmounted, everyMs: 20 } });
+    await until('b leads', async () => {
+      await a.node.cluster.admin.transferLeadership('b').catch(() => undefined);
+      return b.node.cluster.status().isLeader;
+    });
+    const failing = () => problems(b, 'archive-failing');
+    await until('b has tried to publish', async () => unmounted.content.size + (await failing()).length > 0);
+    expect([...unmounted.content.keys()]).toEqual([]);
+    expect((await failing())[0]!.next).toMatch(/volume is mounted.*qed archive repair/);
+    const repaired = await runCommand(archiveCommand, ['archive', 'repair', ...flagsOf(b)]);
+    expect(repaired.out).toContain('The manifest was rebuilt.');
+    await add(b, 'more');
+    await until('b archives', () => manifestIn(unmounted)?.size === b.node.reader.version! + 1);
+  }));

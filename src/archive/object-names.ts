@@ -58,6 +58,11 @@ export function parseCheckpointName(name: string): { size: number; keyId: number
   return match ? { size: Number(match[1]), keyId: parseInt(match[2]!, 16) } : undefined;
 }
 
+/** Whether the name shows that a log has published to the location. */
+export function isArchiveContent(name: string): boolean {
+  return (parseObjectName(name) ?? parseCheckpointName(name)) !== undefined;
+}
+
 function sortable(version: number): string {
   return String(version).padStart(16, '0');
 }

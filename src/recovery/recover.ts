@@ -333,7 +333,8 @@ async function takeOverArchive(
   } catch (error) {
     if (!(error instanceof QedError)) throw error;
     const message = `the new key has not taken over the archive: ${error.message}`;
-    if (state.sealed.evictedEnd === 0) return [`${message}. Repeat this command, or use a new location`];
+    if (state.sealed.evictedEnd === 0)
+      return [`${message}. Repeat this command, if necessary with a new --archive`];
     throw new QedError(error.code, message, {
       hint: `${error.hint ?? 'Repeat this command.'} This node needs the archive for its evicted events.`,
     });

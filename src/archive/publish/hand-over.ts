@@ -6,11 +6,11 @@ import { parseNote } from '../../crypto/note.ts';
 import { type LogSigner } from '../../crypto/signer.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { encodeManifest } from '../manifest.ts';
-import { COPY_MARK, MANIFEST } from '../object-names.ts';
+import { COPY_MARK, isArchiveContent, MANIFEST } from '../object-names.ts';
 import { listObjects } from '../repair/discover.ts';
 import { type ObjectStore } from '../store/object-store.ts';
 import { type LogEffects } from './effects.ts';
-import { notPrefixError, openOwnManifest } from './ownership.ts';
+import { emptyManifest, notPrefixError, openOwnManifest } from './ownership.ts';
 
 export interface HandOver extends Pick<LogEffects, 'isPrefix'> {
   readonly signer: LogSigner;
@@ -45,8 +45,11 @@ export async function handOverArchive(
   { signer, oldKeys, floor, isPrefix, isDryRun }: HandOver,
 ): Promise<void> {
   const stored = await store.get(MANIFEST);
-  if (!stored) return;
-  const old = openOwnManifest(stored.bytes, [signer.verifier, ...oldKeys], store.name);
+  // A leader creates no second archive, but a recovery may choose a new location for the new key.
+  if (!stored && (floor === 0 || !(await isEmpty(store)))) return;
+  const old = stored
+    ? openOwnManifest(stored.bytes, [signer.verifier, ...oldKeys], store.name)
+    : emptyManifest(signer, floor);
   if (old.size > 0 && !(await isPrefix(parseCheckpoint(parseNote(old.checkpoint).text))))
     throw notPrefixError(store.name, old.size);
   // A manifest that was rolled back must stay below the floor.
@@ -55,9 +58,14 @@ export async function handOverArchive(
   const manifest = { ...old, sequence, floor: sequence, epoch: old.epoch + 1, purged: 0, snapshots: [] };
   await store.checkWritable();
   if (isDryRun) return;
-  if ((await store.swap(MANIFEST, encodeManifest(manifest, signer), stored.tag)) === undefined)
+  if ((await store.swap(MANIFEST, encodeManifest(manifest, signer), stored?.tag)) === undefined)
     throw new QedError('busy', `cannot take over ${store.name}: another process is writing to it`, {
       hint: 'Stop all old nodes and copy jobs, and repeat the command.',
     });
   await store.remove(COPY_MARK);
+}
+
+async function isEmpty(store: ObjectStore): Promise<boolean> {
+  for await (const name of store.list('')) if (isArchiveContent(name)) return false;
+  return true;
 }

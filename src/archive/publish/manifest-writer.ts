@@ -11,10 +11,8 @@
 import { assert, QedError, hasCode } from '../../base/errors.ts';
 import { openCheckpoint, parseCheckpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
-import { nativeHash } from '../../crypto/hash-node.ts';
 import { parseNote } from '../../crypto/note.ts';
 import { type LogSigner } from '../../crypto/signer.ts';
-import { emptyRoot } from '../../trees/history/merkle.ts';
 import {
   decodeCatalogPage,
   encodeCatalogPage,
@@ -33,6 +31,7 @@ import {
 import {
   COPY_MARK,
   ID_RANDOM_BYTES,
+  isArchiveContent,
   MANIFEST,
   objectName,
   parseCheckpointName,
@@ -41,7 +40,14 @@ import {
 } from '../object-names.ts';
 import { type LockClass } from '../store/object-store.ts';
 import { perform, type Steps } from './effects.ts';
-import { copyError, emptyLocationError, notPrefixError, openOwnManifest, REPAIR_HINT } from './ownership.ts';
+import {
+  copyError,
+  emptyLocationError,
+  emptyManifest,
+  notPrefixError,
+  openOwnManifest,
+  REPAIR_HINT,
+} from './ownership.ts';
 
 export interface WriterOptions {
   /** For messages. */
@@ -76,16 +82,16 @@ export class ManifestWriter {
     this.#claim = undefined;
   }
 
-  /** Takes over the archive in a new epoch, or creates it in an empty location. */
+  /** Takes over the archive in a new epoch, or creates the log's first one. */
   *claim(): Steps<void> {
     const { location, signer } = this.#options;
     const stored = yield* perform('get', MANIFEST);
     if (yield* perform('get', COPY_MARK)) throw copyError(location);
     const floor = yield* perform('readFloor');
-    if (!stored) yield* this.#checkCreatable();
+    if (!stored) yield* this.#checkCreatable(floor);
     const found = stored
       ? openOwnManifest(stored.bytes, [signer.verifier], location)
-      : this.#emptyManifest(floor);
+      : emptyManifest(signer, floor);
     this.#checkFloor(found, floor);
     yield* this.#checkPrefix(found.checkpoint);
     const segments: Part[] = [];
@@ -105,7 +111,7 @@ export class ManifestWriter {
     const stored = yield* perform('get', MANIFEST);
     if (yield* perform('get', COPY_MARK)) throw copyError(location);
     const floor = yield* perform('readFloor');
-    let found = this.#emptyManifest(floor);
+    let found = emptyManifest(signer, floor);
     try {
       if (stored) found = openOwnManifest(stored.bytes, [signer.verifier], location);
     } catch (error) {
@@ -116,7 +122,7 @@ export class ManifestWriter {
     yield* this.#checkListedCheckpoints(names);
     yield* perform('checkWritable');
     const epoch = names.reduce((max, name) => Math.max(max, parseObjectName(name)?.epoch ?? 0), found.epoch);
-    const manifest = { ...this.#emptyManifest(Math.max(floor, found.sequence)), epoch };
+    const manifest = { ...emptyManifest(signer, Math.max(floor, found.sequence)), epoch };
     this.#claim = { ...nextEpoch(manifest, [], stored?.tag), pending: new Set(names) };
   }
 
@@ -240,11 +246,10 @@ export class ManifestWriter {
     this.#checkFloor(manifest, yield* perform('readFloor'));
   }
 
-  *#checkCreatable(): Steps<void> {
-    const names = yield* perform('list');
-    const isEmpty = !names.some((name) => parseObjectName(name) ?? parseCheckpointName(name));
-    if (!isEmpty) throw this.#damaged(MANIFEST, 'missing');
-    if (yield* perform('hasEvicted'))
+  /** Every claim raises the floor. Erasures would miss an archive that a second one replaced. */
+  *#checkCreatable(floor: number): Steps<void> {
+    if ((yield* perform('list')).some(isArchiveContent)) throw this.#damaged(MANIFEST, 'missing');
+    if (floor > 0 || (yield* perform('hasEvicted')))
       throw emptyLocationError(this.#options.location, 'archive-damaged', 'run qed archive repair');
   }
 
@@ -289,21 +294,6 @@ export class ManifestWriter {
   #held(): Claim {
     if (!this.#claim) throw this.#claimLost();
     return this.#claim;
-  }
-
-  #emptyManifest(sequence: number): Manifest {
-    const checkpoint = this.#options.signer.signCheckpoint({ size: 0, root: emptyRoot(nativeHash) });
-    return {
-      sequence,
-      epoch: 0,
-      floor: 0,
-      checkpoint,
-      size: 0,
-      purged: 0,
-      catalog: [],
-      tail: [],
-      snapshots: [],
-    };
   }
 
   #claimLost(): QedError {

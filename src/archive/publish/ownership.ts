@@ -1,7 +1,10 @@
 // Decides whether a log may write to a location. The key owns the archive.
 import { QedError, type ErrorCode } from '../../base/errors.ts';
+import { nativeHash } from '../../crypto/hash-node.ts';
 import { parseNote } from '../../crypto/note.ts';
+import { type LogSigner } from '../../crypto/signer.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
+import { emptyRoot } from '../../trees/history/merkle.ts';
 import { openManifest, type Manifest } from '../manifest.ts';
 
 export const REPAIR_HINT = 'Check the location. If it is correct, run qed archive repair.';
@@ -25,9 +28,24 @@ export function openOwnManifest(bytes: Uint8Array, keys: readonly Verifier[], lo
   }
 }
 
+export function emptyManifest(signer: LogSigner, sequence: number): Manifest {
+  const checkpoint = signer.signCheckpoint({ size: 0, root: emptyRoot(nativeHash) });
+  return {
+    sequence,
+    epoch: 0,
+    floor: 0,
+    checkpoint,
+    size: 0,
+    purged: 0,
+    catalog: [],
+    tail: [],
+    snapshots: [],
+  };
+}
+
 export function emptyLocationError(location: string, code: ErrorCode, next: string): QedError {
-  return new QedError(code, `${location} is empty, but this node has evicted events to its archive`, {
-    hint: `Check --archive, and that its volume is mounted. Only if the archive is lost, ${next}.`,
+  return new QedError(code, `${location} is empty, but this log already has an archive`, {
+    hint: `Check --archive, and that its volume is mounted. Only if the archive is lost or given up, ${next}.`,
   });
 }
 

@@ -135,6 +135,12 @@ it.each<[string, string, (store: MemoryObjectStore) => unknown, Partial<Publishe
   ['a corrupt manifest', 'archive-damaged', ({ content }) => (content.get(MANIFEST)![28]! ^= 1)],
   ['objects without a manifest', 'archive-damaged', ({ content }) => content.delete(MANIFEST)],
   [
+    'an empty location after the log has published elsewhere',
+    'archive-damaged',
+    ({ content }) => content.clear(),
+    { readFloor: () => Promise.resolve(1) },
+  ],
+  [
     'an empty location after an eviction',
     'archive-damaged',
     ({ content }) => content.clear(),

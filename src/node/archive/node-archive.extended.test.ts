@@ -159,3 +159,14 @@ it('keeps its archive across a key change', () =>
     expect(manifestIn(store)!.catalog).toEqual(before.catalog);
     expect(manifestIn(store)!.checkpoint).toMatch(/^log\/2\n/);
   }));
+
+it('starts a new archive in the empty location that a recovery was given', () =>
+  withTestCluster(async (cluster) => {
+    const server = await cluster.start('a', newArchive().options);
+    await addMany(server, 1);
+    await cluster.stop(server);
+    const { store, reaches, options } = newArchive();
+    expect((await recoverIn(cluster, 'a', { archive: store })).warnings).toEqual([]);
+    await cluster.start('a', { ...options, ...newKey(cluster) });
+    await reaches(2);
+  }));

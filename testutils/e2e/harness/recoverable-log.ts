@@ -86,7 +86,7 @@ export class RecoverableLog {
     this.generation++;
     this.#generateKey();
     const line = `recover ${this.#trust} -y ${this.#key} -p ${this.path('n0')} --node-id n0`;
-    const recovery = this.#processes.start(`${line} ${this.#engine} ${flags}`);
+    const recovery = this.#processes.start(`${line} ${this.#engine} --archive ${this.archive} ${flags}`);
     if ((await recovery.ended) !== 0) throw new Error(recovery.output());
     await this.#startNode('start', 'n0');
     writeFileSync(this.path('trust.new'), recovery.stdout());
