@@ -1,0 +1,90 @@
+// The cases of the damage matrix that fail. Each must fail with its symptom, so a fix has to remove
+// it from this list. Never add a case that once passed.
+import { type Case } from './cases.ts';
+
+export interface KnownFailure {
+  readonly cause: string;
+  /** Matches the names of the cases. */
+  readonly cases: RegExp;
+  /** Matches their violation. */
+  readonly symptom: RegExp;
+}
+
+const DEAD_END = /^cannot resume: no usable hint after \[\]/;
+
+export const KNOWN_FAILURES: readonly KnownFailure[] = [
+  {
+    cause: 'startup does not repair a short or missing file of the open segment',
+    cases: /^(?!lone node).* \/ open (entries|payloads) \/ (truncated|deleted)$/,
+    symptom: /^the second copy is used only after/,
+  },
+  {
+    cause: 'nothing accepts the loss of a short or missing file of the open segment',
+    cases: /^lone node \/ open (entries|payloads) \/ (truncated|deleted)$/,
+    symptom: DEAD_END,
+  },
+  {
+    cause: 'qed recover does not cut the log before lost entries',
+    cases: /^lone node \/ (sealed entries \/|open entries \/ (body|footer))/,
+    symptom: /^cannot resume: no usable hint after \[recover\]: cannot read versions/,
+  },
+  {
+    cause: 'nothing rebuilds the database from the segments',
+    cases: /^lone node \/ db (?!FLOOR \/ deleted)/,
+    symptom: DEAD_END,
+  },
+  {
+    cause: 'the hints for a damaged WAL need a peer or an archive',
+    cases: /^lone node \/ WAL \/ (body|truncated|deleted)$/,
+    symptom: DEAD_END,
+  },
+  {
+    cause: 'the hints for a short or missing WAL do not mention the archive',
+    cases: /^(node with archive|eviction) \/ WAL \/ (truncated|deleted)$/,
+    symptom: DEAD_END,
+  },
+  {
+    cause: 'a damaged outbox stops the node, and qed rebuild keeps it',
+    cases: /^(lone node|one of three) \/ outbox \//,
+    symptom: /^cannot resume: .*outbox is corrupt/,
+  },
+  {
+    cause: 'the error for a corrupt table has no hint',
+    cases: /^(?!lone node).* \/ db table \/ (body|footer|truncated)$/,
+    symptom: DEAD_END,
+  },
+  {
+    cause: 'the error for corrupt handshake counters has no hint',
+    cases: / handshakes \/ (body|truncated)$/,
+    symptom: DEAD_END,
+  },
+  {
+    cause: 'the error for an unparsable node.json has no hint',
+    cases: / node\.json \/ (footer|truncated)$/,
+    symptom: /^no hint for the identity: cannot parse/,
+  },
+  {
+    cause: 'the hint for a lost key is to generate another, which the node rejects',
+    cases: / (node|log) key \//,
+    symptom: /^no hint for the identity: .*Generate/,
+  },
+  {
+    cause: 'qed archive repair reads evicted events through the manifest that it must rebuild',
+    cases: /^eviction \/ (manifest \/ (?!footer)|catalog \/)/,
+    symptom: /^cannot resume: the hints form a circle after \[repair\]/,
+  },
+  {
+    cause: 'qed archive copy stops at entries whose loss was accepted',
+    cases: /^eviction \/ entries object \//,
+    symptom: /^cannot back up: .*cannot read versions/,
+  },
+  {
+    cause: 'nothing repairs a corrupt object in checkpoints/',
+    cases: /^eviction \/ checkpoint \/ (body|footer|truncated)$/,
+    symptom: /^copy exits with 2 .*could not be copied/,
+  },
+];
+
+export function knownFailureOf({ name }: Case): KnownFailure | undefined {
+  return KNOWN_FAILURES.find(({ cases }) => cases.test(name));
+}

@@ -1,0 +1,4 @@
+import { CASES } from './cases.ts';
+import { matrixSuite } from './matrix.suite.ts';
+
+matrixSuite(CASES);
