@@ -9,7 +9,7 @@ import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { fieldTerm } from '../../src/search/print.ts';
-import { type SavedLabel } from '../../src/verify/queries/label.ts';
+import { describeUncovered, type SavedLabel } from '../../src/verify/queries/label.ts';
 import { COMPLETENESS_HINT } from '../../src/verify/queries/matches.ts';
 import { TOO_LARGE } from '../../src/web/verifier/verify-file.ts';
 import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
@@ -58,7 +58,10 @@ const options = {
     describe: 'Label that the saved events must have; may be repeated',
     defaultDescription: 'as in the file',
   },
-  query: { type: 'string', describe: 'Search whose complete result the file must prove' },
+  query: {
+    type: 'string',
+    describe: 'Search for whose labels the file must have all events; unlabelled matches are not covered',
+  },
   since: { type: 'string', describe: 'First UTC day of that search, such as 2026-03-01' },
   until: { type: 'string', describe: 'Last UTC day of that search' },
   'show-events': { type: 'boolean', default: false, describe: 'Also print the events in the file' },
@@ -81,7 +84,7 @@ const SUBJECTS: Readonly<Record<FileContent['kind'], string>> = {
   incremental: 'proof of consistency',
   snapshot: 'signed snapshot',
   label: 'result of a label query',
-  matches: 'proof of inclusion only',
+  matches: 'proof of inclusion only: matches of the search may be missing',
   erasure: 'proof that these erasures are logged',
   receipt: 'receipt',
   evidence: 'evidence',
@@ -100,7 +103,7 @@ export const verify: Command<typeof options> = {
     ['$0 verify account-42.json --label account:42 --trust "$VKEY"', 'these are all events of this label'],
     [
       '$0 verify march.ndjson --tenant acme --query action=login --since 2026-03-01 --until 2026-03-31',
-      'these are all logins of that month',
+      'these are all events that rules labelled as logins of that month',
     ],
     ['$0 verify log.ndjson --trust "$VKEY"', 'this part of the log is whole and unchanged'],
     ['$0 verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
@@ -272,13 +275,7 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
         ...(proven.tenant && { Tenant: proven.tenant.name }),
         ...(proven.period && { 'UTC days': `${proven.period.since} to ${proven.period.until}` }),
         ...timeBounds(proven),
-        ...(proven.bounds.limit === 0
-          ? { Count: proven.count ?? null }
-          : {
-              Events: proven.eventCount,
-              'Complete from version': proven.from,
-              'Complete up to version': proven.to,
-            }),
+        ...coverage(proven),
       };
     case 'erasure':
       return { Erasures: proven.eventCount, 'Versions named': proven.versionCount };
@@ -301,6 +298,23 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
         version: proven.snapshot.version,
       };
   }
+}
+
+/** A label proof is complete for its labels, which a search can exceed. */
+function coverage(proven: SavedLabel): Readonly<Record<string, string | number | null>> {
+  const uncovered = describeUncovered(proven);
+  return {
+    ...(proven.bounds.limit === 0
+      ? { Count: proven.count ?? null }
+      : {
+          Events: proven.eventCount,
+          'Complete for':
+            proven.query.length === 0 ? "the tenant's client events" : 'events that carry these labels',
+          'From version': proven.from,
+          'Up to version': proven.to,
+        }),
+    ...(uncovered !== undefined && { 'Not covered': uncovered }),
+  };
 }
 
 /** Versions alone do not tell the reader whether the file covers the requested period. */

@@ -1,8 +1,9 @@
 // The label query that a search may equal, so that its export can prove completeness.
 import { kindOfChainName } from '../protocol/entry-kinds.ts';
 import { CHAINS_MAX, type Interval } from '../protocol/proofs/chain-query.ts';
+import { describeRules } from '../verify/queries/label.ts';
 import { type Clauses } from '../verify/queries/label-run.ts';
-import { hasDateRule } from './event.ts';
+import { DATE_RULE, hasDateRule, rulesCover, type EventData } from './event.ts';
 import { type Query } from './parse.ts';
 import { indexedTerms, labelClauses, type PlanRequest } from './plan.ts';
 import { rulesAt, type RuleHistory } from './rule-history.ts';
@@ -37,4 +38,36 @@ export function labelForm(request: PlanRequest, history: RuleHistory): LabelForm
   const labels = form.clauses.flat();
   const isReadable = labels.length <= CHAINS_MAX && labels.every((one) => kindOfChainName(one) === undefined);
   return isReadable ? form : undefined;
+}
+
+/** An event on which a search and its label form disagree. */
+export interface Difference {
+  /** A match without the labels, an event that could not be searched, or a labelled non-match. */
+  readonly kind: 'match' | 'unknown' | 'labelled';
+  readonly event: Pick<EventData, 'labels'> & { readonly version: number };
+}
+
+/** Names the cause, and a wider export that it does not affect. */
+export function explainDifference(
+  { kind, event }: Difference,
+  request: PlanRequest,
+  history: RuleHistory,
+): string {
+  const isDated = isByEventTime(request);
+  const hasTerms =
+    kind === 'labelled' ||
+    labelClauses(request.query)?.every((clause) => clause.some((label) => event.labels?.includes(label)));
+  const isDateOnly = isDated && hasTerms === true;
+  const [then, now] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
+  const names = new Set([...rulesOf(request.query), ...(isDated ? [DATE_RULE] : [])]);
+  const late = [...names].filter((name) => !rulesCover(name, then, now));
+  let cause = `matches, but has a ${isDateOnly ? 'time' : 'value'} that the rules could not index`;
+  if (late.length > 0) cause = `matches, but was logged before ${describeRules(late)} took effect`;
+  if (kind === 'unknown') cause = 'may match, but could not be searched';
+  if (kind === 'labelled') cause = 'has the labels of this search, but is not among its matches';
+  // The same days by log time would select other events.
+  const remedy = isDateOnly
+    ? 'the same query without a time range'
+    : 'all events of the tenant: an empty query without a time range';
+  return `Version ${event.version} ${cause}. For a complete export, save ${remedy}.`;
 }

@@ -1,12 +1,16 @@
 // An export of one action, one tenant and whole days is a label proof. Whoever prepares it can
 // hand over a valid proof of a narrower question, which must not pass for the requested one.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { text as readText } from 'node:stream/consumers';
 import { verifyFile, type Client, type FileRequest, type SearchOptions } from '../../src/client/index.ts';
 import { type FindOptions } from '../../src/client/find.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
 import { PRESETS } from '../../src/features/label-rules/presets.ts';
 import { describeFile } from '../../src/web/verifier/verify-file.ts';
 import { eventTable } from '../../src/web/verifier/event-table.ts';
 import { administrators, clientOf, postAs } from '../fixtures/api-client.ts';
+import { runQed } from '../fixtures/run-client.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';
 import { openTestApi, type TestApi } from '../fixtures/test-node.ts';
 import { readableText } from '../reference/compact.ts';
@@ -18,6 +22,7 @@ const REQUEST = { tenant: 'acme', query: QUERY, ...PERIOD };
 
 let api: TestApi;
 let client: Client;
+let unlabelled: { tenant: string; version: number };
 
 const event = (day: string, action = 'role.granted', id = 'u1') => ({
   action,
@@ -29,6 +34,8 @@ beforeAll(async () => {
   api = await openTestApi({ storeEvents: true, now: Date.now, api: { access: administrators('k') } });
   client = clientOf(api, { apiKey: 'k', allowIncomplete: false });
   await client.add(event('2020-03-05'), { tenant: 'before the rules' });
+  const { versions } = await client.addBulk([event('2020-03-05')], { tenant: 'unlabelled' });
+  unlabelled = { tenant: 'unlabelled', version: versions[0]! };
   await postAs(api, 'k', '/rules', { rules: PRESETS.audit });
   const days = ['2020-02-28', '2020-02-29', '2020-03-15', '2020-04-01', '2020-04-02'];
   const others = [event('2020-03-15', 'user.login', 'bystander')];
@@ -61,7 +68,9 @@ it.each([QUERY, ACTION, `label:${ACTION}`])('proves that the export of %s is com
     period: PERIOD,
     eventCount: 3,
   });
-  expect(checked.verdict.notChecked).toContain('that the rules "action" and "date" labelled every event');
+  expect(checked.verdict.notChecked).toContain(
+    'matching events that the rules "action" and "date" did not label',
+  );
   expect((await verify(file, { ...REQUEST, query })).verified).toBe(true);
   expect(readableText(file)).not.toContain('bystander');
 });
@@ -84,6 +93,54 @@ it('stays complete after an erasure', async () => {
   expect(checked.verdict.payloads).toMatchObject({ present: 1, erased: 1 });
 });
 
+describe('with a match from before the rules', () => {
+  const tenant = 'before the rules';
+  beforeAll(() => client.add(event('2020-03-06'), { tenant }));
+
+  it('the verifier says that a proof of the labels does not cover it', async () => {
+    const checked = await verify(await labelProof([ACTION, DATES], { tenant }), { ...REQUEST, tenant });
+    const { detail, scope, events } = describeFile(checked, client.trust!, {});
+    expect(events).toHaveLength(1);
+    expect(detail).toContain('logged before the rules, are not covered');
+    expect(Object.fromEntries(scope)['Not covered']).toMatch(
+      /"action" and "date" were not in force.*qed rules show/,
+    );
+  });
+
+  it('qed verify says what is complete, and what is not covered', async () => {
+    const directory = mkdtempSync(`${tmpdir()}/qed-export-`);
+    try {
+      writeFileSync(`${directory}/proof`, await labelProof([ACTION, DATES], { tenant }));
+      const flags = Object.entries({ ...REQUEST, tenant, trust: formatVkey(client.trust!.log) });
+      const { out } = await runQed([
+        'verify',
+        `${directory}/proof`,
+        ...flags.map(([name, value]) => `--${name}=${value}`),
+      ]);
+      expect(out).toContain('Events: 1\nComplete for: events that carry these labels\n');
+      expect(out).toMatch(/Not covered: .* were not in force.*qed rules show/);
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
+  });
+
+  it.each<SearchOptions>([PERIOD, {}, { order: 'desc' }, { time: 'log', since: '1h' }, { limit: 5 }])(
+    'the search does not claim completeness with %j',
+    async (options) => {
+      const { status } = await save(QUERY, { tenant, ...options });
+      expect(status).toMatchObject({ matches: 2, saved: 'inclusion' });
+      if (!options.limit)
+        expect(status.hints.at(-1)).toMatch(
+          /^Version \d+ matches, but was logged before the rule.*an empty query/,
+        );
+    },
+  );
+
+  it('the hinted export is complete', async () => {
+    expect((await save('', { tenant })).status).toMatchObject({ matches: 2, saved: 'completeness' });
+  });
+});
+
 describe('a search that labels do not answer proves only inclusion', () => {
   async function expectInclusion(query: string, options: SearchOptions, matches: number) {
     const { status, checked } = await save(query, options);
@@ -91,23 +148,49 @@ describe('a search that labels do not answer proves only inclusion', () => {
     expect(status.hints.at(-1)).toContain('For a complete export');
     expect(checked.content).toMatchObject({ kind: 'matches', eventCount: matches });
     expect(describeFile(checked, client.trust!, {}).tone).toBe('warn');
+    return status.hints.at(-1);
   }
 
   it.each<[string, string, SearchOptions, number]>([
     ['part of a day', QUERY, { since: '2020-02-29T06:00:00Z' }, 3],
     ['a field without a rule', 'errorCode=AccessDenied', {}, 0],
-    ['a match from before the rules', QUERY, { tenant: 'before the rules' }, 1],
   ])('%s', (_, query, options, matches) =>
     expectInclusion(query, { tenant: 'acme', ...PERIOD, ...options }, matches),
   );
 
-  it.each<[string, object, string[], number]>([
-    ['a date that only a search reads', { ...event(''), occurredAt: '2020-03-15 12:00:00' }, [], 2],
-    ['a date label from the writer', event('2020-06-01'), ['date:2020-03'], 1],
-  ])('%s', async (tenant, odd, labels, matches) => {
+  it('an erased event from before the rules', async () => {
+    const { tenant, version } = unlabelled;
+    await postAs(api, 'k', '/erasures', { ranges: [[version, version]], reason: 'r', tenant });
+    expect(await expectInclusion(QUERY, { tenant, ...PERIOD }, 0)).toContain(
+      `Version ${version} may match, but could not be searched`,
+    );
+    expect((await save('', { tenant })).status.saved).toBe('completeness');
+  });
+
+  it.each<[string, object, string[], number, string]>([
+    [
+      'a date that only a search reads',
+      { ...event(''), occurredAt: '2020-03-15 12:00:00' },
+      [],
+      2,
+      'matches, but has a time that the rules could not index',
+    ],
+    [
+      'a date label from the writer',
+      event('2020-06-01'),
+      ['date:2020-03'],
+      1,
+      'has the labels of this search, but is not among its matches',
+    ],
+  ])('%s', async (tenant, odd, labels, matches, cause) => {
     await client.add(event('2020-03-01'), { tenant });
-    await client.add(odd, { tenant, labels });
-    await expectInclusion(QUERY, { tenant, ...PERIOD }, matches);
+    const { versions } = await client.addBulk([odd], { tenant, labels: [labels] });
+    await client.add(event('2020-03-02'), { tenant });
+    for (const order of ['asc', 'desc'] as const)
+      expect(await expectInclusion(QUERY, { tenant, order, ...PERIOD }, matches + 1)).toBe(
+        `Version ${versions[0]} ${cause}. For a complete export, save the same query without a time range.`,
+      );
+    expect((await save(QUERY, { tenant })).status).toMatchObject({ matches: 3, saved: 'completeness' });
   });
 });
 
@@ -129,7 +212,7 @@ describe('a forged export', () => {
     ['another action', ['action:user.login', DATES], {}, 'rejected'],
     ['another tenant', [ACTION, DATES], { tenant: 'globex' }, 'rejected'],
     ['a limit', [ACTION, DATES], { limit: 2 }, 'incomplete'],
-    ['fewer versions', [ACTION, DATES], { to: 5 }, 'incomplete'],
+    ['fewer versions', [ACTION, DATES], { to: 7 }, 'incomplete'],
     [
       'the days as log time',
       [ACTION],

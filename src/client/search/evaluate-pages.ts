@@ -17,6 +17,8 @@ export interface Hit {
 export interface HitPage extends Pick<SourcePage, 'proofs'> {
   /** Evaluated on demand, so that the progress never passes a match that the caller lacks. */
   readonly hits: Iterable<Hit>;
+  /** The events that may match but could not be searched. Grows as `hits` is read. */
+  readonly unknown: readonly VerifiedEvent[];
 }
 
 const LABELS_CACHED_MAX = 1_024;
@@ -25,7 +27,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   const matches = matcher(progress.request, (event) => progress.countTime(event));
   const open = createOpener(progress.session.primitives.hash);
 
-  function* hitsOf({ events, ownerOf }: SourcePage): Generator<Hit, void> {
+  function* hitsOf({ events, ownerOf }: SourcePage, unknown: VerifiedEvent[]): Generator<Hit, void> {
     for (const event of events) {
       if (progress.mustStop()) return;
       const owner = ownerOf(event);
@@ -34,7 +36,10 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       const result = searched ? matches(searched) : false;
       if (searched) progress.observe(searched, owner, result === true);
       progress.advance(event.version);
-      if (result === undefined) progress.unknown[event.status ?? 'withheld']++;
+      if (result === undefined) {
+        progress.unknown[event.status ?? 'withheld']++;
+        unknown.push(event);
+      }
       if (!searched || result !== true) continue;
       progress.matches++;
       yield { event, searched };
@@ -43,7 +48,8 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
 
   if (progress.mustStop()) return;
   for await (const page of source.pages()) {
-    yield { hits: hitsOf(page), proofs: page.proofs };
+    const unknown: VerifiedEvent[] = [];
+    yield { hits: hitsOf(page, unknown), unknown, proofs: page.proofs };
     progress.report();
     if (progress.mustStop()) return;
   }

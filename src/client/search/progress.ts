@@ -38,6 +38,8 @@ export class Progress {
   reached: number | undefined;
   /** What a saved file proves. */
   saved: SearchStatus['saved'];
+  /** Why the file proves only inclusion, or how to get a complete one. */
+  inclusionHint = COMPLETENESS_HINT;
   /** Set once any part of the result comes from chains. */
   hasUsedChains = false;
   readonly payloads = countPayloads();
@@ -137,7 +139,7 @@ export class Progress {
           countsCheck(this.payloads),
         ]
       : [];
-    const savedHints = this.saved === 'inclusion' ? [COMPLETENESS_HINT] : [];
+    const savedHints = this.saved === 'inclusion' ? [this.inclusionHint] : [];
     const tally = this.#nearMisses?.tally() ?? EMPTY_TALLY;
     const isBounded = Object.values(this.request.bounds).some((bound) => bound !== undefined);
     return {

@@ -1,6 +1,7 @@
 // Chooses the proof of a saved search. It is complete only if a label query or a range has the same
 // result; the planner and the evaluator are never part of a proof format.
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { explainDifference, type Difference } from '../../search/label-form.ts';
 import { isByEventTime } from '../../search/time.ts';
 import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/queries/matches.ts';
 import { type SavedPart } from '../save.ts';
@@ -25,9 +26,11 @@ export async function* savedParts(
     if (isAffordable && source.equivalent && !isByEventTime(request))
       return yield* equivalentParts(source.equivalent(), source, progress);
     if (isAffordable && source.candidate && request.limit === Infinity) {
-      if (await hasSameResult(source.candidate(), source, progress))
-        return yield* comparedParts(source.candidate(), progress);
-      source = await open((progress = restart()));
+      const difference = await firstDifference(source.candidate(), source, progress);
+      if (!difference) return yield* comparedParts(source.candidate(), progress);
+      progress = restart();
+      progress.inclusionHint = explainDifference(difference, request, source.owner?.history ?? []);
+      source = await open(progress);
     }
     yield* inclusionParts(source, progress);
   } catch (error) {
@@ -53,30 +56,33 @@ async function* equivalentParts(proof: ProofPages, source: Source, progress: Pro
 }
 
 /**
- * Runs the search beside the label query. True if that has exactly the matches, and the events that
- * may match but have lost their payloads: an erasure must not make a period impossible to export.
+ * Runs the search beside the label query. Undefined if that has exactly the matches, and the events
+ * that may match but have lost their payloads: an erasure must not prevent a complete export.
  */
-async function hasSameResult(proof: ProofPages, source: Source, progress: Progress): Promise<boolean> {
+async function firstDifference(
+  proof: ProofPages,
+  source: Source,
+  progress: Progress,
+): Promise<Difference | undefined> {
   const labelled = eventsOf(proof, source.pinned.signedSnapshot.snapshot.version);
-  const { since = 0 } = progress.request.bounds;
-  let undecided = 0;
-
-  /** Undefined is the end of the result. */
-  async function isNext(version: number | undefined): Promise<boolean> {
-    for (;;) {
-      const { done, value: event } = await labelled.next();
-      if (done === true) return version === undefined;
-      if (event.version === version) return true;
-      if (event.payload || event.time < since) return false;
-      undecided++;
-    }
-  }
-
+  const { bounds, order } = progress.request;
+  const sign = order === 'asc' ? 1 : -1;
   try {
-    for await (const { hits } of evaluatePages(source, progress))
-      for (const { event } of hits) if (!(await isNext(event.version))) return false;
+    for await (const { hits, unknown } of evaluatePages(source, progress)) {
+      const selected = [
+        ...Array.from(hits, ({ event }) => ({ event, kind: 'match' as const })),
+        ...unknown.map((event) => ({ event, kind: 'unknown' as const })),
+      ].sort((a, b) => sign * (a.event.version - b.event.version));
+      for (const one of selected) {
+        const { done, value: event } = await labelled.next();
+        if (done === true || sign * event.version > sign * one.event.version) return one;
+        if (event.version !== one.event.version) return { event, kind: 'labelled' };
+        if (one.kind === 'unknown' && (event.payload || event.time < (bounds.since ?? 0))) return one;
+      }
+    }
     progress.request.signal?.throwIfAborted();
-    return (await isNext(undefined)) && undecided === progress.status.unknown;
+    const { done, value: event } = await labelled.next();
+    return done === true ? undefined : { event, kind: 'labelled' };
   } finally {
     await labelled.return();
   }

@@ -60,10 +60,12 @@ export interface SavedLabel extends SavedEvents {
   readonly query: Clauses;
   /** Set if the last clause selects these days by event time. */
   readonly period: Period | undefined;
+  /** The rules that derive labels of the query. No file proves when they were in force. */
+  readonly rules: readonly string[];
   readonly tenant: Tenant | undefined;
   /** A limit can end the result before the interval does. With 0, only `count` is proven. */
   readonly bounds: Pick<LabelRequest, 'interval' | 'order' | 'limit'>;
-  /** The events are complete for versions `from` to `to`. */
+  /** The events with these labels are complete for versions `from` to `to`. */
   readonly from: number;
   readonly to: number;
   readonly count: number | undefined;
@@ -99,6 +101,7 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
       kind: 'label',
       query,
       period,
+      rules,
       tenant,
       bounds,
       count: run.count,
@@ -112,8 +115,15 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
       ...(limit === 0 ? [] : [countsCheck(tally.payloads)]),
     ],
     assumed: expected.label === undefined && query.length > 0 ? 'label' : undefined,
-    caveats: rules.length > 0 ? [`that ${describeRules(rules)} labelled every event`] : [],
+    caveats: rules.length > 0 ? [`matching events that ${describeRules(rules)} did not label`] : [],
   };
+}
+
+/** What a search can find beyond the file. Undefined if the query relies on no rule. */
+export function describeUncovered({ rules }: Pick<SavedLabel, 'rules'>): string | undefined {
+  if (rules.length === 0) return undefined;
+  const [were, they] = rules.length === 1 ? ['was', 'it'] : ['were', 'they'];
+  return `Matching events without these labels: those logged while ${describeRules(rules)} ${were} not in force, or with a value that ${they} could not index. To see when rules were in force, run qed rules show.`;
 }
 
 /** Anyone can narrow the bounds or the limit of a file, and cut off the pages beyond them. */
@@ -134,7 +144,7 @@ function unseenRules(names: readonly string[]): string | undefined {
   return `no event in the file has a label from ${describeRules(names)}, which may not exist; to verify only the labels, name no query or days`;
 }
 
-function describeRules(names: readonly string[]): string {
+export function describeRules(names: readonly string[]): string {
   const list = names.map((name) => JSON.stringify(name)).join(' and ');
   return `the ${names.length === 1 ? 'rule' : 'rules'} ${list}`;
 }

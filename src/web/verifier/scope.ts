@@ -1,5 +1,5 @@
 // States which events a verified query file covers, and which it does not.
-import { type SavedLabel } from '../../verify/queries/label.ts';
+import { describeUncovered, type SavedLabel } from '../../verify/queries/label.ts';
 import { describeQuery } from '../../verify/queries/label-run.ts';
 import { describePeriod } from '../../verify/queries/period.ts';
 import { type FileContent } from '../../verify/saved/file.ts';
@@ -16,11 +16,13 @@ export function scopeOf(content: FileContent, request: FileRequest): readonly Fa
   if (content.kind !== 'range' && content.kind !== 'label') return [];
   const { from, to, snapshot } = content;
   const versions = from > to ? 'None' : `${formatNumber(from)} to ${formatNumber(to)}`;
+  const uncovered = content.kind === 'label' ? describeUncovered(content) : undefined;
   return [
     ...(content.kind === 'label'
       ? selectionFacts(content, request)
       : [['Query', 'Every entry of the log'] as const]),
     ['Versions covered', versions],
+    ...(uncovered === undefined ? [] : [['Not covered', uncovered] as const]),
     [
       'Log as of',
       `${instant(snapshot.time)}, version ${formatNumber(snapshot.version)}. Later events are not covered.`,

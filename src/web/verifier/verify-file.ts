@@ -126,7 +126,11 @@ function summarize(proven: FileContent, { log }: TrustRoot): Summary {
         return { title: 'A count, without its events', detail: sentence(proven.statement.message) };
       return {
         title: `${formatCount(proven.eventCount, 'event')} of a query${proven.period ? ` on ${describePeriod(proven.period)}` : ''}, unchanged`,
-        detail: sentence(`The file covers this query and no other: ${proven.statement.message}`),
+        detail:
+          sentence(`The file covers this query and no other: ${proven.statement.message}`) +
+          (proven.rules.length > 0
+            ? ' Matching events without these labels, such as those logged before the rules, are not covered.'
+            : ''),
       };
   }
 }

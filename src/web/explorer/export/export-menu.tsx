@@ -1,7 +1,6 @@
 // Exports the current query. A file is saved without confirmation only if its verdict is verified.
 import { useState } from 'preact/hooks';
 import { formatVkey } from '../../../crypto/vkey.ts';
-import { COMPLETENESS_HINT } from '../../../verify/queries/matches.ts';
 import { ErrorNotice, Note, saveAs } from '../../console/components.tsx';
 import { sentence, formatCount } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
@@ -59,7 +58,7 @@ export function ExportMenu() {
 function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly isVerifiable: boolean }) {
   const { trust } = useExplorer().client;
   const { name, parts } = file;
-  const { matches, summary, verdict, saved } = file.status;
+  const { matches, summary, verdict, saved, hints } = file.status;
   if (verdict.status !== 'verified') {
     return (
       <Note tone="warn" title="This export is incomplete">
@@ -77,7 +76,7 @@ function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly is
       title={`Exported ${formatCount(matches, 'event')}${isPartial ? ' without a proof of completeness' : ''}`}
     >
       <p>{sentence(summary)}</p>
-      {isPartial && <p>{COMPLETENESS_HINT}</p>}
+      {isPartial && <p>{hints.at(-1)}</p>}
       <p>{name}</p>
       {isVerifiable && trust && (
         <>
