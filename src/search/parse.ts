@@ -71,6 +71,10 @@ const END_OF_ITEM = new RegExp(`${END_OF_VALUE.source}|,`, 'y');
 /** An IPv6 address or range, which would otherwise be split at its first colon. */
 const IPV6 = /(?:::[\da-f:.]+|[\da-f]{0,4}:[\da-f]{0,4}:[\da-f:.]*\/\d+)(?![^\s)])/iy;
 const SPACED_REGEX = /\/[^\s/"]+(?:\s+[^\s/"]+)+\/(?![^\s)])/y;
+const NUMERAL = String.raw`-?\d+(?:\.\d+)*`;
+/** Other languages write a list as 22,2222 and a range as 1..1024. */
+const NUMBER_LIST = new RegExp(`^(?:${NUMERAL},)+(?:${NUMERAL})?$`);
+const NUMBER_RANGE = new RegExp(String.raw`^(?=.*\d)(?:${NUMERAL})?\.{2,3}(?:${NUMERAL})?$`);
 
 const QUOTE_HINT = 'To search for the text itself, put it in double quotes.';
 const TIME_HINT = 'For times, use since and until, as in --since 1h.';
@@ -247,6 +251,7 @@ class Parser {
       throw new QueryError(start, `expected a number after ${operator}`, hint);
     }
     const token = this.#token(end);
+    if (!token.isQuoted) refuseNumbers(token);
     if (isRange(token)) return { type: 'network', field, range: this.#charge(token).raw };
     const literals = literalsOf(token);
     const value = literals[0]!;
@@ -330,6 +335,12 @@ function ambiguousStar(position: number): QueryError {
     String.raw`\* is a literal star, but looks like the end of a Windows path`,
     String.raw`For all paths below a folder, write "C:\\Users\\*". For a star, write C\:\\Users\*.`,
   );
+}
+
+function refuseNumbers({ start, raw }: Token): void {
+  if (NUMBER_LIST.test(raw)) throw unsupported(start + raw.indexOf(','), ',', LIST_HINT);
+  if (NUMBER_RANGE.test(raw))
+    throw unsupported(start + raw.indexOf('..'), '..', 'Write a range as size:[1 TO 9], or as size>=1.');
 }
 
 function isRange({ start, raw, isQuoted }: Token): boolean {

@@ -49,7 +49,7 @@ function formatLiterals(literals: Literals, plain: RegExp): string {
   // Even in quotes, these would be a CIDR range and the end of a Windows path.
   if (parseNetwork(text) || /^[a-z]:\*/i.test(literals[0]!))
     return literals.map((literal) => literal.replace(/[^\p{L}\d.]/gu, '\\$&')).join('*');
-  const isPlain = plain.test(text) && !KEYWORD.test(text) && !/\/\d+$/.test(text);
+  const isPlain = plain.test(text) && !KEYWORD.test(text) && !/\/\d+$|\.\./.test(text);
   return isPlain && !literals.some((literal) => literal.includes('*')) ? text : phraseOf(literals);
 }
 
