@@ -128,11 +128,11 @@ export class NearMisses {
   }
 
   #addVariant({ term, isNegated, counters }: WatchedTerm, variant: Variant): void {
-    const { kind, replacement, isWider, subject, isWitness } = variant;
+    const { kind, replacement, isWider, subject, isWitness, isFallback = false } = variant;
     const query = formatQuery(mapTerms(this.#request.query, (one) => (one === term ? replacement : one)));
     const field = 'field' in term ? { field: term.field } : {};
     const counter = this.#add(
-      { kind, query, subject, ...field, isNarrower: isWider === isNegated },
+      { kind, query, subject, ...field, isNarrower: isWider === isNegated, isFallback },
       isWitness,
     );
     if (counter) counters.push(counter);

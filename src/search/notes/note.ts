@@ -27,6 +27,8 @@ export interface Alternative extends Pick<Note, 'kind' | 'query' | 'time'> {
   readonly field?: string;
   /** True if it is meant to exclude matches, as a wider term does under NOT. */
   readonly isNarrower?: boolean;
+  /** True if it is worth a note only while it has no holders. */
+  readonly isFallback?: boolean;
 }
 
 export interface CountedAlternative extends Alternative, Pick<Note, 'added' | 'removed' | 'isPartial'> {
@@ -116,12 +118,12 @@ const countOf = ({ isNarrower, added, removed }: CountedAlternative): number =>
   isNarrower ? removed : added;
 
 function isWorthNoting(counted: CountedAlternative, all: readonly CountedAlternative[]): boolean {
-  const { kind, field, holders } = counted;
+  const { kind, field, holders, isFallback } = counted;
   const isBetter = (one: CountedAlternative) =>
     one.kind === 'case' && one.field === field && countOf(one) === countOf(counted);
   return (
     kind !== 'unknown-field' &&
-    holders > 0 &&
+    (isFallback ? holders === 0 : holders > 0) &&
     countOf(counted) > 0 &&
     !(kind === 'longer' && all.some(isBetter))
   );

@@ -64,6 +64,7 @@ it.each([
     'error=accessdenied',
     '1 more event has "AccessDenied" in "error", which differs only in case: error=accessdenied OR error=AccessDenied',
   ],
+  ['error=Access', '2 more events contain "Access" somewhere in "error": error:*Access*'],
   ['action:get', '1 more event has "Get" in "action", which differs only in case: action:get OR action=Get'],
   [
     'action:repo.*',
@@ -90,6 +91,8 @@ it.each([
   'error=AccessDenied',
   'user.userName:mary',
   'port=23',
+  'user.userName=ann',
+  'error=""',
   'empty:*',
   '10.0.0.1:22',
   'label:x',

@@ -14,6 +14,8 @@ export interface Variant {
   readonly subject: string;
   /** If set, the variant is noted only once this is true of some event. */
   readonly isWitness?: (event: SearchedEvent) => boolean;
+  /** Reverses that: the variant is noted only if no event is a witness. */
+  readonly isFallback?: boolean;
 }
 
 /** The variants of one term. */
@@ -56,25 +58,27 @@ function fieldVariants(term: FieldTerm): Variants {
   const anywhere: FieldTerm = { type: 'pattern', field, literals: ['', value, ''] };
   const { needle, accepts } = testOf(anywhere);
   const exact: FieldTerm = { type: 'equals', field, value };
-  const parts: readonly Variant[] = [
-    {
-      kind: 'longer',
-      replacement: anywhere,
-      isWider: true,
-      subject: `contain ${quoted(value)} somewhere in ${quoted(field)}`,
-    },
-    {
-      kind: 'inexact',
-      replacement: exact,
-      isWider: false,
-      subject: `have a longer value than ${quoted(value)} in ${quoted(field)}, or another case`,
-      // If no value is exact, the user has evidently asked for a part of one.
-      isWitness: (event) => evaluate(exact, event) === true,
-    },
-  ];
+  const isExact = (event: SearchedEvent) => evaluate(exact, event) === true;
+  const longer: Variant = {
+    kind: 'longer',
+    replacement: anywhere,
+    isWider: true,
+    subject: `contain ${quoted(value)} somewhere in ${quoted(field)}`,
+  };
+  const inexact: Variant = {
+    kind: 'inexact',
+    replacement: exact,
+    isWider: false,
+    subject: `have a longer value than ${quoted(value)} in ${quoted(field)}, or another case`,
+    // If no value is exact, the user has evidently asked for a part of one.
+    isWitness: isExact,
+  };
+  // If some value is exact, `=` has evidently found what the user asked for.
+  const parts =
+    term.type === 'contains' ? [longer, inexact] : [{ ...longer, isWitness: isExact, isFallback: true }];
   const lowerCase = value.toLowerCase();
   return {
-    fixed: [...shadowed, ...(term.type === 'contains' ? parts : [])],
+    fixed: [...shadowed, ...(value === '' ? [] : parts)],
     // Without a payload, the digests of labels can still decide a term.
     mayDiffer: (event) =>
       !event.data.payload || event.mayContain(needle) || event.values(field, needle).some(accepts),
