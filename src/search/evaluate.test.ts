@@ -19,7 +19,7 @@ const RULES = [
   ...['/a', '/b', '/a/*/b', '/b/0'].map((pointer): LabelRule => ({ name: 'a', pointer, type: 'value' })),
 ];
 const SCALARS =
-  String.raw`"x" "X" "\u0078y" "x\/y" "É" "a:x:1" "x:1" "" "\ud800" 1 1.0 -2e1 "7" true null "2026-03-01T23:00:00-02:00" "x-y" "y\nx" "a=x" "b=xy;a=7" "a=x.y" "%78%2Fy" "\\u0078" "e\u0301" "{\"a\":\"x\"}" "张x"`.split(
+  String.raw`"x" "X" "\u0078y" "x\/y" "É" "a:x:1" "x:1" "" "\ud800" 1 1.0 -2e1 "7" true null "2026-03-01T23:00:00-02:00" "x-y" "y\nx" "a=x" "b=xy;a=7" "a=x.y" "%78%2Fy" "%2578" "[\"y\\nx\"]" "\\u0078" "e\u0301" "{\"a\":\"x\"}" "张x"`.split(
     ' ',
   );
 const VALUES = [
@@ -166,6 +166,12 @@ it.each([
   ['name:Zoë', String.raw`{"body":"{\"name\": \"Zo\\u00eb\"}"}`, 'strict'],
   ['Zo', String.raw`app: "Zo\u00eb"`, 'search'],
   [String.raw`CORP\rsmith ntdll.dll`, String.raw`CORP\rsmith System32\ntdll.dll`, 'strict'],
+  ['zoe@ex.com', '/login?next=%2Fu%3Fe%3Dzoe%2540ex.com', 'strict'],
+  ['zoe@ex.com', 'zoe%252540ex.com', 'none'],
+  ['"Ann Lee" body:ann*', JSON.stringify({ body: ['ann', JSON.stringify(['Dear\nAnn Lee'])] }), 'strict'],
+  ['/home/ann', JSON.stringify({ body: String.raw`["\/home\/ann"]` }), 'strict'],
+  ['smith', JSON.stringify({ body: JSON.stringify([String.raw`CORP\rsmith`]) }), 'none'],
+  ['smith', JSON.stringify([String.raw`"CORP\rsmith"`, String.raw`[CORP\rsmith]`]), 'none'],
   ['𝒳', '𝒳𝒳', 'none'],
   ['ip:10.0.0.0/9', '{"ip":"10.127.0.1:22"}', 'strict'],
   ['ip:10.0.0.0/9', '{"ip":["10.128.0.1","110.0.0.1","10.0.0.1.5"]}', 'none'],

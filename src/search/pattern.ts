@@ -1,4 +1,5 @@
 // Finds text, ignoring case. Each literal of a pattern is found once, so `*` never backtracks.
+import { parseDocument } from './document.ts';
 
 /** The end is exclusive. */
 export type Range = readonly [start: number, end: number];
@@ -48,23 +49,34 @@ const ESCAPES = /(?:%[\da-fA-F]{2})+|\\u[\da-fA-F]{4}/g;
 const HAS_OTHER_READING = /%[\da-fA-F]{2}|\\u|[\u0300-\uffff]/;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** True if the text is its only reading. */
+/** True if its other readings, if any, differ only by the two-character escapes of JSON. */
 export function isPlain(text: string): boolean {
   return !HAS_OTHER_READING.test(text);
 }
 
 /**
- * The text in NFC, as it is and with `%XX` and `\uXXXX` undone once. Other escapes would damage
- * CORP\rsmith and System32\ntdll.dll.
+ * The text in NFC: as it is, without the escapes of JSON if it is JSON, and then with `%XX` and
+ * `\uXXXX` undone once and twice, as for a URL inside a URL. The last one is the most decoded.
  */
 export function readingsOf(text: string): readonly string[] {
-  if (isPlain(text)) return [text];
-  const decoded = text.replace(ESCAPES, (escape) =>
+  const unescaped = unescapeJson(text);
+  if (unescaped === text && isPlain(text)) return [text];
+  const once = decode(unescaped);
+  return Array.from(new Set([text, unescaped, once, once === unescaped ? once : decode(once)]), normalize);
+}
+
+/** In any other text, this would damage CORP\rsmith and "C:\temp". */
+function unescapeJson(text: string): string {
+  if (!text.includes('\\') || !/^\s*[[{]/.test(text) || parseDocument(text).length === 0) return text;
+  return text.replace(/\\(?:u.{4}|.)/g, (escape) => String(JSON.parse(`"${escape}"`)));
+}
+
+function decode(text: string): string {
+  return text.replace(ESCAPES, (escape) =>
     escape.startsWith('%')
       ? decoder.decode(Uint8Array.from(escape.slice(1).split('%'), (hex) => parseInt(hex, 16)))
       : String.fromCharCode(parseInt(escape.slice(2), 16)),
   );
-  return decoded === text ? [normalize(text)] : [normalize(text), normalize(decoded)];
 }
 
 /** NFC sorts adjacent marks in quadratic time, so a joiner ends each long run, as in UAX #15. */
@@ -161,6 +173,8 @@ export function longerIdentifiers(pattern: Pattern, text: string): readonly stri
     let [from, to] = [start, end];
     while (start - from < CONTEXT_CHARS_MAX && splits('identifier', text, from)) from--;
     while (to - end < CONTEXT_CHARS_MAX && splits('identifier', text, to)) to++;
+    // The letter before the occurrence may be an escape, as in Dear\nAnn.
+    if (from === start - 1 && text[from - 1] === '\\') from--;
     return from < start || to > end ? text.slice(from, to) : [];
   });
 }

@@ -60,14 +60,21 @@ function accepts(term: Exclude<Term, { type: 'label' }>, value: string): boolean
   });
 }
 
-/** In lower case and NFC, as it is and with its escapes undone. */
+/** In lower case and NFC, as it is and after each step of undoing its escapes. */
 function readings(text: string): string[] {
-  const decoded = text.replace(/(%[\da-fA-F]{2})+|\\u[\da-fA-F]{4}/g, (escape) =>
+  const isJson = /^[ \t\r\n]*[[{]/.test(text) && typeof treeOf(Buffer.from(text)) === 'object';
+  const unescaped = isJson
+    ? text.replace(/"(?:[^"\\]|\\.)*"/g, (string) => `"${JSON.parse(string) as string}"`)
+    : text;
+  return [...new Set([text, unescaped, decode(unescaped), decode(decode(unescaped))])].map(fold);
+}
+
+function decode(text: string): string {
+  return text.replace(/(%[\da-fA-F]{2})+|\\u[\da-fA-F]{4}/g, (escape) =>
     escape.startsWith('%')
       ? Buffer.from(escape.replaceAll('%', ''), 'hex').toString()
       : (JSON.parse(`"${escape}"`) as string),
   );
-  return [text, decoded].map(fold);
 }
 
 const fold = (text: string) => text.normalize().toLowerCase();
