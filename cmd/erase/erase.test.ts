@@ -128,6 +128,43 @@ it('erases encoded forms, and lists what only a search finds', () =>
     );
   }));
 
+it('lists the other events with the value of a field term, and a query that erases them', () =>
+  withLog(async ({ api, add, erase }) => {
+    const exact = await add('{"email":"ann@ex.com"}');
+    const others = [
+      await add('{"email":"Ann@Ex.com"}'),
+      await add('{"email":"ann%40ex.com"}'),
+      await add('{"user":{"email":"ann@ex.com"}}'),
+    ];
+    const all = [exact, ...others, await add('{"email":"jo.ann@ex.com"}')];
+    const erased = () => all.filter((one) => api.node.reader.erasedBy(one) !== undefined);
+    const { out, err } = await erase('--query email=ann@ex.com --yes');
+    expect(erased()).toEqual([exact]);
+    for (const text of [out, err]) {
+      expect(text).toContain(
+        `3 events with a value of the query in another spelling or place (versions ${others.join()})`,
+      );
+      expect(text).toContain('jo.ann@ex.com (1 event)');
+    }
+    const query = /use the query: (.*)/.exec(out)![1]!.replaceAll(' ', '\t');
+    expect(JSON.parse((await erase(`--query ${query} --yes --json`)).out)).toMatchObject({
+      elsewhere: { count: 0, isComplete: true },
+    });
+    expect(erased()).toEqual([exact, ...others]);
+    const long = await erase(`--query email=${'x'.repeat(2_000)} --dry-run`);
+    expect([long.exitCode, long.out]).toEqual([0, expect.stringContaining('Not checked: whether other')]);
+  }));
+
+it('erases nested encodings, and shows the escape of a name that it does not erase', () =>
+  withLog(async ({ add, erase }) => {
+    const json = JSON.stringify({ msg: 'Dear\nAnn Lee' });
+    for (const text of [JSON.stringify({ body: json }), '/?next=%2Fu%3Fe%3Dann%2540ex.com', `app: ${json}`])
+      await add(text);
+    const { out } = await erase('--query Ann*Lee\tOR\tann@ex.com --yes');
+    expect(out).toContain('Erased 2 payloads');
+    expect(out).toContain(String.raw`\nAnn (1 event)`);
+  }));
+
 it.each([
   ['--query nobody\tOR\t""', 'names nothing to erase'],
   ['--query **', 'names nothing to erase'],
@@ -279,7 +316,7 @@ it('rejects a final query that is older than the erasure that it confirmed', () 
     try {
       await once(proxy, 'listening');
       const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-      const { exitCode, out } = await erase(`--query ${label} --yes --json`, undefined, url);
+      const { exitCode, out } = await erase(`--query label:${label} --yes --json`, undefined, url);
       expect([exitCode, out]).toEqual([1, expect.stringContaining('head-rollback')]);
     } finally {
       proxy.close();

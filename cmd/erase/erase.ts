@@ -203,8 +203,17 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   printResult({ ...result, verdict }, nearMisses, flags, context);
 }
 
-function nearMissesJson({ spared: { count, versions }, identifiers }: NearMisses) {
-  return { spared: { count, versions }, nearMisses: identifiers };
+function nearMissesJson({ spared: { count, versions }, elsewhere, identifiers }: NearMisses) {
+  return {
+    spared: { count, versions },
+    elsewhere: elsewhere && {
+      count: elsewhere.count,
+      versions: elsewhere.versions,
+      query: elsewhere.query,
+      isComplete: elsewhere.isComplete,
+    },
+    nearMisses: identifiers,
+  };
 }
 
 function printPlan(plan: Plan, nearMisses: NearMisses, flags: Flags, context: ProcessContext): void {

@@ -4,7 +4,7 @@ import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted, eventLine, visible } from '../client/print-events.ts';
 import { type Plan } from './erase-query.ts';
-import { type NearMisses } from './near-misses.ts';
+import { type NearMisses, type Unselected } from './near-misses.ts';
 
 const SAMPLE_CHARS_MAX = 400;
 
@@ -33,17 +33,38 @@ export function describePlan(
 
 const sampleLine = (match: Match) => `  ${eventLine(match).slice(0, SAMPLE_CHARS_MAX)}`;
 
-export function describeNearMisses({ spared, identifiers }: NearMisses): readonly string[] {
-  return [...describeSpared(spared), ...describeIdentifiers(identifiers)];
+export function describeNearMisses(nearMisses: NearMisses): readonly string[] {
+  const { spared, identifiers } = nearMisses;
+  return [...describeSpared(spared), ...describeElsewhere(nearMisses), ...describeIdentifiers(identifiers)];
 }
 
-function describeSpared({ count, versions, samples }: NearMisses['spared']): readonly string[] {
-  if (count === 0) return [];
-  const listed = `${count === 1 ? 'version' : 'versions'} ${versions.join(',')}${count > versions.length ? ',…' : ''}`;
+function listVersions({ count, versions }: Unselected): string {
+  return `${count === 1 ? 'version' : 'versions'} ${versions.join(',')}${count > versions.length ? ',…' : ''}`;
+}
+
+function describeSpared(spared: Unselected): readonly string[] {
+  if (spared.count === 0) return [];
   return [
-    `Not erased: ${counted(count, 'event')} that qed search finds by a part of an identifier or value (${listed}), such as:`,
-    ...samples.map(sampleLine),
+    `Not erased: ${counted(spared.count, 'event')} that qed search finds by a part of an identifier or value (${listVersions(spared)}), such as:`,
+    ...spared.samples.map(sampleLine),
     'To erase them too, add their whole values to the query, or use *word* or name:*text*.',
+  ];
+}
+
+function describeElsewhere({ elsewhere, spared }: NearMisses): readonly string[] {
+  if (!elsewhere) return [];
+  const { count, samples, query, isComplete } = elsewhere;
+  const caveat = isComplete
+    ? []
+    : ['Not checked: whether other events contain the values of the query. Search for them without fields.'];
+  if (count === 0) return caveat;
+  return [
+    `Not erased: ${counted(count, 'event')} with a value of the query in another spelling or place (${listVersions(elsewhere)}).`,
+    ...samples
+      .filter(({ version }) => !spared.samples.some((one) => one.version === version))
+      .map(sampleLine),
+    `To erase them too, use the query: ${visible(query)}`,
+    ...caveat,
   ];
 }
 

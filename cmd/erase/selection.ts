@@ -33,7 +33,7 @@ export function wordOf(term: Term): readonly Pattern[] {
 }
 
 /** An empty phrase matches everything, which an unset shell variable must not request. */
-function isSelective(query: Query): boolean {
+export function isSelective(query: Query): boolean {
   if (query.type === 'and') return query.operands.some(isSelective);
   if (query.type === 'or') return query.operands.every(isSelective);
   if (query.type === 'text') return /[\p{L}\p{N}]/u.test(query.literals.join(''));
