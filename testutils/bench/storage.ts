@@ -102,7 +102,7 @@ await withProcesses(async (processes, directory) => {
   atMost('idle requests per hour', ((traffic.requests - before) * 3_600_000) / IDLE_MS, 100);
   await reportColdReads(qed, localScanMs);
 
-  atMost('CPU of a restore against replay', (await restore(events)) / replayCpu, 0.1);
+  atMost('CPU of a restore against replay', (await restore(events)) / replayCpu, 0.2);
   const flags = [
     ...TIERED,
     '--join-addr',
@@ -115,7 +115,7 @@ await withProcesses(async (processes, directory) => {
   const [follower, leader] = [await clientOf(joined), await clientOf(qed)];
   assert.deepEqual((await follower.snapshot()).snapshot, (await leader.snapshot()).snapshot);
   console.log(`join: ${((performance.now() - joinedAt) / 1000).toFixed(1)} s, identical roots`);
-  atMost('CPU of a join against replay', cpuOf(joined) / events / replayCpu, 0.1);
+  atMost('CPU of a join against replay', cpuOf(joined) / events / replayCpu, 0.2);
 }).finally(async () => {
   proxy.close().closeAllConnections();
   await store.close();

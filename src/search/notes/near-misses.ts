@@ -163,7 +163,7 @@ export class NearMisses {
       // An earlier event without this name cannot have matched the new term.
       for (const name of names)
         if (!similar.has(name) && this.#hasRoom(similar, SIMILAR_MAX))
-          similar.set(name, this.#rename(field, name));
+          similar.set(name, this.#counterForField(field, name));
     }
     for (const counter of similar.values()) if (counter) count(counter, event, isMatch);
     return false;
@@ -175,7 +175,7 @@ export class NearMisses {
     this.#unknown.delete(field);
   }
 
-  #rename(field: string, name: string): Counter | undefined {
+  #counterForField(field: string, name: string): Counter | undefined {
     const renamed = mapTerms(this.#request.query, (term) =>
       'field' in term && term.field === field ? { ...term, field: name } : term,
     );
