@@ -156,11 +156,18 @@ class Session:
 
     def _await_quorum(self, version: int, deadline: float) -> Cosigned:
         """Cosignatures arrive with published snapshots, shortly after an append."""
-        first = version
+        first, has_responded = version, False
         while True:
-            response = self.pool.call(
-                get(f"/snapshots?from={first}&limit={PUBLISHED_MAX}"), deadline
-            )
+            try:
+                response = self.pool.call(
+                    get(f"/snapshots?from={first}&limit={PUBLISHED_MAX}"), deadline
+                )
+            except QedError as error:
+                # The wait used up the time, so the last poll says nothing about the node.
+                is_late = has_responded and error.code == "unreachable"
+                require(not is_late, "cosignatures-missing", "too few witnesses have cosigned")
+                raise
+            has_responded = True
             listed = read_object(response, "snapshots")["snapshots"]
             published = read_list(listed, PUBLISHED_MAX, SignedSnapshot.from_json)
             for signed in published:

@@ -540,7 +540,7 @@ class LiveTest(unittest.TestCase):
         page = (ROOT / "docs/reference/spec.md").read_text()
         outsider = re.findall(r"^example\.net\S+\+\S+\+\S+$", page, re.M)[0]
         policy = f"log {VKEY}\nwitness outsider {outsider}\nquorum outsider\n"
-        self.assert_code("cosignatures-missing", connect(trust=policy, timeout=0.5).snapshot)
+        self.assert_code("cosignatures-missing", connect(trust=policy, timeout=3).snapshot)
         verifier = Verifier(trust=policy)
         self.assert_code("cosignatures-missing", lambda: verifier.find(label, run))
 
