@@ -162,7 +162,8 @@ describeInBrowser((browserPath) => {
       () => page.getByLabel('file here').setInputFiles(file),
     ];
     for (const interact of interactions) await interact();
-    await waitForText(page, RegExp(`^Verified: .*\\b${count} events`));
+    // No rule indexes these fields, so a payload could match without carrying the labels.
+    await waitForText(page, RegExp(`^${count} events, unchanged; completeness is not proven`));
     expect(interactions).toHaveLength(10);
   });
 
