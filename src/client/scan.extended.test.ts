@@ -49,8 +49,8 @@ beforeAll(async () => {
 afterAll(() => api.close());
 
 describe.each([
-  { name: 'a range', options: {}, pageCount: 4, second: 1_000 },
-  { name: 'a chain', options: { label: [] }, pageCount: 5, second: 100 },
+  { name: 'a range', options: { allTenants: true }, pageCount: 4, second: 1_000 },
+  { name: 'a chain', options: { label: [], tenant: null }, pageCount: 5, second: 100 },
 ])('a scan of $name', ({ options, pageCount, second }) => {
   it('requests each page once, and again if its prefetch failed', async () => {
     const { client, pages } = connect(() => Promise.reject(new QedError('forbidden', 'injected')));

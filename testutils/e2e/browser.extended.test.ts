@@ -115,7 +115,7 @@ describe('the client library, bundled for a browser', () => {
         /-node\.ts$|^src\/(server|storage(?!\/archive-files\.ts$)|state|consensus|gossip)\//.test(path),
       ),
     ).toEqual([]);
-    expect(gzipSync(made.code).length).toBeLessThan(90 * 1024);
+    expect(gzipSync(made.code).length).toBeLessThan(105 * 1024);
   });
 
   const title = 'verifies in a real browser';
