@@ -69,8 +69,8 @@ export function openExpiredPayloads(replica: AuditReplica, now: () => number) {
   }
 
   function withheld(): QedError | undefined {
-    const isOwed = (one: LastExpiry) => one.size <= replica.size && isHeldIn(replica.config, one, now());
-    if (![...byTenant.values()].some(isOwed)) return undefined;
+    const isRequired = (one: LastExpiry) => one.size <= replica.size && isHeldIn(replica.config, one, now());
+    if (![...byTenant.values()].some(isRequired)) return undefined;
     return new QedError('payload-withheld', 'a payload was withheld as expired, but a hold covers it', {
       hint: 'Once the payload is served, remove "replica" from the state directory.',
     });

@@ -165,7 +165,7 @@ export const callers = {
     }
     await catchUp({ ...NATIVE, state: local, peers: [{ nodeId: 'peer', fetch }], index: 1, log, signal });
     expect(local.balloon.snapshot).toEqual(signed.snapshot);
-    const missing = await local.payloads.withheld(0, size);
+    const missing = await local.payloads.missing(0, size);
     return missing
       .filter((version) => isRequired(local, version, Date.now()))
       .map((version) => ({

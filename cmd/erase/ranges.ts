@@ -3,10 +3,10 @@ import {
   countVersions,
   ERASURE_RANGES_MAX,
   ERASURE_VERSIONS_MAX,
-  type VersionRange,
+  type InclusiveRange,
 } from '../../src/protocol/system-events/erasure.ts';
 
-export type Ranges = readonly VersionRange[];
+export type Ranges = readonly InclusiveRange[];
 
 /** Splits ascending versions by the limits of one erasure. */
 export function splitErasures(versions: readonly number[]): readonly Ranges[] {

@@ -1,4 +1,4 @@
-// A payload under a hold is owed beyond its expiry. That is known only once all policies are read.
+// A payload under a hold is required beyond its expiry. Only all policies together show that.
 import { KIND } from '../protocol/entry-kinds.ts';
 import { type Header } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';

@@ -1,7 +1,7 @@
 // Presents an archive as the files that a node serves: `checkpoint`, `tile/…` and `private/…`.
 // They are as untrusted as a node's, so callers verify them against a checkpoint.
 //
-// The publisher deletes the objects that it replaces. Every later manifest has the same entries, so
+// The writer deletes the objects that it replaces. Every later manifest has the same entries, so
 // a failed read is repeated under the newest one. Only a failure under that manifest is damage.
 import { QedError, hasCode } from '../base/errors.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';

@@ -5,7 +5,7 @@ import { exportSnapshot } from '../state/snapshot/export.ts';
 import { type SegmentSource } from '../state/snapshot/install.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { matchesRef, type Contents, type ObjectRef, type StateSnapshot } from './manifest.ts';
-import { type Publisher } from './publish/publisher.ts';
+import { type ArchiveWriter } from './publish/archive-writer.ts';
 import { readManifest, catalogReader } from './read/layout.ts';
 import { type ObjectStore } from './store/object-store.ts';
 
@@ -24,11 +24,11 @@ export function isSnapshotDue(
 
 /** The previous snapshot stays, for readers that have begun to download it. */
 export function publishSnapshot(
-  publisher: Publisher,
+  writer: ArchiveWriter,
   state: StateMachine,
   { untilArchived, signal }: { untilArchived: (size: number) => Promise<void>; signal?: AbortSignal },
 ): Promise<void> {
-  return publisher.update(async ({ upload }) => {
+  return writer.update(async ({ upload }) => {
     const parts: ObjectRef[] = [];
     let size = 0;
     for await (const part of exportSnapshot(state, PART_BYTES)) {

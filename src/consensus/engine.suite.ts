@@ -15,7 +15,7 @@ export interface EngineBench {
 
 interface Reader {
   readonly name: string;
-  readonly log: ClusterEngine;
+  readonly engine: ClusterEngine;
   /** Records by index, deduplicated because an engine may deliver duplicates. */
   readonly records: CommittedRecord[];
   readonly position: () => number;
@@ -43,7 +43,7 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       const records = before?.records ?? [];
       const known = new Set(records.map(({ payload }) => Buffer.from(payload).toString('hex')));
       let position = before?.position() ?? 0;
-      const log = await bench.open(node, {
+      const engine = await bench.open(node, {
         logger: silent,
         appliedIndex: position,
         serve: (path) => Promise.resolve(path === 'name' ? bytesOf(node) : undefined),
@@ -51,7 +51,7 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       let isOpen = true;
       async function follow(): Promise<void> {
         for (;;) {
-          const next = await log.committed(position).catch(() => undefined);
+          const next = await engine.committed(position).catch(() => undefined);
           if (!next || !isOpen) return;
           const { missing } = next as { readonly missing?: number };
           if (missing !== undefined) {
@@ -75,12 +75,12 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       const following = follow();
       const reader: Reader = {
         name: node,
-        log,
+        engine,
         records,
         position: () => position,
         async close() {
           isOpen = false;
-          await log.close();
+          await engine.close();
           await following;
         },
       };
@@ -94,9 +94,9 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       let dueAt = 0;
       let way: string | undefined;
       await until('the record is applied', () => {
-        const status = reader.log.status();
+        const status = reader.engine.status();
         if (status.routeId !== undefined && (performance.now() > dueAt || status.routeId !== way)) {
-          if (reader.log.submit(bytes)) dueAt = performance.now() + 1_000;
+          if (reader.engine.submit(bytes)) dueAt = performance.now() + 1_000;
           way = status.routeId;
         }
         return reader.records.some((record) => Buffer.compare(record.payload, bytes) === 0);
@@ -111,7 +111,9 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
     /** Until then, the loss of one node can be the loss of the quorum. */
     const untilAllVote = (nodes: readonly Reader[]): Promise<void> =>
       until('all have a vote', () =>
-        nodes.every(({ log }) => log.members().length === 3 && log.members().every(({ isVoter }) => isVoter)),
+        nodes.every(
+          ({ engine }) => engine.members().length === 3 && engine.members().every(({ isVoter }) => isVoter),
+        ),
       );
 
     it('delivers the same records in the same order to all nodes', async () => {
@@ -146,14 +148,14 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
         1_500_000,
         RECORD_BYTES_MAX,
       ]);
-      expect(() => node.log.submit(new Uint8Array(RECORD_BYTES_MAX + 1))).toThrow('a record of');
+      expect(() => node.engine.submit(new Uint8Array(RECORD_BYTES_MAX + 1))).toThrow('a record of');
     });
 
     it('returns a read index that covers records seen by other nodes', async () => {
       const [a, b] = await three();
       for (let round = 0; round < 4; round++) {
         await add(a, `round ${round}`);
-        const index = await b.log.readIndex(AbortSignal.timeout(10_000));
+        const index = await b.engine.readIndex(AbortSignal.timeout(10_000));
         expect(index).toBeGreaterThanOrEqual(a.records.at(-1)!.index);
         await until('the record arrives', () => b.position() >= index);
         expect(textsOf(b)).toContain(`round ${round}`);
@@ -168,7 +170,7 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
       await c.close();
       for (let at = 0; at < 10; at++) await add(b, `after ${at} ${'x'.repeat(100)}`);
       await until('both have all', () => [a, b].every(({ records }) => records.length === 20));
-      for (const node of [a, b]) await node.log.compact(node.position());
+      for (const node of [a, b]) await node.engine.compact(node.position());
       const again = await read('c', c);
       expect(again.position()).toBeGreaterThanOrEqual(before);
       await until('the node catches up', () => again.records.length === 20);
@@ -179,20 +181,20 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
 
     it('has one leader at a time and fails over when it resigns or stops', async () => {
       const nodes = await three();
-      const leaders = (): Reader[] => nodes.filter(({ log }) => log.status().isLeader);
+      const leaders = (): Reader[] => nodes.filter(({ engine }) => engine.status().isLeader);
       await until('a leader is elected', () => leaders().length === 1);
       const [first] = leaders();
-      const { term } = first!.log.status();
+      const { term } = first!.engine.status();
       await until('all nodes see the leader', () =>
-        nodes.every(({ log }) => log.leader()?.nodeId === first!.name),
+        nodes.every(({ engine }) => engine.leader()?.nodeId === first!.name),
       );
       await untilAllVote(nodes);
-      await first!.log.resign();
+      await first!.engine.resign();
       await until('leadership moves', () => leaders().some((one) => one !== first));
       const second = leaders().find((one) => one !== first)!;
-      expect(second.log.status().term).toBeGreaterThan(term);
-      await second.log.transferLeadership(first!.name);
-      await until('leadership returns', () => first!.log.status().isLeader);
+      expect(second.engine.status().term).toBeGreaterThan(term);
+      await second.engine.transferLeadership(first!.name);
+      await until('leadership returns', () => first!.engine.status().isLeader);
       await first!.close();
       await until('a new leader is elected', () => leaders().some((one) => one !== first));
     });
@@ -200,23 +202,23 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
     it('serves requests from peers but not from removed members', async () => {
       const [a, b, c] = await three();
       await until('the nodes discover each other', () =>
-        [a, b, c].every(({ log }) => log.peers().length === 2),
+        [a, b, c].every(({ engine }) => engine.peers().length === 2),
       );
       const names = await Promise.all(
-        a.log.peers().map(async (peer) => [peer.nodeId, Buffer.from(await peer.fetch('name')).toString()]),
+        a.engine.peers().map(async (peer) => [peer.nodeId, Buffer.from(await peer.fetch('name')).toString()]),
       );
       expect(names).toEqual([
         ['b', 'b'],
         ['c', 'c'],
       ]);
       // The error body exceeds the response size limit.
-      await expect(a.log.peers()[0]!.fetch('else', { bytesMax: 1 })).rejects.toMatchObject({
+      await expect(a.engine.peers()[0]!.fetch('else', { bytesMax: 1 })).rejects.toMatchObject({
         code: 'not-found',
       });
-      const [peer] = c.log.peers();
+      const [peer] = c.engine.peers();
       // A removal is idempotent, and its caller must retry after a timeout.
       await until('the node is removed', () =>
-        a.log.remove('c').then(
+        a.engine.remove('c').then(
           () => true,
           (error: unknown) => {
             if (error instanceof QedError && error.kind === 'unavailable') return false;
@@ -224,10 +226,10 @@ export function engineSuite(name: string, openBench: () => Promise<EngineBench>)
           },
         ),
       );
-      await until('the node sees the change', () => c.log.status().failure?.code === 'node-removed');
+      await until('the node sees the change', () => c.engine.status().failure?.code === 'node-removed');
       // With etcd, nodes detect the removal independently, in any order.
       const peersOfA = (): string =>
-        a.log
+        a.engine
           .peers()
           .map(({ nodeId }) => nodeId)
           .join();

@@ -11,12 +11,12 @@ const VERSION_PATH = 'peer-version';
 const LIMITS = { bytesMax: U64_BYTES, timeoutMs: 2_000, isFrequent: true } as const;
 const POLL_MS = 1_000;
 
-export function clusterVersionService({ log, state }: NodeContext): Service {
+export function clusterVersionService({ engine, state }: NodeContext): Service {
   async function raise(signal: AbortSignal): Promise<void> {
-    if (state.clusterVersion === PEER_VERSION || !log.status().isLeader) return;
-    const versions = await Promise.all(log.peers().map((peer) => versionOf(peer, signal)));
+    if (state.clusterVersion === PEER_VERSION || !engine.status().isLeader) return;
+    const versions = await Promise.all(engine.peers().map((peer) => versionOf(peer, signal)));
     const clusterVersion = Math.min(PEER_VERSION, ...versions);
-    if (clusterVersion > state.clusterVersion) log.submit(encodeVersionChange({ clusterVersion }));
+    if (clusterVersion > state.clusterVersion) engine.submit(encodeVersionChange({ clusterVersion }));
   }
 
   return {

@@ -8,9 +8,9 @@ const GOSSIP_PATH = 'gossip';
 const GOSSIP_LIMITS = { bytesMax: 300, timeoutMs: 2_000, isFrequent: true } as const;
 
 export function createCluster(context: NodeContext, isReadOnly = false): Cluster {
-  const { identity, log, state, tracing } = context;
+  const { identity, engine, state, tracing } = context;
   const nodeIds = () =>
-    log
+    engine
       .members()
       .map(({ nodeId }) => nodeId)
       .sort();
@@ -19,26 +19,26 @@ export function createCluster(context: NodeContext, isReadOnly = false): Cluster
     handle: (path) => (path === GOSSIP_PATH ? gossipAddr : undefined),
   });
   return {
-    ...log,
+    ...engine,
     version: () => state.clusterVersion,
-    admin: isReadOnly ? { ...log, join: () => Promise.reject(readOnlyError('add a member')) } : log,
+    admin: isReadOnly ? { ...engine, join: () => Promise.reject(readOnlyError('add a member')) } : engine,
     eventsBehind({ matchIndex = 0 }) {
       // A new leader initialises every match index to 0, meaning unknown.
       const size = matchIndex === 0 ? undefined : state.eventsBy(matchIndex);
       return size === undefined ? undefined : state.balloon.size - size;
     },
     setGossipAddr: (address) => void (gossipAddr = encodeUtf8(address)),
-    gossipOfPeers: () => gossipOfPeers(identity.nodeId, log),
+    gossipOfPeers: () => gossipOfPeers(identity.nodeId, engine),
     trace: tracing && ((since) => tracing.recorder.since(since, nodeIds())),
   };
 }
 
 /** Reports leader changes and engine failures. */
-export function watchLeader({ log, health, logger }: NodeContext, onChange: () => void): BackgroundTask {
+export function watchLeader({ engine, health, logger }: NodeContext, onChange: () => void): BackgroundTask {
   let reported: string | undefined;
   function check(): void {
-    const { failure, term } = log.status();
-    const leaderId = log.leader()?.nodeId;
+    const { failure, term } = engine.status();
+    const leaderId = engine.leader()?.nodeId;
     if (failure) health.reportWriteFailure(failure);
     if (failure || leaderId === reported) return;
     reported = leaderId;
@@ -47,7 +47,7 @@ export function watchLeader({ log, health, logger }: NodeContext, onChange: () =
     onChange();
   }
   check();
-  return { close: log.onChange(check) };
+  return { close: engine.onChange(check) };
 }
 
 /**
@@ -56,13 +56,13 @@ export function watchLeader({ log, health, logger }: NodeContext, onChange: () =
  */
 export async function gossipOfPeers(
   nodeId: string,
-  log: Pick<Cluster, 'members' | 'peers'>,
+  engine: Pick<Cluster, 'members' | 'peers'>,
 ): Promise<readonly string[]> {
   const hosts = new Map(
-    log.members().map(({ nodeId, raftAddr }) => [nodeId, parseAddress(raftAddr, 'raftAddr').host]),
+    engine.members().map(({ nodeId, raftAddr }) => [nodeId, parseAddress(raftAddr, 'raftAddr').host]),
   );
   const own = hosts.get(nodeId);
-  const found = log.peers().map(async ({ nodeId: id, fetch }) => {
+  const found = engine.peers().map(async ({ nodeId: id, fetch }) => {
     const text = decodeUtf8(await fetch(GOSSIP_PATH, GOSSIP_LIMITS)) ?? '';
     const address = parseAddress(text, '--gossip-addr');
     const host = hosts.get(id);

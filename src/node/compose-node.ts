@@ -81,10 +81,10 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     ...options,
     path: parts.clockPath,
     state,
-    peers: () => log.peers(),
+    peers: () => engine.peers(),
     isCaughtUp: () => !!runtime.pipeline && !runtime.pipeline.applier.lagError(),
   });
-  const log = await parts.openLog({
+  const engine = await parts.openLog({
     appliedIndex: state.position,
     isImporting: state.isImporting,
     flush: () => state.flush({ durable: true }),
@@ -107,7 +107,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     state,
     hash: nativeHash,
     tracing,
-    log,
+    engine,
     health,
     signed,
     services,
@@ -131,7 +131,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     clock,
     expiryCutoff: cutoff.request,
     archiveFloor: createArchiveFloor(context, reader),
-    firstWithheld: async () => (await context.state.payloads.withheld(0, 1))[0],
+    firstMissing: async () => (await context.state.payloads.missing(0, 1))[0],
     diskSpace: parts.reserve?.space,
     writer: createWriter(context),
     cluster: createCluster(context, parts.isReadOnly),
@@ -215,7 +215,7 @@ function createCheckpoints(
   parts: NodeParts,
   runtime: Runtime,
 ): Checkpoints {
-  const { identity, state, log, health, logger } = context;
+  const { identity, state, engine, health, logger } = context;
   const { balloon } = state;
   const rootAt = (size: number): Promise<Uint8Array> =>
     reader.load([size - 1], () => balloon.snapshotAt(size - 1).snapshot.historyDigest);
@@ -227,8 +227,8 @@ function createCheckpoints(
       // Only the end of a batch was ever a state of the log.
       return size <= balloon.size && (await state.batchEnd(size - 1)) === size - 1 ? rootAt(size) : undefined;
     },
-    peers: log.peers,
-    members: log.members,
+    peers: engine.peers,
+    members: engine.members,
     onDisagreement(nodeId, size) {
       logger.error(`history digest mismatch at size ${size} between this node and ${nodeId ?? 'the leader'}`);
       runtime.leaderTasks?.requestComparison();
@@ -246,7 +246,7 @@ function createCheckpoints(
   });
   const rollbackDetector = createRollbackDetector({
     ...parts.handshakes,
-    log,
+    engine,
     onCheckpoint: forkGuard.checkCheckpoint,
     onLacking: (nodeId) =>
       logThrottled(logger, 'error', `${nodeId} lacks signed events: its data was rolled back or is corrupt`),
@@ -264,12 +264,12 @@ function createCheckpoints(
 }
 
 function registerSkewGuard(context: NodeContext): ClockSkewGuard {
-  const { state, log, now, logger } = context;
+  const { state, engine, now, logger } = context;
   const lastTime = (): number | undefined => state.balloon.snapshot?.time;
   const clocks = createClockSkewGuard({
     now,
-    peers: log.peers,
-    peersRequired: log.quorumPeers,
+    peers: engine.peers,
+    peersRequired: engine.quorumPeers,
     lastTime,
     onWrong: (error) => logThrottled(logger, 'error', 'rejected an event because of clock skew', error),
   });
@@ -300,14 +300,14 @@ function catchUpService({ state, signed, health, pipeline }: NodeContext): Servi
 }
 
 function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: () => void): Promise<Pipeline> {
-  const { identity, state, log, hash, health, signed, metrics, logger } = context;
+  const { identity, state, engine, hash, health, signed, metrics, logger } = context;
 
   async function fetchUpTo(index: number, signal: AbortSignal): Promise<number> {
     logThrottled(logger, 'info', 'too far behind for WAL replication: fetching entries from peers');
-    const releaseLease = holdPurgeLease(log.peers());
+    const releaseLease = holdPurgeLease(engine.peers());
     const reached = await catchUp({
       state,
-      peers: log.peers(),
+      peers: engine.peers(),
       index,
       log: identity.signer.verifier,
       hash,
@@ -320,7 +320,7 @@ function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: ()
   }
 
   return openPipeline({
-    engine: log,
+    engine,
     state,
     hash,
     clock: nodeClock,
@@ -350,10 +350,10 @@ function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: ()
 }
 
 function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): void {
-  const { state, log, health, logger } = context;
+  const { state, engine, health, logger } = context;
   const { applier } = context.pipeline();
   const readiness = startReadiness({
-    status: log.status,
+    status: engine.status,
     linearize: reader.linearize,
     isCatchingUp: () => applier.lagError() !== undefined,
     clock: nodeClock,
@@ -361,7 +361,7 @@ function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): v
   });
   runtime.readiness = readiness;
   runtime.leaderTasks = startLeaderTasks({
-    log,
+    engine,
     state,
     isStuck: () => readiness.isStalled() || applier.failure !== undefined || state.divergence !== undefined,
     compareMs: context.compareMs,

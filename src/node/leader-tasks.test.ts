@@ -50,7 +50,7 @@ async function waitForTicks(at: Fixture): Promise<void> {
 async function start(fixture: Fixture): Promise<{ tasks: LeaderTasks; state: StateMachine }> {
   const state = await openStateMachine({ tables: TABLES, store: openMemoryStore(), hash: nativeHash });
   const members = ['a', 'b', 'c'].map(memberOf);
-  const log: LeaderTasksOptions['log'] = {
+  const engine: LeaderTasksOptions['engine'] = {
     submit: (record) => fixture.submitted.push(record) > 0,
     members: () => members,
     peers: () =>
@@ -70,7 +70,7 @@ async function start(fixture: Fixture): Promise<{ tasks: LeaderTasks; state: Sta
     },
   };
   const tasks = startLeaderTasks({
-    log,
+    engine,
     state,
     isStuck: () => fixture.isStuck,
     onDivergence: (divergence) => void fixture.divergences.push(divergence),

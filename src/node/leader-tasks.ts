@@ -8,7 +8,7 @@ import { type StateMachine } from '../state/state-machine.ts';
 import { repeat } from '../base/sleep.ts';
 
 export interface LeaderTasksOptions {
-  readonly log: Pick<ClusterEngine, 'submit' | 'peers' | 'members' | 'resign' | 'status'>;
+  readonly engine: Pick<ClusterEngine, 'submit' | 'peers' | 'members' | 'resign' | 'status'>;
   readonly state: Pick<StateMachine, 'count' | 'stateDigest' | 'compare' | 'divergence'>;
   /** True while this node cannot apply records, after a failure or during a stall. */
   readonly isStuck: () => boolean;
@@ -25,19 +25,19 @@ const POLL_MS = 1_000;
 const TIMEOUT_MS = 20_000;
 
 export function startLeaderTasks(options: LeaderTasksOptions) {
-  const { log, state, isStuck, onDivergence, onFailure, compareMs = COMPARE_MS } = options;
+  const { engine, state, isStuck, onDivergence, onFailure, compareMs = COMPARE_MS } = options;
   let comparedAt = performance.now();
   let comparedCount = -1;
 
   const isDue = (): boolean => performance.now() - comparedAt >= compareMs && state.count !== comparedCount;
 
   async function tick(stop: AbortSignal): Promise<void> {
-    if (!log.status().isLeader || log.members().length < 2) return;
-    if (isStuck()) await withTimeout(TIMEOUT_MS, stop, log.resign);
+    if (!engine.status().isLeader || engine.members().length < 2) return;
+    if (isStuck()) await withTimeout(TIMEOUT_MS, stop, engine.resign);
     else if (isDue()) {
       comparedAt = performance.now();
       comparedCount = state.count;
-      await withTimeout(TIMEOUT_MS, stop, (signal) => compareStates({ log, state, signal }));
+      await withTimeout(TIMEOUT_MS, stop, (signal) => compareStates({ engine, state, signal }));
     }
   }
 

@@ -5,32 +5,32 @@ import { type NodeContext } from './node.ts';
 export type StorageBytes = () => Promise<Readonly<Record<string, number>>>;
 
 export function registerNodeMetrics(context: NodeContext, storageBytes: StorageBytes): void {
-  const { log, state, health } = context;
+  const { engine, state, health } = context;
   const { registry } = context.metrics;
   const { proposer, applier } = context.pipeline();
   const { balloon } = state;
 
   gauge(registry, 'qed_leader', '1 if this node is the leader, else 0.', () =>
-    log.status().isLeader ? 1 : 0,
+    engine.status().isLeader ? 1 : 0,
   );
-  gauge(registry, 'qed_has_leader', '1 if this node has a leader, else 0.', () => (log.leader() ? 1 : 0));
-  gauge(registry, 'qed_term', 'The current election term.', () => log.status().term);
+  gauge(registry, 'qed_has_leader', '1 if this node has a leader, else 0.', () => (engine.leader() ? 1 : 0));
+  gauge(registry, 'qed_term', 'The current election term.', () => engine.status().term);
   gauge(
     registry,
     'qed_committed_index',
     'The commit index of the replicated log on this node.',
-    () => log.status().committed,
+    () => engine.status().committed,
   );
   gauge(registry, 'qed_applied_index', 'Last applied index of the replicated log.', () => applier.position);
   gauge(registry, 'qed_diverged', '1 if the state of this node has diverged from the cluster, else 0.', () =>
     state.divergence ? 1 : 0,
   );
   gauges(registry, 'qed_members', 'Cluster members by kind: voter or learner.', 'kind', () => [
-    ['voter', log.members().filter(({ isVoter }) => isVoter).length],
-    ['learner', log.members().filter(({ isVoter }) => !isVoter).length],
+    ['voter', engine.members().filter(({ isVoter }) => isVoter).length],
+    ['learner', engine.members().filter(({ isVoter }) => !isVoter).length],
   ]);
   gauges(registry, 'qed_peer_round_trip_seconds', 'Round-trip time to each connected peer.', 'node', () =>
-    log
+    engine
       .members()
       .flatMap(({ nodeId, roundTripMs: ms }) => (ms === undefined ? [] : [[nodeId, ms / 1000] as const])),
   );

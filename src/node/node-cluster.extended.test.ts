@@ -31,10 +31,10 @@ it('appends each keyless request once when the leader fails with requests in fli
   const adding = others.flatMap((testMember) => Array.from({ length: 8 }, () => keepAdding(testMember)));
   await until('appends are in flight', () => versions.length > 40);
 
-  const { log } = leader.opened!;
+  const { engine } = leader.opened!;
   leader.disks.log.faults = { powerOffAt: leader.disks.log.steps };
-  for (const { nodeId } of log.members())
-    if (nodeId !== leader.disks.identity.nodeId) log.setFault(nodeId, { cutTo: true, cutFrom: true });
+  for (const { nodeId } of engine.members())
+    if (nodeId !== leader.disks.identity.nodeId) engine.setFault(nodeId, { cutTo: true, cutFrom: true });
   await close(leader);
 
   const before = versions.length;

@@ -81,9 +81,9 @@ export function add({ opened }: TestMember, events = 1, key?: Uint8Array): Promi
 export async function addMuch(at: readonly TestMember[]): Promise<void> {
   for (let count = 0; count < 15; count++) await add(at[0]!, 20, random.bytes(16));
   for (const { opened } of at) {
-    const { node, state, log } = opened!;
+    const { node, state, engine } = opened!;
     await node.reader.linearize();
-    await log.compact(state.position);
+    await engine.compact(state.position);
   }
 }
 

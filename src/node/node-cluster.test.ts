@@ -69,7 +69,7 @@ it('rejects invalid records forwarded by a peer', async () => {
   await Promise.all(all.map((testMember) => add(testMember)));
   await expectSame(all);
   const follower = all.find(({ opened }) => !opened!.node.cluster.status().isLeader)!;
-  const { log, node } = follower.opened!;
+  const { engine, node } = follower.opened!;
   const { committed } = node.cluster.status();
   const comparison = { number: 1, stateDigest: new Uint8Array(32) };
   const rows = [
@@ -79,7 +79,7 @@ it('rejects invalid records forwarded by a peer', async () => {
     ['a record of another century', recordBytes({ time: Date.UTC(2095, 1), requests: tooMany.slice(1) })],
     ['a comparison, which only the leader makes', encodeComparison(comparison)],
   ] as const;
-  for (const [, bytes] of rows) log.submit(bytes);
+  for (const [, bytes] of rows) engine.submit(bytes);
   await add(follower);
   await expectSame(all);
   expect(node.cluster.status().committed).toBe(committed + 1);
@@ -90,7 +90,7 @@ it('skips malformed records on every node and raises a warning', async () => {
   await until('all are ready', () => all.every(isCaughtUp));
   await add(all[0]);
   const leader = all.find(({ opened }) => opened!.node.cluster.status().isLeader)!;
-  for (const [, bytes] of unreadable) leader.opened!.log.submit(bytes);
+  for (const [, bytes] of unreadable) leader.opened!.engine.submit(bytes);
   expect(await add(leader)).toMatchObject({ versionFirst: 1 });
   await expectSame(all);
   for (const testMember of all) {

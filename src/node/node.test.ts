@@ -276,12 +276,12 @@ it('stops serving when a payload read for the archive does not match its digest'
 
 it('stops serving permanently and reports divergence when a state comparison fails', async () => {
   const disks = testDisks();
-  const { node, log, state, logged } = await openTestNode({ disks });
+  const { node, engine, state, logged } = await openTestNode({ disks });
   const receipts = [await addWithReceipt(node, 'a')];
-  log.submit(encodeComparison({ number: 1, stateDigest: state.stateDigest(1)! }));
+  engine.submit(encodeComparison({ number: 1, stateDigest: state.stateDigest(1)! }));
   receipts.push(await addWithReceipt(node, 'b'));
   checkReceipts(node, receipts);
-  log.submit(encodeComparison({ number: 2, stateDigest: new Uint8Array(32) }));
+  engine.submit(encodeComparison({ number: 2, stateDigest: new Uint8Array(32) }));
   await until('it has noticed', () => !node.health.status().isReady);
   expect(node.health.status().error?.code).toBe('diverged');
   expect(codeOf(() => node.reader.latest())).toBe('diverged');

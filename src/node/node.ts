@@ -61,7 +61,7 @@ export interface Node {
   /** The time up to which expired payloads without a hold may be deleted, or 0 if none may. */
   readonly expiryCutoff: (signal?: AbortSignal) => Promise<number>;
   readonly archiveFloor: ArchiveFloor;
-  readonly firstWithheld?: () => Promise<number | undefined>;
+  readonly firstMissing?: () => Promise<number | undefined>;
   readonly diskSpace?: (() => DiskSpace) | undefined;
   readonly writer: Writer;
   readonly reader: Reader;
@@ -166,7 +166,7 @@ export interface BackgroundTask {
 export interface NodeContext extends NodeOptions {
   readonly identity: Identity;
   readonly state: StateMachine;
-  readonly log: ClusterEngine;
+  readonly engine: ClusterEngine;
   readonly hash: Hash;
   readonly health: HealthWatch;
   readonly signed: SnapshotSigner;

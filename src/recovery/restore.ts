@@ -111,7 +111,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
       options.counts.erased += (await state.sealed.absences({ first: 0, end: before })).erased.size;
     await importWithheld(before, state, options);
     await state.finishImport(state.balloon.appliedIndex, []);
-    await recountOwed(options.counts, state, options.now());
+    await recountRequired(options.counts, state, options.now());
     await state.payloads.removeErased();
     await markComplete();
     return { size: target.size, note: target.note, before, skipped, payloads: options.counts };
@@ -203,7 +203,7 @@ async function importWithheld(
 ): Promise<void> {
   const account = createAccounting(source, { counts, now });
   for (let from = 0; ;) {
-    const versions = (await state.payloads.withheld(from, TILE_WIDTH)).filter((version) => version < to);
+    const versions = (await state.payloads.missing(from, TILE_WIDTH)).filter((version) => version < to);
     const run = versions.filter((version, i) => version === versions[0]! + i);
     if (run.length === 0) return;
     from = run.at(-1)! + 1;
@@ -215,15 +215,15 @@ async function importWithheld(
 }
 
 /** Counts as withheld the missing payloads that are neither erased nor free to expire. */
-async function recountOwed(counts: PayloadCounts, state: StateMachine, time: number): Promise<void> {
-  let [owed, unexpired] = [0, 0];
+async function recountRequired(counts: PayloadCounts, state: StateMachine, time: number): Promise<void> {
+  let [required, unexpired] = [0, 0];
   for (let from = 0; ;) {
-    const versions = await state.payloads.withheld(from, IMPORT_ENTRIES);
+    const versions = await state.payloads.missing(from, IMPORT_ENTRIES);
     if (versions.length === 0) break;
     for (const version of versions) {
       if (!isRequired(state, version, time)) continue;
       const { expiresAt } = decodeHeader(state.entries.header(version))!;
-      owed += 1;
+      required += 1;
       if (expiresAt === 0 || expiresAt > time) unexpired += 1;
     }
     from = versions.at(-1)! + 1;
@@ -232,7 +232,7 @@ async function recountOwed(counts: PayloadCounts, state: StateMachine, time: num
   const unerased = Math.min(counts.erased, Math.max(0, unexpired - counts.withheld));
   counts.erased -= unerased;
   counts.withheld += unerased;
-  raiseWithheld(counts, owed);
+  raiseWithheld(counts, required);
 }
 
 /**

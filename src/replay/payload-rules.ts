@@ -28,8 +28,8 @@ export function emptyCounts(): PayloadCounts {
 }
 
 /** Corrects the counts once all holds are known: a held payload is withheld, not expired. */
-export function raiseWithheld(counts: PayloadCounts, owed: number): void {
-  const added = Math.max(0, owed - counts.withheld);
+export function raiseWithheld(counts: PayloadCounts, required: number): void {
+  const added = Math.max(0, required - counts.withheld);
   counts.expired = Math.max(0, counts.expired - added);
   counts.withheld += added;
 }
@@ -54,7 +54,7 @@ export interface AccountingOptions {
   readonly requiresPayloads?: boolean | undefined;
   /** Rejects an item at a version that stores no payload. A copy ignores it instead. */
   readonly rejectsExtraItems?: boolean | undefined;
-  /** True if an expired payload is still owed. Without it, the caller must apply the holds. */
+  /** True if an expired payload is still required. Without it, the caller must apply the holds. */
   readonly isHeld?: ((header: Header) => Promise<boolean>) | undefined;
 }
 
@@ -103,7 +103,7 @@ export function createPayloadCheck(options: PayloadCheckOptions): PayloadCheck {
   };
 
   async function readPage(events: readonly ReplayedEvent[]): Promise<readonly PayloadItem[]> {
-    if (!options.rejectsExtraItems && !events.some(isOwed)) return events.map(() => undefined);
+    if (!options.rejectsExtraItems && !events.some(hasPayload)) return events.map(() => undefined);
     const from = events[0]!.version;
     const items = await reader!.items(from, from + events.length);
     if (items.length > 0) return items.slice(0, events.length);
@@ -118,7 +118,7 @@ export function createPayloadCheck(options: PayloadCheckOptions): PayloadCheck {
       const accepted: PayloadItem[] = [];
       for (const item of await readPage(events.slice(at))) {
         const event = events[at + accepted.length]!;
-        if (!isOwed(event)) {
+        if (!hasPayload(event)) {
           if (item && options.rejectsExtraItems) {
             const reason = `version ${event.version} has a payload or tombstone, but its event stores none`;
             throw invalidItem(reader, event.version, 'payload-mismatch', reason);
@@ -145,7 +145,7 @@ export function createPayloadCheck(options: PayloadCheckOptions): PayloadCheck {
   };
 }
 
-function isOwed({ kind, header }: ReplayedEvent): boolean {
+function hasPayload({ kind, header }: ReplayedEvent): boolean {
   return kind === KIND.client && header.stored;
 }
 

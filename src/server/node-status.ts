@@ -38,7 +38,7 @@ export interface StatusOptions extends ArchiveProgress {
 
 export async function statusOf(node: Node, options: StatusOptions): Promise<NodeStatus> {
   // A failed database must not fail the report.
-  const withheld = await node.firstWithheld?.().catch(() => undefined);
+  const withheld = await node.firstMissing?.().catch(() => undefined);
   const etcdFailures = (await node.cluster.checkEtcd?.()) ?? [];
   const { error, warning, damage } = node.health.status();
   const damaged = damageWarning(damage);

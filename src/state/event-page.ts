@@ -99,9 +99,9 @@ export function draftPage(
   isRequested: (event: ListedEntry) => boolean,
   encoding: PageEncoding = 'readable',
 ) {
-  const isOwed = candidates.map((event) => event.header?.[HEADER_STORED_AT] === 1 && isRequested(event));
+  const isRequired = candidates.map((event) => event.header?.[HEADER_STORED_AT] === 1 && isRequested(event));
   const wanted = candidates
-    .filter(({ kind }, i) => isOwed[i] && kind === KIND.client)
+    .filter(({ kind }, i) => isRequired[i] && kind === KIND.client)
     .map(({ version }) => version);
   const bytesOf = encoding === 'compact' ? base64Bytes : jsonBytes;
 
@@ -112,7 +112,7 @@ export function draftPage(
     for (const [i, candidate] of candidates.entries()) {
       const isWanted = candidate.version === wanted[next];
       if (isWanted && next === rows.length) break;
-      const event = isOwed[i]
+      const event = isRequired[i]
         ? withPayload(source, candidate, isWanted ? rows[next++] : undefined)
         : candidate;
       const { erasedBy } = event;

@@ -29,9 +29,9 @@ it('reproduces the state, applies erasures and records withheld payloads', async
   await log.importBatches(...(await exportBatches(peer)));
   await log.finishImport(peer.position, []);
   expect(log.view).toEqual(peer.view);
-  expect([log.payloads.erasedBy(2), await log.payloads.withheld(0, 10)]).toEqual([5, [4]]);
+  expect([log.payloads.erasedBy(2), await log.payloads.missing(0, 10)]).toEqual([5, [4]]);
   log.payloads.add(rows);
-  expect(await log.payloads.withheld(0, 10)).toEqual([]);
+  expect(await log.payloads.missing(0, 10)).toEqual([]);
   for (const one of [peer, log])
     await append(one, payloadRequest(['e', 'f'], { labels: [['x'], ['x']], tenants: [undefined, 'acme'] }));
   expect(log.balloon.snapshot).toEqual(peer.balloon.snapshot);

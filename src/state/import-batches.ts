@@ -40,7 +40,7 @@ interface ParsedBatch {
   readonly versionFirst: number;
   readonly time: number;
   readonly runs: readonly WriterRun[];
-  readonly owed: readonly number[];
+  readonly required: readonly number[];
   readonly systemEvent: ValidSystemEvent | undefined;
 }
 
@@ -105,9 +105,9 @@ function parseAll(
 
   for (const batch of input.batches) {
     const entry = lastEntryOf(batch);
-    const { runs, owed } = parseHeaders(batch.headers, entry.kind, next);
+    const { runs, required } = parseHeaders(batch.headers, entry.kind, next);
     const systemEvent = entry.kind === KIND.client ? undefined : systemEventOf(entry, batch.headers[0]!);
-    parsed.push({ versionFirst: next, time: entry.time, runs, owed, systemEvent });
+    parsed.push({ versionFirst: next, time: entry.time, runs, required, systemEvent });
     view = systemEvent?.view ?? view;
     next += batch.headers.length;
   }
@@ -116,16 +116,16 @@ function parseAll(
 
 function parseHeaders(headers: readonly Uint8Array[], kind: number, versionFirst: number) {
   const runs: WriterRun[] = [];
-  const owed: number[] = [];
+  const required: number[] = [];
   for (const [i, bytes] of headers.entries()) {
     const header = decodeHeader(bytes);
     if (!header || !fitsKind(header, kind)) throw invalid(versionFirst + i, 'the header is malformed');
     if (kind !== KIND.client) continue;
     addRun(runs, header.writer, versionFirst + i, 1);
     // Even if it has expired: a later batch may place a hold. See missing-payloads.ts.
-    if (header.stored) owed.push(versionFirst + i);
+    if (header.stored) required.push(versionFirst + i);
   }
-  return { runs, owed };
+  return { runs, required };
 }
 
 function commit(
@@ -155,7 +155,7 @@ function commit(
   }
   const isMissing = (version: number): boolean =>
     !payloads.has(version) && payloads.erasedBy(version) === undefined;
-  payloads.markWithheld(batches.flatMap(({ owed }) => owed.filter(isMissing)));
+  payloads.markMissing(batches.flatMap(({ required }) => required.filter(isMissing)));
 }
 
 function invalid(version: number, reason: string): QedError {

@@ -131,5 +131,5 @@ it('never expires an erasure, so a new node can still import the log', async () 
   await copy.importBatches(...(await exportBatches(log)));
   expect([1, 3].map(copy.payloads.erasedBy)).toEqual([2, 4]);
   // Expiry is judged after the import, when all holds are known.
-  expect(await copy.payloads.withheld(0, 10)).toEqual([5]);
+  expect(await copy.payloads.missing(0, 10)).toEqual([5]);
 });

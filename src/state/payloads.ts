@@ -74,10 +74,10 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     has: payloads.has.bind(payloads),
     read: payloads.read.bind(payloads),
     erasedBy: payloads.erasedBy.bind(payloads),
-    withheld: payloads.withheld.bind(payloads),
-    markWithheld: payloads.markWithheld.bind(payloads),
+    missing: payloads.missing.bind(payloads),
+    markMissing: payloads.markMissing.bind(payloads),
     discardDamaged: payloads.discardDamaged.bind(payloads),
-    clearWithheld: payloads.clearWithheld.bind(payloads),
+    clearMissing: payloads.clearMissing.bind(payloads),
     erase(versions: readonly number[], by: number) {
       if (versions.length === 0) return;
       payloads.erase(versions, by);

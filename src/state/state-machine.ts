@@ -133,7 +133,7 @@ export interface StateMachine extends Pick<
    * roots. Batches before the first invalid one are kept. Intermediate roots are not recomputed:
    * the cluster did so before signing, and auditors do too.
    *
-   * Add client payloads first. Absent ones are recorded as withheld, unless they are erased or have
+   * Add client payloads first. Absent ones are recorded as missing, unless they are erased or have
    * expired by `now`.
    *
    * The caller must have verified the entries. `appended` avoids hashing them again.

@@ -7,7 +7,7 @@ import { audit } from '../../agents/auditor/one-shot/audit.ts';
 import { auditCommand } from '../../cmd/audit/audit.ts';
 import { checkpointName } from '../../src/archive/object-names.ts';
 import { archiveFiles } from '../../src/archive/open-archive.ts';
-import { Publisher } from '../../src/archive/publish/publisher.ts';
+import { ArchiveWriter } from '../../src/archive/publish/archive-writer.ts';
 import { createSchedule } from '../../src/archive/publish/schedule.ts';
 import { openDirectory } from '../../src/archive/store/directory.ts';
 import { type ObjectStore } from '../../src/archive/store/object-store.ts';
@@ -34,8 +34,8 @@ describe('a locked bucket', () => {
   async function bucketOf(log: SignedLog) {
     const store = { ...memoryObjectStore(), locksCheckpoints: true };
     const source = publishedLogOf(log);
-    const publisher = new Publisher(store, source);
-    await createSchedule({ publisher, log: source, everyMs: 1, monotonic: () => 0 })();
+    const writer = new ArchiveWriter(store, source);
+    await createSchedule({ writer, log: source, everyMs: 1, monotonic: () => 0 })();
     return store;
   }
 

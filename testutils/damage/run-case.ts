@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { hasCode } from '../../src/base/errors.ts';
 import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { type Server } from '../../src/server/server.ts';
-import { groupBy, pageOf } from '../../src/storage/segments/layout.ts';
+import { groupBy, bundleOf } from '../../src/storage/segments/layout.ts';
 import { type RunResult } from '../fixtures/run-client.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { applyDamage, type Case } from './cases.ts';
@@ -139,7 +139,7 @@ function mayLose({ file: { holds, first = 0 }, hasSecondCopy }: Case, version: n
 /** The events that the node does not serve, apart from the erased one. */
 async function lostVersions({ node: { reader } }: Server): Promise<number[]> {
   const served = new Set<number>();
-  for (const page of groupBy(VERSIONS, pageOf).values()) {
+  for (const page of groupBy(VERSIONS, bundleOf).values()) {
     const versions = page.filter((version) => version <= reader.version!);
     const rows = await reader.payloads(versions).catch((error: unknown) => {
       if (hasCode(error, 'block-damaged')) return [];

@@ -6,7 +6,7 @@ import {
   EMPTY,
   fileName,
   keyOf,
-  pageOf,
+  bundleOf,
   readerOf,
   readVersions,
   ROW,
@@ -66,7 +66,7 @@ async function unreadableIn(bytes: Uint8Array, flipped: Uint8Array): Promise<Set
 
 /** Only the database knows where the blocks of an unsealed file begin (payload-files.ts). */
 function unsealedBlock({ db }: Member, name: string, { version }: Event, bytes: Uint8Array): Set<number> {
-  const row = readerOf(db.values.get(keyText(keyOf(ROW.payloadPage, pageOf(version)))) ?? EMPTY);
+  const row = readerOf(db.values.get(keyText(keyOf(ROW.payloadBundle, bundleOf(version)))) ?? EMPTY);
   while (row.remaining > 0) {
     const [file, offset, length] = [row.varint(), row.varint(), row.varint(), row.varint()];
     if (readVersions(row).includes(version) && fileName(file, '.payloads') === name)

@@ -46,9 +46,7 @@ export function findReturn(world: World, includesUnreferenced: boolean): string 
   const erased = world.events.filter(({ erasedBy }) => erasedBy !== undefined);
   const published = erased.length > 0 ? bucket.published() : undefined;
   // The manifest advances before the replaced objects are deleted, and the writer reports after.
-  const reported = Math.max(
-    ...members.map(({ running }) => running?.archive.publisher.contents?.purged ?? 0),
-  );
+  const reported = Math.max(...members.map(({ running }) => running?.archive.writer.contents?.purged ?? 0));
   for (const { serial, version, erasedBy, purgedFrom } of erased) {
     for (const { running, place } of members)
       if (running?.state.payloads.needsPurge === false && running.state.payloads.erasedBy(version))
@@ -80,7 +78,7 @@ export async function findForgotten({ members, events }: World): Promise<string 
           !place.find(event.serial),
       );
     const before = absent();
-    const missing = await payloads.withheld(0, Infinity);
+    const missing = await payloads.missing(0, Infinity);
     await running!.state.flush();
     const forgotten = absent().find((event) => before.includes(event) && !missing.includes(event.version));
     if (forgotten) return `${place.name} has forgotten that it lacks version ${forgotten.version}`;

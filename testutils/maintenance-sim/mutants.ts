@@ -10,7 +10,7 @@ export const MUTANTS = {
     const undo = [
       replaceMethod(Payloads.prototype, 'add', function (add, rows) {
         add(rows);
-        this.clearWithheld(rows.map(({ version }) => version));
+        this.clearMissing(rows.map(({ version }) => version));
       }),
       // `restore` would otherwise wait for the block to be gone, which also prevents the bug.
       replaceMethod(Payloads.prototype, 'has', () => false),

@@ -231,7 +231,7 @@ export class ReferenceLog {
           }
         : null;
     const events = shown.events.map((version) =>
-      this.event(version, this.#isOwed(version, request) ? 'payloads' : 'headers'),
+      this.event(version, this.#isRequired(version, request) ? 'payloads' : 'headers'),
     );
     return {
       index:
@@ -248,7 +248,7 @@ export class ReferenceLog {
     };
   }
 
-  #isOwed(version: number, { payloads = true, match = [], tenant }: ChainRequest): boolean {
+  #isRequired(version: number, { payloads = true, match = [], tenant }: ChainRequest): boolean {
     return (
       payloads &&
       match.every((labels) =>

@@ -209,8 +209,8 @@ async function checkPayloads(
   for (const [version, entry] of entries.entries()) {
     const [header, row] = [headers[version]!, rows[version]];
     const payload = entry[136] === 0 ? row?.payload : take('y', version)?.subarray(25);
-    const isOwed = header[62] === 1 && payloads.erasedBy(version) === undefined;
-    if (payload ? !isOwed : isOwed && header.readBigUInt64BE(63) === 0n)
+    const isRequired = header[62] === 1 && payloads.erasedBy(version) === undefined;
+    if (payload ? !isRequired : isRequired && header.readBigUInt64BE(63) === 0n)
       problems.push(`the payload of version ${version} is ${payload ? 'unexpected' : 'missing'}`);
     if (payload && !row?.tenant && !sha256(Buffer.from(payload)).equals(entry.subarray(0, 32)))
       problems.push(`the payload of version ${version} does not match its digest`);

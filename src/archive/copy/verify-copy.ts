@@ -106,14 +106,14 @@ function createLossCheck(
     .filter(({ first, end }) => first < part.end && end > part.first)
     .flatMap(({ objects }) => objects.filter((object) => object.kind === 'payloads'));
 
-  function isOwed({ version, kind, header }: ReplayedEvent): boolean {
+  function isRequired({ version, kind, header }: ReplayedEvent): boolean {
     if (kind !== KIND.client) return false;
     const status = payloadStatus({ version, kind }, header, undefined, { now: now() });
     return status === 'withheld' || (status === 'expired' && isHeldIn(view, header, now()));
   }
 
   return async (events, items) => {
-    for (const { version } of events.filter((event, at) => !items[at] && isOwed(event)))
+    for (const { version } of events.filter((event, at) => !items[at] && isRequired(event)))
       for (const object of previous)
         if ((await reader.payloadsIndex(object)).block(version))
           throw new QedError(

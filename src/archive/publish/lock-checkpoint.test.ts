@@ -8,7 +8,7 @@ import { copyArchive } from '../copy/copy-archive.ts';
 import { checkpointName, MANIFEST, parseCheckpointName } from '../object-names.ts';
 import { discoverArchive } from '../repair/discover.ts';
 import { lockCheckpoint } from './lock-checkpoint.ts';
-import { Publisher } from './publisher.ts';
+import { ArchiveWriter } from './archive-writer.ts';
 import { createSchedule } from './schedule.ts';
 
 const MINUTE = 60_000;
@@ -23,8 +23,8 @@ function setUp(locksCheckpoints = true) {
   const source = { ...publishedLogOf(log), checkpoint: () => noteOf(now.size) };
   /** A process, which keeps nothing of its predecessors. */
   function start() {
-    const publisher = new Publisher(store, source);
-    const round = createSchedule({ publisher, log: source, everyMs: 1, monotonic: () => now.time });
+    const writer = new ArchiveWriter(store, source);
+    const round = createSchedule({ writer, log: source, everyMs: 1, monotonic: () => now.time });
     return (minutes: number, size: number, isLast = false) => {
       Object.assign(now, { time: minutes * MINUTE, size });
       return round(isLast);

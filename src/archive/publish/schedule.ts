@@ -2,10 +2,10 @@
 import { readU64 } from '../../crypto/encoding.ts';
 import { COSIGNATURE_BYTES, parseNote } from '../../crypto/note.ts';
 import { sizeOf } from './extend.ts';
-import { type PublishedLog, type Publisher } from './publisher.ts';
+import { type PublishedLog, type ArchiveWriter } from './archive-writer.ts';
 
 export interface ScheduleOptions {
-  readonly publisher: Publisher;
+  readonly writer: ArchiveWriter;
   readonly log: Pick<PublishedLog, 'checkpoint' | 'hasErasure'>;
   /** The pause after a publication, which costs at least three writes. */
   readonly everyMs: number;
@@ -31,7 +31,7 @@ const ERASURE_WAIT_MS = 5_000;
 
 /** Returns a function that performs one round. `isLast` is true before a shutdown. */
 export function createSchedule({
-  publisher,
+  writer,
   log,
   everyMs,
   monotonic,
@@ -61,34 +61,33 @@ export function createSchedule({
   async function publish(): Promise<number> {
     const isCheckDue = monotonic() >= checkAt;
     // An idle log is cosigned every few seconds. Storing that serves as the idle check.
-    const outcome = await publisher.publish(
+    const outcome = await writer.publish(
       (offered, published) =>
         (isCheckDue || cosignedAt(published) === 0) && cosignedAt(offered) > cosignedAt(published),
     );
     if (outcome === 'unchanged') {
-      if (!isCheckDue || !publisher.contents) return pollMs;
-      await publisher.confirm();
+      if (!isCheckDue || !writer.contents) return pollMs;
+      await writer.confirm();
     }
     checkAt = monotonic() + IDLE_CHECK_MS;
     return { unchanged: pollMs, partial: 0, published: everyMs }[outcome];
   }
 
   async function lockIfDue(isLast: boolean): Promise<void> {
-    const { contents } = publisher;
+    const { contents } = writer;
     if (!contents || contents.size === lock.size || (!isLast && monotonic() < lock.at)) return;
     try {
-      if (await publisher.lock(contents.checkpoint))
-        lock = { at: monotonic() + LOCK_MS, size: contents.size };
+      if (await writer.lock(contents.checkpoint)) lock = { at: monotonic() + LOCK_MS, size: contents.size };
     } catch (error) {
       lock = { at: monotonic() + LOCK_RETRY_MS, size: lock.size, error };
     }
   }
 
   async function sweepIfDue(): Promise<void> {
-    if (!publisher.contents || (publisher.hasSwept && monotonic() < sweep.at)) return;
+    if (!writer.contents || (writer.hasSwept && monotonic() < sweep.at)) return;
     const start = monotonic();
-    if (!publisher.hasSwept) secondSweepAt = start + SECOND_SWEEP_MS;
-    sweep = await publisher.sweep().then(
+    if (!writer.hasSwept) secondSweepAt = start + SECOND_SWEEP_MS;
+    sweep = await writer.sweep().then(
       () => ({ at: start < secondSweepAt ? secondSweepAt : monotonic() + SWEEP_MS }),
       (error: unknown) => ({ at: monotonic() + SWEEP_RETRY_MS, error }),
     );

@@ -1,4 +1,4 @@
-// Hides erased payloads until the publisher has rewritten their objects.
+// Hides erased payloads until the writer has rewritten their objects.
 import { QedError } from '../../base/errors.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { decodeHeader } from '../../protocol/header.ts';

@@ -20,7 +20,7 @@ import {
 } from '../../storage/sealed/entries-object.ts';
 import { type EncodedObject, type VersionRange } from '../../storage/sealed/object.ts';
 import { encodePayloadsObjects, OBJECT_BYTES } from '../../storage/sealed/payloads-object.ts';
-import { groupBy, pageOf, split } from '../../storage/segments/layout.ts';
+import { groupBy, bundleOf, split } from '../../storage/segments/layout.ts';
 import { compressRows, deadlineOf, type CompressedRows } from '../../storage/segments/payload-block.ts';
 import { type NewPayload, type StoredPayload } from '../../storage/segments/types.ts';
 import { decodeEntry, ENTRY_BYTES, ENTRY_TIME_AT, type Entry } from '../../trees/history/entry.ts';
@@ -98,13 +98,13 @@ export class Salvage {
     };
   }
 
-  /** New objects for a sealed segment, of which `knownMissing` payloads were withheld before. */
+  /** New objects for a sealed segment, of which `knownMissing` payloads were missing before. */
   async *segment(range: VersionRange, knownMissing: number): AsyncGenerator<EncodedObject> {
     const { sealed, balloon } = this.#options.state;
     const { erased } = await sealed.absences(range);
     const bundles: EncodedBundle[] = [];
     const groups = new Map<number, Group>();
-    const withheld: number[] = [];
+    const allMissing: number[] = [];
     let { time } = sealed.at(range.first)!.entries.descriptor;
     for (const [first, end] of split(range.first, range.end, TILE_WIDTH)) {
       await sealed.codec.pause();
@@ -118,14 +118,14 @@ export class Salvage {
       bundles.push(encodeBundle(sealed.codec, bundle));
       time = readU64(bundle.entries.subarray(-ENTRY_BYTES), ENTRY_TIME_AT)!;
       const { rows, missing } = await this.payloads(bundle);
-      withheld.push(...missing);
+      allMissing.push(...missing);
       this.#group(groups, rows);
       yield* this.#encode(groups, OBJECT_BYTES);
     }
-    this.lose(range, withheld.length - knownMissing);
+    this.lose(range, allMissing.length - knownMissing);
     yield encodeEntriesObject(sealed.codec, bundles);
     yield* this.#encode(groups, 0);
-    yield* encodePayloadsObjects(sealed.codec, [], 0, { erased, withheld });
+    yield* encodePayloadsObjects(sealed.codec, [], 0, { erased, missing: allMissing });
   }
 
   /** Throws unless the loss is accepted. Nothing counts as lost while a copy is unreachable. */
@@ -204,8 +204,8 @@ function entryIn(entries: Uint8Array, index: number): Entry | undefined {
 
 /** From the level-1 tile, which is in the database even if the segment is damaged or evicted. */
 function bundleRoot(view: HistoryView, first: number): Uint8Array {
-  const bundle = pageOf(first);
-  return tileBytes(view, { level: 1, index: pageOf(bundle), width: (bundle % TILE_WIDTH) + 1 }).subarray(
+  const bundle = bundleOf(first);
+  return tileBytes(view, { level: 1, index: bundleOf(bundle), width: (bundle % TILE_WIDTH) + 1 }).subarray(
     -DIGEST_BYTES,
   );
 }
@@ -213,7 +213,7 @@ function bundleRoot(view: HistoryView, first: number): Uint8Array {
 function isLogged(view: HistoryView, { first, end }: VersionRange, leaves: Uint8Array): boolean {
   return end - first === TILE_WIDTH
     ? equalBytes(perfectRoot(view.hash, leaves), bundleRoot(view, first))
-    : equalBytes(leaves, tileBytes(view, { level: 0, index: pageOf(first), width: end - first }));
+    : equalBytes(leaves, tileBytes(view, { level: 0, index: bundleOf(first), width: end - first }));
 }
 
 /** Cuts a bundle to the range. Undefined unless the returned leaf hashes commit to all of it. */

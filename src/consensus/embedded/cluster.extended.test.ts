@@ -60,7 +60,7 @@ describe('under faults', () => {
       for (let at = 0; !isOver; at++) {
         const text = `${name}${at}`;
         while (!nodes.some(({ records }) => records.includes(text))) {
-          random.pick(nodes).log?.submit(toBytes(text));
+          random.pick(nodes).engine?.submit(toBytes(text));
           await new Promise((resolve) => setTimeout(resolve, 2 * TICK_MS));
         }
         seen.push(text);
@@ -72,7 +72,7 @@ describe('under faults', () => {
       const count = seen.length;
       await disturb(nodes, random, more);
       await until(() => seen.length > count + 12, 'progress');
-      for (const { log, position } of nodes) await log?.compact(position).catch(() => undefined);
+      for (const { engine, position } of nodes) await engine?.compact(position).catch(() => undefined);
     }
     isOver = true;
     heal(nodes);
@@ -103,6 +103,6 @@ describe('under faults', () => {
     } else if (kind === 1) isolate(nodes, node);
     else if (kind === 2) isolate(nodes, node, { cutTo: true, cutFrom: false });
     else if (kind === 3) isolate(nodes, node, { cutTo: false, cutFrom: true });
-    else await leaderOf(nodes)?.log?.resign();
+    else await leaderOf(nodes)?.engine?.resign();
   }
 });

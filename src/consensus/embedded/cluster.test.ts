@@ -75,11 +75,11 @@ describe('three-node cluster', () => {
     const records = Array.from({ length: 5 }, (_, at) => `one ${at}`);
     for (const text of records) await append(first, text);
     await until(() => nodes.every((node) => node.records.length === 5));
-    const { term } = first.log!.status();
+    const { term } = first.engine!.status();
     await stopNode(first);
     const second = await waitForLeader(nodes);
     // The transfer avoids an election timeout.
-    expect(second.log!.status().term).toBe(term + 1);
+    expect(second.engine!.status().term).toBe(term + 1);
     await append(second, 'two');
     await startNode(first);
     await until(() => nodes.every((node) => node.records.length === 6));
@@ -97,9 +97,9 @@ describe('three-node cluster', () => {
     const [node] = others(nodes, leader);
     await append(node!, 'x');
     const { position } = node!;
-    const reads = await Promise.all(nodes.map(({ log }) => log!.readIndex()));
+    const reads = await Promise.all(nodes.map(({ engine }) => engine!.readIndex()));
     for (const read of reads) expect(read).toBeGreaterThanOrEqual(position);
-    await until(() => node!.log!.members().some(({ roundTripMs }) => roundTripMs !== undefined));
+    await until(() => node!.engine!.members().some(({ roundTripMs }) => roundTripMs !== undefined));
     await stopAll(nodes);
   });
 
@@ -108,15 +108,15 @@ describe('three-node cluster', () => {
     const leader = leaderOf(nodes)!;
     await append(leader, 'before');
     isolate(nodes, leader);
-    expect(leader.log!.submit(toBytes('lost'))).toBe(true);
+    expect(leader.engine!.submit(toBytes('lost'))).toBe(true);
     const reader = new AbortController();
-    const read = leader.log!.readIndex(reader.signal);
+    const read = leader.engine!.readIndex(reader.signal);
     const rest = others(nodes, leader);
     await append(await waitForLeader(rest), 'after');
-    await until(() => leader.log!.status().routeId === undefined);
+    await until(() => leader.engine!.status().routeId === undefined);
     reader.abort();
     await expect(read).rejects.toMatchObject({ code: 'no-leader' });
-    expect(leader.log!.submit(toBytes('x'))).toBe(false);
+    expect(leader.engine!.submit(toBytes('x'))).toBe(false);
     heal(nodes);
     await until(() => nodes.every(({ records }) => records.includes('after')));
     for (const { records } of nodes) expect(records).toEqual(['before', 'after']);
@@ -127,14 +127,14 @@ describe('three-node cluster', () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const leader = leaderOf(nodes)!;
     const [away] = others(nodes, leader);
-    const { term } = leader.log!.status();
+    const { term } = leader.engine!.status();
     // The node can send but not receive. Without pre-vote, its rising term would depose the leader.
     isolate(nodes, away!, { cutTo: false, cutFrom: true });
-    await until(() => away!.log!.status().role === 'candidate');
+    await until(() => away!.engine!.status().role === 'candidate');
     for (let at = 0; at < 8; at++) await append(leader, `${at}`);
     heal(nodes);
     await until(() => away!.records.length === 8);
-    expect(leader.log!.status()).toMatchObject({ isLeader: true, term });
+    expect(leader.engine!.status()).toMatchObject({ isLeader: true, term });
     await stopAll(nodes);
   });
 
@@ -146,8 +146,8 @@ describe('three-node cluster', () => {
     await stopNode(away!);
     for (let at = 0; at < 30; at++) await append(leader, `record ${at}`);
     await until(() => near!.records.length === 30);
-    for (const { log, position } of [leader, near!]) await log!.compact(position);
-    expect(await leader.log!.committed(15)).toHaveProperty('missing');
+    for (const { engine, position } of [leader, near!]) await engine!.compact(position);
+    expect(await leader.engine!.committed(15)).toHaveProperty('missing');
     await startNode(away!, 'found', more);
     await until(() => away!.records.length === 30);
     expect(away!.records).toEqual(leader.records);
@@ -165,7 +165,7 @@ describe('a record', () => {
   it('is lost on a partitioned leader and resubmitted to the new one', async () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const leader = leaderOf(nodes)!;
-    const log = leader.log!;
+    const log = leader.engine!;
     const { routeId } = log.status();
     let changes = 0;
     log.onChange(() => (changes += 1));
@@ -190,7 +190,7 @@ describe('a record', () => {
     const nodes = await startCluster(['a', 'b', 'c'], { accepts });
     const leader = leaderOf(nodes)!;
     const [node] = others(nodes, leader);
-    expect(node!.log!.submit(toBytes('malformed'))).toBe(true);
+    expect(node!.engine!.submit(toBytes('malformed'))).toBe(true);
     await append(node!, 'good');
     await append(leader, 'my own');
     await until(() => nodes.every(({ records }) => records.length === 2));

@@ -24,23 +24,23 @@ describe('members', () => {
     // Forwarded by a follower.
     const joined = await join(follower, c);
     expect(joined.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c']);
-    await until(() => follower.log!.members().length === 3);
-    expect(follower.log!.members()[2]).toMatchObject({ nodeId: 'c', isVoter: false });
+    await until(() => follower.engine!.members().length === 3);
+    expect(follower.engine!.members()[2]).toMatchObject({ nodeId: 'c', isVoter: false });
     await startNode(c, joined);
-    await until(() => nodes.every(({ log }) => log!.members()[2]?.isVoter === true));
+    await until(() => nodes.every(({ engine }) => engine!.members()[2]?.isVoter === true));
 
     const nonMember = await createTestNode('c');
     await expect(join(follower, nonMember)).rejects.toMatchObject({ code: 'node-mismatch' });
     const squatter = { ...(await createTestNode('d')), address: c.address };
     await expect(join(follower, squatter)).rejects.toMatchObject({ code: 'node-mismatch' });
-    await expect(follower.log!.join({ ...recordOf(c), nodeId: 'e' })).rejects.toMatchObject({
+    await expect(follower.engine!.join({ ...recordOf(c), nodeId: 'e' })).rejects.toMatchObject({
       code: 'node-mismatch',
     });
 
     await stopNode(c);
     const moved = { ...c, address: (await createTestNode('x')).address };
     await startNode(moved);
-    await until(() => nodes.every(({ log }) => log!.members()[2]?.raftAddr === moved.address));
+    await until(() => nodes.every(({ engine }) => engine!.members()[2]?.raftAddr === moved.address));
     await stopAll([...nodes, moved]);
   });
 
@@ -49,22 +49,22 @@ describe('members', () => {
     const leader = leaderOf(nodes)!;
     const [gone] = others(nodes, leader);
     await append(leader, 'x');
-    await leader.log!.remove(gone!.nodeId);
-    await until(() => gone!.log!.status().failure !== undefined, 'the removed node to notice');
-    expect(gone!.log!.status().failure?.code).toBe('node-removed');
-    expect(gone!.log!.submit(toBytes('y'))).toBe(false);
-    await expect(gone!.log!.committed(0)).rejects.toMatchObject({ code: 'node-removed' });
+    await leader.engine!.remove(gone!.nodeId);
+    await until(() => gone!.engine!.status().failure !== undefined, 'the removed node to notice');
+    expect(gone!.engine!.status().failure?.code).toBe('node-removed');
+    expect(gone!.engine!.submit(toBytes('y'))).toBe(false);
+    await expect(gone!.engine!.committed(0)).rejects.toMatchObject({ code: 'node-removed' });
     await append(leader, 'z');
     await stopNode(gone!);
     // The removal is reported by its peers, not by its own log.
     await startNode(gone!);
-    await until(() => gone!.log!.status().failure?.code === 'node-removed');
+    await until(() => gone!.engine!.status().failure?.code === 'node-removed');
     await stopNode(gone!);
     gone!.disk = createFakeDisk();
     gone!.records.length = 0;
     gone!.position = 0;
     await startNode(gone!, await join(leader, gone!));
-    await until(() => gone!.records.length === 2 && leader.log!.members().every(({ isVoter }) => isVoter));
+    await until(() => gone!.records.length === 2 && leader.engine!.members().every(({ isVoter }) => isVoter));
     expect(gone!.records).toEqual(['x', 'z']);
     await stopAll(nodes);
   });
@@ -72,11 +72,11 @@ describe('members', () => {
   it('transfer leadership before the leader is removed', async () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const leader = leaderOf(nodes)!;
-    await leader.log!.remove(leader.nodeId);
+    await leader.engine!.remove(leader.nodeId);
     const rest = others(nodes, leader);
     const next = await waitForLeader(rest);
-    expect(next.log!.members().map(({ nodeId }) => nodeId)).not.toContain(leader.nodeId);
-    await until(() => leader.log!.status().failure?.code === 'node-removed');
+    expect(next.engine!.members().map(({ nodeId }) => nodeId)).not.toContain(leader.nodeId);
+    await until(() => leader.engine!.status().failure?.code === 'node-removed');
     await append(next, 'x');
     await stopAll(nodes);
   });
@@ -85,9 +85,9 @@ describe('members', () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const [transferee] = others(nodes, leaderOf(nodes)!);
     // The request goes to the transferee, which is still a follower.
-    await transferee!.log!.transferLeadership(transferee!.nodeId);
-    await until(() => transferee!.log!.status().isLeader);
-    await expect(transferee!.log!.transferLeadership('nobody')).rejects.toMatchObject({
+    await transferee!.engine!.transferLeadership(transferee!.nodeId);
+    await until(() => transferee!.engine!.status().isLeader);
+    await expect(transferee!.engine!.transferLeadership('nobody')).rejects.toMatchObject({
       code: 'bad-request',
     });
     await stopAll(nodes);
@@ -149,7 +149,7 @@ describe('members', () => {
     const nodes = await startCluster(['a', 'b', 'c']);
     const leader = leaderOf(nodes)!;
     const [wiped] = others(nodes, leader);
-    const before = leader.log!.members().find(({ nodeId }) => nodeId === wiped!.nodeId)!.id;
+    const before = leader.engine!.members().find(({ nodeId }) => nodeId === wiped!.nodeId)!.id;
     await append(leader, 'x');
     await stopNode(wiped!);
     wiped!.disk = createFakeDisk();
@@ -158,12 +158,14 @@ describe('members', () => {
     const joined = await join(leader, wiped!);
     expect(joined.id).toBeGreaterThan(before);
     await startNode(wiped!, joined);
-    await until(() => wiped!.records.length === 1 && leader.log!.members().every(({ isVoter }) => isVoter));
-    expect(leader.log!.members()).toHaveLength(3);
+    await until(
+      () => wiped!.records.length === 1 && leader.engine!.members().every(({ isVoter }) => isVoter),
+    );
+    expect(leader.engine!.members()).toHaveLength(3);
     await stopAll(nodes);
     const alone = await createTestNode('z');
     await startNode(alone);
-    await expect(alone.log!.remove('z')).rejects.toMatchObject({ code: 'bad-request' });
+    await expect(alone.engine!.remove('z')).rejects.toMatchObject({ code: 'bad-request' });
     await stopNode(alone);
   });
 });

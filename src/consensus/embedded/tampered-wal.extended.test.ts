@@ -133,7 +133,7 @@ describe.each(['stopped', 'killed'] as const)('a node that was %s', (end) => {
     const next = `after ${what}`;
     const other = nodes.find((each) => each !== node)!;
     await append(other, next);
-    const failure = (): QedError | undefined => node.log?.status().failure;
+    const failure = (): QedError | undefined => node.engine?.status().failure;
     const isInStep = (): boolean =>
       node.records.at(-1) === next && node.records.length === other.records.length;
     await until(() => isInStep() || failure() !== undefined, 'the node to catch up');
@@ -141,7 +141,7 @@ describe.each(['stopped', 'killed'] as const)('a node that was %s', (end) => {
     expect(failure()).toBeUndefined();
     expect(node.records).toEqual(other.records);
     // A full replay into an empty database also matches.
-    const again = (await readAll(node.log!)).map(toText);
+    const again = (await readAll(node.engine!)).map(toText);
     expect([...new Set(again)]).toEqual(node.records);
     await goDown();
   });

@@ -17,7 +17,7 @@ const textOf = ({ payload }: CommittedRecord): string => Buffer.from(payload).to
 const noBytes = (): Promise<undefined> => Promise.resolve(undefined);
 
 interface Node {
-  readonly log: ClusterEngine;
+  readonly engine: ClusterEngine;
   readonly records: CommittedRecord[];
   readonly events: string[];
   /** The position from which a node would resume. */
@@ -27,7 +27,7 @@ interface Node {
 async function open(nodes: NodesOnEtcd, nodeId: string, before?: Node): Promise<Node> {
   const records = [...(before?.records ?? [])];
   const events: string[] = [];
-  const log = await nodes.open(nodeId, {
+  const engine = await nodes.open(nodeId, {
     appliedIndex: 0,
     serve: noBytes,
     logger: loggerTo((line) => events.push(line)),
@@ -36,14 +36,14 @@ async function open(nodes: NodesOnEtcd, nodeId: string, before?: Node): Promise<
   let position = before?.hooks().appliedIndex ?? 0;
   void (async () => {
     for (;;) {
-      const next = await log.committed(position);
+      const next = await engine.committed(position);
       if ('missing' in next) throw new Error('nothing can be missing');
       records.push(...next.records);
       position = next.upTo;
     }
   })().catch(() => undefined);
   return {
-    log,
+    engine,
     records,
     events,
     hooks() {
@@ -58,11 +58,11 @@ async function open(nodes: NodesOnEtcd, nodeId: string, before?: Node): Promise<
   };
 }
 
-async function add({ log, records }: Node, text: string): Promise<void> {
-  await until('there is a way', () => log.status().routeId !== undefined);
+async function add({ engine, records }: Node, text: string): Promise<void> {
+  await until('there is a way', () => engine.status().routeId !== undefined);
   let dueAt = 0;
   await until(`${text} is applied`, () => {
-    if (performance.now() > dueAt && log.submit(bytesOf(text))) dueAt = performance.now() + 1_000;
+    if (performance.now() > dueAt && engine.submit(bytesOf(text))) dueAt = performance.now() + 1_000;
     return records.some((record) => textOf(record) === text);
   });
 }
@@ -86,9 +86,9 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
   /** A failure detected by the first poll makes opening fail. */
   async function expectLoss(opening: Promise<Node>): Promise<void> {
     const failed = await opening.then(
-      async ({ log }) => {
-        await until('the failure is detected', () => log.status().failure !== undefined);
-        return log.status().failure;
+      async ({ engine }) => {
+        await until('the failure is detected', () => engine.status().failure !== undefined);
+        return engine.status().failure;
       },
       (error: unknown) => error,
     );
@@ -103,7 +103,7 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     nodes = nodesOnEtcd(etcd);
   });
   afterEach(async () => {
-    await Promise.all(opened.splice(0).map(({ log }) => log.close()));
+    await Promise.all(opened.splice(0).map(({ engine }) => engine.close()));
     await etcd.close();
   });
 
@@ -133,9 +133,9 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     const a = await openOne('a');
     await addSome(a, 'compacted', 3);
     const upTo = a.records.at(-1)!.index;
-    await a.log.compact(upTo);
+    await a.engine.compact(upTo);
     await until('the records are compacted', async () => (await readView()).compacted > 0);
-    await a.log.close();
+    await a.engine.close();
     const log = await nodes.open('b', { appliedIndex: 0, serve: noBytes, logger: loggerTo(() => undefined) });
     try {
       expect(await log.committed(0)).toEqual({ missing: upTo });
@@ -168,12 +168,12 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     const a = await openOne('a');
     await addSome(a, 'before');
     etcd.signal('SIGSTOP');
-    await until('no route is available', () => a.log.status().routeId === undefined);
-    expect(a.log.submit(bytesOf('now'))).toBe(false);
-    await expect(a.log.readIndex(AbortSignal.timeout(50))).rejects.toMatchObject({ code: 'no-leader' });
+    await until('no route is available', () => a.engine.status().routeId === undefined);
+    expect(a.engine.submit(bytesOf('now'))).toBe(false);
+    await expect(a.engine.readIndex(AbortSignal.timeout(50))).rejects.toMatchObject({ code: 'no-leader' });
     etcd.signal('SIGCONT');
     await addSome(a, 'after');
-    expect(a.log.status().failure).toBeUndefined();
+    expect(a.engine.status().failure).toBeUndefined();
     expect(a.events.some((line) => line.startsWith('a request to etcd failed'))).toBe(true);
   });
 
@@ -183,9 +183,9 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await etcd.kill();
     etcd.wipe();
     await etcd.start();
-    await until('the failure is detected', () => a.log.status().failure?.code === 'etcd-lost');
-    expect(a.log.submit(bytesOf('after'))).toBe(false);
-    await a.log.close();
+    await until('the failure is detected', () => a.engine.status().failure?.code === 'etcd-lost');
+    expect(a.engine.submit(bytesOf('after'))).toBe(false);
+    await a.engine.close();
     await expect(openOne('a', a)).rejects.toMatchObject({ code: 'etcd-lost' });
   });
 
@@ -197,16 +197,16 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
       [b, c].every(({ records }) => records.length === first.length),
     );
     await untilVoters(3);
-    await Promise.all([b.log.close(), c.log.close()]);
+    await Promise.all([b.engine.close(), c.engine.close()]);
     const restoreSnapshot = etcd.snapshot();
     await addSome(a, 'lost');
-    await a.log.close();
+    await a.engine.close();
     await restoreSnapshot();
     // Nodes b and c are a majority that never saw the lost records.
     const again = await openOne('b', b);
     await openOne('c', c);
     await addSome(again, 'instead', 30);
-    expect(again.log.status().failure).toBeUndefined();
+    expect(again.engine.status().failure).toBeUndefined();
     await expectLoss(openOne('a', a));
   });
 
@@ -216,19 +216,19 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await untilVoters(1);
     const restoreSnapshot = etcd.snapshot();
     await addSome(a, 'lost', 1);
-    await a.log.close();
+    await a.engine.close();
     await restoreSnapshot();
     const [b, c] = [await openOne('b'), await openOne('c')];
-    await until('b and c are connected', () => [b, c].every(({ log }) => log.quorumPeers() === 1));
+    await until('b and c are connected', () => [b, c].every(({ engine }) => engine.quorumPeers() === 1));
     c.events.length = 0;
     await until(
       'c has tried again',
       () =>
         c.events.filter((line) => line.startsWith('a request to etcd failed')).length > 1 ||
-        c.log.status().routeId !== undefined,
+        c.engine.status().routeId !== undefined,
     );
-    expect([b, c].map(({ log }) => log.status().routeId)).toEqual([undefined, undefined]);
-    await expect(b.log.remove('a')).rejects.toMatchObject({ code: 'no-leader' });
+    expect([b, c].map(({ engine }) => engine.status().routeId)).toEqual([undefined, undefined]);
+    await expect(b.engine.remove('a')).rejects.toMatchObject({ code: 'no-leader' });
     await expectLoss(openOne('a', a));
   });
 
@@ -240,7 +240,7 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
       ...(await readView()),
       durable: new Map(['a', 'b'].map((name) => [name, a.records[at]!.index])),
     });
-    await Promise.all([a.log.close(), b.log.close()]);
+    await Promise.all([a.engine.close(), b.engine.close()]);
     const client = openEtcdClient(nodes.target.etcd, nodeClock);
     const run = (view: Awaited<ReturnType<typeof readView>>) =>
       compact(client, keysOfLog(), view, () => false);
@@ -274,12 +274,12 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     const b = await openOne('b');
     await addSome(b, 'record', 1);
     await untilVoters(2);
-    await b.log.compact(b.records[0]!.index);
-    await b.log.close();
+    await b.engine.compact(b.records[0]!.index);
+    await b.engine.close();
     const empty = await openOne('b');
     await until('b has lowered its revision', async () => (await readView()).durable.get('b') === 0);
-    await a.log.remove('b');
-    await empty.log.compact(b.records[0]!.index);
+    await a.engine.remove('b');
+    await empty.engine.compact(b.records[0]!.index);
     expect((await readView()).durable.has('b')).toBe(false);
   });
 
@@ -304,14 +304,14 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await addSome(c, 'after', 3);
     await until('both have all', () => [a, c].every(({ records }) => records.length === 6));
     expect(c.records).toEqual(a.records);
-    const names = ({ log }: Node): string =>
-      log
+    const names = ({ engine }: Node): string =>
+      engine
         .members()
         .map(({ nodeId }) => nodeId)
         .join(' ');
     await until('only authentic members are listed', () => names(a) === 'a c' && names(c) === 'a c');
     // Reading continues past the invalid records.
-    expect(await c.log.readIndex()).toBeGreaterThanOrEqual(a.records.at(-1)!.index);
+    expect(await c.engine.readIndex()).toBeGreaterThanOrEqual(a.records.at(-1)!.index);
   });
 
   it('does not register with a log of another format', async () => {
@@ -362,9 +362,9 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
     await etcd.call('kv/txn', { success: [put(`${keys.parts}${'0'.repeat(32)}.1/0`, 'left over')] });
     await addSome(a, 'later', 5);
     const at = a.records[7]!.index;
-    await a.log.compact(at);
+    await a.engine.compact(at);
     expect(await count(keys.records)).toBe(11);
-    await b.log.compact(at);
+    await b.engine.compact(at);
     await until(
       'it is deleted',
       async () => (await count(keys.records)) === 3 && (await count(keys.parts)) === 0,
@@ -375,26 +375,26 @@ describeHere(`a log on etcd${etcdMissing === undefined ? '' : `: skipped, ${etcd
   it('removes a node only if a majority of the others has the compacted records', async () => {
     const [a, b, c] = [await openOne('a'), await openOne('b'), await openOne('c')];
     await untilVoters(3);
-    await c.log.close();
+    await c.engine.close();
     await addSome(a, 'compacted', 3);
-    await until('b catches up', () => b.records.length === 3 && a.log.members().length === 3);
-    for (const { log } of [a, b]) await log.compact(a.records.at(-1)!.index);
+    await until('b catches up', () => b.records.length === 3 && a.engine.members().length === 3);
+    for (const { engine } of [a, b]) await engine.compact(a.records.at(-1)!.index);
     const keys = new LogKeys('qed', 'example.org/log').of(nodes.entered('a').life);
     await until('the records are deleted', async () => {
       const { kvs } = (await etcd.call('kv/range', under(keys.records))) as { kvs?: unknown[] };
       return kvs === undefined;
     });
     await add(a, 'later');
-    await expect(b.log.remove('b')).rejects.toThrow('only 1 of 2 remaining nodes');
-    await a.log.remove('c');
-    await a.log.remove('b');
-    await until('only a is left', () => a.log.members().length === 1);
+    await expect(b.engine.remove('b')).rejects.toThrow('only 1 of 2 remaining nodes');
+    await a.engine.remove('c');
+    await a.engine.remove('b');
+    await until('only a is left', () => a.engine.members().length === 1);
   });
 
   it('stops when an uncompacted record is missing', async () => {
     const a = await openOne('a');
     await addSome(a, 'before');
-    await a.log.close();
+    await a.engine.close();
     const keys = new LogKeys('qed', 'example.org/log').of(nodes.entered('a').life);
     await etcd.call('kv/deleterange', under(keys.records));
     await expectLoss(openOne('a', a));

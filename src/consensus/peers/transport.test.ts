@@ -142,7 +142,7 @@ describe('peer authentication', () => {
 
   it('serves only known routes and requires a matching member id', async () => {
     const [a, b] = nodes as [TestNode, TestNode];
-    const own = String(a.log!.members().find(({ nodeId }) => nodeId === 'b')!.id);
+    const own = String(a.engine!.members().find(({ nodeId }) => nodeId === 'b')!.id);
     expect((await sendRequest(a, b, '/fetch/state/1', 'GET', own)).status).toBe(200);
     expect((await sendRequest(a, b, '/fetch/nothing/9', 'GET', own)).status).not.toBe(200);
     expect((await sendRequest(a, b, '/', 'GET', own)).status).toBe(404);
@@ -163,8 +163,8 @@ describe('peer authentication', () => {
 
   it('disconnects only the peer that sends malformed data', async () => {
     const [a, b] = nodes as [TestNode, TestNode];
-    const own = a.log!.members().find(({ nodeId }) => nodeId === 'b')!.id;
-    const to = a.log!.members().find(({ nodeId }) => nodeId === 'a')!.id;
+    const own = a.engine!.members().find(({ nodeId }) => nodeId === 'b')!.id;
+    const to = a.engine!.members().find(({ nodeId }) => nodeId === 'a')!.id;
     const random = seededRandom(2);
     const oversized = new Uint8Array(5);
     new DataView(oversized.buffer).setUint32(0, 0xffffffff);
@@ -195,9 +195,9 @@ describe('peer authentication', () => {
       expect(await received).toContain('200 OK');
     }
     await until(() => leaderOf(nodes) !== undefined);
-    const { term } = leaderOf(nodes)!.log!.status();
+    const { term } = leaderOf(nodes)!.engine!.status();
     expect(term).toBeLessThan(1000);
-    await until(() => nodes.every(({ log }) => log!.leader() !== undefined));
+    await until(() => nodes.every(({ engine }) => engine!.leader() !== undefined));
   });
 });
 

@@ -41,15 +41,15 @@ it('deletes nothing until a cutoff commits, and obeys a hold that is ordered bef
   withApi({ now }, async (api) => {
     await setRetention(api.node, { lifetimeMs: 1_000 });
     await clientOf(api, { now }).add('held');
-    const { submit } = api.log;
+    const { submit } = api.engine;
     const delayed: Uint8Array[] = [];
     const delay = (record: Uint8Array) =>
       'cutoff' in decodeLogItem(record) ? delayed.push(record) > 0 : submit(record);
-    Object.assign(api.log, { submit: delay });
+    Object.assign(api.engine, { submit: delay });
     time += DAY_MS;
     await until('a cutoff is proposed', () => delayed.length > 0);
     await setRetention(api.node, { hold: true });
-    Object.assign(api.log, { submit });
+    Object.assign(api.engine, { submit });
     submit(delayed[0]!);
     await until('expiry has run', () => !api.state.payloads.isExpiryDue(time));
     expect(api.state.payloads.has(1)).toBe(true);
@@ -63,7 +63,7 @@ it('reports a failing deletion as a metric', () =>
     await setRetention(api.node, { lifetimeMs: 1_000 });
     await clientOf(api, { now }).add('expires');
     expect(await failing()).toMatch(/ 0$/);
-    Object.assign(api.log, { submit: () => false });
+    Object.assign(api.engine, { submit: () => false });
     time += DAY_MS;
     await until('the failure is reported', async () => (await failing()).endsWith(' 1'));
   }));

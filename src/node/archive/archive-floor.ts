@@ -9,7 +9,7 @@ const TIMEOUT_MS = 5_000;
 const POLL_MS = 10;
 
 export function createArchiveFloor(
-  { log, state }: Pick<NodeContext, 'log' | 'state'>,
+  { engine, state }: Pick<NodeContext, 'engine' | 'state'>,
   { linearize }: Node['reader'],
 ): ArchiveFloor {
   return {
@@ -19,9 +19,9 @@ export function createArchiveFloor(
     },
     async raise(sequence) {
       if (state.archiveFloor >= sequence) return;
-      log.submit(encodeArchiveFloor(sequence));
+      engine.submit(encodeArchiveFloor(sequence));
       for (let waited = 0; state.archiveFloor < sequence; waited += POLL_MS) {
-        if (waited >= TIMEOUT_MS || !log.status().isLeader)
+        if (waited >= TIMEOUT_MS || !engine.status().isLeader)
           throw new QedError('no-leader', 'cannot replicate the sequence of the manifest');
         await sleep(POLL_MS);
       }

@@ -2,7 +2,7 @@
 // local log. After that the leader publishes to it.
 import { openManifest, type Contents } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';
-import { Publisher } from '../../archive/publish/publisher.ts';
+import { ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
@@ -38,9 +38,9 @@ export function createNodeArchive(options: NodeArchiveOptions) {
   const key = node.identity.signer.verifier;
   let newest = (): string | undefined => undefined;
   const log = publishedLog(node, context.state, store, () => unlessBusy(newest));
-  const publisher = new Publisher(store, log);
+  const writer = new ArchiveWriter(store, log);
   const polled = pollManifest(options);
-  const progress = (): Progress => publisher.contents ?? polled();
+  const progress = (): Progress => writer.contents ?? polled();
   const tasks: BackgroundTask[] = [];
   let loop: PublishLoop | undefined;
   // The stale size of a former leader would hide a rollback.
@@ -53,7 +53,7 @@ export function createNodeArchive(options: NodeArchiveOptions) {
 
   return {
     store,
-    publisher,
+    writer,
     /**
      * Rejects if the location belongs to something else. A refusal is only logged: credentials
      * expire on all nodes at once, and a rolling restart would then stop the log.
@@ -70,17 +70,17 @@ export function createNodeArchive(options: NodeArchiveOptions) {
       if (node.isReadOnly) return;
       newest = published;
       const { monotonic = () => performance.now() } = context;
-      const round = createSchedule({ publisher, log, everyMs, monotonic });
-      tasks.push(startSnapshots(publisher, context, everyMs));
-      loop = startPublishLoop({ ...options, publisher }, round);
-      tasks.push(startTiering({ ...options, publisher }));
+      const round = createSchedule({ writer, log, everyMs, monotonic });
+      tasks.push(startSnapshots(writer, context, everyMs));
+      loop = startPublishLoop({ ...options, writer }, round);
+      tasks.push(startTiering({ ...options, writer }));
     },
     /** A lower bound on the number of archived entries. Never waits for the archive. */
     size: () => progress().size,
     /** Likewise, the version below which all erasures are applied to the archive. */
     purged: () => progress().purged,
     /** A failure or a gap. Undefined on followers, which do not write the archive. */
-    warning: () => loop?.failure() ?? gapWarning(publisher.contents, options),
+    warning: () => loop?.failure() ?? gapWarning(writer.contents, options),
     close: async () => {
       // The last acknowledged events may not be cosigned yet.
       newest = () =>

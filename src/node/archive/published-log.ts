@@ -1,6 +1,6 @@
-// A node's log as the publisher of its archive sees it.
+// A node's log as the writer of its archive sees it.
 import { parseObjectName } from '../../archive/object-names.ts';
-import { type PublishedLog } from '../../archive/publish/publisher.ts';
+import { type PublishedLog } from '../../archive/publish/archive-writer.ts';
 import { REPAIR_HINT } from '../../archive/publish/ownership.ts';
 import { objectCopies } from '../../archive/repair/copies.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';

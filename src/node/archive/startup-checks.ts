@@ -8,7 +8,7 @@ import { hasCode } from '../../base/errors.ts';
 
 export const STARTUP_CHECK_MS = 5_000;
 
-/** Rejects only for a wrong configuration. The publisher reports outages and damage. */
+/** Rejects only for a wrong configuration. The writer reports outages and damage. */
 export async function checkLocation(store: ObjectStore, key?: Verifier, isWriter = false): Promise<void> {
   try {
     const stored = await store.get(MANIFEST);

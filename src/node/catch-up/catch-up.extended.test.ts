@@ -170,7 +170,7 @@ async function stateOf(state: StateMachine): Promise<unknown> {
     payloads: (
       await state.payloads.read(Array.from({ length: 100 }, (_, at) => Math.floor((at * size) / 100)))
     ).map((row) => row && { ...row, payload: encodeHex(row.payload) }),
-    withheld: await state.payloads.withheld(0, 10),
+    withheld: await state.payloads.missing(0, 10),
     requests: dumpIdempotency(state),
     ranges: [0, 1].map((range) => state.table(RangeTable).get(range)),
   };
@@ -352,7 +352,7 @@ describe('catching up', () => {
     }
     const reached = await run(behind, [{ ...peer, fetch }]);
     expect(peer.requested.filter((path) => path.startsWith('head/'))).toHaveLength(1);
-    expect(await behind.payloads.withheld(0, 30)).not.toEqual([]);
+    expect(await behind.payloads.missing(0, 30)).not.toEqual([]);
     await apply(
       behind,
       records.filter(({ index }) => index > reached),
@@ -429,16 +429,16 @@ describe('comparing digests through the log', () => {
     }
 
     const asHonest = logOf([odd, rest[1]]);
-    await compareStates({ log: asHonest.log, state: rest[0] });
+    await compareStates({ engine: asHonest.log, state: rest[0] });
     const { count: number } = rest[0];
     const comparison = { number, stateDigest: rest[0].stateDigest(number)! };
     expect(asHonest.done).toEqual([encodeHex(encodeComparison(comparison))]);
     // One of two responses is not a majority, so the comparison goes through the log.
     const asAlone = logOf([rest[0]]);
-    await compareStates({ log: asAlone.log, state: odd });
+    await compareStates({ engine: asAlone.log, state: odd });
     expect(asAlone.done).toHaveLength(1);
     const asOdd = logOf(rest);
-    await expect(compareStates({ log: asOdd.log, state: odd })).rejects.toMatchObject({
+    await expect(compareStates({ engine: asOdd.log, state: odd })).rejects.toMatchObject({
       code: 'diverged',
     });
     expect(asOdd.done).toEqual(['resigned']);

@@ -6,7 +6,7 @@
 // A malicious peer only costs time: the node keeps its progress and tries another.
 //
 // A missing payload never stops a catch-up, because the peer may erase payloads meanwhile. It is
-// recorded as withheld until its erasure is applied or another peer supplies it.
+// recorded as missing until its erasure is applied or another peer supplies it.
 import { tableWrites } from '../../state/applied-records.ts';
 import { parseSignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { createRowCheck } from '../../state/idempotency.ts';

@@ -53,6 +53,6 @@ export async function absencesIn(sources: readonly PayloadsSource[]): Promise<Ab
   );
   return {
     erased: new Map(footers.flatMap(({ erased }) => [...erased])),
-    withheld: footers.flatMap(({ withheld }) => withheld).sort((a, b) => a - b),
+    missing: footers.flatMap(({ missing }) => missing).sort((a, b) => a - b),
   };
 }

@@ -11,7 +11,7 @@ import {
   START,
 } from '../../../testutils/fixtures/test-state.ts';
 import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
-import { Publisher } from '../../archive/publish/publisher.ts';
+import { ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { remoteSegments } from '../../archive/remote-segments.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { hyperOnDisk, type OpenHyper } from '../../state/hyper-disk/open-hyper.ts';
@@ -51,7 +51,7 @@ async function openPair(path: string, alter: Alter) {
 
   const floor = { sequence: 0 };
   const readFloor = () => Promise.resolve(floor.sequence);
-  const publisher = new Publisher(store, {
+  const writer = new ArchiveWriter(store, {
     signer,
     segmentLength: 256,
     checkpoint: () => signer.signCheckpoint(leader.balloon.view.history),
@@ -68,13 +68,13 @@ async function openPair(path: string, alter: Alter) {
     restoreFrom: () => Promise.resolve(),
     lastCheckpoint: () => Promise.resolve(undefined),
   });
-  await publisher.publish();
+  await writer.publish();
 
   async function evict(cacheBytes = 0): Promise<number> {
     await evictExcess({ state, store, cacheBytes, readFloor, key: signer.verifier, expiryTime: now }, signal);
     return state.sealed.evictedEnd;
   }
-  return { state, leader, store, floor, publisher, evict };
+  return { state, leader, store, floor, writer, evict };
 }
 
 function withPair(
@@ -135,13 +135,13 @@ it.each([{ payload: Uint8Array.of(1) }, { labels: ['forged'] }, { tenant: 'other
 
 it('keeps a payload that the archive lacks, until the leader has added it', () =>
   withPair(
-    async ({ state, leader, store, publisher, evict }) => {
+    async ({ state, leader, store, writer, evict }) => {
       await expect(evict()).rejects.toThrow('lacks the payload of version 7');
       let peer = leader;
       const rewriter = new PayloadRewriter({
         state: leader,
         store,
-        publisher,
+        writer,
         now,
         expiryCutoff: () => Promise.resolve(0),
         findPayloads: (versions) =>

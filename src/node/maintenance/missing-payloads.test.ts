@@ -17,7 +17,7 @@ it('accepts only matching payloads and names from peers, and retries until they 
     const later = Date.now() + 2 * lifetimeMs;
     await state.payloads.expire(later);
     expect([2, 3].filter(state.payloads.has)).toEqual([]);
-    state.payloads.markWithheld([2, 3]);
+    state.payloads.markMissing([2, 3]);
     const retry = (rows: readonly StoredPayload[], time = Date.now(), cutoff = time) =>
       fetchMissing(
         { state, now: () => time, expiryCutoff: () => Promise.resolve(cutoff) },
@@ -39,7 +39,7 @@ it('accepts only matching payloads and names from peers, and retries until they 
     expect(await retry([], later)).toBe(1);
     await setRetention(node, { hold: false });
     expect(await retry([], later, 0)).toBe(1);
-    expect(await state.payloads.withheld(0, 10)).toEqual([3]);
+    expect(await state.payloads.missing(0, 10)).toEqual([3]);
     expect(await retry([], later)).toBe(0);
-    expect(await state.payloads.withheld(0, 10)).toEqual([]);
+    expect(await state.payloads.missing(0, 10)).toEqual([]);
   }));

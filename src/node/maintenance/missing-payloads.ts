@@ -6,7 +6,7 @@ import { SKEW_MS } from '../../protocol/limits.ts';
 import { isRequired } from '../../state/retention.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
-import { groupBy, pageOf } from '../../storage/segments/layout.ts';
+import { groupBy, bundleOf } from '../../storage/segments/layout.ts';
 import { type NewPayload, type StoredPayload } from '../../storage/segments/types.ts';
 import {
   findCopies,
@@ -26,8 +26,8 @@ const BACKOFF_MS_MAX = 3_600_000;
 const FIND_BYTES = 16 * 1024 * 1024;
 
 export function missingPayloadService({ expiryCutoff }: Node, context: NodeContext): Service {
-  const { log, health, metrics, logger } = context;
-  const fetchPage = createPeerPayloads(log);
+  const { engine, health, metrics, logger } = context;
+  const fetchPage = createPeerPayloads(engine);
 
   async function retry(signal: AbortSignal): Promise<void> {
     if (!health.status().isStateUsable) return;
@@ -54,7 +54,7 @@ export async function fetchMissing(
   const { payloads, sealed } = context.state;
   let missing = 0;
   for (let from = 0; !signal.aborted;) {
-    const [first] = await payloads.withheld(from, 1);
+    const [first] = await payloads.missing(from, 1);
     if (first === undefined) break;
     from = first + sealed.segmentLength;
     const range = { first, end: from };
@@ -75,7 +75,7 @@ export async function restoreRequired(
     if ((await requiredAmong(state, versions, now() - SKEW_MS)).length === versions.length) continue;
     // This is as final as a deletion, so it needs the same permission.
     const required = await requiredAmong(state, versions, await expiryCutoff(signal));
-    state.payloads.clearWithheld(versions.filter((version) => !required.includes(version)));
+    state.payloads.clearMissing(versions.filter((version) => !required.includes(version)));
   }
   return restore(state, range, openSources, signal);
 }
@@ -89,7 +89,7 @@ export async function findPayloads(
   const sources = [sourceOf((from, to) => state.payloads.page(from, to, FIND_BYTES)), sourceOf(fetchPage)];
   const found: NewPayload[] = [];
   let bytes = 0;
-  for (const bundle of groupBy(versions, pageOf).values()) {
+  for (const bundle of groupBy(versions, bundleOf).values()) {
     if (bytes >= FIND_BYTES) break;
     for (const row of await findCopies(state, await requiredAmong(state, bundle, now() - SKEW_MS), sources)) {
       found.push(row);

@@ -2,7 +2,7 @@
 // rewrites the archive's own objects: local files may be evicted, or lack payloads that it has.
 // Each segment is one commit, so a new leader repeats no rewrite.
 import { replaceObjects, type ArchivedObject, type Contents, type Part } from '../../archive/manifest.ts';
-import { type Publisher } from '../../archive/publish/publisher.ts';
+import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../base/errors.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
@@ -25,7 +25,7 @@ import { absencesIn, download, payloadsOf, rowsIn, type PayloadsSource } from '.
 export interface RewriterOptions extends Pick<Node, 'expiryCutoff'> {
   readonly state: StateMachine;
   readonly store: ObjectStore;
-  readonly publisher: Pick<Publisher, 'contents' | 'update'>;
+  readonly writer: Pick<ArchiveWriter, 'contents' | 'update'>;
   readonly now: () => number;
   /** Returns verified copies of some of these payloads. */
   readonly findPayloads: (versions: readonly number[]) => Promise<readonly NewPayload[]>;
@@ -49,11 +49,11 @@ export class PayloadRewriter {
 
   /** Applies all published erasures together, so that each object is rewritten once. */
   async erase(signal: AbortSignal): Promise<void> {
-    const { state, publisher } = this.#options;
-    const { purged = 0, size = 0 } = publisher.contents ?? {};
+    const { state, writer } = this.#options;
+    const { purged = 0, size = 0 } = writer.contents ?? {};
     if (purged >= size) return;
     // One update around all rewrites, which fails if the archive is taken over in between.
-    await publisher.update(async () => {
+    await writer.update(async () => {
       const affected = new Set<number>();
       for await (const { kind, payload } of state.systemEvents(purged, size))
         for (const version of namedVersions(kind, payload))
@@ -89,10 +89,10 @@ export class PayloadRewriter {
     await this.#forEach(
       ({ objects }) => objects.some((object) => object.kind === 'payloads' && object.withheld > 0),
       async (part) => {
-        const { withheld } = await absencesIn(payloadsOf(store, part));
-        const found = await findPayloads(withheld);
+        const { missing: versions } = await absencesIn(payloadsOf(store, part));
+        const found = await findPayloads(versions);
         if (found.length > 0) await this.#rewrite(part, { found });
-        else missing += withheld.length;
+        else missing += versions.length;
       },
       signal,
     );
@@ -105,7 +105,7 @@ export class PayloadRewriter {
     change: (part: Part) => Promise<void>,
     signal: AbortSignal,
   ): Promise<void> {
-    await despiteDamage(this.#options.publisher.contents?.segments.filter(isDue) ?? [], async ({ first }) => {
+    await despiteDamage(this.#options.writer.contents?.segments.filter(isDue) ?? [], async ({ first }) => {
       signal.throwIfAborted();
       const part = this.#partAt(first);
       await change(part).catch((error: unknown) => {
@@ -144,16 +144,16 @@ export class PayloadRewriter {
   }
 
   #rewrite(part: Part, { expiry, found = [], isAllowed = () => true }: Change): Promise<void> {
-    const { state, store, publisher } = this.#options;
+    const { state, store, writer } = this.#options;
     const { codec } = state.sealed;
-    return publisher.update(async ({ upload }) => {
+    return writer.update(async ({ upload }) => {
       const { size } = this.#contents();
       const objects = payloadsOf(store, part).map(authenticated);
       const before = await absencesIn(objects);
       const published = [...(await state.sealed.absences(part)).erased].filter(([, by]) => by < size);
       const erased = new Map([...before.erased, ...published]);
       const filled = new Set(found.map(({ version }) => version));
-      const withheld = before.withheld.filter((version) => !erased.has(version) && !filled.has(version));
+      const missing = before.missing.filter((version) => !erased.has(version) && !filled.has(version));
 
       const old: string[] = [];
       const uploaded: ArchivedObject[] = [];
@@ -161,7 +161,7 @@ export class PayloadRewriter {
         uploaded.push({ ...descriptor, name: (await upload(descriptor, bytes)).name });
       }
       for await (const { removed, added } of revisePayloads(codec, objects, {
-        absences: { erased, withheld },
+        absences: { erased, missing },
         expiry,
       })) {
         if (removed) old.push(removed.name);
@@ -179,7 +179,7 @@ export class PayloadRewriter {
   }
 
   #contents(): Contents {
-    const { contents } = this.#options.publisher;
+    const { contents } = this.#options.writer;
     if (!contents) throw conflict();
     return contents;
   }

@@ -10,14 +10,14 @@ const LIMITS = { bytesMax: PAGE_BYTES_MAX, timeoutMs: 3_000 } as const;
 const BACKOFF_MS = 30_000;
 
 export function createPeerPayloads(
-  log: Pick<ClusterEngine, 'peers'>,
+  engine: Pick<ClusterEngine, 'peers'>,
   now = () => performance.now(),
 ): PeerPayloads {
   const skipUntil = new Map<string, number>();
   return async (from, to) => {
     const started = now();
     for (const [nodeId, until] of skipUntil) if (until <= started) skipUntil.delete(nodeId);
-    const requests = log
+    const requests = engine
       .peers()
       .filter(({ nodeId }) => !skipUntil.has(nodeId))
       .map(({ nodeId, fetch }) =>

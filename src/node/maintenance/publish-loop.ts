@@ -1,4 +1,4 @@
-// Runs the rounds of the publisher while this node leads, and reports their failures.
+// Runs the rounds of the writer while this node leads, and reports their failures.
 import { POLL_MS, type Round } from '../../archive/publish/schedule.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
@@ -15,7 +15,7 @@ const GRACE_MS = 10_000;
 const BACKOFF_INTERVALS = 6;
 
 export function startPublishLoop(options: TieringOptions, round: (isLast: boolean) => Promise<Round>) {
-  const { publisher, store, everyMs, node } = options;
+  const { writer, store, everyMs, node } = options;
   const { health, metrics, logger } = options.context;
   const failures = counter(
     metrics.registry,
@@ -57,12 +57,12 @@ export function startPublishLoop(options: TieringOptions, round: (isLast: boolea
   /** Returns the pause before the next step. */
   async function step(): Promise<number> {
     if (!mayWrite()) {
-      publisher.release();
+      writer.release();
       lastError = undefined;
       return Math.min(POLL_MS, everyMs);
     }
     // Another node may have led during the pause.
-    if (term !== node.cluster.status().term) publisher.release();
+    if (term !== node.cluster.status().term) writer.release();
     term = node.cluster.status().term;
     try {
       const { pauseMs, maintenanceError } = await round(stop.signal.aborted);
@@ -88,7 +88,7 @@ export function startPublishLoop(options: TieringOptions, round: (isLast: boolea
     close: async () => {
       stop.abort();
       await waitAtMost(GRACE_MS, running);
-      publisher.release();
+      writer.release();
     },
   };
 }

@@ -20,7 +20,7 @@ it('restores only the range, and opens no source if nothing is missing there', a
   const { state, intact } = await withoutPayloads();
   const range = { first: 1, end: 299 };
   expect(await restore(state, range, () => [intact])).toEqual({ restored: 298, missing: 0 });
-  expect(await state.payloads.withheld(0, 10)).toEqual([0, 299]);
+  expect(await state.payloads.missing(0, 10)).toEqual([0, 299]);
   expect(await restore(state, range, () => Promise.reject(new Error()))).toEqual({ restored: 0, missing: 0 });
 });
 

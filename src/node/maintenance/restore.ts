@@ -15,7 +15,7 @@ import { type Copy } from '../../archive/repair/copies.ts';
 import { assert } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
-import { pageOf } from '../../storage/segments/layout.ts';
+import { bundleOf } from '../../storage/segments/layout.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { verifiedPayloads } from '../read/payload-matches.ts';
@@ -62,8 +62,8 @@ export async function* missingByBundle(
   { first, end }: VersionRange,
 ): AsyncGenerator<number[]> {
   for (let from = first; from < end;) {
-    const listed = await payloads.withheld(from, TILE_WIDTH);
-    const versions = listed.filter((version) => version < end && pageOf(version) === pageOf(listed[0]!));
+    const listed = await payloads.missing(from, TILE_WIDTH);
+    const versions = listed.filter((version) => version < end && bundleOf(version) === bundleOf(listed[0]!));
     if (versions.length === 0) return;
     yield versions;
     from = versions.at(-1)! + 1;
@@ -77,7 +77,7 @@ export async function findCopies(
   sources: readonly PayloadSource[],
 ): Promise<NewPayload[]> {
   assert(
-    versions.every((version) => pageOf(version) === pageOf(versions[0]!)),
+    versions.every((version) => bundleOf(version) === bundleOf(versions[0]!)),
     'a source reads within one bundle',
   );
   const found = new Map<number, NewPayload>();

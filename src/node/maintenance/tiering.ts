@@ -4,7 +4,7 @@
 // lock. A rewrite commits only if its segment is unchanged, and otherwise fails with `busy`, which
 // is not a failure: the next round starts from the new state.
 import { Gauge } from 'prom-client';
-import { type Publisher } from '../../archive/publish/publisher.ts';
+import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { backoffMs } from '../../base/retry.ts';
@@ -22,7 +22,7 @@ export interface TieringOptions {
   readonly node: Node;
   readonly context: NodeContext;
   readonly store: ObjectStore;
-  readonly publisher: Publisher;
+  readonly writer: ArchiveWriter;
   readonly everyMs: number;
 }
 
@@ -33,13 +33,13 @@ const ERASURE_POLL_MS = 250;
 const GRACE_MS = 10_000;
 
 export function startTiering(options: TieringOptions): BackgroundTask {
-  const { node, context, store, publisher, everyMs } = options;
+  const { node, context, store, writer, everyMs } = options;
   const { state, health, now, cacheBytes, metrics, logger } = context;
-  const fetchPage = createPeerPayloads(context.log);
+  const fetchPage = createPeerPayloads(context.engine);
   const rewriter = new PayloadRewriter({
     state,
     store,
-    publisher,
+    writer,
     now,
     expiryCutoff: node.expiryCutoff,
     findPayloads: (versions) => findPayloads(context, fetchPage, versions),
@@ -94,12 +94,12 @@ export function startTiering(options: TieringOptions): BackgroundTask {
   return { close: () => waitAtMost(GRACE_MS, Promise.all(stops.map((stop) => stop()))) };
 }
 
-function registerProgress({ node, context: { state, metrics, now }, publisher }: TieringOptions): void {
+function registerProgress({ node, context: { state, metrics, now }, writer }: TieringOptions): void {
   /** Remembered, because the writer has no contents during an outage. Unknown counts as pending. */
   let purged = 0;
 
   async function unpurgedMs(): Promise<number> {
-    purged = publisher.contents?.purged ?? purged;
+    purged = writer.contents?.purged ?? purged;
     if (!node.cluster.status().isLeader || purged >= state.balloon.size) return 0;
     for await (const { kind, time } of state.systemEvents(purged, state.balloon.size))
       if (kind === KIND.erasure) return Math.max(0, now() - time);

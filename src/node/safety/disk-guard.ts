@@ -17,7 +17,7 @@ const TIMEOUT_MS = 5_000;
 
 export function createDiskGuard(
   reserve: DiskReserve,
-  { log, health, identity, logger, onReopenDue }: NodeContext,
+  { engine, health, identity, logger, onReopenDue }: NodeContext,
 ) {
   // The margin prevents flapping, and keeps appends from using a released reserve file.
   const resumeBytes = reserve.bytes / 2;
@@ -29,7 +29,7 @@ export function createDiskGuard(
   function error(): QedError | undefined {
     if (isFull) return belowReserve([identity.nodeId]);
     if (fullPeers.length === 0) return undefined;
-    const voters = log.members().filter(({ isVoter }) => isVoter);
+    const voters = engine.members().filter(({ isVoter }) => isVoter);
     const full = voters.filter(({ nodeId }) => fullPeers.includes(nodeId));
     return full.length * 2 >= voters.length ? belowReserve(fullPeers) : undefined;
   }
@@ -53,10 +53,10 @@ export function createDiskGuard(
   }
 
   async function pollPeers(signal: AbortSignal): Promise<void> {
-    const [{ committed }, at] = [log.status(), performance.now()];
+    const [{ committed }, at] = [engine.status(), performance.now()];
     if (committed === allHadSpace?.committed && at - allHadSpace.at < IDLE_POLL_MS) return;
     const limits = { bytesMax: 1, timeoutMs: TIMEOUT_MS, signal, isFrequent: true };
-    const peers = log.peers();
+    const peers = engine.peers();
     const responses = await Promise.all(
       peers.map(({ fetch }) => fetch(DISK_PATH, limits).catch(() => undefined)),
     );

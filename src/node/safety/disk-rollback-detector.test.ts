@@ -85,7 +85,7 @@ async function start(one: Side, other: Side): Promise<void> {
     return response;
   }
   one.detector = createRollbackDetector({
-    log: {
+    engine: {
       ownId: one.ownId,
       peers: () => [{ nodeId: other.nodeId, fetch: query }],
       members: () => members,

@@ -77,7 +77,7 @@ interface Cluster {
 }
 
 export interface RollbackDetectorOptions {
-  readonly log: Cluster;
+  readonly engine: Cluster;
   /** Default: in-memory counters. */
   readonly book?: HandshakeCounters | undefined;
   /** True for a new member, for which no peer has a counter. */
@@ -100,7 +100,7 @@ const COMPARE_MS = 500;
 const LIMITS = { bytesMax: 2_048, timeoutMs: 5_000, isFrequent: true } as const;
 
 export function createRollbackDetector(options: RollbackDetectorOptions) {
-  const { log, book = memoryCounters(), isNew = true, everyMs = EVERY_MS, timeoutMs } = options;
+  const { engine, book = memoryCounters(), isNew = true, everyMs = EVERY_MS, timeoutMs } = options;
   const { sent, received } = book;
   const stop = new AbortController();
   // Each handshake listens until its timeout.
@@ -162,9 +162,9 @@ export function createRollbackDetector(options: RollbackDetectorOptions) {
   /** Returns false if the peer did not respond. */
   async function handshake(peer: Peer, isFirst: boolean): Promise<boolean> {
     const { nodeId } = peer;
-    const own = log.ownId;
+    const own = engine.ownId;
     // This node has joined but has not yet applied its own membership change.
-    if (!log.members().some(({ id }) => id === own)) return true;
+    if (!engine.members().some(({ id }) => id === own)) return true;
     if (inFlight.has(nodeId)) return false;
     inFlight.add(nodeId);
     try {
@@ -186,14 +186,20 @@ export function createRollbackDetector(options: RollbackDetectorOptions) {
     const from = performance.now();
     const responded = new Set<string>();
     while (!isAdmitted && !isOver()) {
-      const missing = log.peers().filter(({ nodeId }) => !responded.has(nodeId));
+      const missing = engine.peers().filter(({ nodeId }) => !responded.has(nodeId));
       const round = missing.map(async (peer) => {
         if (await handshake(peer, true)) responded.add(peer.nodeId);
       });
       // Time out so that an unresponsive peer does not block the others.
       await Promise.race([Promise.all(round), pause(RETRY_MS)]);
       const waitedMs = performance.now() - from;
-      const progress = { ownId: log.ownId, peers: log.peers(), voters: log.voters(), responded, waitedMs };
+      const progress = {
+        ownId: engine.ownId,
+        peers: engine.peers(),
+        voters: engine.voters(),
+        responded,
+        waitedMs,
+      };
       isAdmitted = !isOver() && mayParticipate(progress, timeoutMs);
       if (!isAdmitted) await pause(RETRY_MS);
     }
@@ -203,7 +209,7 @@ export function createRollbackDetector(options: RollbackDetectorOptions) {
     await initialHandshakes();
     while (!isOver()) {
       await pause(everyMs);
-      await Promise.all(log.peers().map((peer) => handshake(peer, false)));
+      await Promise.all(engine.peers().map((peer) => handshake(peer, false)));
     }
   }
 
@@ -220,7 +226,7 @@ export function createRollbackDetector(options: RollbackDetectorOptions) {
       const checkpoint = decodeHex(hex);
       if (what !== 'handshake' || number === undefined || !checkpoint || more.length > 0) return undefined;
       if (!published) throw new QedError('busy', 'this node is starting');
-      const caller = log.members().find(({ id }) => String(id) === member);
+      const caller = engine.members().find(({ id }) => String(id) === member);
       const before = received.get(member) ?? 0;
       if (caller && number > before) {
         received.set(member, number);

@@ -10,7 +10,7 @@ import { SKEW_MS } from '../../protocol/limits.ts';
 import { encodeCutoff } from '../../state/record.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
 
-type Context = Pick<NodeContext, 'log' | 'state' | 'health' | 'clock' | 'checkClock'>;
+type Context = Pick<NodeContext, 'engine' | 'state' | 'health' | 'clock' | 'checkClock'>;
 
 const CUTOFF_PATH = 'expiry-cutoff';
 /** Requests within this time share one proposal. */
@@ -19,25 +19,25 @@ const TIMEOUT_MS = 5_000;
 const POLL_MS = 10;
 
 export function createExpiryCutoff(context: Context): Service & { readonly request: Node['expiryCutoff'] } {
-  const { log, state, health, clock, checkClock } = context;
+  const { engine, state, health, clock, checkClock } = context;
   let proposed = { cutoff: 0, at: -Infinity };
 
   async function propose(): Promise<number> {
     const time = clock.expiryTime();
-    const { isLeader, routeId } = log.status();
+    const { isLeader, routeId } = engine.status();
     // A restored etcd, which may have lost a hold, gives no route until a majority has checked it.
     if (time === undefined || !isLeader || routeId === undefined) return 0;
     await checkClock(time);
     const cutoff = time - SKEW_MS;
     if (performance.now() - proposed.at > REUSE_MS || Math.abs(cutoff - proposed.cutoff) > REUSE_MS) {
-      if (!log.submit(encodeCutoff(cutoff))) return 0;
+      if (!engine.submit(encodeCutoff(cutoff))) return 0;
       proposed = { cutoff, at: performance.now() };
     }
     return proposed.cutoff;
   }
 
   async function askLeader(signal: AbortSignal | undefined): Promise<number> {
-    const leader = log.peers().find(({ nodeId }) => nodeId === log.leader()?.nodeId);
+    const leader = engine.peers().find(({ nodeId }) => nodeId === engine.leader()?.nodeId);
     if (!leader) return propose();
     const limits = { bytesMax: U64_BYTES, timeoutMs: TIMEOUT_MS, signal, isFrequent: true };
     return readU64(await leader.fetch(CUTOFF_PATH, limits)) ?? 0;

@@ -10,7 +10,7 @@ import { type ClusterEngine } from '../../consensus/cluster-engine.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 
 export interface CompareOptions {
-  readonly log: Pick<ClusterEngine, 'submit' | 'peers' | 'members' | 'resign'>;
+  readonly engine: Pick<ClusterEngine, 'submit' | 'peers' | 'members' | 'resign'>;
   readonly state: Pick<StateMachine, 'count' | 'stateDigest' | 'compare'>;
   readonly signal?: AbortSignal;
 }
@@ -22,25 +22,25 @@ const TIMEOUT_MS = 5_000;
  * that differs; it has then handed over its leadership. A lost comparison is not repeated, because
  * another one follows anyway.
  */
-export async function compareStates({ log, state, signal }: CompareOptions): Promise<void> {
+export async function compareStates({ engine, state, signal }: CompareOptions): Promise<void> {
   const { count: number } = state;
   const own = state.stateDigest(number);
   if (number === 0 || !own) return;
-  const voters = log
+  const voters = engine
     .members()
     .filter(({ isVoter }) => isVoter)
     .map(({ nodeId }) => nodeId);
-  const peers = log.peers().filter(({ nodeId }) => voters.includes(nodeId));
+  const peers = engine.peers().filter(({ nodeId }) => voters.includes(nodeId));
   const responses = await Promise.all(peers.map((peer) => fetchDigest(peer, number, signal)));
   const others = majorityOf(responses, voters.length);
   if (!others || equalBytes(others, own)) {
-    log.submit(encodeComparison({ number, stateDigest: own }));
+    engine.submit(encodeComparison({ number, stateDigest: own }));
     return;
   }
   try {
     await state.compare({ number, stateDigest: others });
   } finally {
-    await log.resign(signal).catch(() => undefined);
+    await engine.resign(signal).catch(() => undefined);
   }
 }
 

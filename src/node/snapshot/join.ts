@@ -152,7 +152,7 @@ async function complete(
   }
 }
 
-/** Those that the peer does not supply stay withheld, and the running node fetches them. */
+/** Those that the peer does not supply stay missing, and the running node fetches them. */
 async function fetchTailPayloads(state: StateMachine, peer: Peer): Promise<void> {
   const { entries, payloads, sealed } = state;
   const fetchPage = createPeerPayloads({ peers: () => [peer] });

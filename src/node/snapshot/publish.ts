@@ -1,5 +1,5 @@
 // Publishes state snapshots while this node writes the archive.
-import { type Publisher } from '../../archive/publish/publisher.ts';
+import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { isSnapshotDue, publishSnapshot } from '../../archive/snapshots.ts';
 import { backoffMs } from '../../base/retry.ts';
 import { repeat, sleep } from '../../base/sleep.ts';
@@ -8,7 +8,7 @@ import { type BackgroundTask, type NodeContext } from '../node.ts';
 const BACKOFF_MS_MAX = 6 * 3_600_000;
 
 export function startSnapshots(
-  publisher: Publisher,
+  writer: ArchiveWriter,
   { state, health, logger }: NodeContext,
   everyMs: number,
 ): BackgroundTask {
@@ -17,17 +17,17 @@ export function startSnapshots(
   async function round(signal: AbortSignal): Promise<void> {
     async function untilArchived(size: number): Promise<void> {
       // If this node is no longer the writer, the commit fails.
-      while (publisher.contents && publisher.contents.size < size) {
+      while (writer.contents && writer.contents.size < size) {
         await sleep(everyMs, signal);
         signal.throwIfAborted();
       }
     }
 
-    const { contents } = publisher;
+    const { contents } = writer;
     if (!contents || !health.status().isStateUsable) return;
     if (!isSnapshotDue(contents, state.sealed.segmentLength)) return;
     try {
-      await publishSnapshot(publisher, state, { untilArchived, signal });
+      await publishSnapshot(writer, state, { untilArchived, signal });
       failures = 0;
     } catch (error) {
       if (signal.aborted) return;

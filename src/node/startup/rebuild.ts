@@ -76,7 +76,7 @@ export function startCleanup(data: NodeData, node: Node, { state, logger }: Node
   const { signal } = stop;
   const isCaughtUp = (): Promise<boolean> =>
     withTimeout(TIMEOUT_MS, signal, node.reader.linearize).then(
-      async () => node.health.status().isStateUsable && (await state.payloads.withheld(0, 1)).length === 0,
+      async () => node.health.status().isStateUsable && (await state.payloads.missing(0, 1)).length === 0,
       () => false,
     );
 

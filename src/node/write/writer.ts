@@ -15,7 +15,7 @@ import { type ClockSkewGuard } from '../safety/clock-skew.ts';
 import { createTenantRateLimit } from './tenant-rate-limit.ts';
 
 export function createWriter(context: NodeContext): Writer {
-  const { identity, state, log, hash, health, metrics, tracing, pipeline } = context;
+  const { identity, state, engine, hash, health, metrics, tracing, pipeline } = context;
   const createLimit = () =>
     context.tenantRateMax ? createTenantRateLimit(context.tenantRateMax, nodeClock.now) : undefined;
   const [charge, chargeErasure] = [createLimit(), createLimit()];
@@ -25,7 +25,7 @@ export function createWriter(context: NodeContext): Writer {
     health.checkWritable();
     checkRequest(request);
     // Rejected before it is proposed, so that the client can safely retry on another node.
-    const { alarm } = log.status();
+    const { alarm } = engine.status();
     if (alarm) throw alarm;
     if (request.tenants?.some(Boolean) && !state.view.tenantSecret) await logTenantSecret(request.writer);
     return pipeline().proposer.add(request);

@@ -40,7 +40,7 @@ export interface ChainOptions extends Omit<ChainSelector, 'inherited'>, Interval
   /** Maximum events on the page. 0 only counts. */
   readonly limit?: number | undefined;
   readonly payloads?: boolean | undefined;
-  /** An AND of ORs of labels. Payloads are owed only for matching events. */
+  /** An AND of ORs of labels. Payloads are required only for matching events. */
   readonly match?: readonly (readonly string[])[] | undefined;
 }
 

@@ -10,11 +10,11 @@ const REASON_BYTES_MAX = 1_024;
 export const ERASURE_RANGES_MAX = 1_000;
 export const ERASURE_VERSIONS_MAX = 10_000;
 
-export type VersionRange = readonly [first: number, last: number];
+export type InclusiveRange = readonly [first: number, last: number];
 
 export interface Erasure {
   /** Ascending and disjoint. Versions of other tenants and kinds are ignored. */
-  readonly ranges: readonly VersionRange[];
+  readonly ranges: readonly InclusiveRange[];
   /** Stored in the log permanently. */
   readonly reason: string;
 }
@@ -57,7 +57,7 @@ export function erasureCovers(
   return erasure.ranges.some(([first, last]) => first <= version && version <= last);
 }
 
-export function countVersions(ranges: readonly VersionRange[]): number {
+export function countVersions(ranges: readonly InclusiveRange[]): number {
   return ranges.reduce((sum, [first, last]) => sum + last - first + 1, 0);
 }
 
@@ -65,8 +65,8 @@ function highestVersion({ ranges }: Erasure): number {
   return ranges.at(-1)![1];
 }
 
-function readRanges(json: unknown): readonly VersionRange[] {
-  const ranges = readList(json, 'ranges', ERASURE_RANGES_MAX).map((item): VersionRange => {
+function readRanges(json: unknown): readonly InclusiveRange[] {
+  const ranges = readList(json, 'ranges', ERASURE_RANGES_MAX).map((item): InclusiveRange => {
     const [first, last] = readList(item, 'a range', 2);
     return [readNumber(first, 'a version'), readNumber(last, 'a version')];
   });

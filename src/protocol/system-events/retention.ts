@@ -71,7 +71,7 @@ export function heldSince(view: LogView, tenantId: Uint8Array): number | null {
 }
 
 /**
- * A hold that began before the expiry has prevented every deletion, so the payload is owed. A date
+ * A hold that began before the expiry has prevented deletion, so the payload is required. A date
  * in the future does not prove that the hold began later.
  */
 export function outlivesExpiry(expiresAt: number, holdStart: number | null, now: number): boolean {

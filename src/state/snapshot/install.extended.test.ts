@@ -96,7 +96,7 @@ it('copies the state of one record while the source appends and seals', () =>
     expect(copy.balloon.snapshot).toEqual(snapshot);
     expect([copy.isImporting, copy.sealed.evictedEnd]).toEqual([true, 0]);
     expect(await copy.payloads.read([1, 767])).toEqual(await source.payloads.read([1, 767]));
-    expect(await copy.payloads.withheld(0, 100)).toEqual(versionsFrom(768, 32));
+    expect(await copy.payloads.missing(0, 100)).toEqual(versionsFrom(768, 32));
     await copy.importBatches(...(await exportBatches(source, 800)));
     expect(await derivedRows(copy)).toEqual(await derivedRows(source));
   }));
@@ -134,7 +134,7 @@ it('contains no payload, and purges erased ones from outdated segments', () =>
     const copy = await open(target);
     expect([await hasErased(source), await hasErased(copy)]).toEqual([true, false]);
     expect([7, 790].map(copy.payloads.erasedBy)).toEqual([800, 801]);
-    expect(await copy.payloads.withheld(0, 100)).not.toContain(790);
+    expect(await copy.payloads.missing(0, 100)).not.toContain(790);
   }));
 
 it('starts an interrupted snapshot again, but resumes the download of segments', () =>

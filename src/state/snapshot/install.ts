@@ -6,7 +6,7 @@
 //    entries (verify.ts). It can be resumed.
 //
 // The result is an unfinished import, which a replay continues. The payloads after the last full
-// segment are withheld. The replay also proves that the entries are a prefix of the signed log.
+// segment are missing. The replay also proves that the entries are a prefix of the signed log.
 import { ByteWriter } from '../../base/bytes.ts';
 import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
 import { STORAGE_VERSION } from '../../base/versions.ts';
@@ -161,7 +161,7 @@ export async function completeSnapshot(target: SnapshotTarget, options: Download
     }
     const isStored = (version: number): boolean =>
       entries.kind(version) === KIND.client && entries.header(version)[HEADER_STORED_AT] === 1;
-    payloads.markWithheld(versionsFrom(sealed.end, entries.size - sealed.end).filter(isStored));
+    payloads.markMissing(versionsFrom(sealed.end, entries.size - sealed.end).filter(isStored));
     await segments.writeBuffer.flush({ durable: true });
   } finally {
     await segments.close();

@@ -7,7 +7,7 @@ import { type Codec } from '../sealed/codec.ts';
 import { entriesFooter, type EntriesIndex } from '../sealed/entries-object.ts';
 import { decodeBlock, type Block } from '../sealed/object.ts';
 import { BLOCK_EVENTS, type PackedRun } from '../segments/entry-block.ts';
-import { keyOf, pageOf, ROW } from '../segments/layout.ts';
+import { keyOf, bundleOf, ROW } from '../segments/layout.ts';
 import { type SealedFiles } from '../segments/sealed-files.ts';
 import { type SealedSegment, type SegmentFiles } from '../segments/types.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
@@ -79,7 +79,7 @@ export class EntryLoader {
   /** The tile of a sealed version. */
   tile(version: number): Uint8Array {
     return (
-      this.#pinned?.tiles.get(pageOf(version)) ??
+      this.#pinned?.tiles.get(bundleOf(version)) ??
       readBlockSync(this.#parts.files, this.#localIndex(version).tile(version))
     );
   }
@@ -131,8 +131,8 @@ export class EntryLoader {
   #pinCached(pinned: Pinned, version: number, withTiles: boolean): boolean {
     const isSealed = version < this.#parts.sealed.end;
     const needsTile = withTiles && isSealed;
-    const tile = needsTile && (pinned.tiles.get(pageOf(version)) ?? this.#tiles.peek(pageOf(version)));
-    if (tile) pinned.tiles.set(pageOf(version), tile);
+    const tile = needsTile && (pinned.tiles.get(bundleOf(version)) ?? this.#tiles.peek(bundleOf(version)));
+    if (tile) pinned.tiles.set(bundleOf(version), tile);
     if (!pinned.run(version)) {
       const run = isSealed ? this.#sealedRuns.peek(blockOf(version)) : this.#cachedUnsealed(version);
       if (!run) return false;
@@ -185,7 +185,7 @@ export class EntryLoader {
     { first, withTiles }: { first: number; withTiles: boolean },
   ): void {
     if (!pinned.run(first)) fetch.add(index.run(first), (run) => pinned.add(cached(this.#sealedRuns, run)));
-    if (withTiles && !pinned.tiles.has(pageOf(first)))
+    if (withTiles && !pinned.tiles.has(bundleOf(first)))
       fetch.add(index.tile(first), (tile) => this.#pinTile(pinned, first, tile));
   }
 
@@ -221,8 +221,8 @@ export class EntryLoader {
 
   #pinTile(pinned: Pinned, version: number, tile: Uint8Array): void {
     pinned.tiles.set(
-      pageOf(version),
-      this.#tiles.peekOrLoad(pageOf(version), () => tile),
+      bundleOf(version),
+      this.#tiles.peekOrLoad(bundleOf(version), () => tile),
     );
   }
 

@@ -61,8 +61,8 @@ export interface EncodedObject<Described extends Descriptor = Descriptor> {
 export interface Absences {
   /** Tombstones: the version of the erasure, by erased version. */
   readonly erased: ReadonlyMap<number, number>;
-  /** Owed but missing, ascending. */
-  readonly withheld: readonly number[];
+  /** Required but missing, ascending. */
+  readonly missing: readonly number[];
 }
 
 /** A file, an object in a store, or bytes in memory. */

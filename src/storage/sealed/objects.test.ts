@@ -28,7 +28,7 @@ import {
 } from './payloads-object.ts';
 
 const { hash } = codec;
-const ABSENCES = { erased: new Map([[7, 900]]), withheld: [2, 3] };
+const ABSENCES = { erased: new Map([[7, 900]]), missing: [2, 3] };
 
 /** Starts with a system event. */
 function bundleAt(first: number, end: number): Bundle {
@@ -136,7 +136,7 @@ it('starts a new object after 12 MiB', async () => {
   const descriptors = [];
   for await (const { descriptor } of encodePayloadsObjects(codec, blocks, 0, {
     erased: new Map(),
-    withheld: [13],
+    missing: [13],
   }))
     descriptors.push(descriptor);
   expect(descriptors).toMatchObject([

@@ -5,7 +5,7 @@
 //   block = varint(bytes) ‖ varint(bytes before compression) ‖ versions
 import { ByteWriter, type ByteReader } from '../../base/bytes.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
-import { groupBy, pageOf, readVersions, scanVersions, writeVersions } from '../segments/layout.ts';
+import { groupBy, bundleOf, readVersions, scanVersions, writeVersions } from '../segments/layout.ts';
 import {
   BLOCK_BYTES,
   compressRows,
@@ -31,7 +31,7 @@ import {
 
 /** Bounds the cost of erasing one payload. */
 export const OBJECT_BYTES = 12 * 1024 * 1024;
-export const NO_ABSENCES: Absences = { erased: new Map(), withheld: [] };
+export const NO_ABSENCES: Absences = { erased: new Map(), missing: [] };
 
 export interface PayloadsIndex extends Absences {
   /** Undefined if the object has no payload of this version. */
@@ -45,17 +45,17 @@ export function encodePayloadsObject(
   codec: Codec,
   blocks: readonly CompressedRows[],
   deadline: number,
-  { erased, withheld } = NO_ABSENCES,
+  { erased, missing } = NO_ABSENCES,
 ): EncodedObject<PayloadsDescriptor> | undefined {
   const tombstones = [...erased.keys()].sort((a, b) => a - b);
-  const lists = [tombstones, withheld, ...blocks.map(({ versions }) => versions)].filter(
+  const lists = [tombstones, missing, ...blocks.map(({ versions }) => versions)].filter(
     ({ length }) => length > 0,
   );
   if (lists.length === 0) return undefined;
   const index = writeVersions(new ByteWriter(), tombstones);
   for (const version of tombstones) index.varint(erased.get(version)!);
-  writeVersions(index, withheld);
-  for (const [bundle, group] of groupBy(blocks, ({ versions }) => pageOf(versions[0]!))) {
+  writeVersions(index, missing);
+  for (const [bundle, group] of groupBy(blocks, ({ versions }) => bundleOf(versions[0]!))) {
     const row = new ByteWriter();
     for (const { bytes, plainBytes, versions } of group)
       writeVersions(row.varint(bytes.length).varint(plainBytes), versions);
@@ -69,7 +69,7 @@ export function encodePayloadsObject(
     deadline,
     count: blocks.reduce((sum, { versions }) => sum + versions.length, 0),
     erased: erased.size,
-    withheld: withheld.length,
+    withheld: missing.length,
     lastErasure: [...erased.values()].reduce((last, erasure) => Math.max(last, erasure), 0),
   } as const;
   const frames = blocks.map(({ bytes }) => bytes);
@@ -116,7 +116,10 @@ function* smallBlocksOf(blocks: Iterable<CompressedRows>): Generator<CompressedR
   let bytes = 0;
   for (const block of blocks) {
     bytes += block.plainBytes;
-    if (group[0] && (bytes > BLOCK_BYTES || pageOf(block.versions[0]!) !== pageOf(group[0].versions[0]!))) {
+    if (
+      group[0] &&
+      (bytes > BLOCK_BYTES || bundleOf(block.versions[0]!) !== bundleOf(group[0].versions[0]!))
+    ) {
       yield group;
       [group, bytes] = [[], block.plainBytes];
     }
@@ -134,12 +137,12 @@ export function payloadsFooter(codec: Codec, object: Named): Block<PayloadsIndex
 /** Decodes the blocks of a bundle on demand, because most reads need only one. */
 function readIndex(codec: Codec, { name, descriptor }: Named, reader: ByteReader): PayloadsIndex {
   const erased = new Map(readVersions(reader, descriptor).map((version) => [version, reader.varint()]));
-  const withheld = readVersions(reader, descriptor);
+  const missing = readVersions(reader, descriptor);
   const bundles = new Map<number, { start: number; stop: number; row: Uint8Array }>();
   let total = 0;
-  for (let previous = pageOf(descriptor.first) - 1; reader.remaining > 0;) {
+  for (let previous = bundleOf(descriptor.first) - 1; reader.remaining > 0;) {
     const [bundle, length] = [reader.varint(), reader.varint()];
-    if (bundle <= previous || bundle > pageOf(descriptor.end - 1)) reader.fail('invalid bundle number');
+    if (bundle <= previous || bundle > bundleOf(descriptor.end - 1)) reader.fail('invalid bundle number');
     bundles.set(bundle, { start: total, stop: total + length, row: reader.sized() });
     total += length;
     previous = bundle;
@@ -147,7 +150,7 @@ function readIndex(codec: Codec, { name, descriptor }: Named, reader: ByteReader
   if (
     total !== descriptor.footerOffset ||
     erased.size !== descriptor.erased ||
-    withheld.length !== descriptor.withheld
+    missing.length !== descriptor.withheld
   )
     reader.fail('the index contradicts its summary');
   let last: PayloadBlock | undefined;
@@ -179,14 +182,14 @@ function readIndex(codec: Codec, { name, descriptor }: Named, reader: ByteReader
 
   return {
     erased,
-    withheld,
+    missing,
     block(version) {
-      if (!last?.versions.includes(version)) last = decodeRow(pageOf(version), version)[0];
+      if (!last?.versions.includes(version)) last = decodeRow(bundleOf(version), version)[0];
       return last;
     },
     blocks: (from = descriptor.first, to = descriptor.end) =>
       [...bundles.keys()]
-        .filter((bundle) => bundle >= pageOf(from) && bundle <= pageOf(to - 1))
+        .filter((bundle) => bundle >= bundleOf(from) && bundle <= bundleOf(to - 1))
         .flatMap((bundle) => decodeRow(bundle))
         .filter(({ first, end }) => first < to && end > from),
   };

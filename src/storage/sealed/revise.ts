@@ -21,7 +21,7 @@ export interface Revision {
   /** Removes the payloads that are not held from objects with a deadline up to `before`. */
   readonly expiry?: { readonly before: number; readonly isHeld: (version: number) => boolean } | undefined;
   /**
-   * Receives the remaining versions of corrupt blocks in rewritten objects, which become withheld.
+   * Receives the remaining versions of corrupt blocks in rewritten objects, which become missing.
    * Without it, such a block throws `DamageError`.
    */
   readonly onLost?: ((versions: readonly number[]) => void) | undefined;
@@ -43,11 +43,11 @@ export async function* revisePayloads<Stored extends Source>(
   objects: readonly Stored[],
   revision: Revision,
 ): AsyncGenerator<Replacement<Stored>> {
-  const withheld = new Set(revision.absences.withheld);
+  const missing = new Set(revision.absences.missing);
   function lose(block: PayloadBlock, versions: readonly number[]): void {
     if (!revision.onLost) throw new DamageError(block, 'checksum mismatch');
     revision.onLost(versions);
-    for (const version of versions) withheld.add(version);
+    for (const version of versions) missing.add(version);
   }
   for (const object of objects.filter(({ descriptor }) => descriptor.count > 0)) {
     const survivors = await survivorsOf(codec, object, revision);
@@ -55,7 +55,7 @@ export async function* revisePayloads<Stored extends Source>(
     const blocks = survivors.size > 0 ? await copy(codec, object, survivors, lose) : [];
     yield { removed: object, added: encodePayloadsObject(codec, blocks, object.descriptor.deadline) };
   }
-  const absences = { erased: revision.absences.erased, withheld: [...withheld].sort((a, b) => a - b) };
+  const absences = { erased: revision.absences.erased, missing: [...missing].sort((a, b) => a - b) };
   let added = encodePayloadsObject(codec, [], 0, absences);
   for (const object of objects.filter(({ descriptor }) => descriptor.count === 0)) {
     if (added && equalBytes(added.descriptor.sha256, object.descriptor.sha256)) added = undefined;

@@ -3,7 +3,7 @@
 import { type VersionRange } from '../sealed/object.ts';
 import { type Store, del, put } from '../store.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
-import { keyOf, lastNumberOf, pageOf, rangeOf, ROW } from './layout.ts';
+import { keyOf, lastNumberOf, bundleOf, rangeOf, ROW } from './layout.ts';
 import { type SealedFiles } from './sealed-files.ts';
 
 export class Changes {
@@ -12,8 +12,8 @@ export class Changes {
   readonly #size: () => number;
   /** The latest revision, by the first version of a segment. */
   readonly #unsettled = new Map<number, number>();
-  /** The latest revision, by unsealed page. All sealed versions share one. */
-  readonly #pages = new Map<number, number>();
+  /** The latest revision, by unsealed bundle. All sealed versions share one. */
+  readonly #bundles = new Map<number, number>();
   #sealedRevision = 0;
   #latest = 0;
 
@@ -34,7 +34,7 @@ export class Changes {
   record(version: number): void {
     this.#latest += 1;
     if (version < this.#sealed.end) this.#sealedRevision = this.#latest;
-    else this.#pages.set(pageOf(version), this.#latest);
+    else this.#bundles.set(bundleOf(version), this.#latest);
     const first = this.#sealed.firstOf(version);
     // A full segment may be in the middle of being sealed.
     if (first + this.#sealed.segmentLength > this.#size()) return;
@@ -44,8 +44,8 @@ export class Changes {
 
   revision({ first, end }: VersionRange): number {
     let revision = first < this.#sealed.end ? this.#sealedRevision : 0;
-    for (let page = pageOf(first); page <= pageOf(end - 1); page++)
-      revision = Math.max(revision, this.#pages.get(page) ?? 0);
+    for (let bundle = bundleOf(first); bundle <= bundleOf(end - 1); bundle++)
+      revision = Math.max(revision, this.#bundles.get(bundle) ?? 0);
     return revision;
   }
 
@@ -60,7 +60,8 @@ export class Changes {
   /** The files of the segment now contain all changes up to `revision`. */
   settle(segment: VersionRange, revision: number): void {
     this.#sealedRevision = this.revision(segment);
-    for (let page = pageOf(segment.first); page < pageOf(segment.end); page++) this.#pages.delete(page);
+    for (let bundle = bundleOf(segment.first); bundle < bundleOf(segment.end); bundle++)
+      this.#bundles.delete(bundle);
     if ((this.#unsettled.get(segment.first) ?? Infinity) > revision) return;
     this.#unsettled.delete(segment.first);
     this.#buffer.add([del(keyOf(ROW.unsettled, segment.first))]);

@@ -93,12 +93,12 @@ it.each([ENTRIES, PAYLOADS])('detects every flipped byte in %s', async (path) =>
   }
 });
 
-it('erases from a corrupt block, and lists its other payloads as withheld', async () => {
+it('erases from a corrupt block, and lists its other payloads as missing', async () => {
   const { payloads, disk } = await flushedLog();
   disk.corrupt(PAYLOADS, (bytes) => bytes.with(0, 255));
   payloads.erase([0], 2);
   await payloads.purge();
-  expect([await versionsOnDisk(disk), await payloads.withheld(0, 9)]).toEqual([[], [1]]);
+  expect([await versionsOnDisk(disk), await payloads.missing(0, 9)]).toEqual([[], [1]]);
 });
 
 it.each([ENTRIES, PAYLOADS])('does not open if %s is short or missing', async (path) => {

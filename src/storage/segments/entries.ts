@@ -1,5 +1,5 @@
-// Entries by version, and the files of unsealed segments. Files, pages and blocks cover aligned
-// ranges of versions; a flush also ends a block. A page's row is
+// Entries by version, and the files of unsealed segments. Files, bundles and blocks cover aligned
+// ranges of versions; a flush also ends a block. A bundle's row is
 // varint(offset) ‖ (varint(events) ‖ varint(bytes))*.
 import { ByteWriter, isSize } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
@@ -23,14 +23,23 @@ import {
   type EventRun,
   type JoinedHeaders,
 } from './entry-block.ts';
-import { fileName, keyOf, pageOf, readerOf, ROW, split, type BlockLocation, type Written } from './layout.ts';
+import {
+  fileName,
+  keyOf,
+  bundleOf,
+  readerOf,
+  ROW,
+  split,
+  type BlockLocation,
+  type Written,
+} from './layout.ts';
 import { type IndexChange } from './rewrites.ts';
 import { type SealedFiles } from './sealed-files.ts';
 import { type SegmentFiles } from './types.ts';
 import { DamageError } from '../sealed/damage.ts';
 import { bisect } from '../../base/bisect.ts';
 
-const CACHE_PAGES = 4096;
+const CACHE_BUNDLES = 4096;
 
 /**
  * Entries and headers by version. Reads see appends immediately and throw `DamageError` for
@@ -42,7 +51,7 @@ export class Entries {
   readonly #hash: Hash;
   readonly #sealed: SealedFiles;
   readonly #loader: EntryLoader;
-  readonly #pages = new Lru<number, Uint8Array>(CACHE_PAGES);
+  readonly #bundles = new Lru<number, Uint8Array>(CACHE_BUNDLES);
   /** Rows that are being deleted. The Store shows a write before its commit switches readers. */
   readonly #previous = new Map<string, Uint8Array | undefined>();
   /** The events from `#flushed` on. */
@@ -156,19 +165,21 @@ export class Entries {
   }
 
   /** A level-0 tile that sealing has removed from the Store. */
-  sealedTile(page: number): Uint8Array | undefined {
-    const first = page * TILE_WIDTH;
-    return first < this.#sealed.end ? this.#loader.tile(first) : this.#previous.get(tileKey(0, page).join());
+  sealedTile(bundle: number): Uint8Array | undefined {
+    const first = bundle * TILE_WIDTH;
+    return first < this.#sealed.end
+      ? this.#loader.tile(first)
+      : this.#previous.get(tileKey(0, bundle).join());
   }
 
   fileOf(version: number): string {
     return this.#sealed.at(version)?.entries.name ?? fileName(this.#sealed.firstOf(version), '.entries');
   }
 
-  /** Removes what a sealed file replaces: the unsealed one, its pages and the level-0 tiles. */
+  /** Removes what a sealed file replaces: the unsealed one, its bundles and the level-0 tiles. */
   planRemoval({ first, end }: VersionRange): IndexChange {
-    const pages = Array.from(split(first, end, TILE_WIDTH), ([from]) => pageOf(from));
-    const rows = pages.flatMap((page) => [del(keyOf(ROW.entryPage, page)), del(tileKey(0, page))]);
+    const bundles = Array.from(split(first, end, TILE_WIDTH), ([from]) => bundleOf(from));
+    const rows = bundles.flatMap((bundle) => [del(keyOf(ROW.entryBundle, bundle)), del(tileKey(0, bundle))]);
     for (const { key } of rows) this.#previous.set(key.join(), this.#store.get(key));
     const commit = (): void => {
       this.#previous.clear();
@@ -219,7 +230,7 @@ export class Entries {
     const [first, size, runs] = [this.#flushed, this.size, this.#pending.length];
     this.pendingBytes = 0;
     const commit = (): void => {
-      this.#pages.delete(pageOf(first));
+      this.#bundles.delete(bundleOf(first));
       this.#pending.splice(0, runs);
       this.#flushed = size;
       this.#lastRead = undefined;
@@ -238,17 +249,17 @@ export class Entries {
     const rows: Write[] = [];
     const runOf = (version: number): PlainRun => this.#pendingRun(version);
     let offset = start;
-    for (const [pageFrom, pageTo] of split(first, end, TILE_WIDTH)) {
+    for (const [bundleFrom, bundleTo] of split(first, end, TILE_WIDTH)) {
       const row = new ByteWriter();
-      if (pageFrom % TILE_WIDTH === 0) row.varint(offset);
-      else row.bytes(this.#page(pageOf(pageFrom)));
-      for (const [from, to] of split(pageFrom, pageTo, BLOCK_EVENTS)) {
+      if (bundleFrom % TILE_WIDTH === 0) row.varint(offset);
+      else row.bytes(this.#bundle(bundleOf(bundleFrom)));
+      for (const [from, to] of split(bundleFrom, bundleTo, BLOCK_EVENTS)) {
         const block = frame(this.#files, packBlock(from, to, runOf), from);
         blocks.push(block);
         row.varint(to - from).varint(block.length);
         offset += block.length;
       }
-      rows.push(put(keyOf(ROW.entryPage, pageOf(pageFrom)), row.finish()));
+      rows.push(put(keyOf(ROW.entryBundle, bundleOf(bundleFrom)), row.finish()));
     }
     await this.#files.write(this.fileOf(first), start, concatAll(blocks));
     return rows;
@@ -285,7 +296,7 @@ export class Entries {
   }
 
   #locate(version: number): BlockLocation & { readonly first: number; readonly end: number } {
-    const row = readerOf(this.#page(pageOf(version)));
+    const row = readerOf(this.#bundle(bundleOf(version)));
     for (let first = version - (version % TILE_WIDTH), offset = row.varint(); ;) {
       const end = first + row.varint();
       const length = row.varint();
@@ -295,11 +306,11 @@ export class Entries {
     }
   }
 
-  #page(page: number): Uint8Array {
-    return this.#pages.get(page, () => {
-      const key = keyOf(ROW.entryPage, page);
+  #bundle(bundle: number): Uint8Array {
+    return this.#bundles.get(bundle, () => {
+      const key = keyOf(ROW.entryBundle, bundle);
       const row = this.#store.get(key) ?? this.#previous.get(key.join());
-      if (!row) throw corrupt(`the location of entry ${page * TILE_WIDTH} is missing`);
+      if (!row) throw corrupt(`the location of entry ${bundle * TILE_WIDTH} is missing`);
       return row;
     });
   }

@@ -5,16 +5,16 @@ import { type Write, corrupt } from '../store.ts';
 
 const PREFIX = 0x53;
 
-/** A key is 'S', one of these bytes, and u64 numbers. A page is a bundle of 256 versions. */
+/** A key is 'S', one of these bytes, and u64 numbers. A bundle is 256 versions. */
 export const ROW = {
   /** Written before the first file. */
   segmentLength: 0,
   /** The number of entries. */
   size: 1,
-  /** page → its unsealed blocks of entries. */
-  entryPage: 2,
-  /** page → its unsealed blocks of payloads. */
-  payloadPage: 3,
+  /** bundle → its unsealed blocks of entries. */
+  entryBundle: 2,
+  /** bundle → its unsealed blocks of payloads. */
+  payloadBundle: 3,
   /** unsealed file → versions, length and expiry. */
   payloadFile: 4,
   /** first version → the files of a sealed segment. */
@@ -23,8 +23,8 @@ export const ROW = {
   erased: 6,
   /** first version → erased versions that files may still contain. */
   purge: 7,
-  /** page → withheld versions. */
-  withheld: 8,
+  /** bundle → missing versions. */
+  missing: 8,
   /** first version → empty, while the files of a segment lag behind the other rows. */
   unsettled: 9,
   /** The number in the name of the next sealed file. */
@@ -35,7 +35,7 @@ export const ROW = {
 
 export const EMPTY: Uint8Array = new Uint8Array(0);
 export const fileName = (number: number, suffix: string): string => String(number).padStart(10, '0') + suffix;
-export const pageOf = (version: number): number => Math.floor(version / TILE_WIDTH);
+export const bundleOf = (version: number): number => Math.floor(version / TILE_WIDTH);
 
 /** Splits [from, to) at the multiples of `step`. */
 export function* split(

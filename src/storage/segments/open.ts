@@ -92,8 +92,8 @@ export async function openSegments({
   }
 
   function get(key: Uint8Array): Uint8Array | undefined {
-    const page = leafTileOf(key);
-    return (page === undefined ? undefined : entries.sealedTile(page)) ?? buffer.get(key);
+    const bundle = leafTileOf(key);
+    return (bundle === undefined ? undefined : entries.sealedTile(bundle)) ?? buffer.get(key);
   }
 
   const history = { get, entries: (from: number, to: number) => entries.entries(from, to) };

@@ -7,7 +7,7 @@ import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 import { frame, unframe, type BlockCodec } from '../sealed/codec.ts';
 import { decoding } from '../sealed/damage.ts';
 import { decodeBlock, parserOf, type Block } from '../sealed/object.ts';
-import { pageOf, type BlockLocation } from './layout.ts';
+import { bundleOf, type BlockLocation } from './layout.ts';
 import { type NewPayload, type PlainBlock, type StoredPayload } from './types.ts';
 
 export const BLOCK_BYTES = 8 * 1024;
@@ -45,7 +45,7 @@ export function deadlineOf({ time, expiresAt }: Pick<NewPayload, 'time' | 'expir
 }
 
 /**
- * Splits ascending rows into blocks, each within one page. A large row gets a block of its own, so
+ * Splits ascending rows into blocks within bundles. A large row gets a block of its own, so
  * that it does not slow down reads of its neighbours.
  */
 export function splitIntoBlocks<Row extends StoredPayload>(rows: readonly Row[]): Row[][] {
@@ -53,7 +53,7 @@ export function splitIntoBlocks<Row extends StoredPayload>(rows: readonly Row[])
   let bytes = Infinity;
   for (const row of rows) {
     const size = sizeOf(row);
-    if (bytes + size > BLOCK_BYTES || pageOf(row.version) !== pageOf(blocks.at(-1)![0]!.version)) {
+    if (bytes + size > BLOCK_BYTES || bundleOf(row.version) !== bundleOf(blocks.at(-1)![0]!.version)) {
       blocks.push([]);
       bytes = 0;
     }

@@ -15,7 +15,7 @@ import {
   groupBy,
   keyOf,
   lastNumberOf,
-  pageOf,
+  bundleOf,
   rangeOf,
   readerOf,
   readVersions,
@@ -39,7 +39,7 @@ import { type IndexChange, type Rewrites } from './rewrites.ts';
 import { type NewPayload, type SegmentFiles } from './types.ts';
 import { type LoaderParts } from '../cold/entry-loader.ts';
 
-const CACHE_PAGES = 512;
+const CACHE_BUNDLES = 512;
 const CONCURRENT_FILES = 4;
 /** Smaller flushes are compressed in about a millisecond, and are not worth a thread. */
 const POOLED_BYTES_MIN = 64 * 1024;
@@ -81,8 +81,8 @@ const nameOf = (id: number): string => fileName(id, '.payloads');
 export class PayloadFiles {
   readonly #parts: PayloadFilesParts;
   readonly #files: SegmentFiles;
-  readonly #pages = new Lru<number, readonly (Block & PayloadBlock)[]>(CACHE_PAGES);
-  /** Pages that are being replaced. The Store shows a write before its commit switches readers. */
+  readonly #bundles = new Lru<number, readonly (Block & PayloadBlock)[]>(CACHE_BUNDLES);
+  /** Bundles being replaced. The Store shows a write before its commit switches readers. */
   readonly #previous = new Map<number, readonly Block[]>();
   readonly #byId = new Map<number, PayloadFile>();
   /** The file that receives new payloads, by segment and deadline. */
@@ -112,15 +112,15 @@ export class PayloadFiles {
   }
 
   find(version: number): (Block & PayloadBlock) | undefined {
-    return this.#page(pageOf(version)).find(
+    return this.#bundle(bundleOf(version)).find(
       ({ end, versions }) => version < end && versions.includes(version),
     );
   }
 
-  /** In the order of their pages. */
+  /** In the order of their bundles. */
   *blocksOf(files: readonly PayloadFile[]): Generator<PayloadBlock> {
     const ids = new Set(files.map(({ id }) => id));
-    for (const page of pagesOf(files)) yield* this.#page(page).filter(({ file }) => ids.has(file));
+    for (const bundle of bundlesOf(files)) yield* this.#bundle(bundle).filter(({ file }) => ids.has(file));
   }
 
   /** The caller holds the index lock until the commit. */
@@ -221,17 +221,17 @@ export class PayloadFiles {
   #index(appended: readonly Appended[], removed: readonly PayloadFile[]): IndexChange {
     const added = groupBy(
       appended.flatMap(({ blocks }) => blocks),
-      ({ versions }) => pageOf(versions[0]!),
+      ({ versions }) => bundleOf(versions[0]!),
     );
     const ids = new Set(removed.map(({ id }) => id));
-    const pages = new Set([...added.keys(), ...pagesOf(removed)]);
+    const bundles = new Set([...added.keys(), ...bundlesOf(removed)]);
     const rows: Write[] = removed.map(({ id }) => del(keyOf(ROW.payloadFile, id)));
-    for (const page of pages) {
-      const previous = this.#storedPage(page);
-      this.#previous.set(page, previous);
-      const blocks = [...previous.filter(({ file }) => !ids.has(file)), ...(added.get(page) ?? [])];
-      const key = keyOf(ROW.payloadPage, page);
-      rows.push(blocks.length > 0 ? put(key, encodePage(blocks)) : del(key));
+    for (const bundle of bundles) {
+      const previous = this.#storedBundle(bundle);
+      this.#previous.set(bundle, previous);
+      const blocks = [...previous.filter(({ file }) => !ids.has(file)), ...(added.get(bundle) ?? [])];
+      const key = keyOf(ROW.payloadBundle, bundle);
+      rows.push(blocks.length > 0 ? put(key, encodeBundle(blocks)) : del(key));
     }
     for (const { file } of appended) {
       const row = new ByteWriter().u64(file.first).u64(file.end).u64(file.length);
@@ -239,7 +239,7 @@ export class PayloadFiles {
     }
     const commit = (): void => {
       this.#previous.clear();
-      for (const page of pages) this.#pages.delete(page);
+      for (const bundle of bundles) this.#bundles.delete(bundle);
       for (const { file } of appended) this.#register(file);
       for (const id of ids) this.#byId.delete(id);
     };
@@ -261,23 +261,23 @@ export class PayloadFiles {
     return file;
   }
 
-  #storedPage(page: number): Block[] {
-    return decodePage(this.#parts.store.get(keyOf(ROW.payloadPage, page)) ?? EMPTY);
+  #storedBundle(bundle: number): Block[] {
+    return decodeBundle(this.#parts.store.get(keyOf(ROW.payloadBundle, bundle)) ?? EMPTY);
   }
 
-  #page(page: number): readonly (Block & PayloadBlock)[] {
-    return this.#pages.get(page, () =>
-      (this.#previous.get(page) ?? this.#storedPage(page)).map((block) =>
+  #bundle(bundle: number): readonly (Block & PayloadBlock)[] {
+    return this.#bundles.get(bundle, () =>
+      (this.#previous.get(bundle) ?? this.#storedBundle(bundle)).map((block) =>
         Object.assign(payloadBlock(this.#files, nameOf(block.file), block), { file: block.file }),
       ),
     );
   }
 }
 
-function* pagesOf(files: readonly PayloadFile[]): Generator<number> {
+function* bundlesOf(files: readonly PayloadFile[]): Generator<number> {
   const first = files.reduce((least, file) => Math.min(least, file.first), Infinity);
   const end = files.reduce((most, file) => Math.max(most, file.end), 0);
-  for (let page = pageOf(first); page <= pageOf(end - 1); page++) yield page;
+  for (let bundle = bundleOf(first); bundle <= bundleOf(end - 1); bundle++) yield bundle;
 }
 
 function extend(file: PayloadFile, encoded: readonly CompressedRows[]): Appended {
@@ -289,14 +289,14 @@ function extend(file: PayloadFile, encoded: readonly CompressedRows[]): Appended
   return { file: { ...file, length: end }, blocks };
 }
 
-function encodePage(blocks: readonly Block[]): Uint8Array {
+function encodeBundle(blocks: readonly Block[]): Uint8Array {
   const row = new ByteWriter();
   for (const { file, offset, length, plainBytes, versions } of blocks)
     writeVersions(row.varint(file).varint(offset).varint(length).varint(plainBytes), versions);
   return row.finish();
 }
 
-function decodePage(bytes: Uint8Array): Block[] {
+function decodeBundle(bytes: Uint8Array): Block[] {
   const row = readerOf(bytes);
   return row.repeat(() => ({
     file: row.varint(),

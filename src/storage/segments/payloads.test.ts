@@ -140,18 +140,18 @@ it('does not expire a payload that joins a file during its expiry', async () => 
   }
 });
 
-it('lists withheld payloads across a restart until they are added, erased or cleared', async () => {
+it('lists missing payloads across a restart until they are added, erased or cleared', async () => {
   const { disk, db, ...first } = await openOnFakeDisk();
   first.payloads.add(payloadsAt([0, 5]));
-  first.payloads.markWithheld([0, 1, 2, 3, 4, 900, 901]);
+  first.payloads.markMissing([0, 1, 2, 3, 4, 900, 901]);
   await first.flush();
   crashDisk(db);
   const { payloads } = await openOnFakeDisk({ disk, db });
-  expect(await payloads.withheld(3, 3)).toEqual([3, 4, 900]);
+  expect(await payloads.missing(3, 3)).toEqual([3, 4, 900]);
   payloads.add(payloadsAt([900, 1]));
   payloads.erase([2], 1000);
-  payloads.clearWithheld([3]);
-  expect(await payloads.withheld(0, 10)).toEqual([4, 901]);
+  payloads.clearMissing([3]);
+  expect(await payloads.missing(0, 10)).toEqual([4, 901]);
   expect(await payloads.read([0, 1, 5, 900])).toEqual([0, 1, 5, 900].map(storedAt));
 });
 

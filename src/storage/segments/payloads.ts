@@ -1,4 +1,4 @@
-// Payload segments: buffering, erasure, expiry and the list of withheld payloads. Removing payloads
+// Payload segments: buffering, erasure, expiry and the list of missing payloads. Removing payloads
 // from a file also drops the cache, so no copy of an erased payload outlives its file.
 import { ByteWriter } from '../../base/bytes.ts';
 import { Lru } from '../../base/lru.ts';
@@ -13,7 +13,7 @@ import {
   groupBy,
   keyOf,
   lastNumberOf,
-  pageOf,
+  bundleOf,
   rangeOf,
   readerOf,
   readVersions,
@@ -73,9 +73,9 @@ export class Payloads {
   #flushing = new Map<number, NewPayload>();
   /** No later version is in an unsealed file, so appends need no lookup. */
   #lastStored = -1;
-  #lastStoredPage = -1;
+  #lastStoredBundle = -1;
   #lastErased = -1;
-  #lastWithheldPage = -1;
+  #lastMissingBundle = -1;
   #purgeJobs = 0;
   #erasures = 0;
   /** Added since the last cut. */
@@ -89,9 +89,9 @@ export class Payloads {
   }
 
   async load(): Promise<void> {
-    this.#lastStoredPage = await this.#lastOf(ROW.payloadPage);
+    this.#lastStoredBundle = await this.#lastOf(ROW.payloadBundle);
     this.#lastErased = await this.#lastOf(ROW.erased);
-    this.#lastWithheldPage = await this.#lastOf(ROW.withheld);
+    this.#lastMissingBundle = await this.#lastOf(ROW.missing);
     for await (const _ of this.#store.range(rangeOf(ROW.purge))) this.#purgeJobs += 1;
   }
 
@@ -100,18 +100,18 @@ export class Payloads {
    * evicted. The arrays must not be modified afterwards.
    */
   add(rows: readonly NewPayload[]): void {
-    let page = -1;
+    let bundle = -1;
     for (const row of rows) {
       if (!this.#isMissing(row.version)) continue;
-      if (pageOf(row.version) !== page) this.#parts.changes.record(row.version);
-      page = pageOf(row.version);
+      if (bundleOf(row.version) !== bundle) this.#parts.changes.record(row.version);
+      bundle = bundleOf(row.version);
       this.#pending.set(row.version, row);
       this.#lastStored = Math.max(this.#lastStored, row.version);
       this.pendingBytes += sizeOf(row);
     }
     // A skipped row keeps its mark: its stored copy may be in a corrupt block that a rewrite drops.
-    if (this.#lastWithheldPage >= 0)
-      this.clearWithheld(rows.map(({ version }) => version).filter((version) => this.#pending.has(version)));
+    if (this.#lastMissingBundle >= 0)
+      this.clearMissing(rows.map(({ version }) => version).filter((version) => this.#pending.has(version)));
   }
 
   /** False for an evicted version. */
@@ -165,7 +165,7 @@ export class Payloads {
     this.#buffer.add([put(keyOf(ROW.purge, fresh[0]!), encodeVersions(fresh))]);
     this.#purgeJobs += 1;
     this.#erasures += 1;
-    this.clearWithheld(fresh);
+    this.clearMissing(fresh);
   }
 
   erasedBy(version: number): number | undefined {
@@ -184,7 +184,7 @@ export class Payloads {
     );
   }
 
-  /** Rewrites the file that has this version. Payloads in its corrupt blocks become withheld. */
+  /** Rewrites the file that has this version. Payloads in its corrupt blocks become missing. */
   discardDamaged(version: number): Promise<void> {
     return this.#parts.rewrites.run(async () => {
       const block = this.#files.find(version);
@@ -228,41 +228,41 @@ export class Payloads {
     });
   }
 
-  /** Records payloads that are owed but missing. `add` and `erase` clear the record. */
-  markWithheld(versions: readonly number[]): void {
+  /** Records payloads that are required but missing. `add` and `erase` clear the record. */
+  markMissing(versions: readonly number[]): void {
     this.markLost(versions.filter((version) => this.#isMissing(version)));
   }
 
-  /** Marks versions as withheld before the rewrite that removes them. */
+  /** Marks versions as missing before the rewrite that removes them. */
   markLost(versions: readonly number[]): void {
-    const owed = versions.filter((version) => !this.#isErased(version));
-    this.#setWithheld(owed, 'add');
+    const required = versions.filter((version) => !this.#isErased(version));
+    this.#setMissing(required, 'add');
   }
 
   /** Clears the marks of payloads that were installed. */
   async clearPresent(range: VersionRange): Promise<void> {
-    if (pageOf(range.first) > this.#lastWithheldPage) return;
-    const { withheld } = await this.absences(range);
-    this.clearWithheld(withheld.filter((version) => this.#isStored(version)));
+    if (bundleOf(range.first) > this.#lastMissingBundle) return;
+    const { missing } = await this.absences(range);
+    this.clearMissing(missing.filter((version) => this.#isStored(version)));
   }
 
-  /** For payloads that expired while they were withheld. */
-  clearWithheld(versions: readonly number[]): void {
-    this.#setWithheld(
-      versions.filter((version) => pageOf(version) <= this.#lastWithheldPage),
+  /** For payloads that expired while they were missing. */
+  clearMissing(versions: readonly number[]): void {
+    this.#setMissing(
+      versions.filter((version) => bundleOf(version) <= this.#lastMissingBundle),
       'delete',
     );
   }
 
-  /** Up to `limit` withheld versions >= `from` that are not evicted, ascending. */
-  async withheld(start: number, limit: number): Promise<number[]> {
+  /** Up to `limit` missing versions >= `from` that are not evicted, ascending. */
+  async missing(start: number, limit: number): Promise<number[]> {
     const from = Math.max(start, this.#parts.sealed.evictedEnd);
-    if (pageOf(from) > this.#lastWithheldPage) return [];
+    if (bundleOf(from) > this.#lastMissingBundle) return [];
     await this.#buffer.flush({ durable: false });
     const versions: number[] = [];
     for await (const [, row] of this.#store.range({
-      ...rangeOf(ROW.withheld),
-      from: keyOf(ROW.withheld, pageOf(from)),
+      ...rangeOf(ROW.missing),
+      from: keyOf(ROW.missing, bundleOf(from)),
     })) {
       versions.push(...readVersions(readerOf(row)).filter((version) => version >= from));
       if (versions.length >= limit) break;
@@ -270,14 +270,17 @@ export class Payloads {
     return versions.slice(0, limit);
   }
 
-  /** Flushes first, so the files have every payload that is no longer withheld. */
+  /** Flushes first, so the files have every payload that is no longer missing. */
   async absences({ first, end }: VersionRange): Promise<Absences> {
     await this.#buffer.flush({ durable: false });
-    if (first > this.#lastErased && pageOf(first) > this.#lastWithheldPage) return NO_ABSENCES;
+    if (first > this.#lastErased && bundleOf(first) > this.#lastMissingBundle) return NO_ABSENCES;
     // An erasure moves a version from the first list to the second, so this order misses none.
     const marked: number[] = [];
-    const pages = { from: keyOf(ROW.withheld, pageOf(first)), to: keyOf(ROW.withheld, pageOf(end - 1) + 1) };
-    for await (const [, row] of this.#store.range(pages)) marked.push(...readVersions(readerOf(row)));
+    const bundles = {
+      from: keyOf(ROW.missing, bundleOf(first)),
+      to: keyOf(ROW.missing, bundleOf(end - 1) + 1),
+    };
+    for await (const [, row] of this.#store.range(bundles)) marked.push(...readVersions(readerOf(row)));
     const erased = new Map<number, number>();
     for await (const [key, row] of this.#store.range({
       from: keyOf(ROW.erased, first),
@@ -286,7 +289,7 @@ export class Payloads {
       erased.set(lastNumberOf(key), readerOf(row).u64());
     return {
       erased,
-      withheld: marked.filter((version) => version >= first && version < end && !erased.has(version)),
+      missing: marked.filter((version) => version >= first && version < end && !erased.has(version)),
     };
   }
 
@@ -384,7 +387,7 @@ export class Payloads {
   }
 
   #isStored(version: number): boolean {
-    const isNew = version > this.#lastStored && pageOf(version) > this.#lastStoredPage;
+    const isNew = version > this.#lastStored && bundleOf(version) > this.#lastStoredBundle;
     if (isNew && version >= this.#parts.sealed.end) return false;
     return this.#pending.has(version) || this.#flushing.has(version) || this.blockOf(version) !== undefined;
   }
@@ -393,17 +396,17 @@ export class Payloads {
     return this.erasedBy(version) !== undefined;
   }
 
-  #setWithheld(versions: readonly number[], change: 'add' | 'delete'): void {
-    for (const [page, group] of groupBy(versions, pageOf)) {
-      const key = keyOf(ROW.withheld, page);
+  #setMissing(versions: readonly number[], change: 'add' | 'delete'): void {
+    for (const [bundle, group] of groupBy(versions, bundleOf)) {
+      const key = keyOf(ROW.missing, bundle);
       const row = this.#buffer.get(key);
-      const withheld = new Set(row && readVersions(readerOf(row)));
-      const sizeBefore = withheld.size;
-      for (const version of group) withheld[change](version);
-      if (withheld.size === sizeBefore) continue;
+      const missing = new Set(row && readVersions(readerOf(row)));
+      const sizeBefore = missing.size;
+      for (const version of group) missing[change](version);
+      if (missing.size === sizeBefore) continue;
       this.#parts.changes.record(group[0]!);
-      this.#buffer.add([withheld.size > 0 ? put(key, encodeVersions(withheld)) : del(key)]);
-      this.#lastWithheldPage = Math.max(this.#lastWithheldPage, page);
+      this.#buffer.add([missing.size > 0 ? put(key, encodeVersions(missing)) : del(key)]);
+      this.#lastMissingBundle = Math.max(this.#lastMissingBundle, bundle);
     }
   }
 

@@ -18,7 +18,7 @@ import { type Absences, type EncodedObject, type VersionRange } from '../sealed/
 import { encodePayloadsObjects } from '../sealed/payloads-object.ts';
 import { type Entries } from './entries.ts';
 import { BLOCK_EVENTS } from './entry-block.ts';
-import { pageOf, split } from './layout.ts';
+import { bundleOf, split } from './layout.ts';
 import { retainRows, type CompressedRows, type PayloadBlock } from './payload-block.ts';
 import { type Payloads } from './payloads.ts';
 import { checkLocal, type LoaderParts } from '../cold/entry-loader.ts';
@@ -132,9 +132,9 @@ function verifiedBundle(
   const { first, end } = packed;
   const bundle = frameBundle(parts.codec, packed, computed);
   if (end - first < TILE_WIDTH) return bundle;
-  const hashes = parts.buffer.get(tileKey(1, pageOf(pageOf(first))));
+  const hashes = parts.buffer.get(tileKey(1, bundleOf(bundleOf(first))));
   if (!hashes) throw corrupt(`the level-1 tile of version ${first} is missing`);
-  if (equalBytes(bundle.root, hashAt(hashes, pageOf(first) % TILE_WIDTH))) return bundle;
+  if (equalBytes(bundle.root, hashAt(hashes, bundleOf(first) % TILE_WIDTH))) return bundle;
   throw new DamageError(
     { name: parts.entries.fileOf(first), kind: 'entries', first, end },
     'the entries do not match the history tree',

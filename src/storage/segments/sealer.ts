@@ -67,7 +67,7 @@ export class Sealer {
   /** Ascending from version 0, without gaps. */
   readonly all = () => this.#parts.sealed.all();
   readonly at = (version: number) => this.#parts.sealed.at(version);
-  /** False while the segment's files lag behind an erasure, or a late or withheld payload. */
+  /** False while the segment's files lag behind an erasure, or a late or missing payload. */
   readonly isSettled = (first: number) => this.#parts.changes.isSettled(first);
   /**
    * Encodes local versions of one segment, sealed or not, from a multiple of 256: an entries
@@ -78,7 +78,7 @@ export class Sealer {
   readonly checkUnsealed = (bundle: VersionRange) => this.#renderer.check(bundle);
   /**
    * Increases when payloads in or near the range are erased, expire, arrive late or become
-   * withheld. Read it before `render`. It starts at 0 in each process.
+   * missing. Read it before `render`. It starts at 0 in each process.
    */
   readonly revision = (range: VersionRange) => this.#parts.changes.revision(range);
   /** According to the database, so also for evicted versions. */
@@ -126,9 +126,9 @@ export class Sealer {
       const kept = before.payloads.filter(({ name }) => !removed.includes(name));
       const segment = await this.#extended({ ...before, payloads: kept }, added);
       for (const file of segment.payloads.slice(kept.length)) {
-        const { erased, withheld } = await readBlock(file, payloadsFooter(this.codec, file));
+        const { erased, missing } = await readBlock(file, payloadsFooter(this.codec, file));
         // Only an erasure that this node applies counts. It then clears the mark.
-        this.#parts.payloads.markLost([...withheld, ...erased.keys()]);
+        this.#parts.payloads.markLost([...missing, ...erased.keys()]);
       }
       // Durable before the new files, so that a crash cannot leave erased payloads in them.
       changes.record(first);

@@ -50,7 +50,7 @@ it('seals the same objects whenever flushes happened, and deletes the rows and f
       .map(({ descriptor }) => descriptor);
   expect(descriptors(trickle)).toEqual(descriptors(bulk));
   expect(bulk.sealed.at(0)!.payloads.map(({ descriptor }) => descriptor.deadline)).toEqual([0, EXPIRY]);
-  for (const key of [tileKey(0, 1), keyOf(ROW.entryPage, 1), keyOf(ROW.payloadPage, 1)])
+  for (const key of [tileKey(0, 1), keyOf(ROW.entryBundle, 1), keyOf(ROW.payloadBundle, 1)])
     expect(trickle.store.get(key)).toBeUndefined();
   expect(await trickle.disk.list(SEGMENTS)).toHaveLength(9);
   await expectContent(trickle);
@@ -86,7 +86,7 @@ it('seals corrupt blocks only after their repair', async () => {
   await log.sealed.repairUnsealed(0, entriesOf(0, 40), HEADERS.slice(0, 40));
   await expect(log.sealed.seal()).rejects.toMatchObject({ damage: { kind: 'payloads', first: 0 } });
   await log.payloads.discardDamaged(0);
-  log.payloads.add(payloadsAt(await log.payloads.withheld(0, SIZE)));
+  log.payloads.add(payloadsAt(await log.payloads.missing(0, SIZE)));
   await log.sealed.seal();
   await expectContent(log);
 });
@@ -105,7 +105,7 @@ it('still owes a payload that is offered while its corrupt block is being discar
   const { payloads } = await openOnFakeDisk({ disk: full.disk, db: crashedCopy(full.db, 0), wrapStore });
   offer = () => payloads.add(payloadsAt(payloads.has(0) ? [0] : []));
   await payloads.discardDamaged(0);
-  expect(await payloads.withheld(0, 1)).toEqual([0]);
+  expect(await payloads.missing(0, 1)).toEqual([0]);
 });
 
 it('keeps tombstones and held payloads when a sealed file expires', async () => {
@@ -125,7 +125,7 @@ it('keeps tombstones and held payloads when a sealed file expires', async () => 
 
 it('moves a late payload into a sealed file, also after a restart', async () => {
   const before = await fullLog();
-  before.payloads.markWithheld([1, 2]);
+  before.payloads.markMissing([1, 2]);
   await before.sealed.seal();
   expect(totalsOf(before, 0)).toEqual([11, 0, 2]);
   before.payloads.add(payloadsAt([0, 1]));
@@ -177,12 +177,12 @@ it('confines damage to its sealed file, until a copy is installed', async () => 
   await expectContent(log, without(50, 300));
 });
 
-it('lists the other payloads of a corrupt sealed block as withheld after a purge', async () => {
+it('lists the other payloads of a corrupt sealed block as missing after a purge', async () => {
   const log = await sealedLog();
   flip(log, log.sealed.at(0)!.payloads[0]!.name, 1);
   log.payloads.erase([50], 599);
   await log.payloads.purge();
-  expect(await log.payloads.withheld(0, SIZE)).toEqual([0, 100, 150, 200, 250]);
+  expect(await log.payloads.missing(0, SIZE)).toEqual([0, 100, 150, 200, 250]);
   expect(totalsOf(log, 0)).toEqual([5, 1, 5]);
 });
 
@@ -195,9 +195,9 @@ it('evicts only the oldest segment, and never reports its payloads as absent', a
   await expect(payloads.read([0])).rejects.toMatchObject({ kind: 'unavailable' });
 });
 
-it('adopts segments, and treats a tombstone as withheld until it applies the erasure', async () => {
+it('adopts segments, and treats a tombstone as missing until it applies the erasure', async () => {
   const source = await fullLog();
-  source.payloads.markWithheld([1]);
+  source.payloads.markMissing([1]);
   source.payloads.erase([50], 599);
   await source.sealed.seal();
   const target = await openOnFakeDisk();
@@ -206,7 +206,7 @@ it('adopts segments, and treats a tombstone as withheld until it applies the era
   const { sealed, entries, payloads } = await reopen(target);
   expect([sealed.segmentLength, sealed.evictedEnd, entries.size]).toEqual([256, 0, 512]);
   expect([entries.header(511), ...(await payloads.read([500]))]).toEqual([HEADERS[511], storedAt(500)]);
-  expect(await payloads.withheld(0, SIZE)).toEqual([1, 50]);
+  expect(await payloads.missing(0, SIZE)).toEqual([1, 50]);
 });
 
 it.each([1, 2, 3])('matches a model while sealing overlaps other changes, seed %d', async (seed) => {

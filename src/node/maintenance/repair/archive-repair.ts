@@ -6,7 +6,7 @@ import {
   type ObjectRef,
   type Part,
 } from '../../../archive/manifest.ts';
-import { type Publisher, type Transaction } from '../../../archive/publish/publisher.ts';
+import { type ArchiveWriter, type Transaction } from '../../../archive/publish/archive-writer.ts';
 import { readManifest } from '../../../archive/read/layout.ts';
 import { entriesOf } from '../../../archive/read/object-reader.ts';
 import { objectCopies, type Candidate } from '../../../archive/repair/copies.ts';
@@ -23,11 +23,11 @@ import { copiesOf, salvageOf, within, type RepairContext } from './sources.ts';
 
 export interface ArchiveContext extends RepairContext {
   readonly store: ObjectStore;
-  readonly publisher: Publisher;
+  readonly writer: ArchiveWriter;
 }
 
-function contentsOf({ publisher, store }: ArchiveContext): Contents {
-  if (publisher.contents) return publisher.contents;
+function contentsOf({ writer, store }: ArchiveContext): Contents {
+  if (writer.contents) return writer.contents;
   throw new QedError('busy', `this node is not the current writer of ${store.name}`);
 }
 
@@ -68,7 +68,7 @@ export async function repairObjects(context: ArchiveContext, range: VersionRange
     throw new QedError('busy', `this node has not sealed version ${part.first} yet`);
   if (!(hasGaps(context.state, part) && context.listed) && !(await checkObjects(context, range)))
     return false;
-  await context.publisher.update(async (transaction) => {
+  await context.writer.update(async (transaction) => {
     const repaired = await upload(context, transaction, part, knownMissing);
     return (latest) => {
       if (!latest.segments.includes(part))
@@ -81,7 +81,7 @@ export async function repairObjects(context: ArchiveContext, range: VersionRange
 
 /** Checks catalog pages, state snapshots and the tail. The leader can produce all of them again. */
 export async function repairDerived(context: ArchiveContext): Promise<boolean> {
-  const { publisher, store, identity } = context;
+  const { writer, store, identity } = context;
   const { catalog, tail, snapshots } = await readManifest(store, identity.signer.verifier);
   const tailObject = await firstDamaged(
     context,
@@ -94,14 +94,14 @@ export async function repairDerived(context: ArchiveContext): Promise<boolean> {
   );
   const edit = (latest: Contents): Contents => ({
     ...latest,
-    // The publisher skips only the pages and tail parts that are identical to its own.
+    // The writer skips only the pages and tail parts that are identical to its own.
     segments: page ? latest.segments.map((part) => ({ ...part })) : latest.segments,
     tail: tailObject ? latest.tail.map((part) => ({ ...part })) : latest.tail,
     snapshots: latest.snapshots.filter(({ parts }) => parts.every(({ name }) => name !== statePart?.name)),
   });
   if (!tailObject && !page && !statePart) return false;
-  await publisher.update(() => Promise.resolve(edit));
-  await publisher.publish();
+  await writer.update(() => Promise.resolve(edit));
+  await writer.publish();
   return true;
 }
 
@@ -111,8 +111,8 @@ export function rebuildManifest(
   backup: readonly Candidate[],
   onSegment: (isUploaded: boolean) => void,
 ): Promise<void> {
-  const { state, store, publisher } = context;
-  return publisher.rebuild(async (transaction) => {
+  const { state, store, writer } = context;
+  return writer.rebuild(async (transaction) => {
     const purged = state.entries.size;
     const listed = await listObjects(store);
     const current = listed.filter(({ version }) => version === undefined);

@@ -33,7 +33,7 @@ export async function repairAll(
   backup: ObjectStore | undefined,
   progress: RepairProgress,
 ): Promise<void> {
-  const { state, health, archive, log } = options;
+  const { state, health, archive, engine } = options;
   const { sealed, entries } = state;
   const spare = backup ? await listObjects(backup) : [];
   if (backup && spare.length === 0)
@@ -63,7 +63,7 @@ export async function repairAll(
   });
   // Not the sum: a loss that was just accepted is withheld too.
   progress.lost = Math.max(progress.lost, withheld);
-  if (archive && log.status().isLeader)
+  if (archive && engine.status().isLeader)
     losses.push(...(await repairArchive({ ...context, ...archive }, spare, progress)));
   else if (archive) losses.push(notLeader(options));
   if (losses.length > 0) throw losses[0];
@@ -79,10 +79,10 @@ async function repairArchive(
   backup: readonly Candidate[],
   progress: RepairProgress,
 ): Promise<unknown[]> {
-  const { publisher, health, state, store, listed } = context;
+  const { writer, health, state, store, listed } = context;
   health.checkWritable();
   try {
-    await retryBusy(context, () => publisher.takeOver());
+    await retryBusy(context, () => writer.takeOver());
   } catch (error) {
     if (!hasCode(error, 'archive-damaged')) throw error;
     const onSegment = (isUploaded: boolean) => count(progress, isUploaded);
@@ -98,7 +98,7 @@ async function repairArchive(
     retryBusy(context, () => repairObjects(context, segment)),
   );
   await retryBusy(context, () => repairDerived(context));
-  publisher.requestSweep();
+  writer.requestSweep();
   return losses;
 }
 
@@ -137,8 +137,8 @@ function count(progress: RepairProgress, isRepaired: boolean): void {
   if (isRepaired) progress.repaired += 1;
 }
 
-function notLeader({ identity, log }: ScrubberOptions): QedError {
-  const leader = log.leader();
+function notLeader({ identity, engine }: ScrubberOptions): QedError {
+  const leader = engine.leader();
   return new QedError(
     'no-leader',
     `the files of ${identity.nodeId} are intact now, but only the leader can repair the archive`,

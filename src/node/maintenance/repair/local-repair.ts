@@ -64,7 +64,7 @@ async function replaceSealed(
   async function* objects(): AsyncGenerator<EncodedObject> {
     if (sealed.at(segment.first) !== segment)
       throw new QedError('busy', 'the segment was rewritten during its repair');
-    yield* salvage.segment(segment, (await sealed.absences(segment)).withheld.length);
+    yield* salvage.segment(segment, (await sealed.absences(segment)).missing.length);
   }
   await sealed.install(
     segment.first,
@@ -93,8 +93,8 @@ async function repairUnsealed(
     }
     if (!damage) continue;
     const { missing } = await payloadsOf(state, bundle, salvage);
-    const { withheld } = await sealed.absences(bundle);
-    salvage.lose(bundle, missing.filter((version) => !withheld.includes(version)).length);
+    const { missing: known } = await sealed.absences(bundle);
+    salvage.lose(bundle, missing.filter((version) => !known.includes(version)).length);
   }
   // Only now, because discarding a block also discards the other corrupt blocks of its file.
   for (const bundle of damaged) {

@@ -20,7 +20,7 @@ import { type RepairContext } from './sources.ts';
 export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health' | 'logger'> {
   /** Without it, every start begins a new pass. */
   readonly path: string | undefined;
-  readonly archive: Pick<ArchiveContext, 'store' | 'publisher'> | undefined;
+  readonly archive: Pick<ArchiveContext, 'store' | 'writer'> | undefined;
   readonly onRepaired: () => void;
 }
 
@@ -80,8 +80,8 @@ export class Scrubber {
   }
 
   async #repair(damage: Damage): Promise<void> {
-    const { health, state, log, logger, signal } = this.#options;
-    const leader = log.peers().find(({ nodeId }) => nodeId === log.leader()?.nodeId);
+    const { health, state, engine, logger, signal } = this.#options;
+    const leader = engine.peers().find(({ nodeId }) => nodeId === engine.leader()?.nodeId);
     const writer = this.#writer();
     let isRepaired = false;
     if (!parseObjectName(damage.name)) isRepaired = await repairFiles(this.#options, damage);
@@ -128,7 +128,7 @@ export class Scrubber {
 
   #writer(): (ArchiveContext & { readonly size: number }) | undefined {
     const { archive } = this.#options;
-    const contents = archive?.publisher.contents;
+    const contents = archive?.writer.contents;
     return contents && { ...this.#options, ...archive, size: contents.size };
   }
 }

@@ -59,7 +59,7 @@ export function createRepairService(
   const options: ScrubberOptions = {
     ...context,
     expiryCutoff,
-    archive: archive && { store: archive.store, publisher: archive.publisher },
+    archive: archive && { store: archive.store, writer: archive.writer },
     store: archive?.store,
     path: path === undefined ? undefined : join(path, 'scrub.json'),
     signal: stop.signal,

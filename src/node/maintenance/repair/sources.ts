@@ -19,7 +19,7 @@ import { type Node, type NodeContext } from '../../node.ts';
 
 export interface RepairContext
   extends
-    Pick<NodeContext, 'identity' | 'state' | 'log' | 'now'>,
+    Pick<NodeContext, 'identity' | 'state' | 'engine' | 'now'>,
     Pick<Node, 'expiryCutoff'>,
     Pick<SalvageOptions, 'signal' | 'onLoss'> {
   readonly store: ObjectStore | undefined;
@@ -50,7 +50,7 @@ export function salvageOf(context: RepairContext, copies: readonly Copy[]): Salv
 
 /** This node, the archive and any backup, then the peers. */
 export async function copiesOf(context: RepairContext, segment: VersionRange): Promise<Copy[]> {
-  const { state, log, store, identity, listed, signal } = context;
+  const { state, engine, store, identity, listed, signal } = context;
   const sealed = state.sealed.at(segment.first);
   return [
     ...fileCopies(sealed),
@@ -58,7 +58,7 @@ export async function copiesOf(context: RepairContext, segment: VersionRange): P
     ...(listed
       ? objectCopies(within(listed, segment))
       : await archivedCopies(store, identity.signer.verifier, segment)),
-    ...log.peers().map((peer) => peerCopy(peer, signal)),
+    ...engine.peers().map((peer) => peerCopy(peer, signal)),
   ];
 }
 

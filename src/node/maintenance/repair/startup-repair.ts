@@ -13,7 +13,7 @@ import {
   type EncodedBundle,
 } from '../../../storage/sealed/entries-object.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
-import { pageOf, split } from '../../../storage/segments/layout.ts';
+import { bundleOf, split } from '../../../storage/segments/layout.ts';
 import { openSegments, type Segments } from '../../../storage/segments/open.ts';
 import { ENTRY_BYTES } from '../../../trees/history/entry.ts';
 import { perfectRoot } from '../../../trees/history/merkle.ts';
@@ -91,13 +91,13 @@ async function findBundle(
   range: VersionRange,
 ): Promise<Bundle | undefined> {
   const { hash } = sealed.codec;
-  const index = pageOf(range.first);
+  const index = bundleOf(range.first);
   for (const copy of copies) {
     const found = await copy.bundle(range).catch(() => void copies.delete(copy));
     const bundle = found && hashBundle(hash, found, range);
     if (!bundle) continue;
     if (bundle.headers.length < TILE_WIDTH) return bundle;
-    const roots = history.get(tileKey(1, pageOf(index)));
+    const roots = history.get(tileKey(1, bundleOf(index)));
     if (roots && equalBytes(perfectRoot(hash, bundle.leaves), hashAt(roots, index % TILE_WIDTH)))
       return bundle;
   }

@@ -29,11 +29,11 @@ type Upload = (of: ObjectClass, bytes: Uint8Array, lock?: LockClass) => Promise<
 /** Bounds the work that a failure repeats when a large log is first published. */
 const STEP_SEGMENTS = 16;
 
-export class Publisher {
+export class ArchiveWriter {
   readonly #store: ObjectStore;
   readonly #log: PublishedLog;
   readonly #effects: Effects;
-  readonly #writer: ManifestWriter;
+  readonly #manifest: ManifestWriter;
   readonly #commits = new Mutex();
   #tenure = newTenure();
   #contents: Contents | undefined;
@@ -44,12 +44,12 @@ export class Publisher {
     // Every deletion passes here. Even an unreferenced object may be the last copy of a payload.
     const remove = (name: string) => log.restoreFrom(name).then(() => store.remove(name));
     this.#effects = { ...log, ...storeEffects(store), remove };
-    this.#writer = new ManifestWriter({ location: store.name, signer: log.signer, random: randomBytes });
+    this.#manifest = new ManifestWriter({ location: store.name, signer: log.signer, random: randomBytes });
   }
 
   /** As of the last commit whose deletions have finished. Undefined unless this is the writer. */
   get contents(): Contents | undefined {
-    return this.#writer.contents && this.#contents;
+    return this.#manifest.contents && this.#contents;
   }
 
   /** Whether a sweep was attempted since the last takeover or request. */
@@ -67,8 +67,8 @@ export class Publisher {
     return this.#exclusively(async () => {
       const offered = this.#log.checkpoint();
       if (offered === undefined) return 'unchanged';
-      if (!this.#writer.contents) await this.#claim(this.#writer.claim());
-      const base = this.#writer.contents!;
+      if (!this.#manifest.contents) await this.#claim(this.#manifest.claim());
+      const base = this.#manifest.contents!;
       const size = sizeOf(offered);
       const isNewer = size > base.size || (size === base.size && isFresher(offered, base.checkpoint));
       const step = { first: base.size, end: base.size + STEP_SEGMENTS * this.#log.segmentLength };
@@ -77,7 +77,7 @@ export class Publisher {
       return this.#transact(async (upload) => {
         const edit = await extend(base, checkpoint, this.#extension(upload));
         if (!edit) return 'unchanged';
-        await this.#run(this.#writer.commit(edit));
+        await this.#run(this.#manifest.commit(edit));
         return stop === undefined ? 'published' : 'partial';
       });
     });
@@ -92,7 +92,7 @@ export class Publisher {
         // Even an edit without uploads may depend on contents that have since been rolled back.
         if (tenure !== this.#tenure)
           throw new QedError('busy', 'the archive was taken over during an update');
-        await this.#run(this.#writer.commit(edit));
+        await this.#run(this.#manifest.commit(edit));
       });
     });
   }
@@ -106,8 +106,8 @@ export class Publisher {
   ): Promise<void> {
     return this.#exclusively(async () => {
       try {
-        await this.#claim(this.#writer.claimDamaged());
-        const empty = this.#writer.contents!;
+        await this.#claim(this.#manifest.claimDamaged());
+        const empty = this.#manifest.contents!;
         await this.#transact(async (upload) => {
           const { segments, purged } = await prepare(transactionOf(upload));
           const checkpoint = this.#log.checkpoint();
@@ -115,11 +115,11 @@ export class Publisher {
             throw new QedError('busy', 'this node has no published checkpoint that covers the archive yet');
           const base = { ...empty, segments, purged: Math.min(purged, sizeOf(checkpoint)) };
           const edit = await extend(base, checkpoint, this.#extension(upload));
-          await this.#run(this.#writer.commit(() => edit?.(base) ?? base));
+          await this.#run(this.#manifest.commit(() => edit?.(base) ?? base));
         });
       } finally {
         // The next publication takes over normally, and sweeps.
-        this.#writer.release();
+        this.#manifest.release();
       }
     });
   }
@@ -127,14 +127,14 @@ export class Publisher {
   /** Claims the archive anew. Throws `archive-damaged` if its manifest must be rebuilt. */
   takeOver(): Promise<void> {
     return this.#exclusively(() => {
-      this.#writer.release();
-      return this.#claim(this.#writer.claim());
+      this.#manifest.release();
+      return this.#claim(this.#manifest.claim());
     });
   }
 
   /** Detects a rollback or another writer while the log is idle. */
   confirm(): Promise<void> {
-    return this.#exclusively(() => this.#run(this.#writer.confirm()));
+    return this.#exclusively(() => this.#run(this.#manifest.confirm()));
   }
 
   /** Locks a checkpoint from `contents`. False if there is nothing to lock. */
@@ -149,12 +149,12 @@ export class Publisher {
 
   sweep(): Promise<void> {
     this.#tenure.hasSwept = true;
-    return this.#exclusively(() => this.#run(this.#writer.sweep()));
+    return this.#exclusively(() => this.#run(this.#manifest.sweep()));
   }
 
   /** Stops writing. The next publication takes over again, and uploads the whole tail. */
   release(): void {
-    this.#writer.release();
+    this.#manifest.release();
   }
 
   async #claim(steps: Steps<void>): Promise<void> {
@@ -180,17 +180,17 @@ export class Publisher {
     const names: string[] = [];
     try {
       return await work(async (of, bytes, lock) => {
-        const name = await this.#run(this.#writer.upload(of, bytes, lock));
+        const name = await this.#run(this.#manifest.upload(of, bytes, lock));
         names.push(name);
         return name;
       });
     } finally {
-      await this.#run(this.#writer.discard(names));
+      await this.#run(this.#manifest.discard(names));
     }
   }
 
   #exclusively<Result>(task: () => Promise<Result>): Promise<Result> {
-    return this.#commits.run(() => task().finally(() => (this.#contents = this.#writer.contents)));
+    return this.#commits.run(() => task().finally(() => (this.#contents = this.#manifest.contents)));
   }
 
   #run<Result>(steps: Steps<Result>): Promise<Result> {

@@ -9,7 +9,7 @@ import { encodeManifest, objectsOf, openManifest, parseManifest, replaceObjects 
 import { checkpointName, COPY_MARK, MANIFEST, parseObjectName } from '../object-names.ts';
 import { splitRange } from './extend.ts';
 import { handOverArchive } from './hand-over.ts';
-import { Publisher, type PublishedLog } from './publisher.ts';
+import { ArchiveWriter, type PublishedLog } from './archive-writer.ts';
 import { createSchedule } from './schedule.ts';
 
 const SIZES = [10, 200, 300, 301];
@@ -28,15 +28,15 @@ function setUp(more: Partial<PublishedLog> = {}, store = memoryObjectStore()) {
     checkpoint: () => log.signedSnapshot(size - 1).checkpoint,
     ...more,
   };
-  const publisher = new Publisher(store, source);
+  const writer = new ArchiveWriter(store, source);
   function publish(to = size) {
     size = to;
-    return publisher.publish();
+    return writer.publish();
   }
-  return { store, source, publisher, publish };
+  return { store, source, writer, publish };
 }
 
-function expectOnlyReferenced(store: MemoryObjectStore, { contents }: Publisher): void {
+function expectOnlyReferenced(store: MemoryObjectStore, { contents }: ArchiveWriter): void {
   const referenced = [...manifestIn(store)!.catalog, ...objectsOf(contents!)].map(({ name }) => name);
   expect([...store.content.keys()].filter(parseObjectName).sort()).toEqual(referenced.sort());
 }
@@ -48,31 +48,31 @@ it('splits the tail by the binary digits of its length', () => {
 });
 
 it('publishes a trickle with three writes, and deletes what it replaces', async () => {
-  const { store, publisher, publish } = setUp();
+  const { store, writer, publish } = setUp();
   for (const size of [10, 200, 300]) await publish(size);
   expect(store.content.has(checkpointName(200, log.trust.log))).toBe(true);
   store.calls.length = 0;
   await publish(301);
   expect(store.calls.map(({ method }) => method)).toEqual(['create', 'create', 'swap', 'remove', 'remove']);
   expect(manifestIn(store)).toMatchObject({ size: 301, purged: 301, epoch: 1, catalog: [{ end: 256 }] });
-  expectOnlyReferenced(store, publisher);
+  expectOnlyReferenced(store, writer);
   expect(await publish(200)).toBe('unchanged');
 });
 
 it('publishes a long log in steps', async () => {
   const long = signedLog([4_000, 200].map((length) => Array.from({ length }, () => new Uint8Array(32))));
-  const publisher = new Publisher(memoryObjectStore(), publishedLogOf(long, { segmentLength: 256 }));
-  expect([await publisher.publish(), publisher.contents?.size]).toEqual(['partial', 4_000]);
-  expect([await publisher.publish(), publisher.contents?.size]).toEqual(['published', 4_200]);
+  const writer = new ArchiveWriter(memoryObjectStore(), publishedLogOf(long, { segmentLength: 256 }));
+  expect([await writer.publish(), writer.contents?.size]).toEqual(['partial', 4_000]);
+  expect([await writer.publish(), writer.contents?.size]).toEqual(['published', 4_200]);
 });
 
 it('makes one request a minute while the log is idle, and then notices a rollback', async () => {
-  const { store, source, publisher, publish } = setUp();
+  const { store, source, writer, publish } = setUp();
   await publish(10);
   const old = store.content.get(MANIFEST)!;
   await publish(300);
   let time = 0;
-  const round = createSchedule({ publisher, log: source, everyMs: 5_000, monotonic: () => time });
+  const round = createSchedule({ writer, log: source, everyMs: 5_000, monotonic: () => time });
   await round();
   store.calls.length = 0;
   for (; time < 600_000; time += 10_000) await round();
@@ -82,12 +82,12 @@ it('makes one request a minute while the log is idle, and then notices a rollbac
 });
 
 it('sweeps again ten minutes after a takeover, and then daily', async () => {
-  const { store, source, publisher, publish } = setUp();
+  const { store, source, writer, publish } = setUp();
   await publish(10);
   const [late, bytes] = [...store.content].find(([name]) => name.startsWith('payloads/'))!;
   await publish(300);
   let time = 0;
-  const round = createSchedule({ publisher, log: source, everyMs: 5_000, monotonic: () => time });
+  const round = createSchedule({ writer, log: source, everyMs: 5_000, monotonic: () => time });
   await round();
   const sweeps: number[] = [];
   for (const minutes of [9, 10, 20, 24 * 60, 24 * 60 + 10]) {
@@ -101,7 +101,7 @@ it('sweeps again ten minutes after a takeover, and then daily', async () => {
 
 it('recovers from a timeout of any request that took effect', async () => {
   for (let failAt = 1, hasFailed = true; hasFailed; failAt++) {
-    const { store, publisher, publish } = setUp();
+    const { store, writer, publish } = setUp();
     await publish(10);
     store.calls.length = 0;
     store.onCall = () => (store.calls.length === failAt ? 'done' : undefined);
@@ -111,9 +111,9 @@ it('recovers from a timeout of any request that took effect', async () => {
     );
     store.onCall = undefined;
     await publish(300);
-    await publisher.sweep();
+    await writer.sweep();
     expect(manifestIn(store)?.size).toBe(300);
-    expectOnlyReferenced(store, publisher);
+    expectOnlyReferenced(store, writer);
   }
 });
 
@@ -156,30 +156,30 @@ it.each<[string, string, (store: MemoryObjectStore) => unknown, Partial<Publishe
 });
 
 it('sweeps only its own names, and nothing from a damaged archive or a longer log', async () => {
-  const { store, publisher, publish } = setUp();
+  const { store, writer, publish } = setUp();
   const { content } = store;
   await publish();
   for (const name of [STRAY, 'notes.txt']) content.set(name, Uint8Array.of(1));
   store.oldVersions.set('payloads/0000000000000000-0-0-0000000000000000', [Uint8Array.of(1)]);
   const ahead = checkpointName(900, log.trust.log);
   content.set(ahead, encodeUtf8(log.signer.signCheckpoint({ size: 900, root: new Uint8Array(32) })));
-  expect(await codeOfPromise(publisher.sweep())).toBe('archive-foreign');
+  expect(await codeOfPromise(writer.sweep())).toBe('archive-foreign');
   content.delete(ahead);
-  const { name } = objectsOf(publisher.contents!)[0]!;
+  const { name } = objectsOf(writer.contents!)[0]!;
   const bytes = content.get(name)!;
   content.delete(name);
-  expect(await codeOfPromise(publisher.sweep())).toBe('archive-damaged');
+  expect(await codeOfPromise(writer.sweep())).toBe('archive-damaged');
   expect(content.has(STRAY)).toBe(true);
   content.set(name, bytes);
-  await publisher.sweep();
+  await writer.sweep();
   expect([content.has(STRAY), content.has('notes.txt'), store.oldVersions.size]).toEqual([false, true, 0]);
 });
 
 it('keeps a sealed object unless its replacement reads back', async () => {
-  const { store, publisher, publish } = setUp();
+  const { store, writer, publish } = setUp();
   await publish();
-  const old = publisher.contents!.segments[0]!.objects[1]!;
-  const update = publisher.update(async ({ upload }) => {
+  const old = writer.contents!.segments[0]!.objects[1]!;
+  const update = writer.update(async ({ upload }) => {
     const { name } = await upload(old, store.content.get(old.name)!);
     store.content.get(name)![0]! ^= 1;
     return (latest) => replaceObjects(latest, [old.name], [{ ...old, name }]);
@@ -189,34 +189,34 @@ it('keeps a sealed object unless its replacement reads back', async () => {
 });
 
 it('publishes and sweeps during an update, which fails only after a takeover', async () => {
-  const { store, publisher, publish } = setUp();
+  const { store, writer, publish } = setUp();
   await publish();
   const updateAround = (interruption: () => void) =>
-    publisher.update(async ({ upload }) => {
+    writer.update(async ({ upload }) => {
       const parts = [await upload('state', Uint8Array.of(1))];
       await upload('state', encodeUtf8('unused'));
       interruption();
       await publish(301);
-      await publisher.sweep();
+      await writer.sweep();
       return (latest) => ({ ...latest, snapshots: [...latest.snapshots, { size: 300, parts }] });
     });
   await updateAround(() => store.content.set(STRAY, Uint8Array.of(1)));
-  expectOnlyReferenced(store, publisher);
-  expect(await codeOfPromise(updateAround(() => publisher.release()))).toBe('busy');
+  expectOnlyReferenced(store, writer);
+  expect(await codeOfPromise(updateAround(() => writer.release()))).toBe('busy');
   expect(manifestIn(store)).toMatchObject({ size: 301, epoch: 2, snapshots: [{ size: 300 }] });
-  expectOnlyReferenced(store, publisher);
+  expectOnlyReferenced(store, writer);
 });
 
 it('rebuilds a lost manifest from existing objects', async () => {
-  const { store, publisher, publish } = setUp();
+  const { store, writer, publish } = setUp();
   await publish();
-  const { segments } = publisher.contents!;
+  const { segments } = writer.contents!;
   store.content.delete(MANIFEST);
-  await publisher.rebuild(() => Promise.resolve({ segments, purged: 0 }));
+  await writer.rebuild(() => Promise.resolve({ segments, purged: 0 }));
   await publish();
-  await publisher.sweep();
-  expect(publisher.contents).toMatchObject({ size: 300, segments });
-  expectOnlyReferenced(store, publisher);
+  await writer.sweep();
+  expect(writer.contents).toMatchObject({ size: 300, segments });
+  expectOnlyReferenced(store, writer);
 });
 
 it('hands an archive over to a new key, which excludes the old one', async () => {
