@@ -16,7 +16,7 @@ import { type Gossip } from '../../src/gossip/gossip.ts';
 import { startMembership, type AgentState, type Member } from '../../src/gossip/members.ts';
 import { openGossip, portOf } from '../../src/gossip/open.ts';
 import { joinSnapshots, subscribeHeads, type Heads, type Received } from '../../src/gossip/snapshots.ts';
-import { nodeTransport } from '../../src/client/transport/transport-node.ts';
+import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { registerProcessMetrics } from '../../src/http/metrics.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
@@ -89,7 +89,7 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
   const registry = new Registry();
   registerProcessMetrics(registry);
   const ca = options.ca === undefined ? undefined : [options.ca, ...rootCertificates].join('\n');
-  const { transport, close: closeTransport } = nodeTransport({ ca });
+  const { transport, close: closeTransport } = proxyAwareTransport({ ca });
   defer(closeTransport);
   const clock = { now: Date.now, jitter: Math.random };
   const source = createSnapshotSource({

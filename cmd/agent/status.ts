@@ -32,10 +32,13 @@ export const status: Command<typeof options> = {
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');
     const urls = given.length > 0 ? given : readUrls(DEFAULT_ENDPOINTS, '--agent-endpoint');
     const { httpRequest } = await import('../../src/base/http-client.ts');
+    const { proxyAwareTransport } = await import('../../src/client/transport/proxy-node.ts');
+    const { transport, close } = proxyAwareTransport();
+    context.defer(close);
     const found: string[] = [];
     for (const url of urls) {
       try {
-        const response = await httpRequest(`${url}/status`, { timeoutMs: REQUEST_TIMEOUT_MS });
+        const response = await httpRequest(`${url}/status`, { transport, timeoutMs: REQUEST_TIMEOUT_MS });
         const status: unknown = JSON.parse(decodeUtf8(response.bytes) ?? '');
         context.out(flags.json === true ? JSON.stringify(status, undefined, 2) : describe(url, status));
         found.push(textOf(fieldsOf(status)['health']));

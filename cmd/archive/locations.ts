@@ -42,8 +42,8 @@ export async function openFiles(
     return files;
   }
   const { openHttpFiles } = await import('../../src/archive/http-files.ts');
-  const { nodeTransport } = await import('../../src/client/transport/transport-node.ts');
-  const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']) });
+  const { proxyAwareTransport } = await import('../../src/client/transport/proxy-node.ts');
+  const { transport, close } = proxyAwareTransport({ ca: readCa(flags['tls-ca']) });
   defer(close);
   return openHttpFiles({
     urls: readUrls(target, flag),

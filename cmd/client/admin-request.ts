@@ -4,11 +4,11 @@
 import { type InferredOptionTypes } from 'yargs';
 import { z } from 'zod';
 import { omitUndefined } from '../../src/base/options.ts';
-import { QedError, tlsHint } from '../../src/base/errors.ts';
+import { QedError, connectionHint } from '../../src/base/errors.ts';
 import { openSession } from '../../src/client/client.ts';
 import { get } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { nodeTransport } from '../../src/client/transport/transport-node.ts';
+import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { adminUrls, parseResponse, type adminOptions, type mgmtOptions } from '../cli/admin.ts';
 import { readCa, readSeconds, usage } from '../cli/flags.ts';
@@ -39,7 +39,7 @@ export async function sendAdminRequest(
   const timeoutMs = readSeconds(flags.timeout, '--timeout');
   // A deadline that has passed allows no retry, and leaves the attempt only `waitMs`.
   const [retryMs, waitMs] = once ? [0, timeoutMs] : [timeoutMs, request.waitMs ?? 0];
-  const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });
+  const { transport, close } = proxyAwareTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });
   // A request that waits is slow by design. Scripts that use --json may treat stderr as a failure.
   const isQuiet = waitMs > 0 || (flags.json && !context.isTerminal);
   try {
@@ -108,7 +108,7 @@ function explain(error: QedError, hint: string): QedError {
   const { code, message, cause } = error;
   // Without a cause, the node itself reports that it cannot reach another.
   if (code === 'unreachable' && cause !== undefined)
-    return new QedError(code, message, { cause, hint: tlsHint(cause) ?? hint });
+    return new QedError(code, message, { cause, hint: connectionHint(cause) ?? hint });
   if (code !== 'outcome-unknown' || !(cause instanceof QedError)) return error;
   return new QedError(code, `${cause.message}; the request may or may not have taken effect`, {
     cause,

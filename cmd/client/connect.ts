@@ -13,7 +13,7 @@ import { type HeadStore } from '../../src/client/verified-head.ts';
 import { createClient, type Client, type ClientOptions } from '../../src/client/client.ts';
 import { type Evidence } from '../../src/verify/evidence/evidence.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
-import { nodeTransport } from '../../src/client/transport/transport-node.ts';
+import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
 import { hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
 import { readCa, readSeconds, readUrls, usage, listOption } from '../cli/flags.ts';
 import { headOptions, readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
@@ -145,7 +145,7 @@ export interface Connection {
 function readConnection(flags: ConnectionFlags, context: ProcessContext) {
   const endpoints = readEndpoints(flags.endpoint);
   const deadlineMs = readSeconds(flags.timeout, '--timeout');
-  const { transport, close } = nodeTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });
+  const { transport, close } = proxyAwareTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });
   context.defer(close);
   // Scripts that use --json may treat any stderr output as a failure.
   const isQuiet = flags.json && !context.isTerminal;

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QedError } from '../../src/base/errors.ts';
 import { classifyResponse } from '../../src/client/transport/classify-response.ts';
-import { nodeTransport } from '../../src/client/transport/transport-node.ts';
+import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
 import { type Transport } from '../../src/client/transport/transport.ts';
 import { singleKey } from '../../src/http/auth.ts';
 import { type SignedTree } from '../../src/replay/stored-head.ts';
@@ -52,7 +52,7 @@ export async function searchArchive(
   if (!flags.json) context.err(extent!);
   // The stored head is compared above. The client would take a lagging archive for a rollback.
   const heads = join(scratch, 'heads.json');
-  const { transport, close } = nodeTransport({});
+  const { transport, close } = proxyAwareTransport({});
   context.defer(close);
   const local = { ...context, network: { transport: failOnDamage(transport) } };
   const localFlags = { ...flags, endpoint: [url], 'api-key': key, discover: false, heads };

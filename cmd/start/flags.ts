@@ -279,8 +279,8 @@ export function readHost(host: string | undefined): string | undefined {
 async function readWitnesses(flags: StartFlags): Promise<ServerOptions['witnesses']> {
   const policy = readPolicy(flags['witness-policy'], '--witness-policy');
   if (policy === undefined) return undefined;
-  const { nodeTransport } = await import('../../src/client/transport/transport-node.ts');
-  const { transport } = nodeTransport({ connections: 2 });
+  const { createOutbound } = await import('../../src/http/outbound.ts');
+  const { transport } = createOutbound({ connections: 2 });
   const headers = { 'content-type': 'text/plain' };
   return {
     policy,
@@ -293,8 +293,8 @@ async function readWitnesses(flags: StartFlags): Promise<ServerOptions['witnesse
 async function readMirrors(flags: StartFlags): Promise<ServerOptions['mirrors']> {
   const urls = readUrls(flags['mirror-url'], '--mirror-url');
   if (urls.length === 0) return undefined;
-  const { nodeTransport } = await import('../../src/client/transport/transport-node.ts');
-  const { transport } = nodeTransport({ connections: 2 });
+  const { createOutbound } = await import('../../src/http/outbound.ts');
+  const { transport } = createOutbound({ connections: 2 });
   async function read(url: string, signal: AbortSignal): Promise<string | undefined> {
     const { status, bytes } = await transport('GET', url, {}, undefined, signal);
     if (status === 404) return undefined;

@@ -212,12 +212,20 @@ export function reasonOf(thrown: unknown): string {
   return /^E[A-Z]+: (.*?), [a-z]+(?: '.*')?$/s.exec(message)?.[1] ?? message;
 }
 
-/** The remedy for a failed TLS handshake. The request was not sent, and a retry would not help. */
-export function tlsHint(thrown: unknown): string | undefined {
+/** The codes of a proxy's errors, before the request is sent. Only a refusal is permanent. */
+export const PROXY_FAILED = 'ERR_PROXY_FAILED';
+export const PROXY_REFUSED = 'ERR_PROXY_REFUSED';
+
+/**
+ * The remedy for a failed TLS handshake or a proxy's refusal. The request was not sent, and a retry
+ * would not help.
+ */
+export function connectionHint(thrown: unknown): string | undefined {
   if (!isError(thrown)) return undefined;
   const { code, message, cause } = thrown;
-  if (typeof code !== 'string') return tlsHint(cause);
-  if (code === 'EPROTO' && PLAIN_HTTP.test(message)) return 'Use http://, or give the server a certificate.';
+  if (typeof code !== 'string') return connectionHint(cause);
+  if (code === PROXY_REFUSED) return 'Check HTTPS_PROXY and HTTP_PROXY, or list the host in NO_PROXY.';
+  if (PLAIN_HTTP.test(message)) return 'Use http://, or give the server a certificate.';
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return 'Use a host name that the certificate lists.';
   if (/^CERT_(?:HAS_EXPIRED|NOT_YET_VALID)/.test(code)) return 'Renew the certificate, or correct the clock.';
   if (!/SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)/.test(code)) return undefined;

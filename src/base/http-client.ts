@@ -3,7 +3,7 @@
 import http from 'node:http';
 import https from 'node:https';
 import { withTimeout } from './clock.ts';
-import { QedError, reasonOf, tlsHint } from './errors.ts';
+import { QedError, reasonOf, connectionHint } from './errors.ts';
 import { readLimited } from './read-limited.ts';
 
 export interface HttpResponse {
@@ -31,11 +31,11 @@ export interface HttpOptions {
   readonly signal?: AbortSignal | undefined;
   /** Attached to the `unreachable` error. */
   readonly hint?: string;
-  /** Default: `directTransport()`. */
+  /** Default: `directTransport()`. A request that leaves the cluster needs http/outbound.ts. */
   readonly transport?: HttpTransport;
 }
 
-const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
+export const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Resolves for every status. Rejects with `unreachable` if no complete response arrives. */
 export function httpRequest(url: string, options: HttpOptions = {}): Promise<HttpResponse> {
@@ -52,7 +52,7 @@ export function httpRequest(url: string, options: HttpOptions = {}): Promise<Htt
       if (cause instanceof QedError) throw cause;
       const isTimeout = timeout.aborted && signal?.aborted !== true;
       const reason = isTimeout ? `no response within ${timeoutMs / 1000} s` : reasonOf(cause);
-      const hint = tlsHint(cause) ?? options.hint;
+      const hint = connectionHint(cause) ?? options.hint;
       throw new QedError('unreachable', `cannot reach ${new URL(url).origin}: ${reason}`, { cause, hint });
     }
   });
@@ -65,7 +65,10 @@ export function requireSuccess(server: string, { status, bytes }: HttpResponse):
   throw new QedError('server-failed', `${server} returned ${status}: ${body}`);
 }
 
-/** Opens one connection per request, unless `settings` has an agent. */
+/**
+ * For peers and local processes: ignores proxies. Opens one connection per request, unless
+ * `settings` has an agent.
+ */
 export function directTransport(
   settings: https.RequestOptions = {},
   read: typeof readLimited = readLimited,

@@ -106,6 +106,8 @@ export interface ClientOptions {
   readonly defer?: ((task: () => void) => void) | undefined;
   /** Hash and signature implementations. Default: OpenSSL on Node, else JavaScript. */
   readonly primitives?: Primitives | undefined;
+  /** Sends the requests, for example through a proxy. Ignored with `transport`. */
+  readonly fetch?: typeof fetch | undefined;
   /** Default: `node:http` on Node, else `fetch`. */
   readonly transport?: Transport | undefined;
   readonly now?: (() => number) | undefined;
@@ -173,6 +175,7 @@ export const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
   payloadsAsOf: true,
   defer: true,
   primitives: true,
+  fetch: true,
   transport: true,
   now: true,
   random: true,
@@ -303,7 +306,7 @@ export function openSession(options: ClientOptions): Session {
   if (!trust && maxAgeMs !== undefined)
     throw new QedError('bad-request', "cannot check maxAgeMs with trust: 'none'");
   const { secret, tenant } = readCredential(options.apiKey, copyArgument(options.tenant));
-  const { transport: plain = fetchTransport(), defer = queueMicrotask } = options;
+  const { transport: plain = fetchTransport(options.fetch), defer = queueMicrotask } = options;
   const transport = trust ? detectMissingSuffix(plain, secret, tenant) : plain;
   const caller = createCaller({
     endpoints: checkEndpoints(options.endpoints),

@@ -18,6 +18,7 @@ const PRIMITIVES = { hash: opensslHash, verify: rememberValid(nativeVerify) };
 export function createClient(given: ClientOptions): Client {
   // Validated first, because the copy omits inherited options.
   const options = rejectUnknownOptions('createClient', given, CLIENT_OPTIONS);
-  const { primitives = PRIMITIVES, transport = httpTransport, defer = setImmediate } = options;
+  const { primitives = PRIMITIVES, defer = setImmediate } = options;
+  const transport = options.transport ?? (options.fetch ? undefined : httpTransport);
   return createPortableClient({ ...options, primitives, transport, defer });
 }

@@ -13,7 +13,7 @@ import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
 import { bytesOf, type Content } from '../client/session.ts';
 import { type Transport } from '../client/transport/transport.ts';
-import { nodeTransport } from '../client/transport/transport-node.ts';
+import { proxyAwareTransport } from '../client/transport/proxy-node.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
@@ -205,7 +205,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     await spool.close();
     throw error;
   }
-  const connection = options.transport ? undefined : nodeTransport({ ca: options.ca });
+  const connection = options.transport ? undefined : proxyAwareTransport({ ca: options.ca });
   const send = options.transport ?? connection!.transport;
   const closing = new AbortController();
   const isClosing = (): boolean => closing.signal.aborted;

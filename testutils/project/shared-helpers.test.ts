@@ -27,7 +27,7 @@ const RULES = [
       'src/client/transport/transport-node.ts',
       'cmd/demo/proxy.ts',
       'cmd/demo/toolbar.ts',
-      'src/archive/store/s3-client.ts',
+      'src/http/outbound.ts',
       'src/consensus/etcd/client.ts',
       'src/consensus/peers/',
     ],

@@ -16,6 +16,7 @@ from urllib.parse import quote, urlsplit
 
 from .errors import VERIFICATION_CODES, IncompleteError, QedError
 from .proofs import parse_json
+from .proxy import proxy_for
 
 RESPONSE_BYTES_MAX = 4 * 2**20
 # Covers 10,000 events with the most labels that rules can derive.
@@ -72,6 +73,11 @@ class Node:
         self._address = url.hostname, url.port or (443 if url.scheme == "https" else 80)
         self._ssl_context = ssl_context if url.scheme == "https" else None
         self._is_https = url.scheme == "https"
+        self.proxy = proxy_for(url.scheme, *self._address)
+        self._proxy_headers: Mapping[str, str] = {}
+        if self.proxy and not self._is_https:
+            # Proxies commonly allow CONNECT only to port 443, so plain HTTP is forwarded instead.
+            self._prefix, self._proxy_headers = self.endpoint, self.proxy.headers
         self._idle: list[HTTPConnection] = []
         self._pid = os.getpid()
 
@@ -100,10 +106,13 @@ class Node:
         return self._exchange(self._connection(), method, path, body, headers, until)
 
     def _connection(self) -> HTTPConnection:
-        host, port = self._address
-        if self._is_https:
-            return HTTPSConnection(host, port, context=self._ssl_context)
-        return HTTPConnection(host, port)
+        host, port = (self.proxy.host, self.proxy.port) if self.proxy else self._address
+        if not self._is_https:
+            return HTTPConnection(host, port)
+        connection = HTTPSConnection(host, port, context=self._ssl_context)
+        if self.proxy:
+            connection.set_tunnel(*self._address, dict(self.proxy.headers))
+        return connection
 
     def _exchange(
         self,
@@ -117,8 +126,12 @@ class Node:
         try:
             _connect(connection, until)
             connection.response_class = partial(_Response, until)  # type: ignore[assignment]
-            connection.request(method, self._prefix + path, body, dict(headers))
+            connection.request(
+                method, self._prefix + path, body, {**headers, **self._proxy_headers}
+            )
             response = connection.getresponse()
+            if self.proxy and response.status == 407:
+                raise _NotSentError("it needs a valid user and password (status 407)")
             limit = (
                 BULK_RECEIPT_BYTES_MAX if path.startswith("/events/bulk") else RESPONSE_BYTES_MAX
             )
@@ -289,7 +302,8 @@ class NodePool:
             status, names, body = node.send(request.method, path, request.body, headers, seconds)
         except (OSError, HTTPException) as cause:
             reason = str(cause) or type(cause).__name__
-            error = QedError("unreachable", f"{node.endpoint} could not be reached: {reason}")
+            via = f" through the proxy {node.proxy.host}:{node.proxy.port}" if node.proxy else ""
+            error = QedError("unreachable", f"{node.endpoint} could not be reached{via}: {reason}")
             error.__cause__ = cause
             was_sent = not isinstance(cause, _NotSentError)
             raise _Failure(error, again=True, maybe_done=was_sent) from None

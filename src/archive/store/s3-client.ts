@@ -2,11 +2,11 @@
 import { AwsV4Signer } from 'aws4fetch';
 import { subtle } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
-import { Agent, type Dispatcher } from 'undici';
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { connectionHint, QedError, reasonOf } from '../../base/errors.ts';
 import { readLimited } from '../../base/read-limited.ts';
 import { backoffMs, isTransientStatus } from '../../base/retry.ts';
 import { decodeUtf8, encodeHex } from '../../crypto/encoding.ts';
+import { createOutbound } from '../../http/outbound.ts';
 import { OBJECT_BYTES_MAX } from './object-store.ts';
 import { type Bucket } from './s3-credentials.ts';
 
@@ -25,7 +25,7 @@ export interface S3Response {
   readonly status: number;
   /** The S3 error code, such as NoSuchKey. */
   readonly code: string | undefined;
-  readonly headers: Dispatcher.ResponseData['headers'];
+  readonly headers: Readonly<Record<string, string>>;
   readonly bytes: Uint8Array;
   /** The error to throw if the caller does not expect this response. */
   readonly toError: () => QedError;
@@ -56,7 +56,17 @@ const HINTS = new Map<string | number | undefined, string>([
 export function createS3Client({ bucket, prefix, region, endpoint, credentials }: Bucket) {
   const name = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`;
   const base = endpoint === undefined ? awsUrl(bucket, region) : `${endpoint}/${bucket}`;
-  const agent = new Agent({ connections: CONNECTIONS, headersTimeout: TIMEOUT_MS, bodyTimeout: TIMEOUT_MS });
+  const tooLarge = (url: string) =>
+    new QedError(
+      'archive-damaged',
+      `cannot read ${new URL(url).pathname} in ${name}: over ${OBJECT_BYTES_MAX} bytes`,
+    );
+  const outbound = createOutbound({
+    connections: CONNECTIONS,
+    idleTimeoutMs: TIMEOUT_MS,
+    read: (body, url) => readLimited(body, OBJECT_BYTES_MAX, () => tooLarge(url)),
+  });
+  let isClosed = false;
   /** Deriving a signing key takes four HMACs. */
   const cache = new Map<string, ArrayBuffer>();
 
@@ -84,17 +94,16 @@ export function createS3Client({ bucket, prefix, region, endpoint, credentials }
     const url = new URL(`${base}/${key}`);
     // SigV4 requires spaces to be encoded as %20.
     url.search = new URLSearchParams(query).toString().replaceAll('+', '%20');
-    const response = await agent.request({
-      origin: url.origin,
-      path: url.pathname + url.search,
+    const signed = await sign(url, request);
+    const { signal } = new AbortController();
+    const { status, headers, bytes } = await outbound.transport(
       method,
-      headers: await sign(url, request),
-      body: request.body ?? null,
-    });
+      url.href,
+      signed,
+      request.body,
+      signal,
+    );
     const failure = `cannot ${action} in ${name}`;
-    const tooLarge = () => new QedError('archive-damaged', `${failure}: over ${OBJECT_BYTES_MAX} bytes`);
-    const bytes = await readLimited(response.body, OBJECT_BYTES_MAX, tooLarge);
-    const status = response.statusCode;
     const code = status < 300 ? undefined : errorCodeIn(bytes);
     const toError = () =>
       new QedError(
@@ -102,7 +111,7 @@ export function createS3Client({ bucket, prefix, region, endpoint, credentials }
         `${failure}: status ${status}${code === undefined ? '' : ` (${code})`}`,
         { hint: HINTS.get(code) ?? HINTS.get(status) },
       );
-    return { status, code, headers: response.headers, bytes, toError };
+    return { status, code, headers, bytes, toError };
   }
 
   /** Every write is conditional, so it is safe to repeat one whose outcome is unknown. */
@@ -113,16 +122,22 @@ export function createS3Client({ bucket, prefix, region, endpoint, credentials }
         if (tries === TRIES || !isTransient(response)) return response;
       } catch (cause) {
         if (cause instanceof QedError) throw cause;
-        if (tries === TRIES || agent.destroyed)
+        if (tries === TRIES || isClosed)
           throw new QedError('unreachable', `cannot ${request.action} in ${name}: ${reasonOf(cause)}`, {
             cause,
+            hint: connectionHint(cause),
           });
       }
       await wait(backoffMs(tries - 1, BACKOFF, Math.random));
     }
   }
 
-  return { name, send, close: () => agent.destroy() };
+  function close(): Promise<void> {
+    isClosed = true;
+    return outbound.close();
+  }
+
+  return { name, send, close };
 }
 
 /** 409 means that another conditional write of the same object is in flight. */

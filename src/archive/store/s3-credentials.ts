@@ -1,9 +1,11 @@
 // Resolves the location of an S3 bucket and its credentials in the same way as the AWS SDKs.
 import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { getProfileName, parseKnownFiles } from '@smithy/core/config';
+import { Readable } from 'node:stream';
 import { QedError, reasonOf, usage } from '../../base/errors.ts';
 import { isLoopbackUrl } from '../../base/address.ts';
 import { parseDuration } from '../../base/duration.ts';
+import { createOutbound } from '../../http/outbound.ts';
 import { type LockClass } from './object-store.ts';
 
 export interface Bucket {
@@ -38,6 +40,8 @@ const CREDENTIAL_SOURCES = [
 
 /** Outside EC2 a lookup waits for the instance metadata timeout, so "none" is cached. */
 const ANONYMOUS_CACHE_MS = 60_000;
+
+const CREDENTIALS_TIMEOUT_MS = 30_000;
 
 /** Resolves `s3://bucket/prefix` using the process environment and the files in ~/.aws. */
 export async function resolveBucket(url: string): Promise<Bucket> {
@@ -82,7 +86,7 @@ function checkEndpoint(endpoint: string): void {
 }
 
 function credentialProvider(url: string, region: string): Bucket['credentials'] {
-  const provide = defaultProvider({ clientConfig: { region } });
+  const provide = defaultProvider({ clientConfig: { region, requestHandler: awsRequestHandler() } });
   let isRequired = CREDENTIAL_SOURCES.some((name) => process.env[name]);
   let anonymousUntil = 0;
   return async () => {
@@ -100,5 +104,34 @@ function credentialProvider(url: string, region: string): Bucket['credentials'] 
       anonymousUntil = performance.now() + ANONYMOUS_CACHE_MS;
       return undefined;
     }
+  };
+}
+
+interface AwsRequest {
+  readonly method: string;
+  readonly protocol: string;
+  readonly hostname: string;
+  readonly port?: number;
+  readonly path: string;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array;
+}
+
+/**
+ * Sends the provider's requests to STS and IAM Identity Center, for which the AWS SDK would ignore
+ * the proxy. It does not use this handler for the instance and container metadata services.
+ */
+function awsRequestHandler() {
+  const { transport } = createOutbound({ connections: 2 });
+  return {
+    async handle({ method, protocol, hostname, port, path, query, headers, body }: AwsRequest) {
+      const url = new URL(`${protocol}//${hostname}${port ? `:${port}` : ''}${path}`);
+      url.search = new URLSearchParams(query).toString();
+      const content = typeof body === 'string' ? Buffer.from(body) : body;
+      const signal = AbortSignal.timeout(CREDENTIALS_TIMEOUT_MS);
+      const { status, headers: fields, bytes } = await transport(method, url.href, headers, content, signal);
+      return { response: { statusCode: status, headers: fields, body: Readable.from([bytes]) } };
+    },
   };
 }

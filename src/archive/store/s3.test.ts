@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type RequestListener } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { startForwardProxy } from '../../../testutils/fakes/forward-proxy.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { resolveBucket } from './s3-credentials.ts';
@@ -13,7 +14,11 @@ import { openBucket } from './s3.ts';
 
 const BODY = Uint8Array.of(1, 2, 3);
 
-/** One server acts as S3 and as the container credentials endpoint. */
+const ASSUMED_ROLE = `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>
+  <AccessKeyId>ASSUMED</AccessKeyId><SecretAccessKey>s</SecretAccessKey>
+</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`;
+
+/** One server acts as S3, as STS and as the container credentials endpoint. */
 async function withBucket(
   environment: (url: string, directory: string) => Record<string, string>,
   work: (put: () => Promise<IncomingHttpHeaders>) => Promise<void>,
@@ -22,6 +27,7 @@ async function withBucket(
   let issued = 0;
   const server = createServer((request, response) => {
     request.resume();
+    if (request.method === 'POST') return void response.end(ASSUMED_ROLE);
     if (request.url !== '/role') headers = request.headers;
     else issued++;
     const Expiration = new Date(Date.now() + 1_000).toISOString();
@@ -46,6 +52,25 @@ async function withBucket(
     server.close();
   }
 }
+
+it('reaches S3 and STS through the proxy', async () => {
+  const proxy = await startForwardProxy();
+  await withBucket(
+    (url, directory) => {
+      writeFileSync(join(directory, 'token'), 'identity');
+      return {
+        HTTP_PROXY: proxy.url,
+        AWS_ALLOW_HTTP: 'true',
+        AWS_ENDPOINT_URL_S3: url.replace('127.0.0.1', 's3.test'),
+        AWS_ENDPOINT_URL_STS: url.replace('127.0.0.1', 'sts.test'),
+        AWS_WEB_IDENTITY_TOKEN_FILE: join(directory, 'token'),
+        AWS_ROLE_ARN: 'arn:aws:iam::1:role/qed',
+      };
+    },
+    async (put) => expect((await put()).authorization).toContain('Credential=ASSUMED/'),
+  ).finally(proxy.close);
+  expect(proxy.requests.join()).toMatch(/^POST http:\/\/sts\.test.*PUT http:\/\/s3\.test/);
+});
 
 it('sends the signed checksum that Object Lock requires', () =>
   withBucket(

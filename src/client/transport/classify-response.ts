@@ -3,7 +3,15 @@
 // A server-reported error never has kind `verification`, which is reserved for local verification.
 import { fieldOf, fieldsOf } from '../../base/json.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
-import { errorTable, hasCode, isErrorCode, QedError, reasonOf, tlsHint } from '../../base/errors.ts';
+import {
+  errorTable,
+  hasCode,
+  isErrorCode,
+  PROXY_FAILED,
+  QedError,
+  reasonOf,
+  connectionHint,
+} from '../../base/errors.ts';
 import { decodeResponse } from '../../protocol/proofs/page-events.ts';
 import { type TransportResponse } from './transport.ts';
 
@@ -139,6 +147,7 @@ const NEVER_SENT = new Set([
   'EHOSTUNREACH',
   'ERR_SOCKET_CONNECTION_TIMEOUT',
   'UND_ERR_CONNECT_TIMEOUT',
+  PROXY_FAILED,
 ]);
 
 /** Classifies a transport error. A QedError means an unusable response, any other means none. */
@@ -146,7 +155,7 @@ export function classifyFailure(cause: unknown, url: string, timedOut: boolean):
   if (cause instanceof QedError) return { kind: 'broken', error: cause, maybeDone: true };
   const code = timedOut ? 'timed out' : (codeOf(cause) ?? codeOf(fieldOf(cause, 'cause')));
   const { origin } = new URL(url);
-  const tls = tlsHint(cause);
+  const permanent = connectionHint(cause);
   const hint =
     code === 'ECONNREFUSED'
       ? 'Check that the server is running, or add other nodes as endpoints.'
@@ -159,9 +168,9 @@ export function classifyFailure(cause: unknown, url: string, timedOut: boolean):
       })
     : new QedError('unreachable', `${origin} could not be reached: ${reasonOf(cause)}`, {
         cause,
-        hint: tls ?? corsHint(url) ?? hint,
+        hint: permanent ?? corsHint(url) ?? hint,
       });
-  if (tls !== undefined) return { kind: 'broken', error, maybeDone: false };
+  if (permanent !== undefined) return { kind: 'broken', error, maybeDone: false };
   return { kind: 'lost', error, maybeDone: code === undefined || !NEVER_SENT.has(code), isTimeout: timedOut };
 }
 

@@ -6,6 +6,9 @@ import { createServer as createTlsServer } from 'node:tls';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { classifyFailure } from './classify-response.ts';
 import { createClient } from '../client.ts';
+import { createClient as createNodeClient } from '../index-node.ts';
+import { proxyAwareTransport } from './proxy-node.ts';
+import { startForwardProxy } from '../../../testutils/fakes/forward-proxy.ts';
 import { httpTransport, nodeTransport } from './transport-node.ts';
 import { RESPONSE_BYTES_MAX, fetchTransport, responseBytesMax, type Transport } from './transport.ts';
 import { CHUNK_BYTES, chunkPath, encodeChunk, PAYLOADS } from '../../archive/chunks.ts';
@@ -42,6 +45,35 @@ const largestChunk = encodeChunk(PAYLOADS, [
 
 const node = nodeTransport();
 afterAll(() => node.close());
+
+it.each([createClient, createNodeClient])('sends requests with the given fetch', async (create) => {
+  const fetch = () => Promise.resolve(Response.json({ code: 'forbidden', message: 'mine' }, { status: 403 }));
+  await expect(create({ endpoints: ['http://a.test'], trust: 'none', fetch }).info()).rejects.toThrow('mine');
+});
+
+it('uses the proxy, and knows that a request that it refused had no effect', async () => {
+  const proxy = await startForwardProxy('me:secret');
+  const env = { HTTP_PROXY: proxy.url.replace('//', '//me:secret@'), HTTPS_PROXY: proxy.url };
+  const { transport, close } = proxyAwareTransport({ env });
+  const send = (url: string) => transport('GET', url, {}, undefined, new AbortController().signal);
+  try {
+    await withServer(
+      (_request, response) => response.end(Buffer.alloc(2 * RESPONSE_BYTES_MAX)),
+      async (url) => {
+        const { bytes } = await send(`${url.replace('127.0.0.1', 'a.test')}/events/bulk`);
+        expect(bytes.length).toBe(2 * RESPONSE_BYTES_MAX);
+      },
+    );
+    const client = createClient({ endpoints: ['https://a.test'], trust: 'none', transport });
+    await expect(client.add('event')).rejects.toMatchObject({
+      code: 'unreachable',
+      message: expect.stringContaining(`the proxy ${proxy.url} needs a valid user and password`) as string,
+    });
+  } finally {
+    await close();
+    proxy.close();
+  }
+});
 
 describe.each<[string, Transport]>([
   ['fetch', fetchTransport()],

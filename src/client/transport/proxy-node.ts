@@ -1,0 +1,26 @@
+// The transport of commands, agents and the gateway. It needs undici, so the SDK does not have it.
+import { readLimited } from '../../base/read-limited.ts';
+import { createOutbound, type OutboundOptions } from '../../http/outbound.ts';
+import { createProxySelector } from '../../http/proxy-settings.ts';
+import { nodeTransport, type NodeTransport, type NodeTransportOptions } from './transport-node.ts';
+import { responseBytesMax, responseTooLarge } from './transport.ts';
+
+/**
+ * Like `nodeTransport`, but uses the proxy of the environment. Direct requests stay with
+ * `node:http`, because loading undici would slow down every short command.
+ */
+export function proxyAwareTransport(
+  options: NodeTransportOptions & Pick<OutboundOptions, 'env'> = {},
+): NodeTransport {
+  const selectProxy = createProxySelector(options.env);
+  const direct = nodeTransport(options);
+  const proxied = createOutbound({
+    ...options,
+    read: (body, url) => readLimited(body, responseBytesMax(url), () => responseTooLarge(url)),
+  });
+  return {
+    transport: async (method, url, ...rest) =>
+      (selectProxy(new URL(url)) ? proxied : direct).transport(method, url, ...rest),
+    close: () => direct.close().then(proxied.close),
+  };
+}

@@ -1,0 +1,198 @@
+// HTTP requests that leave the cluster: to S3, witnesses, receivers and the OpenID Connect issuer.
+// They use the proxy of the environment. Requests between peers never come here.
+//
+// undici is loaded by the first request, because most commands send none. Its ProxyAgent is not
+// used: that reconnects forever if a proxy drops a CONNECT, and its errors do not name the proxy.
+import { Socket } from 'node:net';
+import type { buildConnector, Dispatcher } from 'undici';
+import { PROXY_FAILED, PROXY_REFUSED, QedError, reasonOf } from '../base/errors.ts';
+import { RESPONSE_BYTES_MAX, type HttpResponse, type HttpTransport } from '../base/http-client.ts';
+import { readLimited } from '../base/read-limited.ts';
+import { isTransientStatus } from '../base/retry.ts';
+import { createProxySelector, type Environment, type Proxy } from './proxy-settings.ts';
+
+export interface OutboundOptions {
+  /** Maximum connections per server. Default: 16. */
+  readonly connections?: number | undefined;
+  /** Trusted CA certificates of servers, in PEM. Default, and for a proxy: Node's trust store. */
+  readonly ca?: string | undefined;
+  /** Skips the verification of servers' certificates. */
+  readonly insecure?: boolean | undefined;
+  /** Limits the wait for the headers, and for each part of the body. Default: no limit. */
+  readonly idleTimeoutMs?: number;
+  /** Consumes a response body. Default: up to 4 MiB, beyond which it throws `server-failed`. */
+  readonly read?: (body: AsyncIterable<unknown>, url: string) => Promise<Uint8Array>;
+  /** Default: the process environment. */
+  readonly env?: Environment | undefined;
+}
+
+export interface OutboundResponse extends HttpResponse {
+  /** The names are in lower case. */
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+export interface Outbound {
+  /**
+   * Resolves for every status, and never follows redirects. Rejects as soon as the signal aborts.
+   * No error contains the credentials of the proxy.
+   */
+  readonly transport: (...request: Parameters<HttpTransport>) => Promise<OutboundResponse>;
+  /** Fails pending and later requests. Idle connections do not keep the process alive. */
+  readonly close: () => Promise<void>;
+}
+
+const TUNNEL_TIMEOUT_MS = 10_000;
+
+export function createOutbound(options: OutboundOptions = {}): Outbound {
+  const { read = readBody } = options;
+  const selectProxy = createProxySelector(options.env);
+  let pools: Promise<Pools> | undefined;
+  let isClosed = false;
+
+  const send: Outbound['transport'] = async (method, target, given, body, signal) => {
+    if (isClosed) throw new Error('the HTTP client is closed');
+    const url = new URL(target);
+    const proxy = selectProxy(url);
+    const { request } = await (pools ??= openPools(options));
+    const headers = { ...basicAuthorization(url), ...given };
+    const response = await request(url, proxy, { method, headers, body: body ?? null, signal });
+    const fields = Object.entries(response.headers).map(([name, value]) => [name, [value].flat().join(', ')]);
+    return {
+      status: response.statusCode,
+      headers: Object.fromEntries(fields) as Record<string, string>,
+      bytes: await read(response.body, target),
+    };
+  };
+
+  return {
+    // undici notices an abort only once it has a connection.
+    transport: (method, url, headers, body, signal) =>
+      new Promise((resolve, reject) => {
+        signal.throwIfAborted();
+        const abort = (): void => reject(new Error('the request was aborted'));
+        signal.addEventListener('abort', abort);
+        void send(method, url, headers, body, signal)
+          .then(resolve, reject)
+          .finally(() => signal.removeEventListener('abort', abort));
+      }),
+    async close() {
+      isClosed = true;
+      await (await pools)?.destroy();
+    },
+  };
+}
+
+interface Request extends Pick<Dispatcher.RequestOptions, 'method' | 'body' | 'signal'> {
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+interface Pools {
+  readonly request: (
+    url: URL,
+    proxy: Proxy | undefined,
+    request: Request,
+  ) => Promise<Dispatcher.ResponseData>;
+  readonly destroy: () => Promise<unknown>;
+}
+
+async function openPools({
+  connections = 16,
+  ca,
+  insecure,
+  idleTimeoutMs = 0,
+}: OutboundOptions): Promise<Pools> {
+  const { default: undici } = await import('undici');
+  const limits = { connections, headersTimeout: idleTimeoutMs, bodyTimeout: idleTimeoutMs };
+  const toServer = undici.buildConnector({ ca, rejectUnauthorized: insecure !== true });
+  const toProxy = undici.buildConnector({});
+  const direct = new undici.Agent({ ...limits, connect: toServer });
+  const proxies = new undici.Agent({
+    ...limits,
+    // The certificate of a proxy has its own name, not that of the Host header.
+    connect: ({ servername: _, ...address }, callback) =>
+      toProxy(address, (...result) => {
+        if (result[0] === null) callback(...result);
+        else callback(proxyFailure(`${address.protocol}//${address.host}`, result[0]), null);
+      }),
+  });
+  /** By the origin of their proxy. */
+  const tunnels = new Map<string, Dispatcher>();
+
+  async function openTunnel(proxy: Proxy, { host, port }: buildConnector.Options) {
+    const path = port ? `${host}` : `${host}:443`;
+    const request = { origin: proxy.origin, path, headersTimeout: TUNNEL_TIMEOUT_MS };
+    const { statusCode, socket } = await proxies
+      .connect({ ...request, headers: { ...proxy.headers, host: path } })
+      .catch((cause: unknown) => Promise.reject(proxyFailure(proxy.origin, cause)));
+    if (statusCode === 200 && socket instanceof Socket) return socket;
+    socket.on('error', () => undefined).destroy();
+    throw proxyRefusal(proxy, statusCode);
+  }
+
+  function tunnelThrough(proxy: Proxy): Dispatcher {
+    const connect: buildConnector.connector = (address, callback) =>
+      void openTunnel(proxy, address)
+        .then((httpSocket) => toServer({ ...address, httpSocket }, callback))
+        .catch((error: unknown) => callback(proxyFailure(proxy.origin, error), null));
+    const agent = tunnels.get(proxy.origin) ?? new undici.Agent({ ...limits, connect });
+    tunnels.set(proxy.origin, agent);
+    return agent;
+  }
+
+  return {
+    async request(url, proxy, request) {
+      const { origin, host } = url;
+      const path = url.pathname + url.search;
+      if (!proxy) return direct.request({ ...request, origin, path });
+      if (url.protocol === 'https:') return tunnelThrough(proxy).request({ ...request, origin, path });
+      // Proxies commonly allow CONNECT only to port 443, so plain HTTP is forwarded instead.
+      const headers = { host, ...request.headers, ...proxy.headers };
+      const response = await proxies.request({
+        ...request,
+        origin: proxy.origin,
+        path: origin + path,
+        headers,
+      });
+      if (response.statusCode !== 407) return response;
+      await response.body.dump();
+      throw proxyRefusal(proxy, response.statusCode);
+    },
+    destroy: () => Promise.all([direct, proxies, ...tunnels.values()].map((agent) => agent.destroy())),
+  };
+}
+
+class ProxyError extends Error {
+  readonly code: string;
+
+  constructor(code: string, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+function proxyFailure(origin: string, cause: unknown): ProxyError {
+  if (cause instanceof ProxyError) return cause;
+  return new ProxyError(PROXY_FAILED, `cannot connect through the proxy ${origin}: ${reasonOf(cause)}`);
+}
+
+function proxyRefusal({ origin }: Proxy, status: number): ProxyError {
+  if (isTransientStatus(status))
+    return new ProxyError(PROXY_FAILED, `the proxy ${origin} cannot reach the server (status ${status})`);
+  const reason =
+    status === 407 || status === 401 ? 'needs a valid user and password' : 'refused the connection';
+  return new ProxyError(PROXY_REFUSED, `the proxy ${origin} ${reason} (status ${status})`);
+}
+
+/** undici ignores the credentials in a URL. */
+function basicAuthorization({ username, password }: URL): Record<string, string> {
+  if (username === '' && password === '') return {};
+  const login = Buffer.from(decodeURIComponent(`${username}:${password}`));
+  return { authorization: `Basic ${login.toString('base64')}` };
+}
+
+/** The error omits the path, which may be a secret. */
+function readBody(body: AsyncIterable<unknown>, url: string): Promise<Uint8Array> {
+  const tooLarge = () =>
+    new QedError('server-failed', `the response from ${new URL(url).origin} is too large`);
+  return readLimited(body, RESPONSE_BYTES_MAX, tooLarge);
+}
