@@ -101,12 +101,23 @@ it('erases from a corrupt block, and lists its other payloads as missing', async
   expect([await versionsOnDisk(disk), await payloads.missing(0, 9)]).toEqual([[], [1]]);
 });
 
-it.each([ENTRIES, PAYLOADS])('does not open if %s is short or missing', async (path) => {
+it.each([ENTRIES, PAYLOADS])('treats a short or missing %s as corrupt blocks', async (path) => {
+  for (const isMissing of [false, true]) {
+    const log = await flushedLog();
+    const { length } = await log.disk.read(path);
+    if (isMissing) await log.disk.remove(path);
+    else log.disk.corrupt(path, (bytes) => bytes.slice(0, 3));
+    const { sealed, disk } = await reopen(log);
+    expect(await disk.read(path)).toHaveLength(length);
+    await expect(sealed.checkUnsealed({ first: 0, end: 2 })).rejects.toMatchObject({ code: 'block-damaged' });
+  }
+});
+
+it('leaves the files untouched if their database names a predecessor of one', async () => {
   const log = await flushedLog();
-  log.disk.corrupt(path, (bytes) => bytes.slice(0, -1));
+  await log.disk.rename(PAYLOADS, `${SEGMENTS}/0000000001.payloads`);
   await expect(reopen(log)).rejects.toMatchObject(CORRUPT);
-  await log.disk.remove(path);
-  await expect(reopen(log)).rejects.toMatchObject(CORRUPT);
+  expect(await versionsOnDisk(log.disk)).toEqual([0, 1]);
 });
 
 it('leaves the files untouched if their database is missing', async () => {

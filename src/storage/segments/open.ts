@@ -4,6 +4,9 @@
 // lengths in the same atomic write as all other buffered rows. Opening discards whatever the Store
 // does not record, and the WAL supplies it again. So no tail is ever parsed, and a short file or a
 // wrong checksum is always corruption, never the result of a crash.
+//
+// Opening pads a short or missing file with zeros. Its lost blocks then fail their checksums, so
+// reads and repairs know only one kind of damage, and appends continue at the recorded length.
 import { type Hash } from '../../crypto/hash.ts';
 import { leafTileOf } from '../../trees/history/store-layout.ts';
 import { type TenantOf } from '../../protocol/tenant-cache.ts';
@@ -117,7 +120,7 @@ function ownsFiles(store: Store): boolean {
   return store.get(keyOf(ROW.segmentLength)) !== undefined;
 }
 
-/** Cuts the files back to their recorded lengths. Changes nothing if it finds corruption. */
+/** Gives the files their recorded lengths. Changes nothing if the Store is not theirs. */
 async function recover(
   { store, files, sealed }: LoaderParts,
   lengths: ReadonlyMap<string, number>,
@@ -125,12 +128,17 @@ async function recover(
   const sizes = await files.list();
   // Damage to a sealed file affects only the reads of that file, and can be repaired.
   for (const { name } of sealed.all().flatMap(filesOf)) sizes.delete(name);
-  for (const [name, length] of lengths) {
-    const size = sizes.get(name);
-    if (size === undefined) throw corrupt(`${name} is missing`);
-    if (size < length) throw corrupt(`${name} has ${size} bytes instead of ${length}`);
-  }
-  const excess = [...sizes].filter(([name, size]) => SEGMENT_NAME.test(name) && size !== lengths.get(name));
+  const sizeOf = (name: string): number => sizes.get(name) ?? 0;
+  const short = [...lengths].filter(([name, length]) => sizeOf(name) < length);
+  const excess = [...sizes].filter(
+    ([name, size]) => SEGMENT_NAME.test(name) && size > (lengths.get(name) ?? -1),
+  );
+  // An older copy of the Store names files that were replaced, and would delete their successors.
+  const unknown = excess.find(([name]) => !lengths.has(name));
+  if (short[0] && unknown)
+    throw corrupt(`${short[0][0]} is short or missing, and the database does not know ${unknown[0]}`);
+  for (const [name, length] of short)
+    await files.write(name, sizeOf(name), new Uint8Array(length - sizeOf(name)));
   if (excess.length === 0) return;
   // A lost database must not cause the deletion of every event.
   if (!ownsFiles(store)) throw corrupt('the database that belongs to them is missing');

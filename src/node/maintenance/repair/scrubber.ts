@@ -11,6 +11,7 @@ import { assert } from '../../../base/errors.ts';
 import { backoffMs } from '../../../base/retry.ts';
 import { type Damage } from '../../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
+import { split } from '../../../storage/segments/layout.ts';
 import { type NodeContext } from '../../node.ts';
 import { checkObjects, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
 import { checkFiles, repairFiles, restoreFromAnywhere, segmentOf } from './local-repair.ts';
@@ -38,15 +39,23 @@ export class Scrubber {
   /** Loaded by the first `save`, with which every step begins. */
   #progress: ScrubState | undefined;
   #saved = '';
+  /** The segments that were unsealed at startup, until they are checked. */
+  #unchecked: VersionRange[];
 
   constructor(options: ScrubberOptions) {
     this.#options = options;
+    const { sealed, entries } = options.state;
+    this.#unchecked = Array.from(split(sealed.end, entries.size, sealed.segmentLength), ([first, end]) => ({
+      first,
+      end,
+    }));
   }
 
   /** Never rejects. */
   async step(): Promise<void> {
     const { health, state } = this.#options;
     await this.save();
+    if (health.status().isStateUsable) await this.#checkUnsealed();
     for (const damage of health.status().damage)
       await this.#attempt(damage, `repair ${damage.name}`, () => this.#repair(damage));
     if (!health.status().isStateUsable) return;
@@ -77,6 +86,17 @@ export class Scrubber {
       () => json,
       () => '',
     );
+  }
+
+  /** Their files change, so they are the likeliest to be damaged, and sealing will need them. */
+  async #checkUnsealed(): Promise<void> {
+    const { state, health } = this.#options;
+    for (const segment of this.#unchecked)
+      await this.#attempt(segment, `check the segment at version ${segment.first}`, async () => {
+        const damage = await checkFiles(state, segment);
+        if (damage) health.reportDamage(damage);
+        this.#unchecked = this.#unchecked.filter((other) => other !== segment);
+      });
   }
 
   async #repair(damage: Damage): Promise<void> {

@@ -1,9 +1,17 @@
-// Opening a log reads its newest entries, so damage to those is repaired before the node runs.
+// Repairs the entries without which a node cannot open its state: those of the last bundle, and
+// those that are newer than the tree images. The running node repairs everything else.
+//
+// The trees are not open yet, so copies are verified against the rows of the database: a full
+// bundle against its hash in the level-1 tile, and the last one against the history digest. Nothing
+// is written before that, because a wrong block with a valid checksum would hide the damage.
+//
+// The engine is not open either, so the node neither votes nor signs meanwhile.
 import { type Copy } from '../../../archive/repair/copies.ts';
 import { hashBundle } from '../../../archive/repair/salvage.ts';
-import { QedError } from '../../../base/errors.ts';
+import { assert, hasCode, QedError } from '../../../base/errors.ts';
 import { type Peer } from '../../../consensus/peers/peer.ts';
-import { equalBytes } from '../../../crypto/encoding.ts';
+import { concat, equalBytes } from '../../../crypto/encoding.ts';
+import { openView } from '../../../state/balloon-rows.ts';
 import { type SnapshotTarget } from '../../../state/snapshot/install.ts';
 import { DamageError, unlessDamaged, type Damage } from '../../../storage/sealed/damage.ts';
 import {
@@ -15,8 +23,10 @@ import {
 import { type VersionRange } from '../../../storage/sealed/object.ts';
 import { bundleOf, split } from '../../../storage/segments/layout.ts';
 import { openSegments, type Segments } from '../../../storage/segments/open.ts';
+import { type SealedSegment } from '../../../storage/segments/types.ts';
+import { DIGEST_BYTES } from '../../../crypto/hash.ts';
 import { ENTRY_BYTES } from '../../../trees/history/entry.ts';
-import { perfectRoot } from '../../../trees/history/merkle.ts';
+import { leafHashesTo, perfectRoot } from '../../../trees/history/merkle.ts';
 import { TILE_WIDTH } from '../../../trees/history/position.ts';
 import { tileKey } from '../../../trees/history/store-layout.ts';
 import { hashAt } from '../../../trees/history/tile.ts';
@@ -25,6 +35,9 @@ import { type JoinSources, openJoinedState } from '../../snapshot/join.ts';
 import { type StateMachine } from '../../../state/state-machine.ts';
 
 type StartupSources = JoinSources & { readonly members: () => Promise<readonly Peer[]> };
+
+const NO_COPY_HINT =
+  'Start again when a peer or the archive is reachable. If neither has these events, run qed recover on this data directory.';
 
 export async function openRepairing(target: SnapshotTarget, sources: StartupSources): Promise<StateMachine> {
   for (const tried = new Set<number>(); ;) {
@@ -36,15 +49,14 @@ export async function openRepairing(target: SnapshotTarget, sources: StartupSour
       const segments = await openSegments({ ...target, files: target.openFiles() });
       const isRepaired = await repairEntries(segments, sources, damage).finally(() => segments.close());
       if (!isRepaired || tried.has(damage.first))
-        throw new QedError('block-damaged', `cannot start: ${message}`, {
-          hint: 'Start again when a peer or the archive is reachable. If neither has these events, see qed recover --help.',
-        });
+        throw new QedError('block-damaged', `cannot start: ${message}`, { hint: NO_COPY_HINT });
       tried.add(damage.first);
       sources.logger.warn(`repaired the missing or corrupt ${damage.name}`);
     }
   }
 }
 
+/** True if the damage is gone. */
 async function repairEntries(
   segments: Segments,
   { members, archive, log, signal }: StartupSources,
@@ -58,7 +70,15 @@ async function repairEntries(
     ...(await archivedCopies(archive, log, segment ?? { first: sealed.end, end: entries.size })),
     ...(await members()).map((peer) => peerCopy(peer, signal)),
   ]);
-  if (!segment) return repairBlock(segments, copies, damage);
+  if (segment) return repairSealed(segments, copies, segment);
+  // All of them, because each attempt to open the state may replay many entries.
+  for (const [first, end] of split(sealed.end, entries.size, TILE_WIDTH))
+    await repairUnsealed(segments, copies, { first, end });
+  return isReadable(segments, damage.first);
+}
+
+async function repairSealed(segments: Segments, copies: Set<Copy>, segment: SealedSegment): Promise<boolean> {
+  const { sealed } = segments;
   const bundles: EncodedBundle[] = [];
   for (const [first, end] of split(segment.first, segment.end, TILE_WIDTH)) {
     const bundle = await findBundle(segments, copies, { first, end });
@@ -70,36 +90,63 @@ async function repairEntries(
   return true;
 }
 
-async function repairBlock(segments: Segments, copies: Set<Copy>, block: VersionRange): Promise<boolean> {
-  const skipped = block.first % TILE_WIDTH;
-  const first = block.first - skipped;
-  const end = first + TILE_WIDTH <= segments.entries.size ? first + TILE_WIDTH : block.end;
-  const bundle = await findBundle(segments, copies, { first, end });
-  if (!bundle) return false;
-  await segments.sealed.repairUnsealed(
-    block.first,
-    bundle.entries.subarray(skipped * ENTRY_BYTES),
-    bundle.headers.slice(skipped),
-  );
-  return true;
+/** A copy may lag behind this node, so it needs to reach only the last corrupt block. */
+async function repairUnsealed(
+  segments: Segments,
+  copies: Set<Copy>,
+  { first, end }: VersionRange,
+): Promise<void> {
+  let intactFrom = end;
+  while (intactFrom > first && isReadable(segments, intactFrom - 1)) intactFrom -= 1;
+  if (intactFrom === first) return;
+  const rest = segments.entries.entries(intactFrom, end);
+  const bundle = await findBundle(segments, copies, { first, end: intactFrom }, rest);
+  if (bundle) await segments.sealed.repairUnsealed(first, bundle.entries, bundle.headers);
 }
 
-/** The last, partial bundle has no stored hash. Opening checks it against the root of the log. */
+function isReadable({ entries }: Segments, version: number): boolean {
+  return entries.readLocal(version, () => entries.kind(version)) !== undefined;
+}
+
+/** A verified copy of the start of a bundle. `rest` has the entries that complete the bundle. */
 async function findBundle(
-  { sealed, history }: Segments,
+  segments: Segments,
   copies: Set<Copy>,
   range: VersionRange,
+  rest: Uint8Array = new Uint8Array(0),
 ): Promise<Bundle | undefined> {
-  const { hash } = sealed.codec;
-  const index = bundleOf(range.first);
   for (const copy of copies) {
+    // A copy that is unreachable costs one timeout at most.
     const found = await copy.bundle(range).catch(() => void copies.delete(copy));
-    const bundle = found && hashBundle(hash, found, range);
-    if (!bundle) continue;
-    if (bundle.headers.length < TILE_WIDTH) return bundle;
-    const roots = history.get(tileKey(1, bundleOf(index)));
-    if (roots && equalBytes(perfectRoot(hash, bundle.leaves), hashAt(roots, index % TILE_WIDTH)))
-      return bundle;
+    const bundle = found && hashBundle(segments.sealed.codec.hash, found, range);
+    if (bundle && isLogged(segments, range.first, concat(bundle.entries, rest))) return bundle;
   }
   return undefined;
+}
+
+function isLogged(
+  { sealed, history, entries: { size } }: Segments,
+  first: number,
+  entries: Uint8Array,
+): boolean {
+  const { hash } = sealed.codec;
+  const width = entries.length / ENTRY_BYTES;
+  assert(
+    first % TILE_WIDTH === 0 && width === Math.min(TILE_WIDTH, size - first),
+    'only a whole bundle can be verified',
+  );
+  if (width === TILE_WIDTH) {
+    const leaves = new Uint8Array(width * DIGEST_BYTES);
+    leafHashesTo(hash, entries, leaves, 0);
+    const roots = history.get(tileKey(1, bundleOf(bundleOf(first))));
+    return !!roots && equalBytes(perfectRoot(hash, leaves), hashAt(roots, bundleOf(first) % TILE_WIDTH));
+  }
+  try {
+    // The last bundle is the only one whose entries this reads.
+    openView(hash, { get: history.get, entries: () => entries });
+    return true;
+  } catch (error) {
+    if (hasCode(error, 'store-corrupt')) return false;
+    throw error;
+  }
 }
