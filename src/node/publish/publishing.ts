@@ -1,5 +1,6 @@
 // Wires a node to its outbox, witnesses and gossip.
 import { setMaxListeners } from 'node:events';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { type FastifyBaseLogger } from 'fastify';
@@ -10,10 +11,11 @@ import { formatNote, parseNote } from '../../crypto/note.ts';
 import { type Policy } from '../../crypto/policy.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { withTimeout } from '../../base/clock.ts';
-import { QedError } from '../../base/errors.ts';
+import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
 import { MEMBERS_MAX } from '../../consensus/peers/members.ts';
 import { emptyRoot } from '../../trees/history/merkle.ts';
 import { openLevelStore } from '../../storage/level.ts';
+import { type Store } from '../../storage/store.ts';
 import { startGossip, urlsOf, type ServerGossip, type GossipConfig } from './gossip.ts';
 import { formatAddress, type Address } from '../../http/listen.ts';
 import { type Metrics } from '../../http/metrics.ts';
@@ -160,10 +162,7 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     signal: stop.signal,
   });
   const outbox: Outbox = await openOutbox({
-    store: await openLevelStore(join(path, 'outbox'), {
-      cacheBytes: OUTBOX_BYTES,
-      writeBufferBytes: OUTBOX_BYTES,
-    }),
+    store: await openOutboxStore(join(path, 'outbox'), logger),
     version: () => node.reader.version,
     signed: (version) => node.reader.signed(version).signedSnapshot,
     snapshot: node.reader.snapshot,
@@ -232,6 +231,27 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
       await gossip?.close();
     },
   };
+}
+
+/**
+ * Replaces a corrupt outbox with an empty one. It holds no event, vote or record, and the leader
+ * publishes the newest snapshot again. What is lost is the list of earlier publications, and with
+ * it the local rollback check of this one start.
+ */
+async function openOutboxStore(directory: string, logger: FastifyBaseLogger): Promise<Store> {
+  const open = () => openLevelStore(directory, { cacheBytes: OUTBOX_BYTES, writeBufferBytes: OUTBOX_BYTES });
+  try {
+    return await open();
+  } catch (error) {
+    if (!hasCode(error, 'store-corrupt')) throw error;
+    logger.error(
+      `${reasonOf(error)}; starting with an empty outbox, without comparing the log with this node's last publication`,
+    );
+  }
+  // The directory stays, because it may be a link or a mount point.
+  for (const name of await readdir(directory))
+    if (name !== 'lost+found') await rm(join(directory, name), { recursive: true });
+  return open();
 }
 
 /** The local checkpoint, submitted to witnesses to detect a rollback. */
