@@ -96,7 +96,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'block-damaged':
     'A block of stored events is missing or corrupt. Retry, or use another node while this one repairs it.',
   'store-corrupt':
-    'Stored data is corrupt or was modified. Do not use this copy; rebuild it from a peer or the archive.',
+    'Stored data is corrupt or was modified. Run qed rebuild on a node of a cluster, and qed recover on a single node.',
   'archive-damaged':
     'A file of an archive or external log is missing or does not match the signed checkpoint. The message names it.',
   'archive-foreign':

@@ -78,10 +78,14 @@ export function parseStored<Value>(
   path: string,
   bytes: Uint8Array,
   schema: { parse: (json: unknown) => Value },
+  hint?: string,
 ): Value {
   try {
     return schema.parse(JSON.parse(new TextDecoder().decode(bytes)));
   } catch (cause) {
-    throw new QedError('store-corrupt', `cannot parse ${path}: the file is corrupt`, { cause });
+    throw new QedError('store-corrupt', `cannot parse ${path}: the file is corrupt`, {
+      ...(hint !== undefined && { hint }),
+      cause,
+    });
   }
 }

@@ -2,9 +2,7 @@
 // its errors only by their text, so the texts are matched here and nowhere else. Corruption is
 // never reported as "not found", and a full or locked disk never as corruption.
 import { QedError, type ErrorCode } from '../base/errors.ts';
-
-export const CORRUPT_HINT =
-  'Do not use this copy. In a cluster, fetch the data from the other nodes with qed rebuild; otherwise from an archive with qed recover --from.';
+import { CORRUPT_HINT } from './store.ts';
 
 interface ErrorMapping {
   /** Matched against the code and text of the innermost cause. */

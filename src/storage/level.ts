@@ -23,10 +23,20 @@ import { fieldOf } from '../base/json.ts';
 import { writeFileAtomic } from '../base/atomic-file.ts';
 import { QedError } from '../base/errors.ts';
 import { createLifecycle } from './store-lifecycle.ts';
-import { CORRUPT_HINT, storeError } from './level-errors.ts';
+import { storeError } from './level-errors.ts';
 import { openLevel } from './level-open.ts';
 import { makeDirectory } from '../base/make-directory.ts';
-import { checkRange, checkWrites, type Range, type Span, type Store, type Write, del, put } from './store.ts';
+import {
+  CORRUPT_HINT,
+  checkRange,
+  checkWrites,
+  type Range,
+  type Span,
+  type Store,
+  type Write,
+  del,
+  put,
+} from './store.ts';
 import { checkTables } from './sstable-checksums.ts';
 import { checkFormat, formatTag } from '../base/versions.ts';
 import { rowKey } from './numbered-rows.ts';

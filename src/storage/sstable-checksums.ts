@@ -17,6 +17,7 @@ import { promisify } from 'node:util';
 import { QedError } from '../base/errors.ts';
 import { viewOf, ByteReader } from '../base/bytes.ts';
 import { equalBytes } from '../crypto/encoding.ts';
+import { CORRUPT_HINT } from './store.ts';
 
 const FOOTER_BYTES = 48;
 const TRAILER_BYTES = 5;
@@ -51,7 +52,8 @@ export async function checkTables(
 
 /** `file` is the path that the error names. */
 export function checkTable(file: string, table: Uint8Array): void {
-  const corrupt = (why: string) => new QedError('store-corrupt', `${file} is corrupt: ${why}`);
+  const corrupt = (why: string) =>
+    new QedError('store-corrupt', `${file} is corrupt: ${why}`, { hint: CORRUPT_HINT });
   const end = table.length - FOOTER_BYTES;
   if (end < 0 || !equalBytes(table.subarray(-MAGIC.length), MAGIC)) throw corrupt('invalid table footer');
   let covered = 0;

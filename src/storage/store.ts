@@ -33,9 +33,13 @@ export function readNumber(rows: Pick<Store, 'get'>, key: Uint8Array): number | 
   return value && new ByteReader(value, corrupt).u64();
 }
 
+/** For a node's database or WAL, neither of which can be repaired in place. */
+export const CORRUPT_HINT =
+  'In a cluster, run qed rebuild. On a single node, run qed recover on this data directory, or qed recover --from with an archive and an empty --path.';
+
 export function corrupt(why: string, cause?: unknown): QedError {
   return new QedError('store-corrupt', `the stored log is corrupt: ${why}`, {
-    hint: 'Do not use this copy. Rebuild it from a peer or the archive.',
+    hint: CORRUPT_HINT,
     cause,
   });
 }

@@ -2,6 +2,7 @@
 // joining a cluster.
 import { equalBytes } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
+import { CORRUPT_HINT } from '../../storage/store.ts';
 import { encodeChange } from '../raft/conf-change-codec.ts';
 import { noMembers } from '../raft/membership.ts';
 import {
@@ -56,7 +57,7 @@ export async function loadMemberState(
   if (typeof start === 'object') return joinCluster(wal, start, appliedIndex, isImporting);
   if (start === 'resume' || appliedIndex > 0)
     throw new QedError('store-corrupt', `cannot resume this node: no WAL found in ${directory}`, {
-      hint: 'Check --raftpath, or rejoin the cluster with --join-addr. Creating a new log requires an empty --path.',
+      hint: `Check --raftpath; a node that has not finished joining needs --join-addr. A lost WAL cannot be recreated. ${CORRUPT_HINT}`,
     });
   return bootstrapCluster(wal, self);
 }
@@ -76,7 +77,7 @@ function checkMemberState(
       'store-corrupt',
       `the WAL in ${directory} has missing or inconsistent membership data`,
       {
-        hint: 'Restore the correct directory, or run qed rebuild.',
+        hint: `Check --raftpath. ${CORRUPT_HINT}`,
       },
     );
   const own = [...memberState.table.members, ...memberState.seeds].find(({ id }) => id === memberState.id);
@@ -106,7 +107,7 @@ function checkApplied(
     'store-corrupt',
     `the database has applied record ${appliedIndex}, but the log in ${directory} ends at record ${last.index}`,
     {
-      hint: 'The WAL lost acknowledged records or belongs to another database. Restore the correct directory, or wipe this node and rejoin.',
+      hint: `The WAL lost acknowledged records, or --raftpath names that of another node. ${CORRUPT_HINT}`,
     },
   );
 }

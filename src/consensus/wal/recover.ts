@@ -13,6 +13,7 @@
 import { join } from 'node:path';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
+import { CORRUPT_HINT } from '../../storage/store.ts';
 import { LogState } from './log-state.ts';
 import {
   findGroupHeader,
@@ -163,6 +164,6 @@ export function checkComplete({ missingTo, base }: LogState, firstPath: string):
 
 export function corruptionError(path: string, offset: number, what: string): QedError {
   return new QedError('store-corrupt', `${path} is corrupt at byte ${offset}: ${what}`, {
-    hint: 'Do not edit or remove WAL files. Restore an unmodified copy of the directory, or rebuild this node from its peers or an archive.',
+    hint: `Do not edit or remove WAL files. ${CORRUPT_HINT}`,
   });
 }

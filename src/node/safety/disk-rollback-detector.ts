@@ -265,6 +265,8 @@ const countersFile = z.strictObject({
   received: numbers,
 });
 export const COUNTERS_FILE = 'handshakes.json';
+const CORRUPT_COUNTERS_HINT =
+  'Without it, the node cannot show that it has kept its votes. Run qed rebuild, or qed recover if it is the only node.';
 
 /** Counters live in the replicated log's directory, so both are copied and restored together. */
 export async function openHandshakeCounters(directory: string, disk: Disk): Promise<HandshakeCounters> {
@@ -296,5 +298,7 @@ async function readCounters(
   await disk.makeDirectory(directory);
   const isThere = (await disk.list(directory)).includes(COUNTERS_FILE);
   const path = join(directory, COUNTERS_FILE);
-  return isThere ? parseStored(path, await disk.read(path), countersFile) : { sent: {}, received: {} };
+  return isThere
+    ? parseStored(path, await disk.read(path), countersFile, CORRUPT_COUNTERS_HINT)
+    : { sent: {}, received: {} };
 }

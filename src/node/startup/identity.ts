@@ -12,13 +12,18 @@ import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { createKeyFiles, readPrivateKey } from '../../crypto/keys.ts';
 import { createCosigner, createLogSigner, type Cosigner, type LogSigner } from '../../crypto/signer.ts';
 import { COSIGNER_KEY, formatVkey, LOG_KEY, parseVkey, type Verifier } from '../../crypto/vkey.ts';
-import { QedError, usage } from '../../base/errors.ts';
+import { hasCode, QedError, usage } from '../../base/errors.ts';
 import { readState } from './directory-state.ts';
 import { createJoinMac, type JoinMac } from './join-mac.ts';
 import { checkFormat, formatTag } from '../../base/versions.ts';
 import { parseStored } from '../../base/json.ts';
 
 const LOG_KEY_FILE = 'log_key.pem';
+
+const LOST_FILES = 'see "Lost keys and identity" in docs/guides/recovery.md';
+const LOST_LOG_KEY = `Pass the log's key file as --private-key; every node has the same. If all copies are lost, continue under a new key with qed recover; ${LOST_FILES}.`;
+const LOST_NODE_KEY = `Restore node_key.pem from a backup. If it is lost, the node needs a new identity; ${LOST_FILES}.`;
+const LOST_NODE_FILE = `Restore it from a backup. Or delete it, and start with the node's original settings; ${LOST_FILES}.`;
 
 export interface Identity {
   readonly origin: string;
@@ -95,7 +100,7 @@ export function openIdentity(options: IdentityOptions): Identity {
   const state = readState(path);
   const stored = known?.vkey ?? (state?.state === 'joining' ? undefined : state?.vkey);
   const logKeyPath = options.logKeyPath ?? ensureOwnKeyFile(options, stored);
-  const logKey = readPrivateKey(logKeyPath, passphrase);
+  const logKey = readKey(logKeyPath, passphrase, stored === undefined ? undefined : LOST_LOG_KEY);
   const publicKey = publicKeyOf(logKey);
   const origin =
     options.origin ??
@@ -110,7 +115,7 @@ export function openIdentity(options: IdentityOptions): Identity {
     const name = (own: Uint8Array): string => options.nodeId ?? defaultNodeId(own);
     createKeyFiles(nodeKeyPath, { name, type: COSIGNER_KEY, passphrase });
   }
-  const nodeKey = readPrivateKey(nodeKeyPath, passphrase);
+  const nodeKey = readKey(nodeKeyPath, passphrase, known && LOST_NODE_KEY);
   const nodeId = options.nodeId ?? known?.nodeId ?? defaultNodeId(publicKeyOf(nodeKey));
   const cosigner = createCosigner(nodeId, nodeKey);
   const host = known === undefined ? options.host : known.host;
@@ -134,6 +139,17 @@ export function openIdentity(options: IdentityOptions): Identity {
   return identity;
 }
 
+/** `lostHint` replaces the advice to generate a key, which existing data would reject. */
+function readKey(file: string, passphrase: string | undefined, lostHint: string | undefined): KeyObject {
+  try {
+    return readPrivateKey(file, passphrase);
+  } catch (cause) {
+    if (lostHint === undefined || !(cause instanceof QedError)) throw cause;
+    if (!hasCode(cause, 'key-missing', 'key-malformed')) throw cause;
+    throw new QedError(cause.code, cause.message, { hint: lostHint, cause });
+  }
+}
+
 /** The verifier of a private key file. If it is the `standby` key, that names its origin. */
 export function readLogKey(
   keyPath: string,
@@ -150,7 +166,7 @@ export function readIdentity(path: string): NodeFile | undefined {
   const file = join(path, 'node.json');
   const bytes = readFileSync(file);
   checkFormat(decodeJson(bytes), file);
-  return parseStored(file, bytes, nodeFile);
+  return parseStored(file, bytes, nodeFile, LOST_NODE_FILE);
 }
 
 /** Only for recover and rebuild. Also empties the outbox, which is valid for one key only. */
@@ -230,7 +246,7 @@ function ensureOwnKeyFile(
   }
   if (stored !== undefined) {
     throw new QedError('key-missing', `cannot open ${path}: missing the private key for ${stored}`, {
-      hint: 'Pass the key file as --private-key. If it is lost, see docs/guides/recovery.md.',
+      hint: LOST_LOG_KEY,
     });
   }
   createKeyFiles(ownPath, { name: origin ?? defaultOrigin, type: LOG_KEY, passphrase });
@@ -264,13 +280,18 @@ function defaultNodeId(publicKey: Uint8Array): string {
 
 function checkSame(path: string, known: NodeFile, found: NodeFile): void {
   const rows = [
-    ['node id', known.nodeId, found.nodeId],
-    ['node key', known.nodeVkey, found.nodeVkey],
+    [
+      'node id',
+      known.nodeId,
+      found.nodeId,
+      'Start with the original settings, or use a different --path for a new log.',
+    ],
+    ['node key', known.nodeVkey, found.nodeVkey, LOST_NODE_KEY],
   ] as const;
-  for (const [what, before, now] of rows) {
+  for (const [what, before, now, hint] of rows) {
     if (before === now) continue;
     throw new QedError('node-mismatch', `the data in ${path} has the ${what} ${before}, not ${now}`, {
-      hint: 'Start with the original settings, or use a different --path for a new log.',
+      hint,
     });
   }
 }

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
-import { QedError, reasonOf, usage } from '../../base/errors.ts';
+import { hasCode, QedError, reasonOf, usage } from '../../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../../consensus/cluster-engine.ts';
 import { isNewLog } from '../../consensus/embedded/cluster.ts';
 import { type EtcdConfig, type Registration } from '../../consensus/etcd/etcd-engine.ts';
@@ -42,7 +42,7 @@ import {
   type ReservedPort,
 } from '../../http/listen.ts';
 import { checkRestoreFinished, clearState, readOnlyError, stateOf } from './directory-state.ts';
-import { openHandshakeCounters } from '../safety/disk-rollback-detector.ts';
+import { COUNTERS_FILE, openHandshakeCounters } from '../safety/disk-rollback-detector.ts';
 import { composeNode, type NodeParts } from '../compose-node.ts';
 import { type Node, type NodeOptions, type NodeContext } from '../node.ts';
 import {
@@ -263,11 +263,21 @@ async function discardData(
   }
   const places = await setAside({ path, raftPath }, now());
   logger.warn(`the data of this node was set aside: ${places.join(', ') || 'there was none'}`);
-  if (registration) await writeRegistration(path, registration);
-  else await rm(etcdFolder(path), { recursive: true, force: true });
+  if (registration) {
+    await writeRegistration(path, registration);
+    await discardCorruptCounters(etcdFolder(path));
+  } else await rm(etcdFolder(path), { recursive: true, force: true });
   await clearState(path);
   await changeLogKey(path, identity.signer.verifier);
   return { joined, cluster };
+}
+
+/** Only for a node that joins anew. Intact counters stay, because they also cover the peers. */
+async function discardCorruptCounters(folder: string): Promise<void> {
+  await openHandshakeCounters(folder, nodeDisk).catch((error: unknown) => {
+    if (!hasCode(error, 'store-corrupt')) throw error;
+    return rm(join(folder, COUNTERS_FILE));
+  });
 }
 
 /** The applied index, or 0 without a database. A corrupt one may have records that etcd lost. */
