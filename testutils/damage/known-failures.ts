@@ -10,17 +10,12 @@ export interface KnownFailure {
   readonly symptom: RegExp;
 }
 
-const DEAD_END = /^cannot resume: no usable hint after \[\]/;
+const DEAD_END = /^cannot resume: (no usable hint|the hints form a circle) after \[recover\]/;
 
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
-    cause: 'startup does not repair a short or missing file of the open segment',
-    cases: /^(?!lone node).* \/ open (entries|payloads) \/ (truncated|deleted)$/,
-    symptom: /^the second copy is used only after/,
-  },
-  {
-    cause: 'nothing accepts the loss of a short or missing file of the open segment',
-    cases: /^lone node \/ open (entries|payloads) \/ (truncated|deleted)$/,
+    cause: 'nothing accepts the loss of a short or missing entries file of the open segment',
+    cases: /^lone node \/ open entries \/ (truncated|deleted)$/,
     symptom: DEAD_END,
   },
   {
@@ -37,36 +32,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     cause: 'the hints for a damaged WAL need a peer or an archive',
     cases: /^lone node \/ WAL \/ (body|truncated|deleted)$/,
     symptom: DEAD_END,
-  },
-  {
-    cause: 'the hints for a short or missing WAL do not mention the archive',
-    cases: /^(node with archive|eviction) \/ WAL \/ (truncated|deleted)$/,
-    symptom: DEAD_END,
-  },
-  {
-    cause: 'a damaged outbox stops the node, and qed rebuild keeps it',
-    cases: /^(lone node|one of three) \/ outbox \//,
-    symptom: /^cannot resume: .*outbox is corrupt/,
-  },
-  {
-    cause: 'the error for a corrupt table has no hint',
-    cases: /^(?!lone node).* \/ db table \/ (body|footer|truncated)$/,
-    symptom: DEAD_END,
-  },
-  {
-    cause: 'the error for corrupt handshake counters has no hint',
-    cases: / handshakes \/ (body|truncated)$/,
-    symptom: DEAD_END,
-  },
-  {
-    cause: 'the error for an unparsable node.json has no hint',
-    cases: / node\.json \/ (footer|truncated)$/,
-    symptom: /^no hint for the identity: cannot parse/,
-  },
-  {
-    cause: 'the hint for a lost key is to generate another, which the node rejects',
-    cases: / (node|log) key \//,
-    symptom: /^no hint for the identity: .*Generate/,
   },
   {
     cause: 'qed archive repair reads evicted events through the manifest that it must rebuild',

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { type Case } from './cases.ts';
 import { knownFailureOf } from './known-failures.ts';
 import { buildSite, LAYOUTS, type Layout, type Site } from './places.ts';
-import { runCase } from './run-case.ts';
+import { runCase, type Outcome } from './run-case.ts';
 
-export function matrixSuite(cases: readonly Case[]): void {
+export function matrixSuite(cases: readonly Case[], onOutcome?: (one: Case, outcome: Outcome) => void): void {
   const sites = new Map<Layout, Promise<Site>>();
   let root = '';
   beforeAll(() => void (root = mkdtempSync(join(tmpdir(), 'qed-test-'))));
@@ -20,7 +20,9 @@ export function matrixSuite(cases: readonly Case[]): void {
     it(known ? `${one.name}: still fails, because ${known.cause}` : one.name, async () => {
       const layout = LAYOUTS[one.place];
       if (!sites.has(layout)) sites.set(layout, buildSite(join(root, String(sites.size)), layout));
-      const { violation = 'passes' } = await runCase(await sites.get(layout)!, one);
+      const outcome = await runCase(await sites.get(layout)!, one);
+      onOutcome?.(one, outcome);
+      const { violation = 'passes' } = outcome;
       // Remove a case that passes from the known failures.
       expect(violation).toMatch(known?.symptom ?? /^passes$/);
     });

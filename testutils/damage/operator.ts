@@ -34,7 +34,7 @@ const TRANSIENT = ['busy', 'no-leader', 'unreachable'] as const;
 const REMEDIES: readonly Remedy[] = [
   {
     name: 'rebuild',
-    hint: /qed rebuild|rebuild (it|this node) from (a peer|its peers)|wipe this node and rejoin|rejoin the cluster/i,
+    hint: /qed rebuild/,
     isPossible: ({ site }) => site.peers.length > 0,
     apply: (operator) => operator.rebuild(),
   },
@@ -58,7 +58,7 @@ const REMEDIES: readonly Remedy[] = [
   },
   {
     name: 'recover --from',
-    hint: /qed recover --from|--from with an archive|rebuild .* or (the|an) archive/i,
+    hint: /qed recover --from|--from with an archive/,
     isPossible: ({ site }) => site.hasArchive,
     apply: (operator) => operator.recover('archive'),
   },
