@@ -21,9 +21,16 @@ export interface HeartbeatOptions extends Omit<WatchContext, 'raise'> {
   readonly maxLagMs: number;
 }
 
-export type Heartbeat = ReturnType<typeof trackHeartbeat>;
+export interface Heartbeat {
+  /** Submits a snapshot from gossip. */
+  readonly onGossip: ({ kind, signedSnapshot }: Received) => void;
+  /** `gossips` is true if any node advertises gossip. */
+  readonly watch: (poll: Poll, gossips: boolean) => void;
+  /** Time since the last heartbeat, or undefined before the first one. */
+  readonly heardMs: () => number | undefined;
+}
 
-export function trackHeartbeat(options: HeartbeatOptions) {
+export function trackHeartbeat(options: HeartbeatOptions): Heartbeat {
   const { log, conditions, maxAgeMs, maxLagMs, now } = options;
   // A policy without a quorum provides no timestamp.
   const policy = options.policy?.quorum.kind === 'none' ? undefined : options.policy;
@@ -48,7 +55,6 @@ export function trackHeartbeat(options: HeartbeatOptions) {
   }
 
   return {
-    /** Submits a snapshot from gossip. */
     onGossip: ({ kind, signedSnapshot }: Received) => {
       const reported = signedSnapshot.snapshot.version + 1;
       if (kind === 'conflict') return;
@@ -58,7 +64,6 @@ export function trackHeartbeat(options: HeartbeatOptions) {
       size = reported;
       if (policy === undefined) beat(now());
     },
-    /** `gossips` is true if any node advertises gossip. */
     watch: (poll: Poll, gossips: boolean) => {
       ({ expected } = poll);
       for (const { head } of poll.nodes) if (head) onPolled(head.signed);
@@ -76,7 +81,6 @@ export function trackHeartbeat(options: HeartbeatOptions) {
       // After startup, the first head may take a full heartbeat interval.
       conditions.set('lag', 'gossip', isLate ? { message: late } : undefined, maxLagMs);
     },
-    /** Time since the last heartbeat, or undefined before the first one. */
     heardMs: () => (heartbeatAt === undefined ? undefined : now() - heartbeatAt),
   };
 }

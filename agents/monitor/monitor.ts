@@ -13,6 +13,7 @@ import { trackHeartbeat } from './heartbeat.ts';
 import { watchNodes } from './node-checks.ts';
 import { registerMetrics, statusOf, type MonitorComponents } from './status.ts';
 import { watchStores } from './store-checks.ts';
+import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 
 export interface MonitorOptions {
   /** Configured nodes of the log. */
@@ -34,10 +35,19 @@ export interface MonitorTiming extends FollowTiming {
 
 const monitorTiming: MonitorTiming = { ...followTiming, maxAgeMs: 60_000 };
 
-export type Monitor = Awaited<ReturnType<typeof startMonitor>>;
+export interface Monitor {
+  /** The latest verified snapshot. */
+  readonly head: () => SignedSnapshot | undefined;
+  /** The largest signed size, even if it is not proven yet. */
+  readonly knownSize: () => number;
+  /** Submits a checkpoint that the log has signed. */
+  readonly observe: (checkpoint: SignedCheckpoint) => void;
+  readonly status: () => Readonly<Record<string, unknown>>;
+  readonly close: () => Promise<void>;
+}
 
 /** Resolves when the journal is open. Watching starts when the log is known. */
-export async function startMonitor(agent: Agent, options: MonitorOptions) {
+export async function startMonitor(agent: Agent, options: MonitorOptions): Promise<Monitor> {
   const { logger, registry, conditions } = agent;
   const { now } = options;
   const journal = await openJournal(agent.state, options.keep);
@@ -86,9 +96,7 @@ export async function startMonitor(agent: Agent, options: MonitorOptions) {
 
   return {
     head: () => parts?.tracker.head,
-    /** The largest signed size, even if it is not proven yet. */
     knownSize: () => parts?.tracker.knownSize() ?? 0,
-    /** Submits a checkpoint that the log has signed. */
     observe: (checkpoint: SignedCheckpoint) => parts?.observe(checkpoint),
     status,
     close,

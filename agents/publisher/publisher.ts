@@ -31,8 +31,6 @@ export interface PublisherOptions {
   readonly everyMs?: number;
 }
 
-export type Publisher = Awaited<ReturnType<typeof startPublisher>>;
-
 const BATCH = 256;
 const EVERY_MS = 2_000;
 const SINK_OUTAGE_MS = 30_000;

@@ -23,7 +23,7 @@ import { openLevelStore } from '../../src/storage/level.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
 import { type Store } from '../../src/storage/store.ts';
-import { reportUnmet, trackReadiness } from './readiness.ts';
+import { reportUnmet, trackReadiness, type Readiness } from './readiness.ts';
 import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
 import { watchConditions, type Conditions } from './alerts/conditions.ts';
@@ -31,10 +31,11 @@ import { repeat } from '../../src/base/sleep.ts';
 import { openEvidence, type EvidenceFiles } from './alerts/evidence-files.ts';
 import { buildMetricsServer, type Health } from './metrics-server.ts';
 import { gauge, gauges, counters } from '../../src/base/metrics.ts';
-import { openAgentIdentity } from './identity.ts';
+import { openAgentIdentity, type AgentIdentity } from './identity.ts';
 import { openTrustResolver, watchVkey, type TrustedLog, type TrustResolver } from './log/resolve-trust.ts';
 import { createSnapshotSource, gossipAddressOf, type SnapshotSource } from './log/snapshot-source.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 
 export interface AgentOptions {
   readonly role: 'publisher' | 'auditor' | 'monitor';
@@ -60,7 +61,48 @@ export interface AgentOptions {
   readonly software: string;
 }
 
-export type Agent = Awaited<ReturnType<typeof openAgent>>;
+/**
+ * The resources that every role shares. They are open until `close`, which releases all of them.
+ */
+export interface Agent {
+  readonly close: () => Promise<void>;
+  readonly name: string;
+  readonly identity: AgentIdentity;
+  readonly trustResolver: TrustResolver;
+  /** Its responses are not verified. */
+  readonly source: SnapshotSource;
+  readonly transport: Transport;
+  /**
+   * The agent's private store. Key prefixes: a, c, j, k, p, u and v for the runtime, x for the
+   * role, w for the witness.
+   */
+  readonly state: Store;
+  readonly registry: Registry;
+  readonly logger: FastifyBaseLogger;
+  readonly primitives: Primitives;
+  readonly metricsAddr: string;
+  readonly gossipAddr: string;
+  /** Signs an alert, and keeps it until every receiver has it. An open alert is not repeated. */
+  readonly alert: (alert: AlertInput) => void;
+  readonly conditions: Conditions;
+  readonly readiness: Readiness;
+  /**
+   * Subscribes to the log's snapshots on gossip and relays them. Peers receive `heads`, and theirs
+   * go to `receiveHead`. A peer's head is signed, but the log may not have published it.
+   */
+  readonly listen: (
+    log: TrustedLog,
+    receive: (received: Received) => void,
+    receiveHead: (head: SignedSnapshot) => void,
+    heads: Heads,
+  ) => void;
+  /** Sets the role's callback for when more URLs of the log have become known. */
+  readonly onUrls: (listener: () => void) => void;
+  /** `ready` only while all checks run and pass, and no case of tampering is open. */
+  readonly health: () => Health;
+  /** Adds the role's own fields to GET /status. */
+  readonly addStatus: (getStatus: () => object) => void;
+}
 
 const WATCH_MS = 1_000;
 /** Agents often start before the log. */
@@ -70,7 +112,7 @@ const primitives: Primitives = { hash: nativeHash, verify: nativeVerify };
 const DEGRADED_KINDS: readonly AlertKind[] = ['inconsistent', 'stale', 'outage'];
 
 /** Opens an agent. If one part cannot be opened, those opened before it are closed again. */
-export async function openAgent(options: AgentOptions) {
+export async function openAgent(options: AgentOptions): Promise<Agent> {
   const { defer, close } = new Cleanup();
   try {
     return { ...(await composeAgent(options, defer)), close };
@@ -215,10 +257,6 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
     trustResolver,
     source,
     transport,
-    /**
-     * The agent's private store. Key prefixes: a, c, j, k, p, u and v for the runtime, x for the
-     * role, w for the witness.
-     */
     state,
     registry,
     logger,
@@ -232,10 +270,6 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
     },
     conditions,
     readiness,
-    /**
-     * Subscribes to the log's snapshots on gossip and relays them. Peers receive `heads`, and
-     * theirs go to `receiveHead`. A peer's head is signed, but the log may not have published it.
-     */
     listen: (
       log: TrustedLog,
       receive: (received: Received) => void,
@@ -257,10 +291,8 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
       members.announce();
       defer(snapshots.close);
     },
-    /** Sets the role's callback for when more URLs of the log have become known. */
     onUrls: (listener: () => void) => void (urlListener = listener),
     health,
-    /** Adds the role's own fields to GET /status. */
     addStatus: (getStatus: () => object) => void statusParts.push(getStatus),
   };
 }

@@ -31,7 +31,7 @@ export interface StoreApiOptions {
   readonly limits?: Partial<HttpLimits>;
 }
 
-export type StoreMetrics = ReturnType<typeof createStoreMetrics>;
+type StoreMetrics = ReturnType<typeof createStoreMetrics>;
 
 const batchBody = z.strictObject({
   /** Oldest first. */

@@ -41,7 +41,11 @@ export interface StoreWatchOptions extends WatchContext {
   readonly timing?: Partial<StoreTiming>;
 }
 
-export type StoreWatch = ReturnType<typeof watchStore>;
+export interface StoreWatch {
+  readonly expect: (state: State) => void;
+  readonly stats: () => StoreStats;
+  readonly close: () => Promise<void>;
+}
 
 const PAGE = 256;
 const PAGES_AT_ONCE = 8;
@@ -74,7 +78,7 @@ export interface StoreStats {
   readonly missing: number;
 }
 
-export function watchStore(options: StoreWatchOptions) {
+export function watchStore(options: StoreWatchOptions): StoreWatch {
   const { url, store, journal, log, primitives, conditions, now } = options;
   const timing = { ...storeTiming, ...options.timing };
   const subject = `store ${url}`;

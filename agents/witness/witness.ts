@@ -66,7 +66,15 @@ export type WitnessResponse =
   | { readonly status: 409; readonly size: number }
   | { readonly status: 400 | 403 | 404 | 409 | 422 | 503; readonly why: string };
 
-export type Witness = ReturnType<typeof openWitness>;
+export interface Witness {
+  /** Responds with a cosignature only after the checkpoint is persisted. */
+  readonly addCheckpoint: (body: Uint8Array) => Promise<WitnessResponse>;
+  /** The last cosigned size, persisted across restarts. 0 if there is none. */
+  readonly size: () => number;
+  /** The last cosigned checkpoint. */
+  readonly latest: () => SignedCheckpoint | undefined;
+  readonly recordHead: () => void;
+}
 
 interface AddCheckpoint {
   readonly oldSize: number;
@@ -80,7 +88,7 @@ const HEADS_MAX = 4096;
 /** For a checkpoint behind all recorded heads. The protocol does not allow a time of 0. */
 const UNDATED_SECONDS = 1;
 
-export function openWitness(options: WitnessOptions) {
+export function openWitness(options: WitnessOptions): Witness {
   const { store, primitives, approve = () => Promise.resolve('yes' as const) } = options;
   /** Serialises requests so that each sees the previous write. */
   const mutex = new Mutex();
@@ -151,9 +159,7 @@ export function openWitness(options: WitnessOptions) {
       options.onSigned?.(signed);
       return mutex.run(() => verifyAndCosign(log, request, signed));
     },
-    /** The last cosigned size, persisted across restarts. 0 if there is none. */
     size: () => lastCosigned()?.size ?? 0,
-    /** The last cosigned checkpoint. */
     latest: lastCosigned,
     recordHead,
   };

@@ -1,9 +1,18 @@
 // Normalises the command definitions for shell completion and the reference.
-import { type Options } from 'yargs';
+import { type Options, type Choices } from 'yargs';
 import { positionalsOf, type CommandNode } from './command.ts';
 import { configOption } from './settings.ts';
 
-export type FlagInfo = ReturnType<typeof describeFlag>;
+/** A flag, as shell completion and the reference show it. */
+export interface FlagInfo {
+  readonly name: string;
+  readonly aliases: string[];
+  readonly type: 'boolean' | 'number' | 'string';
+  readonly description: string;
+  readonly choices: Choices;
+  readonly default: string;
+  readonly isRequired: boolean;
+}
 
 export interface CommandInfo {
   /** The words after `qed`. */
@@ -36,7 +45,7 @@ export function describeCommand(node: CommandNode, parent: readonly string[] = [
   };
 }
 
-function describeFlag([name, option]: [string, Options]) {
+function describeFlag([name, option]: [string, Options]): FlagInfo {
   return {
     name,
     aliases: [option.alias ?? []].flat(),

@@ -24,7 +24,9 @@ export const relayLimits = {
   waitingBytes: 8 * 1024 * 1024,
 };
 
-export type Relay = ReturnType<typeof openRelay>;
+export interface Relay {
+  readonly close: () => Promise<void>;
+}
 
 const querySchema = z.strictObject({
   room: z.string().regex(/^[a-z0-9]{1,16}$/),
@@ -49,7 +51,7 @@ const NUMBERS = 256;
 /** A tab that disappears without closing its connection is noticed after twice this time. */
 const PING_MS = 5_000;
 
-export function openRelay(server: Server, limits = relayLimits, now = () => performance.now()) {
+export function openRelay(server: Server, limits = relayLimits, now = () => performance.now()): Relay {
   const rooms = new Map<string, Room>();
   const sockets = new WebSocketServer({
     noServer: true,

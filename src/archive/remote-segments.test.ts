@@ -161,7 +161,7 @@ it('follows files that are purged or evicted during a read', async () => {
   }
   duringNextRead(async () => {
     await append(state, erasureRequest(100), START + 9);
-    await state.payloads.removeErased();
+    await state.maintenance.removeErased();
     await state.sealed.seal();
   });
   expect((await state.payloads.read([100, 101])).map((row) => row?.version)).toEqual([undefined, 101]);

@@ -1,15 +1,19 @@
 // Lets callers wait for the next change, like a condition variable.
 
-export type Notifier = ReturnType<typeof createNotifier>;
+/** A notification is not remembered: check the condition, and call `next` in the same turn. */
+export interface Notifier {
+  /** Wakes all waiters. Called for every applied record, so it must be cheap without any. */
+  readonly notify: () => void;
+  /** Resolves on `notify` or when the signal is aborted, whichever comes first. */
+  readonly next: (signal?: AbortSignal) => Promise<void>;
+}
 
-export function createNotifier() {
+export function createNotifier(): Notifier {
   const waiting = new Set<() => void>();
   return {
-    /** Wakes all waiters. Called for every applied record, so it must be cheap without any. */
     notify: (): void => {
       for (const wake of waiting) wake();
     },
-    /** Resolves on `notify` or when the signal is aborted, whichever comes first. */
     next: (signal?: AbortSignal): Promise<void> => {
       return new Promise((resolve) => {
         const wake = (): void => {

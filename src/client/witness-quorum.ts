@@ -41,7 +41,10 @@ export interface Quorum {
   readonly earlier: SignedSnapshot | undefined;
 }
 
-export type QuorumTracker = ReturnType<typeof createQuorumTracker>;
+export interface QuorumTracker {
+  /** Waits for a quorum for the checked snapshot. Null if the policy requires none. */
+  readonly waitForQuorum: (signed: SignedSnapshot, source: QuorumSource) => Promise<Quorum | null>;
+}
 
 /** Published snapshots to fetch per request. The first usually has a quorum. */
 export const PUBLISHED_MAX = 8;
@@ -49,7 +52,7 @@ const WAIT_MS = 50;
 /** Concurrent responses arrive out of order, so the newest quorum time alone is not enough. */
 const TIMES_MAX = 64;
 
-export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTrackerOptions) {
+export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTrackerOptions): QuorumTracker {
   let newest: SignedSnapshot | undefined;
   const times = new Map<number, { readonly time: number; readonly signed: SignedSnapshot }>();
 
@@ -106,7 +109,6 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
   }
 
   return {
-    /** Waits for a quorum for the checked snapshot. Null if the policy requires none. */
     async waitForQuorum(signed: SignedSnapshot, source: QuorumSource) {
       const { version } = signed.snapshot;
       const time = quorumTimeOf(signed);

@@ -69,7 +69,9 @@ export interface DeliveryOptions {
   readonly storeRejected: (event: SpoolEvent, offset: number, reason: string) => Promise<void>;
 }
 
-export type Delivery = ReturnType<typeof createDelivery>;
+export interface Delivery {
+  readonly step: () => Promise<boolean>;
+}
 
 /** Alerts with the same code are all counted, but reported only this often. */
 const ALERT_MS = 60_000;
@@ -78,7 +80,7 @@ const BYTES_MAX = 3.9 * 1024 * 1024;
 /** How often the archived size is polled while there are events in the spool. */
 export const POLL_MS = 1_000;
 
-export function createDelivery(options: DeliveryOptions) {
+export function createDelivery(options: DeliveryOptions): Delivery {
   const { spool, log, hash, now, onEvent } = options;
   /** True while the log is expected to be at the first pending event. */
   let isLocated = false;

@@ -89,7 +89,14 @@ const defaultIntervals = {
   discover: 10_000,
 };
 
-export type Members = ReturnType<typeof startMembership>;
+export interface Members {
+  readonly members: () => readonly HeardMember[];
+  /** Broadcasts this member's changed metadata immediately. */
+  readonly announce: () => void;
+  readonly close: () => void;
+  /** Closes, and tells the others to drop this member now instead of when it expires. */
+  readonly leave: () => Promise<void>;
+}
 
 /** Below this peer count, announced addresses are dialled too. */
 const TARGET_PEERS = 6;
@@ -111,7 +118,7 @@ interface Target {
   dueAt: number;
 }
 
-export function startMembership(options: MembersOptions) {
+export function startMembership(options: MembersOptions): Members {
   const { gossip, now, jitter, onEvent = () => undefined, onMember = () => undefined } = options;
   const intervals = { ...defaultIntervals, ...options.intervals };
   const targets = new Map<string, Target>();
@@ -269,10 +276,8 @@ export function startMembership(options: MembersOptions) {
   return {
     members: (): readonly HeardMember[] =>
       Array.from(announced.values(), ({ member, at }) => ({ ...member, silentMs: now() - at })),
-    /** Broadcasts this member's changed metadata immediately. */
     announce,
     close,
-    /** Closes, and tells the others to drop this member now instead of when it expires. */
     leave: async () => {
       close();
       if ((await publish({ isLeaving: true })) > 0) await sleep(LEAVE_MS);

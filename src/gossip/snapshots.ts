@@ -46,8 +46,6 @@ export interface SnapshotsOptions {
 
 export type Heads = () => readonly (SignedSnapshot | undefined)[];
 
-export type Snapshots = ReturnType<typeof joinSnapshots>;
-
 /** Minimum interval between forwarded repeats of the latest snapshot. */
 const REPEAT_MS = 1_000;
 /** Delay before sending to a new peer, which cannot receive messages immediately. */

@@ -4,9 +4,14 @@ import { type IncomingMessage, type ServerResponse } from 'node:http';
 import { finished, Transform, type Readable } from 'node:stream';
 import { QedError } from '../base/errors.ts';
 
-export type BodyMemoryLimit = ReturnType<typeof createBodyMemoryLimit>;
+export interface BodyMemoryLimit {
+  /** Reserves memory for a body of known length. Throws `busy` at the limit. */
+  readonly reserve: (bytes: number, response: ServerResponse) => void;
+  /** Reserves memory as chunks of a body arrive. The stream fails with `busy` at the limit. */
+  readonly reserveStreaming: (body: Readable, response: ServerResponse) => Readable;
+}
 
-export function createBodyMemoryLimit(bytesMax: number) {
+export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
   let reserved = 0;
 
   function reserve(bytes: number): void {
@@ -19,12 +24,10 @@ export function createBodyMemoryLimit(bytesMax: number) {
   }
 
   return {
-    /** Reserves memory for a body of known length. Throws `busy` at the limit. */
     reserve: (bytes: number, response: ServerResponse) => {
       reserve(bytes);
       finished(response, () => (reserved -= bytes));
     },
-    /** Reserves memory as chunks of a body arrive. The stream fails with `busy` at the limit. */
     reserveStreaming: (body: Readable, response: ServerResponse): Readable => {
       let bytes = 0;
       let isReleased = false;

@@ -4,6 +4,7 @@ import rateLimit from '@fastify/rate-limit';
 import Fastify, {
   LogController,
   type FastifyBaseLogger,
+  type FastifyInstance,
   type FastifyReply,
   type FastifyRequest,
 } from 'fastify';
@@ -144,9 +145,10 @@ const SHORT_RESPONSE_BYTES = 16 * 1024;
 /** Faster appends are authenticated only once. */
 const REAUTHORIZE_AFTER_MS = 100;
 
-export type App = Awaited<ReturnType<typeof createApp>>;
+/** From `createApp`: every route is authorized by its `config.scope`. */
+export type App = FastifyInstance;
 
-export async function createApp(options: AppOptions) {
+export async function createApp(options: AppOptions): Promise<App> {
   const limits = { ...httpLimits, ...options.limits };
   const { logger, metrics } = options;
   const app = Fastify({

@@ -1,12 +1,29 @@
 // The metrics of a node at /metrics. Each node has one registry. docs/reference/metrics.md is
 // generated from these definitions.
-import { collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
+import { collectDefaultMetrics, Gauge, Histogram, Registry, type Counter } from 'prom-client';
 import { counter } from '../base/metrics.ts';
 
 const SECONDS = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10];
 const BATCH_EVENTS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000];
 
-export type Metrics = ReturnType<typeof createMetrics>;
+/** The metrics that several components update. Others register their own with `registry`. */
+export interface Metrics {
+  readonly registry: Registry;
+  readonly added: Counter;
+  readonly refused: Counter<'code'>;
+  readonly malformed: Counter;
+  readonly withheldPayloads: Gauge;
+  readonly purgeFailing: Gauge;
+  readonly batchEvents: Histogram;
+  readonly commitSeconds: Histogram;
+  readonly proofs: Counter<'kind'>;
+  readonly cosignatures: Histogram;
+  readonly cosignSeconds: Histogram;
+  readonly published: Counter;
+  readonly witnessRequests: Counter<'outcome' | 'witness'>;
+  readonly witnessQuorum: Counter<'outcome'>;
+  readonly requestSeconds: Histogram<'method' | 'route' | 'status'>;
+}
 
 let processRegistry: Registry | undefined;
 
@@ -24,7 +41,7 @@ export function registerProcessMetrics(registry: Registry): void {
     registry.registerMetric(processRegistry.getSingleMetric(name)!);
 }
 
-export function createMetrics() {
+export function createMetrics(): Metrics {
   const registry = new Registry();
   const registers = [registry];
   return {

@@ -20,7 +20,28 @@ export interface Health {
 
 export type Warning = Pick<QedError, 'message' | 'hint'> & { readonly code: string };
 
-export type HealthWatch = ReturnType<typeof watchHealth>;
+/** A failed write and corruption last until a restart. Damage lasts until it is repaired. */
+export interface HealthWatch {
+  readonly status: () => Health;
+  /** Throws if appends are disabled. */
+  readonly checkWritable: () => void;
+  /** Throws if reads are disabled. */
+  readonly checkReadable: () => void;
+  /** Throws if signing is disabled. */
+  readonly checkSigning: () => void;
+  /** Records a read error if it indicates damage or corruption, and returns it. */
+  readonly reportReadError: (error: unknown) => unknown;
+  readonly reportCorruption: (error: QedError) => void;
+  /** Lists a damaged file or object. It fails only the requests that need it. */
+  readonly reportDamage: (found: Damage) => void;
+  readonly clearDamage: (repaired: Damage) => void;
+  /** Only the first warning is kept. */
+  readonly warn: (text: string) => void;
+  /** Stops all further writes after a failed one, whatever the error was. */
+  readonly reportWriteFailure: (error: QedError) => void;
+  /** Blocks adding and signing until the returned function is called. */
+  readonly hold: (reason: QedError) => () => void;
+}
 
 /** Reads and scrubbing find the others again. */
 const DAMAGED_FILES_MAX = 1_000;
@@ -33,7 +54,7 @@ export function watchHealth(
   onFailure: (error: QedError) => void,
   lagError: () => QedError | undefined = () => undefined,
   unavailable: () => QedError | undefined = () => undefined,
-) {
+): HealthWatch {
   let failedWrite: QedError | undefined;
   let corruption: QedError | undefined;
   let warning: string | undefined;
@@ -64,21 +85,17 @@ export function watchHealth(
         damage,
       };
     },
-    /** Throws if appends are disabled. */
     checkWritable: () => {
       const error = corruption ?? failedWrite ?? held;
       if (error) throw error;
     },
-    /** Throws if reads are disabled. */
     checkReadable: () => {
       if (corruption) throw corruption;
     },
-    /** Throws if signing is disabled. */
     checkSigning: () => {
       const error = corruption ?? held;
       if (error) throw error;
     },
-    /** Records a read error if it indicates damage or corruption, and returns it. */
     reportReadError: (error: unknown): unknown => {
       if (error instanceof DamageError) reportDamage(error.damage);
       if (error instanceof QedError && isCorruption(error)) reportCorruption(error);
@@ -89,7 +106,6 @@ export function watchHealth(
     clearDamage: (repaired: Damage): void =>
       void (damage = damage.filter(({ name }) => name !== repaired.name)),
     warn: (text: string): void => void (warning ??= text),
-    /** Stops all further writes after a failed one, whatever the error was. */
     reportWriteFailure: (error: QedError) => {
       if (isCorruption(error)) reportCorruption(error);
       else if (!failedWrite) {
@@ -97,7 +113,6 @@ export function watchHealth(
         onFailure(error);
       }
     },
-    /** Blocks adding and signing until the returned function is called. */
     hold: (reason: QedError): (() => void) => {
       held = reason;
       return () => (held = undefined);

@@ -18,13 +18,17 @@ export interface LeaderTasksOptions {
   readonly compareMs?: number | undefined;
 }
 
-export type LeaderTasks = ReturnType<typeof startLeaderTasks>;
+export interface LeaderTasks {
+  /** Call on a digest mismatch. A leader then compares states on the next tick. */
+  readonly requestComparison: () => void;
+  readonly close: () => Promise<void>;
+}
 
 const COMPARE_MS = 10_000;
 const POLL_MS = 1_000;
 const TIMEOUT_MS = 20_000;
 
-export function startLeaderTasks(options: LeaderTasksOptions) {
+export function startLeaderTasks(options: LeaderTasksOptions): LeaderTasks {
   const { engine, state, isStuck, onDivergence, onFailure, compareMs = COMPARE_MS } = options;
   let comparedAt = performance.now();
   let comparedCount = -1;
@@ -51,7 +55,6 @@ export function startLeaderTasks(options: LeaderTasksOptions) {
   }
 
   return {
-    /** Call on a digest mismatch. A leader then compares states on the next tick. */
     requestComparison: () => {
       comparedAt = -Infinity;
       comparedCount = -1;

@@ -19,13 +19,18 @@ export interface ReadinessOptions {
   readonly onChange: (error: QedError | undefined) => void;
 }
 
-export type Readiness = ReturnType<typeof startReadiness>;
+export interface Readiness {
+  readonly error: () => QedError | undefined;
+  /** True if the fault may be local, so that another node would be a better leader. */
+  readonly isStalled: () => boolean;
+  readonly close: () => void;
+}
 
 const TICK_MS = 1_000;
 /** Counted in ticks, so that a pause of the whole process is not mistaken for a stall. */
 const TIMEOUT_TICKS = 5;
 
-export function startReadiness(options: ReadinessOptions) {
+export function startReadiness(options: ReadinessOptions): Readiness {
   const { status, linearize, isCatchingUp, clock, onChange } = options;
   let probe: { readonly controller: AbortController; ticks: number } | undefined;
   let ticksWithoutProgress = 0;
@@ -68,7 +73,6 @@ export function startReadiness(options: ReadinessOptions) {
 
   return {
     error: () => fault() ?? (status().routeId === undefined ? noLeader() : undefined),
-    /** True if the fault may be local, so that another node would be a better leader. */
     isStalled: () => hasTimedOut() || status().alarm?.code === 'store-stalled',
     close: () => {
       cancelTick();

@@ -3,12 +3,15 @@ import { Recorder } from '../consensus/trace/recorder.ts';
 import { openTraceFile } from '../consensus/trace/trace-file.ts';
 import { type Logger } from '../base/logger.ts';
 
-export type Tracing = Awaited<ReturnType<typeof openTracing>>;
+export interface Tracing {
+  readonly recorder: Recorder;
+  readonly close: () => Promise<void>;
+}
 
 /** Monotonic, and finer than `Date.now`: a local message takes less than a millisecond. */
 const now = (): number => performance.timeOrigin + performance.now();
 
-export async function openTracing(path: string, node: string, logger: Logger) {
+export async function openTracing(path: string, node: string, logger: Logger): Promise<Tracing> {
   const onFailure = (err: unknown) =>
     logger.warn({ err }, 'cannot write the --trace file; recording stopped');
   const file = await openTraceFile({ path, node, now, onFailure });

@@ -22,15 +22,23 @@ import { openStateMachine } from '../state/open-state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { restore, type RestoreOptions } from './restore.ts';
 import { stateOnDisk } from '../node/startup/data-directory.ts';
+import { type Snapshot } from '../protocol/proofs/proof.ts';
 
-export type ArchivedLog = Awaited<ReturnType<typeof openArchivedLog>>;
+/** A log that was restored from an archive. It can prove events, but cannot sign. */
+export interface ArchivedLog {
+  /** The archive's last snapshot, to which every proof refers. */
+  readonly snapshot: Snapshot;
+  /** Adds the read API. */
+  readonly addRoutes: (app: App, access: () => Access) => void;
+  readonly close: () => Promise<void>;
+}
 
 type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'checkHistory' | 'onProgress'> & {
   readonly software: string;
 };
 
 /** A state snapshot is not trusted here, because clients verify every response. */
-export async function openArchivedLog(options: Options) {
+export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
   const { files, log, path, software } = options;
   const { size, note } = await restore({
     ...options,

@@ -112,7 +112,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     await importWithheld(before, state, options);
     await state.finishImport(state.balloon.appliedIndex, []);
     await recountRequired(options.counts, state, options.now());
-    await state.payloads.removeErased();
+    await state.maintenance.removeErased();
     await markComplete();
     return { size: target.size, note: target.note, before, skipped, payloads: options.counts };
   } finally {
@@ -208,7 +208,7 @@ async function importWithheld(
     if (run.length === 0) return;
     from = run.at(-1)! + 1;
     await account(await eventsIn(source, run[0]!, from), state.view.tenantSecret, (events, items) => {
-      state.payloads.add(payloadRows(events, items));
+      state.maintenance.add(payloadRows(events, items));
       return state.flush();
     });
   }

@@ -13,7 +13,7 @@ import { storeError } from '../storage/level-errors.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { openMemoryStore } from '../storage/memory.ts';
 import { type Store, type Write } from '../storage/store.ts';
-import { type ReadHeaders } from '../state/rebuild-hyper.ts';
+import { type ReadHeaders } from '../state/hyper-disk/rebuild-hyper.ts';
 import { headerRunOf } from '../state/chains/label-index.ts';
 import { openSegments, type Segments } from '../storage/segments/open.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';

@@ -1,5 +1,5 @@
 // What a replay writes to: a node's state machine, or an auditor's trees (audit-replica.ts).
-import { type StateMachine } from '../state/state-machine.ts';
+import { type ImportingState } from '../state/state-machine.ts';
 import { type Appended } from '../trees/history/append.ts';
 import { type Entry } from '../trees/history/entry.ts';
 import { entryAt, inclusionProof, type HistoryView } from '../trees/history/reader.ts';
@@ -20,7 +20,7 @@ export interface Replica {
   /** False if `view` has only hashes, so that old entries must be fetched again. */
   readonly hasEntries: boolean;
   /** Makes entries that may be evicted readable through `view`. */
-  readonly load?: StateMachine['entries']['load'];
+  readonly load?: ImportingState['entries']['load'];
   /** The configuration after the last entry. */
   readonly config: LogView;
   /** Called before `apply`, so that no entry lacks its payload after a crash. */
@@ -57,7 +57,7 @@ export interface RootMismatch {
 export const IMPORT_ENTRIES = 32_768;
 
 /** Needs headers. May check the roots only at the end of a segment. Throws on a mismatch. */
-export function stateReplica(state: StateMachine): Replica {
+export function stateReplica(state: ImportingState): Replica {
   const { balloon } = state;
   return {
     get view() {
@@ -72,7 +72,7 @@ export function stateReplica(state: StateMachine): Replica {
       return state.view;
     },
     addPayloads(rows) {
-      state.payloads.add(rows);
+      state.maintenance.add(rows);
       return state.flush();
     },
     async apply({ batches, appended, systemEvents }) {

@@ -25,12 +25,12 @@ async function openPeer(): Promise<StateMachine> {
 it('reproduces the state, applies erasures and records withheld payloads', async () => {
   const [peer, log] = [await openPeer(), await openState()];
   const rows = (await peer.payloads.read([3, 4])).map((row) => ({ ...row!, time: START, expiresAt: 0 }));
-  log.payloads.add(rows.slice(0, 1));
+  log.maintenance.add(rows.slice(0, 1));
   await log.importBatches(...(await exportBatches(peer)));
   await log.finishImport(peer.position, []);
   expect(log.view).toEqual(peer.view);
   expect([log.payloads.erasedBy(2), await log.payloads.missing(0, 10)]).toEqual([5, [4]]);
-  log.payloads.add(rows);
+  log.maintenance.add(rows);
   expect(await log.payloads.missing(0, 10)).toEqual([]);
   for (const one of [peer, log])
     await append(one, payloadRequest(['e', 'f'], { labels: [['x'], ['x']], tenants: [undefined, 'acme'] }));

@@ -394,6 +394,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     },
     entries,
     payloads,
+    maintenance: payloads,
     tenantOf,
     sealed: storage.sealed,
     systemPayload: storage.systemPayload,

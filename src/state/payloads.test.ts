@@ -36,19 +36,19 @@ it.each([
   await append(log, retentionRequest({ lifetimeMs: HOUR }));
   await apply(keyed(1), 1, START);
   await apply(keyed(2), 2, START + 2 * HOUR);
-  if (gone === 'expired') await log.payloads.expire(START + 2 * HOUR);
+  if (gone === 'expired') await log.maintenance.expire(START + 2 * HOUR);
   else {
     await append(log, erasureRequest(1));
-    await log.payloads.removeErased();
+    await log.maintenance.removeErased();
   }
-  expect(log.payloads.needsPurge).toBe(true);
-  log.payloads.markPurged(log.payloads.purgeGeneration!);
+  expect(log.maintenance.needsPurge).toBe(true);
+  log.maintenance.markPurged(log.maintenance.purgeGeneration!);
 
   const offset = duplicate === 'retried request' ? 10 : 0;
   await apply(keyed(2), offset + 2, START + 2 * HOUR);
-  expect(log.payloads.needsPurge).toBe(false);
+  expect(log.maintenance.needsPurge).toBe(false);
   await apply(keyed(1), offset + 1, START);
-  expect(log.payloads.needsPurge).toBe(true);
+  expect(log.maintenance.needsPurge).toBe(true);
   expect(await storedVersions(log)).toEqual([2]);
   await log.close();
 });
@@ -73,7 +73,7 @@ it('erases only named, stored client events of its tenant, and keeps the first e
   ]);
   expect(await storedVersions(log)).toEqual([3, 5]);
   expect(log.systemPayload(0)).toEqual(secretRequest.events![0]);
-  expect(log.payloads.needsPurge).toBe(true);
+  expect(log.maintenance.needsPurge).toBe(true);
 });
 
 it('keeps held payloads past their expiry, until the hold is lifted', async () => {
@@ -82,12 +82,12 @@ it('keeps held payloads past their expiry, until the hold is lifted', async () =
   await append(log, retentionRequest({ lifetimeMs: HOUR }));
   await append(log, payloadRequest(['a', 'b'], { tenants: ['acme', undefined] }));
   await append(log, retentionRequest({ hold: true }, 'acme'));
-  await log.payloads.expire(START + HOUR - 1);
+  await log.maintenance.expire(START + HOUR - 1);
   expect(await storedVersions(log)).toEqual([2, 3]);
-  await log.payloads.expire(START + 2 * HOUR);
+  await log.maintenance.expire(START + 2 * HOUR);
   expect(await storedVersions(log)).toEqual([2]);
   await append(log, retentionRequest({}, 'acme'));
-  await log.payloads.expire(START + 2 * HOUR);
+  await log.maintenance.expire(START + 2 * HOUR);
   expect(await storedVersions(log)).toEqual([]);
 });
 
@@ -95,12 +95,12 @@ it('applies a hold that is logged while expiry is in progress', async () => {
   const log = await openState();
   await append(log, retentionRequest({ lifetimeMs: HOUR }));
   await append(log, payloadRequest(['a']));
-  const expiring = log.payloads.expire(START + 2 * HOUR);
+  const expiring = log.maintenance.expire(START + 2 * HOUR);
   await append(log, retentionRequest({ hold: true }));
   await expiring;
   expect(await storedVersions(log)).toEqual([1]);
   await append(log, retentionRequest({}));
-  await log.payloads.expire(START + 2 * HOUR);
+  await log.maintenance.expire(START + 2 * HOUR);
   expect(await storedVersions(log)).toEqual([]);
 });
 
@@ -110,9 +110,9 @@ it('deletes only one file after the signal has aborted', async () => {
     await append(log, retentionRequest({ lifetimeMs: hours * HOUR }));
     await append(log, payloadRequest([`${hours}`]));
   }
-  await log.payloads.expire(START + 4 * HOUR, AbortSignal.abort());
+  await log.maintenance.expire(START + 4 * HOUR, AbortSignal.abort());
   expect(await storedVersions(log)).toHaveLength(2);
-  await log.payloads.expire(START + 4 * HOUR);
+  await log.maintenance.expire(START + 4 * HOUR);
   expect(await storedVersions(log)).toEqual([]);
 });
 
@@ -124,7 +124,7 @@ it('never expires an erasure, so a new node can still import the log', async () 
     await append(log, erasureRequest(version));
   }
   await append(log, payloadRequest(['expires']));
-  await log.payloads.expire(START + 2 * HOUR);
+  await log.maintenance.expire(START + 2 * HOUR);
   expect(await storedVersions(log)).toEqual([]);
   expect([2, 4].map((version) => headerAt(log, version).expiresAt)).toEqual([0, 0]);
   const copy = await openState();

@@ -7,7 +7,7 @@ import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { HEADER_EXPIRES_AT } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { blindAll } from '../protocol/tenant.ts';
-import { type Holds } from '../storage/segments/types.ts';
+import { type Holds, type NewPayload, type StoredPayload } from '../storage/segments/types.ts';
 import { type Effect } from './applied-records.ts';
 import { type Balloon } from './balloon.ts';
 import { type AppendRequest } from './request.ts';
@@ -16,7 +16,63 @@ import { type TenantOf } from '../protocol/tenant-cache.ts';
 import { type Segments } from '../storage/segments/open.ts';
 import { del, putNumber, readNumber } from '../storage/store.ts';
 
-export type PayloadStore = ReturnType<typeof openPayloadStore>;
+/** The payloads of client events. They are not verified against their entries. */
+export interface PayloadReader {
+  readonly has: (version: number) => boolean;
+  /** One item per version, undefined if it is absent. Stops after reaching `bytesMax`. */
+  readonly read: (versions: readonly number[], bytesMax?: number) => Promise<(StoredPayload | undefined)[]>;
+  /** Returns about `bytesMax` of the payloads in [from, to). The next page starts at `next`. */
+  readonly page: (
+    from: number,
+    to: number,
+    bytesMax: number,
+  ) => Promise<{ rows: StoredPayload[]; next: number }>;
+  /** The version of the erasure. From the moment it is applied, no read returns the payload. */
+  readonly erasedBy: (version: number) => number | undefined;
+  /** Up to `limit` missing versions from `from` on that are not evicted, ascending. */
+  readonly missing: (from: number, limit: number) => Promise<number[]>;
+}
+
+/**
+ * Brings this node's copies in line with what consensus has decided. It cannot erase a payload, or
+ * bring an erased one back. For src/node/maintenance, and for imports.
+ */
+export interface PayloadMaintenance {
+  /** Stores payloads that the caller has verified. Skips those that are stored or erased. */
+  readonly add: (rows: readonly NewPayload[]) => void;
+  /** Lists absent payloads as missing, until they are added or erased. */
+  readonly markMissing: (versions: readonly number[]) => void;
+  /** Gives up missing payloads that are no longer required. */
+  readonly clearMissing: (versions: readonly number[]) => void;
+  /** Rewrites the file that has this version. Payloads in its corrupt blocks become missing. */
+  readonly discardDamaged: (version: number) => Promise<void>;
+  readonly isExpiryDue: (before: number) => boolean;
+  /**
+   * Deletes payloads that expired by `before` and are not held, until the signal aborts. In a
+   * cluster, `before` must be a replicated cutoff, or a hold may arrive too late.
+   */
+  readonly expire: (before: number, signal?: AbortSignal) => Promise<void>;
+  /** True if the segments or the replicated log still need purging. */
+  readonly needsPurge: boolean;
+  /** Purges erased payloads from all segments. */
+  readonly removeErased: () => Promise<void>;
+  /** Read before purging the replicated log, then pass to `markPurged`. Undefined if not due. */
+  readonly purgeGeneration: number | undefined;
+  /** Has no effect if another purge was requested meanwhile. */
+  readonly markPurged: (generation: number) => void;
+}
+
+/** Private to src/state, so that only applying or importing a logged erasure can erase. */
+export interface PayloadStore extends PayloadReader, PayloadMaintenance {
+  /** Hides the payloads at once, and requests their purge. `by` is the version of the erasure. */
+  readonly erase: (versions: readonly number[], by: number) => void;
+  /**
+   * Call this for requests that took no effect, with the versions of the original if known. The
+   * replicated log is purged only if one of their payloads is gone: a lagging node resubmits its
+   * records, so a purge for every duplicate would keep removing the entries that it needs.
+   */
+  readonly noteDuplicates: (requests: readonly AppendRequest[], original: Effect | undefined) => void;
+}
 
 interface PayloadStoreOptions {
   readonly segments: Segments;
@@ -28,8 +84,7 @@ interface PayloadStoreOptions {
 const PURGE_GENERATION_KEY = Uint8Array.of(0x62, 0x6c);
 const PAGE_VERSIONS_MAX = 8_192;
 
-/** The payloads of client events. */
-export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadStoreOptions) {
+export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadStoreOptions): PayloadStore {
   const { writeBuffer, entries, payloads } = segments;
   let purgeGeneration = readNumber(writeBuffer, PURGE_GENERATION_KEY);
 
@@ -38,12 +93,12 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     writeBuffer.add([putNumber(PURGE_GENERATION_KEY, purgeGeneration)]);
   }
 
-  /** True if in doubt, which costs only a purge. */
   function isGone(version: number | undefined): boolean {
     if (version === undefined) return false;
     if (payloads.erasedBy(version) !== undefined) return true;
     const hasExpired = () =>
       !payloads.has(version) && readU64(entries.header(version), HEADER_EXPIRES_AT) !== 0;
+    // True if in doubt, which costs only a purge.
     return view().policies.size > 0 && (entries.readLocal(version, hasExpired) ?? true);
   }
 
@@ -83,24 +138,17 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
       payloads.erase(versions, by);
       requestPurge();
     },
-    /**
-     * Call this for requests that took no effect, with the versions of the original if known. The
-     * replicated log is purged only if one of their payloads is gone: a lagging node resubmits its
-     * records, so a purge for every duplicate would keep removing the entries that it needs.
-     */
     noteDuplicates(requests: readonly AppendRequest[], original: Effect | undefined) {
       const withPayloads = requests.filter(({ events }) => events?.some(Boolean));
       if (withPayloads.length === 0) return;
       const known = original ? versionsFrom(original.versionFirst, original.count) : [];
       if (known.some(isGone) || withPayloads.some(repeatsGone)) requestPurge();
     },
-    /** Returns about `bytesMax` of the payloads in [from, to). The next page starts at `next`. */
     async page(from: number, to: number, bytesMax: number) {
       const found = await payloads.read(versionsFrom(from, Math.min(to - from, PAGE_VERSIONS_MAX)), bytesMax);
       return { rows: found.filter((row) => row !== undefined), next: from + found.length };
     },
     isExpiryDue: (before: number) => payloads.isExpiryDue(before, holds(before)),
-    /** Deletes payloads that expired by `before` and are not held, until the signal aborts. */
     expire(before: number, signal?: AbortSignal) {
       const held = holds(before);
       if (!payloads.isExpiryDue(before, held)) return Promise.resolve();
@@ -108,16 +156,10 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
       requestPurge();
       return payloads.expire(before, held, signal);
     },
-    /** True if the segments or the replicated log still need purging. */
     get needsPurge() {
       return payloads.needsPurge || purgeGeneration !== undefined;
     },
-    /** Purges erased payloads from all segments. */
     removeErased: () => payloads.purge(),
-    /**
-     * Read before purging the replicated log, then pass to `markPurged`. Undefined if no purge is
-     * due.
-     */
     get purgeGeneration() {
       return purgeGeneration;
     },

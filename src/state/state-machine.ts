@@ -13,7 +13,7 @@ import { type IdempotencyTable, type Outcome } from './idempotency.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { type QedError } from '../base/errors.ts';
 import { HISTORY_PREFIX } from '../trees/history/store-layout.ts';
-import { type PayloadStore } from './payloads.ts';
+import { type PayloadMaintenance, type PayloadReader } from './payloads.ts';
 import type { BalloonEvent, OpenedHyper, OpenHyper } from './hyper-disk/open-hyper.ts';
 import { type RemoteSegments } from '../storage/cold/fetch-blocks.ts';
 import { type Store, type Write } from '../storage/store.ts';
@@ -68,10 +68,8 @@ export interface NextRecord {
   readonly payload: Uint8Array;
 }
 
-export interface StateMachine extends Pick<
-  OpenedHyper,
-  'imagedSize' | 'imageTrees' | 'pinTreeFiles' | 'keysPerGib' | 'prefetch'
-> {
+/** The applied state. Whatever is read in one turn of the event loop describes the same record. */
+export interface StateReader {
   /** Read-only. Modified only through `applyAll` and `importBatches`. */
   readonly balloon: Omit<
     Balloon,
@@ -88,7 +86,7 @@ export interface StateMachine extends Pick<
   /** Not verified against the history tree. Read only versions below `balloon.size`. */
   readonly entries: Entries;
   readonly sealed: Sealer;
-  readonly payloads: PayloadStore;
+  readonly payloads: PayloadReader;
   /** Matches the entry's digest. Undefined unless the version is a system event. */
   readonly systemPayload: (version: number) => Uint8Array | undefined;
   /** The system events in [from, to). */
@@ -100,6 +98,72 @@ export interface StateMachine extends Pick<
   readonly view: LogView;
   /** The instance of one of `options.tables`. */
   readonly table: <T extends Table>(type: TableType<T>) => T;
+  /** The state digest after this many records, or undefined if it is not known. */
+  readonly stateDigest: (number: number) => Uint8Array | undefined;
+  /** True during an import, while the tables do not match the trees. */
+  readonly isImporting: boolean;
+  /** The last expiry cutoff that was applied since the start, or 0. */
+  readonly expiryCutoff: number;
+  /** Set if this node has diverged from the cluster and must stop serving. */
+  readonly divergence: QedError | undefined;
+  /** The first version of the batch that contains `version`. */
+  readonly batchStart: (version: number) => Promise<number>;
+  /**
+   * The last version of the batch that contains `version`. Its snapshot is the first that covers
+   * it.
+   */
+  readonly batchEnd: (version: number) => Promise<number>;
+  /** How many events the records up to `index` have added. Unknown before the start. */
+  readonly eventsBy: (index: number) => number | undefined;
+  /** All rows of the database, as of one record. */
+  readonly rows: () => ReturnType<Store['range']>;
+}
+
+/** Changes how this node stores its state, but never the replicated state itself. */
+export interface MaintainedState
+  extends StateReader, Pick<OpenedHyper, 'imagedSize' | 'imageTrees' | 'pinTreeFiles' | 'keysPerGib'> {
+  readonly maintenance: PayloadMaintenance;
+  /**
+   * Flushes the write buffer. With `durable`, everything applied so far survives a power failure.
+   */
+  readonly flush: (options?: { readonly durable: boolean }) => Promise<void>;
+}
+
+/** Advances the state by verified batches from a peer or an archive, instead of by records. */
+export interface ImportingState extends MaintainedState {
+  /**
+   * Imports batches in one write, after checking their headers, links, system events and final
+   * roots. Batches before the first invalid one are kept. Intermediate roots are not recomputed:
+   * the cluster did so before signing, and auditors do too.
+   *
+   * Add client payloads first. Absent ones are recorded as missing, unless they are erased or have
+   * expired by `now`.
+   *
+   * The caller must have verified the entries. `appended` avoids hashing them again.
+   */
+  readonly importBatches: (
+    batches: readonly EncodedBatch[],
+    systemPayloads?: ReadonlyMap<number, Uint8Array>,
+    appended?: Appended,
+  ) => Promise<void>;
+  /**
+   * Starts an import by replacing the idempotency table with a peer's rows, numbered from `first`.
+   * No record can be applied until `finishImport`, even after a crash.
+   */
+  readonly importRequests: (first: number, pieces: AsyncIterable<readonly Uint8Array[]>) => Promise<void>;
+  /** A replay numbers its batches consecutively. This gives the last one its record's index. */
+  readonly importLastIndex: (index: number) => void;
+  /** Call after all batches are imported. Makes the state durable as of `position`. */
+  readonly finishImport: (
+    position: number,
+    records: readonly Write[],
+    clusterVersion?: number,
+    archiveFloor?: number,
+  ) => Promise<void>;
+}
+
+/** The whole, for its owner and the write path. Give everything else one of the parts above. */
+export interface StateMachine extends ImportingState, Pick<OpenedHyper, 'prefetch'> {
   /**
    * Applies as many leading records as fit in one write (at least one) and resolves with their
    * count. Duplicate, stale and malformed records are skipped. If a state comparison fails, this
@@ -121,62 +185,10 @@ export interface StateMachine extends Pick<
    * or has left the deduplication window.
    */
   readonly find: (id: string, requests: readonly AppendRequest[]) => Applied | undefined;
-  /** The state digest after this many records, or undefined if it is not known. */
-  readonly stateDigest: (number: number) => Uint8Array | undefined;
   /**
    * Compares the state of other nodes with this one. If they differ, rejects with `diverged`, and
    * so do all later calls.
    */
   readonly compare: (theirs: Comparison) => Promise<void>;
-  /**
-   * Imports batches in one write, after checking their headers, links, system events and final
-   * roots. Batches before the first invalid one are kept. Intermediate roots are not recomputed:
-   * the cluster did so before signing, and auditors do too.
-   *
-   * Add client payloads first. Absent ones are recorded as missing, unless they are erased or have
-   * expired by `now`.
-   *
-   * The caller must have verified the entries. `appended` avoids hashing them again.
-   */
-  readonly importBatches: (
-    batches: readonly EncodedBatch[],
-    systemPayloads?: ReadonlyMap<number, Uint8Array>,
-    appended?: Appended,
-  ) => Promise<void>;
-  /**
-   * Flushes the write buffer. With `durable`, everything applied so far survives a power failure.
-   */
-  readonly flush: (options?: { readonly durable: boolean }) => Promise<void>;
-  /**
-   * Starts an import by replacing the idempotency table with a peer's rows, numbered from `first`.
-   * No record can be applied until `finishImport`, even after a crash.
-   */
-  readonly importRequests: (first: number, pieces: AsyncIterable<readonly Uint8Array[]>) => Promise<void>;
-  /** A replay numbers its batches consecutively. This gives the last one its record's index. */
-  readonly importLastIndex: (index: number) => void;
-  /** Call after all batches are imported. Makes the state durable as of `position`. */
-  readonly finishImport: (
-    position: number,
-    records: readonly Write[],
-    clusterVersion?: number,
-    archiveFloor?: number,
-  ) => Promise<void>;
-  /** True during an import, while the tables do not match the trees. */
-  readonly isImporting: boolean;
-  /** The last expiry cutoff that was applied since the start, or 0. */
-  readonly expiryCutoff: number;
-  /** Set if this node has diverged from the cluster and must stop serving. */
-  readonly divergence: QedError | undefined;
-  /** The first version of the batch that contains `version`. */
-  readonly batchStart: (version: number) => Promise<number>;
-  /**
-   * The last version of the batch that contains `version`. Its snapshot is the first that covers
-   * it.
-   */
-  readonly batchEnd: (version: number) => Promise<number>;
-  /** How many events the records up to `index` have added. Unknown before the start. */
-  readonly eventsBy: (index: number) => number | undefined;
-  /** All rows of the database, as of one record. */
-  readonly rows: () => ReturnType<Store['range']>;
   readonly close: () => Promise<void>;
 }

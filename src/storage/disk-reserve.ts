@@ -11,7 +11,18 @@ export interface DiskSpace {
   readonly total: number;
 }
 
-export type DiskReserve = Awaited<ReturnType<typeof openDiskReserve>>;
+/** Keeps enough space to open a database and to delete from it. */
+export interface DiskReserve {
+  /** The size of the reserve file, and of the free space that new events must leave. */
+  readonly bytes: number;
+  readonly space: () => DiskSpace;
+  /** Deletes the reserve file. Resolves with true if there is then room to reopen a database. */
+  readonly release: () => Promise<boolean>;
+  /** Bytes that new events may use. */
+  readonly available: () => number;
+  /** Deletes the reserve file if space is low, and recreates it when there is enough. */
+  readonly adjust: () => Promise<void>;
+}
 
 /** Enough to recover the write-ahead log and run one compaction. */
 const RESERVE_BYTES = 64 * 1024 * 1024;
@@ -21,7 +32,7 @@ export async function openDiskReserve(
   directory: string,
   space: (directory: string) => DiskSpace = diskSpace,
   bytesMax = RESERVE_BYTES,
-) {
+): Promise<DiskReserve> {
   const path = join(directory, 'reserve');
   const blocks = Math.ceil(Math.min(bytesMax, space(directory).total / 4) / BLOCK_BYTES);
   const bytes = blocks * BLOCK_BYTES;
@@ -33,10 +44,8 @@ export async function openDiskReserve(
     writeFile(path, new Array<Uint8Array>(count).fill(randomBytes(BLOCK_BYTES)), { mode: 0o600 });
   if (available() < 0) await remove();
   return {
-    /** The size of the reserve file, and of the free space that new events must leave. */
     bytes,
     space: () => space(directory),
-    /** Deletes the reserve file. Resolves with true if there is then room to reopen a database. */
     async release() {
       await remove();
       if (available() < -bytes / 2) return false;
@@ -45,9 +54,7 @@ export async function openDiskReserve(
       await remove();
       return probe.status === 'fulfilled';
     },
-    /** Bytes that new events may use. */
     available,
-    /** Deletes the reserve file if space is low, and recreates it when there is enough. */
     async adjust() {
       if (available() < -bytes / 2) await remove();
       else if (available() > 2 * bytes && statSync(path, { throwIfNoEntry: false })?.size !== bytes) {

@@ -11,7 +11,7 @@ import { type Draft, type ProofSource, type Sign } from '../../src/state/event-p
 import { type Reads } from '../../src/state/chains/reads.ts';
 import { headerRunOf } from '../../src/state/chains/label-index.ts';
 import { versionsFrom } from '../../src/state/payloads.ts';
-import { rebuildHyper, rebuildIndex } from '../../src/state/rebuild-hyper.ts';
+import { rebuildHyper, rebuildIndex } from '../../src/state/hyper-disk/rebuild-hyper.ts';
 import { type AppendRequest } from '../../src/state/request.ts';
 import { readSystemEvent } from '../../src/state/system-rows.ts';
 import { createTenantCache } from '../../src/protocol/tenant-cache.ts';

@@ -49,7 +49,7 @@ export function findReturn(world: World, includesUnreferenced: boolean): string 
   const reported = Math.max(...members.map(({ running }) => running?.archive.writer.contents?.purged ?? 0));
   for (const { serial, version, erasedBy, purgedFrom } of erased) {
     for (const { running, place } of members)
-      if (running?.state.payloads.needsPurge === false && running.state.payloads.erasedBy(version))
+      if (running?.state.maintenance.needsPurge === false && running.state.payloads.erasedBy(version))
         purgedFrom.add(place);
     if (includesUnreferenced && reported > erasedBy!) purgedFrom.add(bucket.place);
     for (const place of purgedFrom) {

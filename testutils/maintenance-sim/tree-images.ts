@@ -3,7 +3,7 @@
 import { digestsOf } from '../../src/state/balloon.ts';
 import { LabelIndex, type HeaderRun } from '../../src/state/chains/label-index.ts';
 import { type OpenHyper } from '../../src/state/hyper-disk/open-hyper.ts';
-import { hyperReplay, indexReplay } from '../../src/state/rebuild-hyper.ts';
+import { hyperReplay, indexReplay } from '../../src/state/hyper-disk/rebuild-hyper.ts';
 import { type Entries } from '../../src/storage/segments/entries.ts';
 import { HyperTree } from '../../src/trees/hyper/tree.ts';
 

@@ -70,7 +70,19 @@ export interface AlertsOptions {
   readonly quietMs?: number;
 }
 
-export type Alerts = Awaited<ReturnType<typeof openAlerts>>;
+export interface Alerts {
+  readonly raise: (input: AlertInput) => void;
+  /** Resolves an alert. A recurrence is sent as a new alert. */
+  readonly clear: (kind: AlertKind, subject: string) => void;
+  readonly stats: () => {
+    readonly raised: Record<AlertKind, number>;
+    /** Unresolved alerts. */
+    readonly open: Record<AlertKind, number>;
+    /** Alerts awaiting delivery to the slowest receiver. */
+    readonly waiting: number;
+  };
+  readonly close: () => Promise<void>;
+}
 
 const QUIET_MS = 10 * 60_000;
 const ALERTS_MAX = 10_000;
@@ -82,7 +94,7 @@ function zeroCounts(): Record<AlertKind, number> {
   return { tampering: 0, inconsistent: 0, stale: 0, outage: 0, lag: 0 };
 }
 
-export async function openAlerts(options: AlertsOptions) {
+export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
   const { store, identity, now, quietMs = QUIET_MS } = options;
   const queue = await openQueue({ store, prefix: PREFIX, itemsMax: options.alertsMax ?? ALERTS_MAX });
   const open = new Map<string, { readonly kind: AlertKind; readonly at: number; repeats: number }>();
@@ -170,13 +182,10 @@ export async function openAlerts(options: AlertsOptions) {
 
   return {
     raise,
-    /** Resolves an alert. A recurrence is sent as a new alert. */
     clear: (kind: AlertKind, subject: string) => void open.delete(`${kind} ${subject}`),
     stats: () => ({
       raised: { ...raised },
-      /** Unresolved alerts. */
       open: countOpen(),
-      /** Alerts awaiting delivery to the slowest receiver. */
       waiting: Math.max(0, ...workers.map((one) => one.stats().waiting)),
     }),
     close: async () => {

@@ -13,7 +13,15 @@ export interface ConditionsOptions {
 
 export type Failure = Omit<AlertInput, 'kind' | 'subject'>;
 
-export type Conditions = ReturnType<typeof watchConditions>;
+export interface Conditions {
+  /**
+   * Sets a condition, or clears it if no failure is passed. It fires after `afterMs`, and the
+   * message includes its duration.
+   */
+  readonly set: (kind: AlertKind, subject: string, failure?: Failure, afterMs?: number) => void;
+  /** The messages of all firing conditions. */
+  readonly open: () => string[];
+}
 
 /** Anyone can flood gossip, so the alert for dropped snapshots ends by itself. */
 const DROPPED_MS = 60_000;
@@ -37,13 +45,9 @@ export function trackDrops(conditions: Pick<Conditions, 'set'>, now: () => numbe
   return { add, watch, total: () => total };
 }
 
-export function watchConditions({ raise, clear, now }: ConditionsOptions) {
+export function watchConditions({ raise, clear, now }: ConditionsOptions): Conditions {
   const active = new Map<string, { readonly since: number; lastMessage: string | undefined }>();
   return {
-    /**
-     * Sets a condition, or clears it if no failure is passed. It fires after `afterMs`, and the
-     * message includes its duration.
-     */
     set: (kind: AlertKind, subject: string, failure?: Failure, afterMs = 0) => {
       const key = `${kind} ${subject}`;
       const condition = active.get(key) ?? { since: now(), lastMessage: undefined };
@@ -60,7 +64,6 @@ export function watchConditions({ raise, clear, now }: ConditionsOptions) {
       condition.lastMessage = message;
       raise({ kind, subject, ...failure, message });
     },
-    /** The messages of all firing conditions. */
     open: () => [...active.values()].flatMap(({ lastMessage }) => lastMessage ?? []),
   };
 }

@@ -10,12 +10,19 @@ import { encodeHex, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { nativeHash } from '../../../src/crypto/hash-node.ts';
 import { type AlertInput, type AlertKind } from './alerts.ts';
 
-export type EvidenceFiles = ReturnType<typeof openEvidence>;
+export interface EvidenceFiles {
+  readonly save: (alert: AlertInput) => string | undefined;
+  /** Retries the tampering cases that could not be written. Never throws. */
+  readonly flush: () => void;
+  /** True for unacknowledged evidence of tampering while no case is open. */
+  readonly opensCase: (alert: AlertInput) => boolean;
+  readonly tampering: () => readonly string[];
+}
 
 const TAMPERING: AlertKind = 'tampering';
 
 /** Without a directory, a case is open as long as the agent runs. */
-export function openEvidence(statePath: string | undefined, writeFile = writeFileAtomicSync) {
+export function openEvidence(statePath: string | undefined, writeFile = writeFileAtomicSync): EvidenceFiles {
   const directory = statePath === undefined ? undefined : join(statePath, 'evidence');
   const unwritten = new Map<string, AlertInput>();
 
@@ -54,7 +61,6 @@ export function openEvidence(statePath: string | undefined, writeFile = writeFil
 
   return {
     save,
-    /** Retries the tampering cases that could not be written. Never throws. */
     flush: () => {
       if (directory === undefined) return;
       for (const alert of unwritten.values()) {
@@ -65,7 +71,6 @@ export function openEvidence(statePath: string | undefined, writeFile = writeFil
         }
       }
     },
-    /** True for unacknowledged evidence of tampering while no case is open. */
     opensCase: (alert: AlertInput) => {
       if (alert.kind !== TAMPERING || tampering().length > 0) return false;
       return directory === undefined || !existsSync(join(directory, 'acknowledged', fileOf(alert).name));

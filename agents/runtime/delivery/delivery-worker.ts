@@ -24,13 +24,25 @@ export interface DeliveryWorkerOptions {
   readonly jitter: () => number;
 }
 
-export type DeliveryWorker = ReturnType<typeof startDeliveryWorker>;
+export interface DeliveryWorker {
+  readonly name: string;
+  readonly stats: () => {
+    delivered: number;
+    failures: number;
+    lost: number;
+    waiting: number;
+    failure: string | undefined;
+  };
+  /** The numbers of the last delivered item and the last queued one. */
+  readonly position: () => readonly [number, number];
+  readonly close: () => Promise<void>;
+}
 
 const BACKOFF = { initialMs: 100, maxMs: 30_000 };
 /** Key prefix of the cursors. */
 const CURSOR_PREFIX = 0x6b;
 
-export function startDeliveryWorker(options: DeliveryWorkerOptions) {
+export function startDeliveryWorker(options: DeliveryWorkerOptions): DeliveryWorker {
   const { name, queue, store, onRecovery = () => undefined, onGap = () => undefined } = options;
   const stop = new AbortController();
   const isStopped = (): boolean => stop.signal.aborted;
@@ -78,7 +90,6 @@ export function startDeliveryWorker(options: DeliveryWorkerOptions) {
   return {
     name,
     stats: () => ({ ...counts, waiting: queue.next - 1 - cursor, failure }),
-    /** The numbers of the last delivered item and the last queued one. */
     position: () => [cursor, queue.next - 1] as const,
     close: async () => {
       stop.abort();

@@ -5,7 +5,17 @@ import { Mutex } from '../../../src/base/mutex.ts';
 import { edgeOf, rowKey, rowsOf, type Row } from '../../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../../src/storage/store.ts';
 
-export type Queue = Awaited<ReturnType<typeof openQueue>>;
+export interface Queue {
+  /** The number of the next item. There are no gaps. */
+  readonly next: number;
+  /** The number of the oldest item that is still there. */
+  readonly first: number;
+  /** Appends items atomically with other writes. */
+  readonly append: (values: readonly Uint8Array[], also?: readonly Write[]) => Promise<void>;
+  readonly read: (after: number, limit: number) => Promise<readonly Row[]>;
+  /** Resolves when there is an item after number `after`, or the signal is aborted. */
+  readonly wait: (after: number, signal: AbortSignal) => Promise<void>;
+}
 
 export interface QueueOptions {
   readonly store: Store;
@@ -21,7 +31,7 @@ export interface QueueOptions {
 /** Items are evicted in batches to amortise the cost. */
 const DROP_AT_ONCE = 256;
 
-export async function openQueue(options: QueueOptions) {
+export async function openQueue(options: QueueOptions): Promise<Queue> {
   const { store, prefix, itemsMax, isDurable = false, alsoDrop = () => [] } = options;
   const mutex = new Mutex();
   const appended = new EventEmitter().setMaxListeners(0);
@@ -49,15 +59,12 @@ export async function openQueue(options: QueueOptions) {
   }
 
   return {
-    /** The number of the next item. There are no gaps. */
     get next() {
       return next;
     },
-    /** The number of the oldest item that is still there. */
     get first() {
       return first;
     },
-    /** Appends items atomically with other writes. */
     append: (values: readonly Uint8Array[], also: readonly Write[] = []) =>
       mutex.run(async () => {
         const writes = values.map((value, at): Write => {
@@ -69,7 +76,6 @@ export async function openQueue(options: QueueOptions) {
         appended.emit('items');
       }),
     read,
-    /** Resolves when there is an item after number `after`, or the signal is aborted. */
     wait: async (after: number, signal: AbortSignal) => {
       if (next - 1 > after || signal.aborted) return;
       await once(appended, 'items', { signal }).catch(() => undefined);

@@ -55,8 +55,6 @@ export interface FollowOptions {
   readonly onPolled?: (poll: Poll, tracker: HeadTracker) => void;
 }
 
-export type Follower = Awaited<ReturnType<typeof followLog>>;
-
 /** How long a successful poll counts. On a busy log, it confirms the size of the previous one. */
 export function pollMaxAgeMs({ everyMs, maxOutageMs }: FollowTiming): number {
   return 2 * everyMs + Math.max(maxOutageMs, POLL_OVERDUE_MS);

@@ -19,7 +19,13 @@ export interface TrustedLog {
   readonly how: TrustSource;
 }
 
-export type TrustResolver = Awaited<ReturnType<typeof openTrustResolver>>;
+export interface TrustResolver {
+  readonly log: TrustedLog | undefined;
+  /** Resolves when the log is known. */
+  readonly known: Promise<TrustedLog>;
+  /** Records an advertised vkey. Returns true if it is the key of the log. */
+  readonly observe: (vkey: string, how: TrustSource) => boolean;
+}
 
 export interface TrustResolverOptions {
   readonly store: Store;
@@ -30,7 +36,11 @@ export interface TrustResolverOptions {
 
 const PINNED = Uint8Array.of(0x70); // p
 
-export async function openTrustResolver({ store, given, onLearned }: TrustResolverOptions) {
+export async function openTrustResolver({
+  store,
+  given,
+  onLearned,
+}: TrustResolverOptions): Promise<TrustResolver> {
   const pin = (vkey: string): Promise<void> =>
     store.write([{ type: 'put', key: PINNED, value: encodeUtf8(vkey) }]);
   const bytes = store.get(PINNED);
@@ -65,9 +75,7 @@ export async function openTrustResolver({ store, given, onLearned }: TrustResolv
     get log() {
       return log;
     },
-    /** Resolves when the log is known. */
     known,
-    /** Records an advertised vkey. Returns true if it is the key of the log. */
     observe: (vkey: string, how: TrustSource) => {
       const verifier = readLogKey(vkey);
       if (log === undefined) {

@@ -28,12 +28,25 @@ export interface NodeInfo {
   readonly gossipAddr: string | undefined;
 }
 
-export type SnapshotSource = ReturnType<typeof createSnapshotSource>;
+export interface SnapshotSource {
+  readonly urls: readonly string[];
+  /** The API key that is sent to all of these URLs, or undefined if there is none. */
+  readonly apiKey: string | undefined;
+  readonly addClusterUrls: (more: readonly string[]) => void;
+  /** Adds URLs advertised over gossip. Ignored if an API key is in use. */
+  readonly addGossipUrls: (more: readonly string[]) => void;
+  /** Queries all URLs concurrently, omitting those that fail. */
+  readonly infos: () => Promise<NodeInfo[]>;
+  /** Published snapshots from a version on, in order. They are not verified. */
+  readonly published: (from: number, limit: number, timeoutMs: number) => Promise<readonly SignedSnapshot[]>;
+  /** For role-specific requests. Undefined while no URL is known. */
+  readonly caller: () => Caller | undefined;
+}
 
 const URLS_MAX = 16;
 const INFO_MS = 3_000;
 
-export function createSnapshotSource(options: SnapshotSourceOptions) {
+export function createSnapshotSource(options: SnapshotSourceOptions): SnapshotSource {
   const { transport, now } = options;
   const apiKey = options.urls.length > 0 ? options.apiKey : undefined;
   let urls: readonly string[] = [];
@@ -85,25 +98,20 @@ export function createSnapshotSource(options: SnapshotSourceOptions) {
     get urls() {
       return urls;
     },
-    /** The API key that is sent to all of these URLs, or undefined if there is none. */
     apiKey,
     addClusterUrls,
-    /** Adds URLs advertised over gossip. Ignored if an API key is in use. */
     addGossipUrls: (more: readonly string[]) => {
       if (apiKey === undefined) addClusterUrls(more);
     },
-    /** Queries all URLs concurrently, omitting those that fail. */
     infos: async () => {
       const found = await Promise.all(urls.map(info));
       return found.flatMap((one) => (one === undefined ? [] : [one]));
     },
-    /** Published snapshots from a version on, in order. They are not verified. */
     published: async (from: number, limit: number, timeoutMs: number) => {
       if (caller === undefined) throw new QedError('unreachable', 'no URL of the log is known');
       const path = `/snapshots?from=${from}&limit=${limit}`;
       return readPublished(await caller.callJson({ method: 'GET', path }, now() + timeoutMs), from, limit);
     },
-    /** For role-specific requests. Undefined while no URL is known. */
     caller: () => caller,
   };
 }

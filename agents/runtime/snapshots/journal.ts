@@ -6,10 +6,30 @@ import { assert } from '../../../src/base/errors.ts';
 import { parseLine } from '../../../src/gossip/snapshots.ts';
 import { type Row } from '../../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../../src/storage/store.ts';
-import { openQueue } from '../delivery/queue.ts';
-import { openSnapshotIndex } from './snapshot-index.ts';
+import { openQueue, type Queue } from '../delivery/queue.ts';
+import { openSnapshotIndex, type InsertResult } from './snapshot-index.ts';
 
-export type Journal = Awaited<ReturnType<typeof openJournal>>;
+export interface Journal {
+  readonly line: (version: number) => string | undefined;
+  readonly from: (from: number, limit?: number) => AsyncGenerator<{ version: number; line: string }, void>;
+  readonly versionBefore: (to: number) => Promise<number | null>;
+  /** The items can be read with `lineOf`. */
+  readonly queue: Queue;
+  readonly lineOf: (row: Row) => { version: number; line: string };
+  /** The highest version in the journal, or -1 if it is empty. */
+  readonly versionLast: number;
+  /** The snapshot of that version. */
+  readonly head: SignedSnapshot | undefined;
+  /**
+   * Everything that the log has published up to this version is in the journal. -1 if nothing is
+   * known.
+   */
+  readonly complete: number;
+  /** The highest version that was evicted, or -1. */
+  readonly evicted: number;
+  /** Adds verified snapshots in this order, and stores `complete` in the same write. */
+  readonly add: (list: readonly SignedSnapshot[], completeNow?: number) => Promise<InsertResult>;
+}
 
 const ITEMS = 0x6a; // j
 const VERSIONS = 0x76; // v
@@ -27,7 +47,7 @@ export async function clearJournal(store: Store): Promise<void> {
   await store.write(writes);
 }
 
-export async function openJournal(store: Store, itemsMax: number) {
+export async function openJournal(store: Store, itemsMax: number): Promise<Journal> {
   const index = await openSnapshotIndex(store, VERSIONS);
   let complete = (readU64(store.get(COMPLETE) ?? encodeU64(0)) ?? 0) - 1;
   let evicted = (readU64(store.get(EVICTED) ?? encodeU64(0)) ?? 0) - 1;
@@ -55,7 +75,6 @@ export async function openJournal(store: Store, itemsMax: number) {
     line: index.line,
     from: index.from,
     versionBefore: index.versionBefore,
-    /** The items can be read with `lineOf`. */
     queue,
     lineOf: ({ value }: Row) => {
       const version = readU64(value);
@@ -63,27 +82,19 @@ export async function openJournal(store: Store, itemsMax: number) {
       assert(version !== undefined && line !== undefined, 'journal item has no snapshot');
       return { version, line };
     },
-    /** The highest version in the journal, or -1 if it is empty. */
     get versionLast() {
       return index.versionLast ?? -1;
     },
-    /** The snapshot of that version. */
     get head() {
       const line = index.versionLast === undefined ? undefined : index.line(index.versionLast);
       return line === undefined ? undefined : parseLine(line);
     },
-    /**
-     * Everything that the log has published up to this version is in the journal. -1 if nothing is
-     * known.
-     */
     get complete() {
       return complete;
     },
-    /** The highest version that was evicted, or -1. */
     get evicted() {
       return evicted;
     },
-    /** Adds verified snapshots in this order, and stores `complete` in the same write. */
     add: (list: readonly SignedSnapshot[], completeNow = -1) =>
       index.insert(list, async ({ added }, writes) => {
         const also: Write[] = [...writes];

@@ -34,7 +34,14 @@ export interface IngesterOptions {
   readonly recheckMs?: number;
 }
 
-export type Ingester = ReturnType<typeof startIngester>;
+export interface Ingester {
+  /** Submits a verified snapshot from gossip. */
+  readonly offer: (signedSnapshot: SignedSnapshot) => void;
+  /** Polls the log immediately, for example after discovering a node. */
+  readonly recheck: () => void;
+  readonly stats: () => { dropped: number; waiting: number };
+  readonly close: () => Promise<void>;
+}
 
 const PAGE = 256;
 const WAITING_MAX = 1_024;
@@ -45,7 +52,7 @@ const GATHER_MS = 250;
 const RECHECK_MS = 10_000;
 const WRITE_FAILURES = new Set(['store-full', 'store-failed', 'store-closed']);
 
-export function startIngester(options: IngesterOptions) {
+export function startIngester(options: IngesterOptions): Ingester {
   const { journal, source, trust, primitives, onAdded = () => undefined } = options;
   const { recheckMs = RECHECK_MS } = options;
   const stop = new AbortController();
@@ -143,7 +150,6 @@ export function startIngester(options: IngesterOptions) {
   const running = run();
 
   return {
-    /** Submits a verified snapshot from gossip. */
     offer: (signedSnapshot: SignedSnapshot) => {
       const { version } = signedSnapshot.snapshot;
       // Compared at once, because the log can prolong a backfill until the agent restarts.
@@ -162,7 +168,6 @@ export function startIngester(options: IngesterOptions) {
       } else waiting.set(version, signedSnapshot);
       wake.abort();
     },
-    /** Polls the log immediately, for example after discovering a node. */
     recheck: () => {
       checkedAt = -Infinity;
       wake.abort();

@@ -30,8 +30,6 @@ export interface SnapshotLine {
   readonly line: string;
 }
 
-export type SnapshotIndex = Awaited<ReturnType<typeof openSnapshotIndex>>;
-
 /** `kind` is the key prefix. */
 export async function openSnapshotIndex(store: Store, kind: number) {
   const mutex = new Mutex();

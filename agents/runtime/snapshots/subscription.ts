@@ -9,13 +9,14 @@ import { type Agent } from '../agent.ts';
 import { counter } from '../../../src/base/metrics.ts';
 import { conflictAlert, splitViewAlert } from './fork-alert.ts';
 import { type Contradiction } from './snapshot-index.ts';
-import { startIngester } from './ordered-ingest.ts';
+import { startIngester, type Ingester } from './ordered-ingest.ts';
 import { type Journal } from './journal.ts';
 import { type TrustedLog } from '../log/resolve-trust.ts';
 import { followLog, type FollowOptions } from '../log/follower.ts';
 import { BACKLOG_MS } from '../alerts/conditions.ts';
-import { startDeliveryWorker } from '../delivery/delivery-worker.ts';
+import { startDeliveryWorker, type DeliveryWorker } from '../delivery/delivery-worker.ts';
 import { headOf, type SignedHead } from '../../../src/replay/log-source.ts';
+import { type HeadTracker } from './head-tracker.ts';
 
 export interface SubscriptionOptions extends FollowOptions {
   readonly agent: Agent;
@@ -28,7 +29,15 @@ export interface SubscriptionOptions extends FollowOptions {
   readonly onGossip?: (received: Received) => void;
 }
 
-export type Subscription = Awaited<ReturnType<typeof subscribeToLog>>;
+export interface Subscription {
+  readonly tracker: HeadTracker;
+  readonly intake: Ingester;
+  /** Passes the journal to the tracker. */
+  readonly worker: DeliveryWorker;
+  /** Compares a signed checkpoint with the known snapshot of its size, which needs no node. */
+  readonly observe: (head: SignedHead) => void;
+  readonly close: () => Promise<void>;
+}
 
 const BATCH = 64;
 
@@ -51,7 +60,13 @@ export function registerSubscriptionMetrics(registry: Registry) {
   };
 }
 
-export async function subscribeToLog({ agent, journal, log, metrics, ...options }: SubscriptionOptions) {
+export async function subscribeToLog({
+  agent,
+  journal,
+  log,
+  metrics,
+  ...options
+}: SubscriptionOptions): Promise<Subscription> {
   const { source, primitives, logger } = agent;
   const { onAdded = () => undefined, onGossip = () => undefined } = options;
   const reportTampering = (found: Contradiction): void => agent.alert(conflictAlert(log.verifier, found));
@@ -130,9 +145,7 @@ export async function subscribeToLog({ agent, journal, log, metrics, ...options 
   return {
     tracker,
     intake: ingester,
-    /** Passes the journal to the tracker. */
     worker,
-    /** Compares a signed checkpoint with the known snapshot of its size, which needs no node. */
     observe,
     close: async () => {
       await Promise.all([ingester.close(), worker.close(), follower.close()]);

@@ -6,7 +6,12 @@ export interface InputEvent {
   readonly tenant?: string | undefined;
 }
 
-export type EventReader = ReturnType<typeof openEventReader>;
+export interface EventReader {
+  /** Undefined at the end of the input, or if `timeout` resolves first. A timeout loses no line. */
+  readonly next: (timeout?: Promise<undefined>) => Promise<InputEvent | undefined>;
+  /** True if reading was stopped before the end of the input. */
+  readonly wasInterrupted: () => boolean;
+}
 
 /** After a stop, input that is already buffered in the pipe is still read, within these limits. */
 const DRAIN_MS = 200;
@@ -52,13 +57,10 @@ export function untilStopped(input: AsyncIterable<Uint8Array>, stop: AbortSignal
   return chunks();
 }
 
-export function openEventReader(events: AsyncIterator<InputEvent, undefined>) {
+export function openEventReader(events: AsyncIterator<InputEvent, undefined>): EventReader {
   let pending: Promise<{ readonly value: InputEvent | undefined }> | undefined;
   let wasInterrupted = false;
   return {
-    /**
-     * Undefined at the end of the input, or if `timeout` resolves first. A timeout loses no line.
-     */
     next: async (timeout?: Promise<undefined>) => {
       pending ??= events.next();
       try {
@@ -71,7 +73,6 @@ export function openEventReader(events: AsyncIterator<InputEvent, undefined>) {
         return undefined;
       }
     },
-    /** True if reading was stopped before the end of the input. */
     wasInterrupted: () => wasInterrupted,
   };
 }

@@ -31,7 +31,11 @@ export interface S3Response {
   readonly toError: () => QedError;
 }
 
-export type S3Client = ReturnType<typeof createS3Client>;
+export interface S3Client {
+  readonly name: string;
+  readonly send: (request: S3Request) => Promise<S3Response>;
+  readonly close: () => Promise<void>;
+}
 
 const TRIES = 4;
 const BACKOFF = { initialMs: 200, maxMs: 2_000 };
@@ -53,7 +57,7 @@ const HINTS = new Map<string | number | undefined, string>([
   [404, 'Check that the bucket exists. For a non-AWS store, set AWS_ENDPOINT_URL.'],
 ]);
 
-export function createS3Client({ bucket, prefix, region, endpoint, credentials }: Bucket) {
+export function createS3Client({ bucket, prefix, region, endpoint, credentials }: Bucket): S3Client {
   const name = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`;
   const base = endpoint === undefined ? awsUrl(bucket, region) : `${endpoint}/${bucket}`;
   const tooLarge = (url: string) =>

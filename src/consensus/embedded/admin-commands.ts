@@ -31,7 +31,23 @@ export interface AdminCommandsOptions {
   readonly isConnected: (id: number) => boolean;
 }
 
-export type AdminCommands = ReturnType<typeof createAdminCommands>;
+/** Commands are idempotent, and resolve once the leader has applied the change. */
+export interface AdminCommands {
+  /** Adds a learner. It replaces a member with the same key, under a new id. */
+  readonly join: (record: NodeRecord, signal?: AbortSignal) => Promise<JoinResponse>;
+  readonly checkRemoval: (nodeId: string) => Promise<void>;
+  readonly remove: (nodeId: string, signal?: AbortSignal) => Promise<void>;
+  /** Transfers leadership to the given or most up-to-date member and waits for completion. */
+  readonly transfer: (nodeId?: string, signal?: AbortSignal) => Promise<void>;
+  /**
+   * Announces this node's new addresses. Contacts every member, because the leader may be unable to
+   * reach this node.
+   */
+  readonly update: (record: NodeRecord, members: readonly MemberRecord[]) => Promise<void>;
+  /** Executes a forwarded command. */
+  readonly execute: (from: number, command: unknown, signal: AbortSignal) => Promise<unknown>;
+  readonly promote: () => void;
+}
 
 const text = z.string().max(64);
 const commandSchema = z.discriminatedUnion('kind', [
@@ -46,7 +62,7 @@ type AdminCommand = z.output<typeof commandSchema>;
 const PROMOTION_LAG = 100;
 const TIMEOUT_ELECTIONS = 4;
 
-export function createAdminCommands(options: AdminCommandsOptions) {
+export function createAdminCommands(options: AdminCommandsOptions): AdminCommands {
   const { driver, memberState, electionTicks, isConnected } = options;
   const timeoutTicks = TIMEOUT_ELECTIONS * electionTicks;
   /** The last proposed promotion. It blocks others until it is applied or times out. */
@@ -260,14 +276,9 @@ export function createAdminCommands(options: AdminCommandsOptions) {
     remove: async (nodeId: string, signal?: AbortSignal) => {
       await run({ kind: 'remove', nodeId }, signal);
     },
-    /** Transfers leadership to the given or most up-to-date member and waits for completion. */
     transfer: async (nodeId?: string, signal?: AbortSignal) => {
       await run({ kind: 'transfer', nodeId }, signal);
     },
-    /**
-     * * Announces this node's new addresses. Contacts every member, because the leader may be
-     * unable to reach this node.
-     */
     update: async (record: NodeRecord, members: readonly MemberRecord[]) => {
       if (driver.isLeader) {
         await updateAsLeader(memberState().id, record);
@@ -277,7 +288,6 @@ export function createAdminCommands(options: AdminCommandsOptions) {
       const others = members.filter(({ id }) => id !== memberState().id);
       await Promise.any(others.map((member) => options.forward(member, command, undefined)));
     },
-    /** Executes a forwarded command. */
     execute: async (from: number, command: unknown, signal: AbortSignal) =>
       (await execute(from, command, signal)) ?? null,
     promote,

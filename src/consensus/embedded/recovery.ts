@@ -9,9 +9,18 @@ import { RaftStorage } from './raft-storage.ts';
 
 const GROUP_BYTES = 8 * 1024 * 1024;
 
-export type StoppedWal = ReturnType<typeof readStoppedWal>;
+/** A read-only view of a WAL that lists this node as a member. */
+export interface StoppedWal {
+  /** True if nothing can have been committed without this node. */
+  readonly isOnlyVoter: boolean;
+  readonly last: { readonly term: number; readonly index: number };
+  /** Records up to this index are known to be committed. Later ones may have been. */
+  readonly commitIndex: number;
+  /** The records after `from` and up to `to`, in groups of bounded size. */
+  readonly records: (from: number, to: number) => Iterable<readonly CommittedRecord[]>;
+}
 
-export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex: number) {
+export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex: number): StoppedWal {
   const memberState = wal.note && parseMemberState(wal.note);
   if (memberState?.table.members.find(({ id }) => id === memberState.id)?.nodeId !== nodeId)
     throw new QedError('node-mismatch', `cannot recover ${nodeId}: its WAL does not list it as a member`, {
@@ -38,13 +47,10 @@ export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex:
 
   const voters = new Set([...membership.voters, ...membership.votersOutgoing]);
   return {
-    /** True if nothing can have been committed without this node. */
     isOnlyVoter: voters.size === 1 && voters.has(memberState.id) && !hasUnappliedVoter(memberState.index),
     // After a catch-up from peers, the database can be ahead of the WAL.
     last: { term: wal.last.term, index: Math.max(wal.last.index, appliedIndex) },
-    /** Records up to this index are known to be committed. Later ones may have been. */
     commitIndex: storage.initialState().hardState.commit,
-    /** The records after `from` and up to `to`, in groups of bounded size. */
     *records(from: number, to: number): Iterable<readonly CommittedRecord[]> {
       for (const entries of read(from >= floor.database ? Math.max(from, floor.log) : from, to))
         yield entries

@@ -20,7 +20,14 @@ export interface LeaderLeaseOptions {
   readonly hasApplied: (revision: number) => boolean;
 }
 
-export type LeaderLease = ReturnType<typeof createLeaderLease>;
+export interface LeaderLease {
+  readonly leads: (view: ClusterView) => boolean;
+  /** Campaigns if there is no leader, renews the lease, or yields to the transferee. */
+  readonly maintain: (view: ClusterView) => Promise<void>;
+  readonly release: () => Promise<void>;
+  /** Requests a leadership transfer. Can be called on any node. */
+  readonly handOver: (transferee: string) => Promise<void>;
+}
 
 const grantResponse = z.object({ ID: z.string() });
 const keepAliveResponse = z.object({ result: z.object({ TTL: z.string().optional() }) });
@@ -33,7 +40,14 @@ const MARGIN_MS = 500;
 /** Timeout for revoking the lease. On failure, the lease expires. */
 const LEAVE_MS = 1_000;
 
-export function createLeaderLease({ client, keys, nodeId, clock, mayLead, hasApplied }: LeaderLeaseOptions) {
+export function createLeaderLease({
+  client,
+  keys,
+  nodeId,
+  clock,
+  mayLead,
+  hasApplied,
+}: LeaderLeaseOptions): LeaderLease {
   let lease: string | undefined;
   let leadsUntil = -Infinity;
   /** The last revision when this vacancy began. Under load, no node is at the newest one. */
@@ -73,7 +87,6 @@ export function createLeaderLease({ client, keys, nodeId, clock, mayLead, hasApp
 
   return {
     leads: (view: ClusterView) => isOurs(view) && clock.now() < leadsUntil,
-    /** Campaigns if there is no leader, renews the lease, or yields to the transferee. */
     maintain: async (view: ClusterView) => {
       const { transferee, leader } = view;
       const isAnother = transferee !== undefined && transferee !== nodeId;
@@ -84,7 +97,6 @@ export function createLeaderLease({ client, keys, nodeId, clock, mayLead, hasApp
       } else if (required !== undefined && !isAnother && mayLead() && hasApplied(required)) await campaign();
     },
     release,
-    /** Requests a leadership transfer. Can be called on any node. */
     handOver: async (transferee: string) => {
       const id = await grant();
       await client.txn({ success: [put(keys.heir, transferee, id)] });

@@ -35,13 +35,21 @@ export interface PeerStreamOptions {
   readonly onRemoved?: () => void;
 }
 
-export type PeerStream = ReturnType<typeof openPeerStream>;
+export interface PeerStream {
+  /** Returns false if the message was dropped. */
+  readonly send: (message: Uint8Array) => boolean;
+  /** Measures the round trip and detects a dead connection. Call it about once a second. */
+  readonly ping: () => void;
+  readonly roundTripMs: number | undefined;
+  readonly isConnected: boolean;
+  readonly close: () => void;
+}
 
 const WAITING_BYTES_MAX = 1024 * 1024;
 const QUEUED_BYTES_MAX = 32 * 1024 * 1024;
 const MISSED_PINGS_MAX = 6;
 
-export function openPeerStream(options: PeerStreamOptions) {
+export function openPeerStream(options: PeerStreamOptions): PeerStream {
   const { target, credentials, now } = options;
   let stream: ClientRequest | undefined;
   let isOpen = false;
@@ -165,9 +173,7 @@ export function openPeerStream(options: PeerStreamOptions) {
 
   const closing = new AbortController();
   return {
-    /** Returns false if the message was dropped. */
     send: (message: Uint8Array) => sendFrame(formatFrame(MESSAGE_FRAME, message)),
-    /** Measures the round trip and detects a dead connection. Call it about once a second. */
     ping: () => {
       missedPings += 1;
       if (isOpen && missedPings > MISSED_PINGS_MAX) disconnect(stream);

@@ -20,7 +20,20 @@ export interface TransportOptions
   readonly onUnreachable?: (id: number) => void;
 }
 
-export type Transport = Awaited<ReturnType<typeof openTransport>>;
+export interface Transport {
+  /** Replaces the set of peers. Streams to and connections from all others are closed. */
+  readonly setPeers: (peers: readonly MemberRecord[]) => void;
+  /** Returns false if the message was dropped. */
+  readonly send: (to: number, message: Uint8Array) => boolean;
+  readonly ping: () => void;
+  readonly roundTripMs: (id: number) => number | undefined;
+  readonly isConnected: (id: number) => boolean;
+  readonly peer: (record: MemberRecord) => Peer;
+  /** Sends an admin command to the leader. */
+  readonly sendCommand: (to: MemberRecord, command: unknown, signal?: AbortSignal) => Promise<unknown>;
+  readonly setFault: (nodeId: string, fault: Fault) => void;
+  readonly close: () => Promise<void>;
+}
 
 const FETCH_BYTES_MAX = 16 * 1024 * 1024;
 const FETCH_MS = 30_000;
@@ -32,7 +45,7 @@ const REQUEST_CONNECT_MS = 5_000;
 /** Below the server's 15 s idle timeout, so that a request never races with a close. */
 const IDLE_MS = 12_000;
 
-export async function openTransport(options: TransportOptions) {
+export async function openTransport(options: TransportOptions): Promise<Transport> {
   const { credentials, ownId, tickMs } = options;
   const links = new Map<number, { record: MemberRecord; stream: PeerStream; pool: Agent }>();
   const faults = new Map<number, Fault>();
@@ -76,7 +89,6 @@ export async function openTransport(options: TransportOptions) {
   }
 
   return {
-    /** Replaces the set of peers. Streams to and connections from all others are closed. */
     setPeers(peers: readonly MemberRecord[]) {
       const wanted = new Map(peers.filter(({ id }) => id !== ownId).map((record) => [record.id, record]));
       for (const [id, { record }] of links) if (wanted.get(id)?.raftAddr !== record.raftAddr) disconnect(id);
@@ -84,7 +96,6 @@ export async function openTransport(options: TransportOptions) {
         if (!links.has(id)) links.set(id, { record, stream: openStream(record), pool: openPool(record) });
       server.recheck();
     },
-    /** Returns false if the message was dropped. */
     send: (to: number, message: Uint8Array) => links.get(to)?.stream.send(message) ?? false,
     ping() {
       for (const { stream } of links.values()) stream.ping();
@@ -92,7 +103,6 @@ export async function openTransport(options: TransportOptions) {
     roundTripMs: (id: number) => links.get(id)?.stream.roundTripMs,
     isConnected: (id: number) => links.get(id)?.stream.isConnected ?? false,
     peer: (record: MemberRecord) => peerOf(record, (what) => sendRequest(record, what)),
-    /** Sends an admin command to the leader. */
     async sendCommand(to: MemberRecord, command: unknown, signal?: AbortSignal) {
       const body = JSON.stringify(command);
       const bytes = await sendRequest(to, {

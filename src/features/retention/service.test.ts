@@ -51,7 +51,7 @@ it('deletes nothing until a cutoff commits, and obeys a hold that is ordered bef
     await setRetention(api.node, { hold: true });
     Object.assign(api.engine, { submit });
     submit(delayed[0]!);
-    await until('expiry has run', () => !api.state.payloads.isExpiryDue(time));
+    await until('expiry has run', () => !api.state.maintenance.isExpiryDue(time));
     expect(api.state.payloads.has(1)).toBe(true);
     await setRetention(api.node, { hold: false });
     await until('the payload is deleted', () => !api.state.payloads.has(1));

@@ -15,6 +15,8 @@ import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-c
 import { startTiering } from '../maintenance/tiering.ts';
 import { gauge } from '../../base/metrics.ts';
 import { hasCode } from '../../base/errors.ts';
+import { type Warning } from '../health.ts';
+import { type Mirror } from '../publish/publishing.ts';
 
 export interface ArchiveConfig {
   readonly store: ObjectStore;
@@ -27,13 +29,33 @@ export interface NodeArchiveOptions extends ArchiveConfig {
   readonly context: NodeContext;
 }
 
-export type NodeArchive = ReturnType<typeof createNodeArchive>;
+/** Only the leader writes the archive. Any node can report its progress. */
+export interface NodeArchive {
+  readonly store: ObjectStore;
+  readonly writer: ArchiveWriter;
+  /**
+   * Rejects if the location belongs to something else. A refusal is only logged: credentials expire
+   * on all nodes at once, and a rolling restart would then stop the log.
+   */
+  readonly checkLocation: () => Promise<void>;
+  /** Queried before the node signs. */
+  readonly mirror: Mirror;
+  /** Starts publishing. `published` returns the last cosigned checkpoint. */
+  readonly start: (published: () => string | undefined) => void;
+  /** A lower bound on the number of archived entries. Never waits for the archive. */
+  readonly size: () => number;
+  /** Likewise, the version below which all erasures are applied to the archive. */
+  readonly purged: () => number;
+  /** A failure or a gap. Undefined on followers, which do not write the archive. */
+  readonly warning: () => Warning | undefined;
+  readonly close: () => Promise<void>;
+}
 
 type Progress = Pick<Contents, 'size' | 'purged'>;
 
 const NO_PROGRESS: Progress = { size: 0, purged: 0 };
 
-export function createNodeArchive(options: NodeArchiveOptions) {
+export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   const { store, everyMs, node, context } = options;
   const key = node.identity.signer.verifier;
   let newest = (): string | undefined => undefined;
@@ -54,18 +76,12 @@ export function createNodeArchive(options: NodeArchiveOptions) {
   return {
     store,
     writer,
-    /**
-     * Rejects if the location belongs to something else. A refusal is only logged: credentials
-     * expire on all nodes at once, and a rolling restart would then stop the log.
-     */
     checkLocation: () =>
       waitAtMost(STARTUP_CHECK_MS, checkLocation(store, key, !node.isReadOnly)).catch((error: unknown) => {
         if (!hasCode(error, 'store-failed')) throw error;
         context.logger.error({ err: error }, `cannot use the archive ${store.name}; starting anyway`);
       }),
-    /** Queried before the node signs. */
     mirror: { name: `the archive ${store.name}`, checkpoint: () => archivedCheckpoint(store, key) },
-    /** Starts publishing. `published` returns the last cosigned checkpoint. */
     start: (published: () => string | undefined) => {
       if (node.isReadOnly) return;
       newest = published;
@@ -75,11 +91,8 @@ export function createNodeArchive(options: NodeArchiveOptions) {
       loop = startPublishLoop({ ...options, writer }, round);
       tasks.push(startTiering({ ...options, writer }));
     },
-    /** A lower bound on the number of archived entries. Never waits for the archive. */
     size: () => progress().size,
-    /** Likewise, the version below which all erasures are applied to the archive. */
     purged: () => progress().purged,
-    /** A failure or a gap. Undefined on followers, which do not write the archive. */
     warning: () => loop?.failure() ?? gapWarning(writer.contents, options),
     close: async () => {
       // The last acknowledged events may not be cosigned yet.

@@ -3,7 +3,7 @@ import { formatSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs
 import { concatAll, decodeDecimal, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { consistencyProof } from '../../trees/history/reader.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import {
   encodeHeaderPage,
   encodeHead,
@@ -24,7 +24,7 @@ const LOAD_VERSIONS = 8_192;
 const ROWS_MAX = 2_000;
 
 export interface CatchUpServerOptions {
-  readonly state: StateMachine;
+  readonly state: StateReader;
   /** The signed snapshot of the batch that ends with the version. */
   readonly sign: (version: number) => SignedSnapshot;
   /** Resolves when all records up to the index are applied. */
@@ -77,7 +77,7 @@ async function serveHead({ state, sign, reach }: CatchUpServerOptions, index: nu
   });
 }
 
-async function serveEntries({ entries }: StateMachine, from: number, to: number): Promise<Uint8Array> {
+async function serveEntries({ entries }: StateReader, from: number, to: number): Promise<Uint8Array> {
   const runs: Uint8Array[] = [];
   for (let first = from; first < to; first += LOAD_VERSIONS) {
     const versions = versionsFrom(first, Math.min(LOAD_VERSIONS, to - first));
@@ -87,7 +87,7 @@ async function serveEntries({ entries }: StateMachine, from: number, to: number)
 }
 
 async function serveHeaders(
-  { entries, systemPayload }: StateMachine,
+  { entries, systemPayload }: StateReader,
   from: number,
   to: number,
 ): Promise<Uint8Array> {

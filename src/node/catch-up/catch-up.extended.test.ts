@@ -347,7 +347,7 @@ describe('catching up', () => {
         record: { time: 1000, requests: [erasureOf(records.length)] },
       });
       await apply(whole, records.slice(-1));
-      await whole.payloads.removeErased();
+      await whole.maintenance.removeErased();
       return peer.fetch(path);
     }
     const reached = await run(behind, [{ ...peer, fetch }]);

@@ -20,7 +20,7 @@ import { checkClusterVersion } from '../../base/versions.ts';
 import { checkConsistency } from '../../trees/history/verify.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type ImportingState } from '../../state/state-machine.ts';
 import {
   decodeHeaderPage,
   decodeHead,
@@ -45,7 +45,7 @@ import { IMPORT_ENTRIES, stateReplica } from '../../replay/replica.ts';
 export interface CatchUpOptions {
   /** Default: IMPORT_ENTRIES. */
   readonly chunkEntries?: number;
-  readonly state: StateMachine;
+  readonly state: ImportingState;
   readonly peers: readonly Peer[];
   /** The minimum record index to reach. */
   readonly index: number;

@@ -44,7 +44,7 @@ async function openPair(path: string, alter: Alter) {
   const [state, leader] = [await open(hyperOnDisk(path)), await open()];
   await append(state, payloadRequest(versionsFrom(0, 768).map(String)));
   const { rows } = await state.payloads.page(0, 768, Infinity);
-  leader.payloads.add(alter(rows.map((row) => ({ ...row, time: START, expiresAt: 0 }))));
+  leader.maintenance.add(alter(rows.map((row) => ({ ...row, time: START, expiresAt: 0 }))));
   await leader.importBatches(...(await exportBatches(state)));
   await leader.finishImport(state.position, []);
   for (const { sealed } of [state, leader]) await sealed.seal();

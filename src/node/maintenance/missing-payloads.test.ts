@@ -15,9 +15,9 @@ it('accepts only matching payloads and names from peers, and retries until they 
     });
     const honest = (await node.reader.payloads([2]))[0]!;
     const later = Date.now() + 2 * lifetimeMs;
-    await state.payloads.expire(later);
+    await state.maintenance.expire(later);
     expect([2, 3].filter(state.payloads.has)).toEqual([]);
-    state.payloads.markMissing([2, 3]);
+    state.maintenance.markMissing([2, 3]);
     const retry = (rows: readonly StoredPayload[], time = Date.now(), cutoff = time) =>
       fetchMissing(
         { state, now: () => time, expiryCutoff: () => Promise.resolve(cutoff) },

@@ -75,7 +75,7 @@ export async function restoreRequired(
     if ((await requiredAmong(state, versions, now() - SKEW_MS)).length === versions.length) continue;
     // This is as final as a deletion, so it needs the same permission.
     const required = await requiredAmong(state, versions, await expiryCutoff(signal));
-    state.payloads.clearMissing(versions.filter((version) => !required.includes(version)));
+    state.maintenance.clearMissing(versions.filter((version) => !required.includes(version)));
   }
   return restore(state, range, openSources, signal);
 }

@@ -8,13 +8,20 @@ import { type Warning } from '../health.ts';
 import { type TieringOptions } from './tiering.ts';
 import { counter } from '../../base/metrics.ts';
 
-export type PublishLoop = ReturnType<typeof startPublishLoop>;
+export interface PublishLoop {
+  readonly failure: () => Warning | undefined;
+  /** Runs a last round, so that a stopping log is fully archived. */
+  readonly close: () => Promise<void>;
+}
 
 const GRACE_MS = 10_000;
 /** The longest backoff, in publishing intervals. */
 const BACKOFF_INTERVALS = 6;
 
-export function startPublishLoop(options: TieringOptions, round: (isLast: boolean) => Promise<Round>) {
+export function startPublishLoop(
+  options: TieringOptions,
+  round: (isLast: boolean) => Promise<Round>,
+): PublishLoop {
   const { writer, store, everyMs, node } = options;
   const { health, metrics, logger } = options.context;
   const failures = counter(
@@ -84,7 +91,6 @@ export function startPublishLoop(options: TieringOptions, round: (isLast: boolea
   const running = run();
   return {
     failure: () => (lastError === undefined ? undefined : failureOf(lastError)),
-    /** Runs a last round, so that a stopping log is fully archived. */
     close: async () => {
       stop.abort();
       await waitAtMost(GRACE_MS, running);

@@ -20,27 +20,27 @@ const EXPIRE_MS = 1_000;
 
 export function purgeService(node: Node, context: NodeContext): Service {
   const { state, pipeline, now, metrics, health, logger } = context;
-  const { payloads } = state;
+  const { maintenance } = state;
   const lease = createPurgeLease(() => performance.now());
 
   async function purgeSegments(): Promise<void> {
-    if (payloads.needsPurge) await payloads.removeErased();
+    if (maintenance.needsPurge) await maintenance.removeErased();
   }
 
   async function purgeLog(): Promise<void> {
-    const { purgeGeneration } = payloads;
+    const { purgeGeneration } = maintenance;
     if (purgeGeneration === undefined || lease.defersPurge()) return;
     // Syncs the headers first: labels cannot be derived again without the payloads.
     await pipeline().applier.clearLog();
-    payloads.markPurged(purgeGeneration);
+    maintenance.markPurged(purgeGeneration);
   }
 
   /** Resolves with false if expiry is due, but there is no cutoff. */
   async function expire(signal: AbortSignal): Promise<boolean> {
-    if (!payloads.isExpiryDue(now() - SKEW_MS)) return true;
+    if (!maintenance.isExpiryDue(now() - SKEW_MS)) return true;
     const cutoff = await node.expiryCutoff(signal);
     if (cutoff === 0) return false;
-    await payloads.expire(cutoff, AbortSignal.timeout(EXPIRE_MS));
+    await maintenance.expire(cutoff, AbortSignal.timeout(EXPIRE_MS));
     return true;
   }
 

@@ -94,11 +94,14 @@ export async function findCopies(
   return [...found.values()].sort((a, b) => a.version - b.version);
 }
 
-async function store({ payloads, flush }: StateMachine, found: readonly NewPayload[]): Promise<void> {
+async function store(
+  { payloads, maintenance, flush }: StateMachine,
+  found: readonly NewPayload[],
+): Promise<void> {
   // A corrupt block is listed before it is dropped, and until then `add` ignores its versions.
   const stored = found.find(({ version }) => payloads.has(version));
-  if (stored) await payloads.discardDamaged(stored.version);
-  payloads.add(found);
+  if (stored) await maintenance.discardDamaged(stored.version);
+  maintenance.add(found);
   await flush({ durable: true });
 }
 

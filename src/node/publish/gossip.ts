@@ -11,7 +11,7 @@ import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../gossip/metrics.ts';
-import { startMembership } from '../../gossip/members.ts';
+import { startMembership, type HeardMember } from '../../gossip/members.ts';
 import { openGossip, portOf } from '../../gossip/open.ts';
 import { subscribeHeads, joinSnapshots } from '../../gossip/snapshots.ts';
 import { type Address, type ListenConfig, externalHosts, formatAddress } from '../../http/listen.ts';
@@ -38,9 +38,21 @@ export interface ServerGossipOptions {
   readonly registry: Registry;
 }
 
-export type ServerGossip = Awaited<ReturnType<typeof startGossip>>;
+export interface ServerGossip {
+  readonly address: Address;
+  /** Resolves with the number of recipients. */
+  readonly publish: (signedSnapshot: SignedSnapshot) => Promise<number>;
+  readonly members: () => readonly HeardMember[];
+  readonly idOf: (publicKey: Uint8Array) => string;
+  /**
+   * Resolves once a member in `join` has had time to send its latest snapshot, and that is checked.
+   * Other peers do not count, because anyone can connect.
+   */
+  readonly waitForHeads: (signal: AbortSignal) => Promise<void>;
+  readonly close: () => Promise<void>;
+}
 
-export async function startGossip(options: ServerGossipOptions) {
+export async function startGossip(options: ServerGossipOptions): Promise<ServerGossip> {
   const { node, logger, wanted } = options;
   const { signer, nodeId, nodeKey } = node.identity;
   const { host, port } = wanted.address;
@@ -89,10 +101,6 @@ export async function startGossip(options: ServerGossipOptions) {
     publish: snapshots.publish,
     members: members.members,
     idOf: gossip.idOf,
-    /**
-     * * Resolves once a member in `join` has had time to send its latest snapshot, and that is
-     * checked. Other peers do not count, because anyone can connect.
-     */
     waitForHeads: async (signal: AbortSignal) => {
       while (!isJoined()) await wait(POLL_MS, undefined, { signal });
       await wait(HEAD_WAIT_MS, undefined, { signal });

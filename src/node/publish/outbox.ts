@@ -71,7 +71,32 @@ export interface OutboxOptions {
   readonly retained?: number;
 }
 
-export type Outbox = Awaited<ReturnType<typeof openOutbox>>;
+/** Stores each version durably before it publishes it. May repeat one, but never skips one. */
+export interface Outbox {
+  /** Call this when the log has grown or this node has become leader. */
+  readonly notify: () => void;
+  /** Collects cosignatures and publishes again within `retryMs`, even if the log is idle. */
+  readonly repeatSoon: () => void;
+  /**
+   * Published snapshots with their cosignatures, in order: at most `limit`, from version `from` on.
+   */
+  readonly published: (from: number, limit: number) => Promise<SignedSnapshot[]>;
+  /** Recently published checkpoints from version `from` on, oldest first. Served to followers. */
+  readonly recent: (from: number) => Promise<string[]>;
+  /**
+   * The last published snapshot with its cosignatures, or undefined if the log is empty. Throws
+   * `busy` if this node has no publication yet.
+   */
+  readonly newest: () => SignedSnapshot | undefined;
+  /**
+   * Throws `head-rollback` or `consistency-mismatch` if the log does not continue what was
+   * published. Call it on a leader after it has applied all committed records.
+   */
+  readonly check: () => void;
+  /** The last published version, or undefined if there is none. */
+  readonly version: () => number | undefined;
+  readonly close: () => Promise<void>;
+}
 
 /** How long to sleep, and whether `notify` ends the sleep early. */
 interface Pause {
@@ -91,7 +116,7 @@ const RECENT_MAX = 256;
 /** About a day under sustained load. */
 const RETAINED = 100_000;
 
-export async function openOutbox(options: OutboxOptions) {
+export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
   const { store, now, cadenceMs = CADENCE_MS, repeatMs = REPEAT_MS, retryMs = RETRY_MS } = options;
   let cursor = await lastPublished(store);
   if (cursor !== undefined && options.isLeader()) {
@@ -275,24 +300,13 @@ export async function openOutbox(options: OutboxOptions) {
   const running = run();
 
   return {
-    /** Call this when the log has grown or this node has become leader. */
     notify,
-    /** Collects cosignatures and publishes again within `retryMs`, even if the log is idle. */
     repeatSoon,
-    /**
-     * Published snapshots with their cosignatures, in order: at most `limit`, from version `from`
-     * on.
-     */
     published: (from: number, limit: number) => list({ from: encodeU64(from), limit }),
-    /** Recently published checkpoints from version `from` on, oldest first. Served to followers. */
     recent: async (from: number) => {
       const newestFirst = await list({ from: encodeU64(from), limit: RECENT_MAX, reverse: true });
       return newestFirst.reverse().map(({ checkpoint }) => checkpoint);
     },
-    /**
-     * The last published snapshot with its cosignatures, or undefined if the log is empty. Throws
-     * `busy` if this node has no publication yet.
-     */
     newest: () => {
       const version = options.version();
       if (cursor !== undefined && cursor <= (version ?? -1)) {
@@ -303,14 +317,9 @@ export async function openOutbox(options: OutboxOptions) {
         hint: 'Retry shortly, or use GET /snapshots/latest.',
       });
     },
-    /**
-     * Throws `head-rollback` or `consistency-mismatch` if the log does not continue what was
-     * published. Call it on a leader after it has applied all committed records.
-     */
     check: () => {
       if (cursor !== undefined) checkContinues(cursor, options);
     },
-    /** The last published version, or undefined if there is none. */
     version: () => cursor,
     close: async () => {
       stop.abort();

@@ -68,7 +68,15 @@ export interface Mirror {
   readonly alerts?: ((signal: AbortSignal) => Promise<unknown>) | undefined;
 }
 
-export type Publishing = Awaited<ReturnType<typeof openPublishing>>;
+/** What a node shows to others: cosigned snapshots, in its outbox and on gossip. */
+export interface Publishing {
+  readonly outbox: Outbox;
+  /** Undefined until `join` has resolved. */
+  readonly gossipView: () => ServerGossip | undefined;
+  /** Joins gossip. Resolves with the address on which it listens. */
+  readonly join: (wanted: GossipConfig, api: Address, scheme: 'http' | 'https') => Promise<Address>;
+  readonly close: () => Promise<void>;
+}
 
 const POLL_MS = 50;
 /** Publications wait for external witnesses, so followers need not poll more often. */
@@ -80,7 +88,7 @@ const LEADER_READ_MS = 10_000;
 /** Small, because the database holds only one line for each publication. */
 const OUTBOX_BYTES = 1024 * 1024;
 
-export async function openPublishing({ node, path, ...options }: PublishingOptions) {
+export async function openPublishing({ node, path, ...options }: PublishingOptions): Promise<Publishing> {
   const { logger, metrics } = options;
   const stop = new AbortController();
   // A request to each peer listens, and its successor after a timeout.
@@ -218,7 +226,6 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
   return {
     outbox,
     gossipView: () => gossip,
-    /** Joins gossip. Resolves with the address on which it listens. */
     join: async (wanted: GossipConfig, api: Address, scheme: 'http' | 'https'): Promise<Address> => {
       gossip = await startGossip({ node, wanted, qedUrls: urlsOf(api, scheme), logger, registry });
       node.cluster.setGossipAddr(formatAddress(gossip.address));

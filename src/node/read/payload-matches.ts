@@ -4,9 +4,9 @@ import { decodeHeader } from '../../protocol/header.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type StoredPayload, type NewPayload } from '../../storage/segments/types.ts';
 import { storedPayloadProblem } from '../../storage/cold/payload-loader.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 
-export function payloadMatches(state: StateMachine, row: StoredPayload): boolean {
+export function payloadMatches(state: StateReader, row: StoredPayload): boolean {
   const { hash } = state.sealed.codec;
   return state.entries.kind(row.version) === KIND.client
     ? storedPayloadProblem(hash, state, row) === undefined
@@ -14,7 +14,7 @@ export function payloadMatches(state: StateMachine, row: StoredPayload): boolean
 }
 
 /** The rows that match, ready to be stored. */
-export function verifiedPayloads(state: StateMachine, rows: readonly StoredPayload[]): NewPayload[] {
+export function verifiedPayloads(state: StateReader, rows: readonly StoredPayload[]): NewPayload[] {
   const { entries } = state;
   return rows.flatMap((row) => {
     if (!payloadMatches(state, row)) return [];

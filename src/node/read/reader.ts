@@ -1,20 +1,31 @@
 // Serves signed snapshots, proofs, entries and payloads. Performs no authorization.
-import { type Snapshot } from '../../protocol/proofs/proof.ts';
+import { type Snapshot, type IncrementalProof, type MembershipProof } from '../../protocol/proofs/proof.ts';
 import { QedError } from '../../base/errors.ts';
 import { type TileName, tileBytes } from '../../trees/history/tlog-tiles.ts';
 import { proveReceipt, type AppendedRange, createProver } from '../../state/prover.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { payloadMatches } from './payload-matches.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import { type HealthWatch } from '../health.ts';
 import { type Metrics } from '../../http/metrics.ts';
-import { type SnapshotSigner } from './snapshot-signer.ts';
-import { type ListRequest } from '../../protocol/proofs/list-proof.ts';
+import { type SnapshotSigner, type Signed } from './snapshot-signer.ts';
+import { type ListRequest, type ListProof } from '../../protocol/proofs/list-proof.ts';
 import { type ChainRequest } from '../../protocol/proofs/chain-query.ts';
+import { type LogView } from '../../protocol/system-events/log-view.ts';
+import { type Entry } from '../../trees/history/entry.ts';
+import { type MembershipsProof } from '../../protocol/proofs/multiproof.ts';
+import { type Receipt } from '../../protocol/proofs/receipt.ts';
+import { type ChainProof } from '../../protocol/proofs/chain-proof.ts';
+
+export interface Proven<Proof> {
+  readonly proof: Proof;
+  /** The snapshot against which the proof verifies. */
+  readonly signed: Signed;
+}
 
 interface ReaderContext {
-  readonly state: StateMachine;
+  readonly state: StateReader;
   readonly health: HealthWatch;
   readonly metrics: Metrics;
   readonly identity: { readonly keepsEvents: boolean };
@@ -22,9 +33,81 @@ interface ReaderContext {
   readonly pipeline: () => { readonly applier: { linearize(signal?: AbortSignal): Promise<void> } };
 }
 
-export type Reader = ReturnType<typeof createReader>;
+/**
+ * Reads the state that this node has applied; call `linearize` first to see every acknowledged
+ * append. Each proof matches the snapshot that it is returned with. After corruption is detected,
+ * queries throw instead of responding. Callers must authorize.
+ */
+export interface Reader {
+  /** The last version, or undefined while the log is empty. */
+  readonly version: number | undefined;
+  /** The configuration that system events have established. */
+  readonly view: LogView;
+  /** Whether payloads sent to this node are stored. */
+  readonly keepsEvents: boolean;
+  readonly table: StateReader['table'];
+  /** Resolves when the log grows or the signal is aborted. */
+  readonly nextAppend: (signal?: AbortSignal) => Promise<void>;
+  /**
+   * Resolves when this node has everything that any node had acknowledged before the call. Rejects
+   * with `no-leader` if the signal aborts first.
+   */
+  readonly linearize: (signal?: AbortSignal) => Promise<void>;
+  /** The time since local state was last known to be current. Infinite after a start. */
+  readonly stalenessMs: () => number;
+  /**
+   * Fetches these versions from the disk or the bucket, then runs the synchronous `read`. Call the
+   * synchronous methods below inside it, unless their versions were just appended.
+   */
+  readonly load: <Result>(versions: readonly number[], read: () => Result) => Promise<Result>;
+  /** True if only the bucket has this version. */
+  readonly isEvicted: (version: number) => boolean;
+  /** The version that a membership proof reads. */
+  readonly firstVersion: (eventDigest: Uint8Array) => number | undefined;
+  /** The signed snapshot of the record that ends with `version`. */
+  readonly signed: (version: number) => Signed;
+  /** The unsigned snapshot, for comparisons. */
+  readonly snapshot: (version: number) => Snapshot;
+  /** The current signed snapshot. Throws `log-empty` if there is no event yet. */
+  readonly latest: () => Signed;
+  /** The first signed snapshot that covers `version`. */
+  readonly covering: (version: number) => Promise<Signed>;
+  /**
+   * Proves presence or absence. The proof contains the event's first version, which decides
+   * membership at any `version`, so `version` is only checked to exist.
+   */
+  readonly membership: (eventDigest: Uint8Array, version?: number) => Proven<MembershipProof>;
+  /** One proof for many events. */
+  readonly memberships: (eventDigests: readonly Uint8Array[]) => Proven<MembershipsProof>;
+  /** The events must be in one batch. */
+  readonly receipt: (added: AppendedRange & { readonly snapshotVersion: number }) => Proven<Receipt>;
+  /** A page of the events with a label, tenant or kind. */
+  readonly chain: (request: ChainRequest) => Promise<Proven<ChainProof>>;
+  /** Entries in order, proven against the latest snapshot or that of the batch ending at `at`. */
+  readonly list: (query: ListRequest, at?: number) => Promise<Proven<ListProof>>;
+  readonly incremental: (start: number, end: number) => IncrementalProof;
+  readonly entry: (version: number) => Entry;
+  readonly header: (version: number) => Uint8Array;
+  /** The headers in [from, to). */
+  readonly headers: (from: number, to: number) => readonly Uint8Array[];
+  /**
+   * The payloads of client and system events, verified against their entries. Stops after the one
+   * that reaches `bytesMax`.
+   */
+  readonly payloads: (
+    versions: readonly number[],
+    bytesMax?: number,
+  ) => Promise<(StoredPayload | undefined)[]>;
+  readonly systemPayload: (version: number) => Uint8Array | undefined;
+  /** The version of the erasure, if there is one. */
+  readonly erasedBy: (version: number) => number | undefined;
+  readonly tile: (name: TileName) => Uint8Array;
+}
 
-export function createReader(context: ReaderContext, nextAppend: (signal?: AbortSignal) => Promise<void>) {
+export function createReader(
+  context: ReaderContext,
+  nextAppend: (signal?: AbortSignal) => Promise<void>,
+): Reader {
   const { identity, state, signed, health, metrics } = context;
   const { balloon, entries } = state;
   const prover = createProver(state, (version) => signed.at(version).signedSnapshot);
@@ -99,66 +182,39 @@ export function createReader(context: ReaderContext, nextAppend: (signal?: Abort
   }
 
   return {
-    /** The last version, or undefined while the log is empty. */
     get version() {
       return balloon.snapshot?.version;
     },
-    /** The configuration that system events have established. */
     get view() {
       return state.view;
     },
-    /** Whether payloads sent to this node are stored. */
     keepsEvents: identity.keepsEvents,
     table: state.table,
-    /** Resolves when the log grows or the signal is aborted. */
     nextAppend,
-    /**
-     * Resolves when this node has everything that any node had acknowledged before the call.
-     * Rejects with `no-leader` if the signal aborts first.
-     */
     linearize: async (signal?: AbortSignal) => {
       const startedAt = performance.now();
       await context.pipeline().applier.linearize(signal);
       linearizedAt = Math.max(linearizedAt, startedAt);
     },
-    /** The time since local state was last known to be current. Infinite after a start. */
     stalenessMs: () => performance.now() - linearizedAt,
-    /**
-     * Fetches these versions from the disk or the bucket, then runs the synchronous `read`. Call
-     * the synchronous methods below inside it, unless their versions were just appended.
-     */
     load: guardedAsync(<Result>(versions: readonly number[], read: () => Result) =>
       entries.load(versions, read),
     ),
-    /** True if only the bucket has this version. */
     isEvicted: (version: number) => entries.isEvicted(version),
-    /** The version that a membership proof reads. */
     firstVersion: guarded((eventDigest: Uint8Array) => balloon.firstVersion(eventDigest)),
-    /** The signed snapshot of the record that ends with `version`. */
     signed: guarded(signed.at),
-    /** The unsigned snapshot, for comparisons. */
     snapshot: guarded((version: number) => balloon.snapshotAt(version).snapshot),
-    /** The current signed snapshot. Throws `log-empty` if there is no event yet. */
     latest: guarded(() => signed.at(balloon.current().version)),
-    /** The first signed snapshot that covers `version`. */
     covering: guardedAsync(covering),
-    /**
-     * Proves presence or absence. The proof contains the event's first version, which decides
-     * membership at any `version`, so `version` is only checked to exist.
-     */
     membership: guarded(membership),
-    /** One proof for many events. */
     memberships: guarded((eventDigests: readonly Uint8Array[]) =>
       proven('memberships', balloon.memberships(eventDigests)),
     ),
-    /** The events must be in one batch. */
     receipt: guarded((added: AppendedRange & { readonly snapshotVersion: number }) => ({
       proof: proveReceipt(state, added, added.snapshotVersion),
       signed: signed.at(added.snapshotVersion),
     })),
-    /** A page of the events with a label, tenant or kind. */
     chain: guardedAsync(async (request: ChainRequest) => provenPage('label', await prover.chain(request))),
-    /** Entries in order, proven against the latest snapshot or that of the batch ending at `at`. */
     list: guardedAsync(async (query: ListRequest, at?: number) =>
       provenPage('list', await prover.list(query, at)),
     ),
@@ -169,12 +225,7 @@ export function createReader(context: ReaderContext, nextAppend: (signal?: Abort
     }),
     entry: guarded((version: number) => balloon.entry(version)),
     header: guarded((version: number) => headers(version, version + 1)[0]!),
-    /** The headers in [from, to). */
     headers: guarded(headers),
-    /**
-     * The payloads of client and system events, verified against their entries. Stops after the
-     * one that reaches `bytesMax`.
-     */
     payloads: guardedAsync(payloads),
     systemPayload: guarded(state.systemPayload),
     erasedBy: guarded(state.payloads.erasedBy),

@@ -28,7 +28,14 @@ export function withSnapshot(fields: object, { json }: Signed): string {
   return `${JSON.stringify(fields).slice(0, -1)},"signedSnapshot":${json}}`;
 }
 
-export type SnapshotSigner = ReturnType<typeof createSnapshotSigner>;
+export interface SnapshotSigner {
+  /** Signs a planned snapshot speculatively. `at` exposes it only after it is committed. */
+  readonly prepare: (planned: AuditedSnapshot) => void;
+  /** The signed snapshot of the record that ends with the version. */
+  readonly at: (version: number) => Signed;
+  /** Adds these cosignatures to the snapshot, if it is still the current one. */
+  readonly cosigned: (version: number, lines: string) => void;
+}
 
 /**
  * Caches the latest signed snapshot, so concurrent and later requests share one signature. This is
@@ -38,7 +45,7 @@ export function createSnapshotSigner(
   balloon: Pick<Balloon, 'size' | 'snapshot' | 'snapshotAt'>,
   { signer }: Pick<Identity, 'signer'>,
   check: () => void,
-) {
+): SnapshotSigner {
   let latest: Signed | undefined;
   let ahead: Signed | undefined;
 
@@ -56,13 +63,10 @@ export function createSnapshotSigner(
   }
 
   return {
-    /** Signs a planned snapshot speculatively. `at` exposes it only after it is committed. */
     prepare: (planned: AuditedSnapshot) => {
       ahead = sign({ snapshotAt: () => planned }, planned.snapshot.version);
     },
-    /** The signed snapshot of the record that ends with the version. */
     at,
-    /** Adds these cosignatures to the snapshot, if it is still the current one. */
     cosigned: (version: number, lines: string) => {
       if (version !== balloon.size - 1) return;
       const { signedSnapshot } = at(version);

@@ -35,9 +35,21 @@ export interface ClockSkewOptions {
   readonly onWrong: (error: QedError) => void;
 }
 
-export type ClockSkewGuard = ReturnType<typeof createClockSkewGuard>;
+export interface ClockSkewGuard {
+  readonly sample: () => Promise<void>;
+  readonly check: (time: number) => Promise<void>;
+  /**
+   * Decides synchronously from cached offsets. On rejection it resamples in the background, because
+   * the record will be resubmitted.
+   */
+  readonly accepts: (time: number) => boolean;
+  /** Why `check` would reject the current time, according to cached offsets. */
+  readonly error: () => QedError | undefined;
+  /** Handles a peer's clock request. Undefined for other paths. */
+  readonly handle: (path: string) => Uint8Array | undefined;
+}
 
-export function createClockSkewGuard(options: ClockSkewOptions) {
+export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard {
   const { now, peers, peersRequired, lastTime, onWrong } = options;
   /** Each peer's clock minus the local monotonic clock. */
   const offsets = new Map<string, number>();
@@ -118,10 +130,6 @@ export function createClockSkewGuard(options: ClockSkewOptions) {
   return {
     sample,
     check,
-    /**
-     * * Decides synchronously from cached offsets. On rejection it resamples in the background,
-     * because the record will be resubmitted.
-     */
     accepts: (time: number): boolean => {
       const isAccepted = rejectionReason(time) === undefined;
       if (!isAccepted || isAnyUnknown())
@@ -130,7 +138,6 @@ export function createClockSkewGuard(options: ClockSkewOptions) {
           .finally(() => (checking = undefined));
       return isAccepted;
     },
-    /** Why `check` would reject the current time, according to cached offsets. */
     error: (): QedError | undefined => {
       const time = now();
       const reason = rejectionReason(time);
@@ -139,7 +146,6 @@ export function createClockSkewGuard(options: ClockSkewOptions) {
       if (performance.now() - sampledAt > SAMPLE_TIMEOUT_MS) void sample();
       return clockWrong(time, reason);
     },
-    /** Handles a peer's clock request. Undefined for other paths. */
     handle: (path: string) => (path === CLOCK_PATH ? encodeU64(now()) : undefined),
   };
 }

@@ -4,10 +4,17 @@
 import { QedError } from '../../base/errors.ts';
 import { repeat } from '../../base/sleep.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
-import { type NodeContext } from '../node.ts';
+import { type NodeContext, type BackgroundTask } from '../node.ts';
 import { logStall } from '../readiness.ts';
 
-export type DiskGuard = ReturnType<typeof createDiskGuard>;
+export interface DiskGuard {
+  /** Why client appends are rejected. */
+  readonly error: () => QedError | undefined;
+  /** Measures the free space now, and releases the reserve file if the next write needs it. */
+  readonly refresh: () => Promise<void>;
+  readonly handle: (path: string) => Uint8Array | undefined;
+  readonly start: () => BackgroundTask;
+}
 
 const DISK_PATH = 'disk-full';
 const TICK_MS = 1_000;
@@ -18,7 +25,7 @@ const TIMEOUT_MS = 5_000;
 export function createDiskGuard(
   reserve: DiskReserve,
   { engine, health, identity, logger, onReopenDue }: NodeContext,
-) {
+): DiskGuard {
   // The margin prevents flapping, and keeps appends from using a released reserve file.
   const resumeBytes = reserve.bytes / 2;
   let isFull = reserve.available() < resumeBytes;
@@ -65,9 +72,7 @@ export function createDiskGuard(
   }
 
   return {
-    /** Why client appends are rejected. */
     error,
-    /** Measures the free space now, and releases the reserve file if the next write needs it. */
     refresh,
     handle: (path: string) => (path === DISK_PATH ? Uint8Array.of(isFull ? 1 : 0) : undefined),
     start() {

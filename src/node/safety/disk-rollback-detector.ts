@@ -91,7 +91,18 @@ export interface RollbackDetectorOptions {
   readonly timeoutMs?: number | undefined;
 }
 
-export type RollbackDetector = ReturnType<typeof createRollbackDetector>;
+export interface RollbackDetector {
+  /**
+   * True once the handshakes show no rollback, so the node may vote and acknowledge records. Never
+   * reverts to false.
+   */
+  readonly mayParticipate: () => boolean;
+  /** Handles a handshake request. Undefined for other paths. */
+  readonly handle: (path: string) => Promise<Uint8Array | undefined>;
+  /** Starts the handshakes. `published` returns the latest published checkpoint. */
+  readonly start: (getPublished: () => string | undefined) => void;
+  readonly close: () => Promise<void>;
+}
 
 const EVERY_MS = 10_000;
 const RETRY_MS = 200;
@@ -99,7 +110,7 @@ const COMPARE_MS = 500;
 /** The timeout covers a slow link, the peer's fsyncs and COMPARE_MS. */
 const LIMITS = { bytesMax: 2_048, timeoutMs: 5_000, isFrequent: true } as const;
 
-export function createRollbackDetector(options: RollbackDetectorOptions) {
+export function createRollbackDetector(options: RollbackDetectorOptions): RollbackDetector {
   const { engine, book = memoryCounters(), isNew = true, everyMs = EVERY_MS, timeoutMs } = options;
   const { sent, received } = book;
   const stop = new AbortController();
@@ -214,12 +225,7 @@ export function createRollbackDetector(options: RollbackDetectorOptions) {
   }
 
   return {
-    /**
-     * * True once the handshakes show no rollback, so the node may vote and acknowledge records.
-     * Never reverts to false.
-     */
     mayParticipate: () => isAdmitted,
-    /** Handles a handshake request. Undefined for other paths. */
     handle: async (path: string): Promise<Uint8Array | undefined> => {
       const [what, member = '', decimal = '', hex = '', ...more] = path.split('/');
       const number = decodeDecimal(decimal);
@@ -240,7 +246,6 @@ export function createRollbackDetector(options: RollbackDetectorOptions) {
       if (isLacking) throw new QedError('head-rollback', 'this node lacks entries that the log has signed');
       return concat(encodeU64(Math.max(number, before)), encodeUtf8(published() ?? ''));
     },
-    /** Starts the handshakes. `published` returns the latest published checkpoint. */
     start: (getPublished: () => string | undefined) => {
       published = getPublished;
       running = run();

@@ -68,13 +68,27 @@ export interface ForkGuardOptions {
   readonly logger: Logger;
 }
 
-export type ForkGuard = ReturnType<typeof createForkGuard>;
+export interface ForkGuard {
+  /**
+   * Resolves with true if the local log contains the checkpoint; otherwise stops the node. Rejects
+   * if the log has not signed it or the check cannot run now.
+   */
+  readonly checkCheckpoint: (checkpoint: string, from: string) => Promise<boolean>;
+  /**
+   * The same check for an unsigned report from a trusted source: a tree size, or `other` for a
+   * different history.
+   */
+  readonly checkReport: (seen: number | 'other', from: string) => Promise<void>;
+  /** Blocks signing and appends until the sources respond or time out (see `maySign`). */
+  readonly querySources: (sources: readonly CheckpointSource[]) => Promise<void>;
+  readonly close: () => void;
+}
 
 const POLL_MS = 100;
 const RETRY_MS = 1_000;
 const REQUEST_TIMEOUT_MS = 5_000;
 
-export function createForkGuard({ log, held, linearize, watch, logger }: ForkGuardOptions) {
+export function createForkGuard({ log, held, linearize, watch, logger }: ForkGuardOptions): ForkGuard {
   const stop = new AbortController();
   // Many checks can be pending while a starting node catches up.
   setMaxListeners(0, stop.signal);
@@ -104,10 +118,6 @@ export function createForkGuard({ log, held, linearize, watch, logger }: ForkGua
   }
 
   return {
-    /**
-     * * Resolves with true if the local log contains the checkpoint; otherwise stops the node.
-     * Rejects if the log has not signed it or the check cannot run now.
-     */
     checkCheckpoint: async (checkpoint: string, from: string): Promise<boolean> => {
       const head = openCheckpoint(checkpoint, log, nativeVerify);
       const relation = await classify(head);
@@ -116,15 +126,10 @@ export function createForkGuard({ log, held, linearize, watch, logger }: ForkGua
       note(relation === 'ahead' ? head.size : 'other', from);
       return false;
     },
-    /**
-     * The same check for an unsigned report from a trusted source: a tree size, or `other` for a
-     * different history.
-     */
     checkReport: async (seen: number | 'other', from: string) => {
       const isOurs = seen !== 'other' && (await classify({ size: seen, root: undefined })) === 'ours';
       if (!isOurs) note(seen, from);
     },
-    /** Blocks signing and appends until the sources respond or time out (see `maySign`). */
     querySources: async (sources: readonly CheckpointSource[]) => {
       if (sources.length === 0) return;
       const pending = new Set(sources.map(({ name }) => name));

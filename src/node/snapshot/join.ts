@@ -154,12 +154,12 @@ async function complete(
 
 /** Those that the peer does not supply stay missing, and the running node fetches them. */
 async function fetchTailPayloads(state: StateMachine, peer: Peer): Promise<void> {
-  const { entries, payloads, sealed } = state;
+  const { entries, maintenance, sealed } = state;
   const fetchPage = createPeerPayloads({ peers: () => [peer] });
   for (let from = sealed.end; from < entries.size;) {
     const { rows, next } = await fetchPage(from, entries.size);
     const page = rows.filter(({ version }) => version >= from && version < next);
-    payloads.add(verifiedPayloads(state, page));
+    maintenance.add(verifiedPayloads(state, page));
     await state.flush();
     from = next;
   }

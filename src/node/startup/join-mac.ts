@@ -5,7 +5,11 @@ import { createHmac, timingSafeEqual, type KeyObject } from 'node:crypto';
 import { decodeHex } from '../../crypto/encoding.ts';
 import { formatJson, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';
 
-export type JoinMac = ReturnType<typeof createJoinMac>;
+export interface JoinMac {
+  /** Both return 64 hex digits. */
+  readonly ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) => string;
+  readonly ofResponse: (nonce: string, response: JoinResponse) => string;
+}
 
 const MAC_BYTES = 32;
 
@@ -22,14 +26,13 @@ export function createByteMac(logKey: KeyObject) {
     createHmac('sha256', secret).update(`etcd ${purpose}\n`).update(content).digest();
 }
 
-export function createJoinMac(logKey: KeyObject) {
+export function createJoinMac(logKey: KeyObject): JoinMac {
   const secret = secretOf(logKey);
   const mac = (what: string, nonce: string, content: unknown): string =>
     createHmac('sha256', secret)
       .update(`${what}\n${nonce}\n${formatJson(content)}`)
       .digest('hex');
   return {
-    /** Both return 64 hex digits. */
     ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) =>
       mac('request', nonce, [...fieldsOf(record), keepsEvents ?? null]),
     ofResponse: (nonce: string, { id, members }: JoinResponse) =>

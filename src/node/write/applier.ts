@@ -17,7 +17,24 @@ export type ApplierState = Pick<
   'position' | 'isImporting' | 'divergence' | 'applyAll' | 'skipTo' | 'flush'
 >;
 
-export type Applier = Awaited<ReturnType<typeof openApplier>>;
+/** The only writer of a running node's state. After a failure it applies nothing more. */
+export interface Applier {
+  /** Everything up to this index is applied. */
+  readonly position: number;
+  /** Resolves when everything up to the index is applied. */
+  readonly reach: (index: number, signal?: AbortSignal) => Promise<void>;
+  /** Resolves when everything is applied here that any node had acknowledged before the call. */
+  readonly linearize: (signal?: AbortSignal) => Promise<void>;
+  /** Resolves when the engine's current records are purged from this disk. */
+  readonly clearLog: () => Promise<void>;
+  /** An error if reads may be very stale. */
+  readonly lagError: () => QedError | undefined;
+  /** An error if this node must not propose records now. */
+  readonly proposalError: () => QedError | undefined;
+  readonly failure: QedError | undefined;
+  /** Closes the engine, and resolves when the records being applied are done. */
+  readonly close: () => Promise<void>;
+}
 
 export interface ApplierOptions {
   readonly engine: Pick<
@@ -59,7 +76,7 @@ const BEHIND_MAX = 10_000;
  * Resolves when everything known to be committed is applied, or when the node starts to fetch from
  * others.
  */
-export async function openApplier(options: ApplierOptions) {
+export async function openApplier(options: ApplierOptions): Promise<Applier> {
   const { engine, state, clock, syncBytes = SYNC_BYTES, writeMs = WRITE_MS } = options;
   const stop = new AbortController();
   const progress = createNotifier();
@@ -130,7 +147,6 @@ export async function openApplier(options: ApplierOptions) {
 
   function moveTo(index: number): void {
     if (index <= position) return;
-    /** Everything up to this index is applied. */
     position = index;
     progress.notify();
     options.onApplied();
@@ -210,15 +226,10 @@ export async function openApplier(options: ApplierOptions) {
     get position() {
       return position;
     },
-    /** Resolves when everything up to the index is applied. */
     reach,
-    /** Resolves when everything is applied here that any node had acknowledged before the call. */
     linearize,
-    /** Resolves when the engine's current records are purged from this disk. */
     clearLog,
-    /** An error if reads may be very stale. */
     lagError: () => (isCaughtUp ? undefined : catchingUpError()),
-    /** An error if this node must not propose records now. */
     proposalError: () => {
       const isBehind = engine.status().behind > BEHIND_MAX;
       return isBehind || position < missing || state.isImporting ? catchingUpError() : undefined;
@@ -226,7 +237,6 @@ export async function openApplier(options: ApplierOptions) {
     get failure() {
       return failure;
     },
-    /** Closes the engine, and resolves when the records being applied are done. */
     close,
   };
 }

@@ -65,7 +65,18 @@ export interface ProposerOptions {
   readonly onRecord?: (record: { readonly events: number; readonly seconds: number }) => void;
 }
 
-export type Proposer = ReturnType<typeof createProposer>;
+/** Each request settles exactly once, within `waitMs`. */
+export interface Proposer {
+  readonly add: (request: AddRequest) => Promise<Added>;
+  readonly waitingEvents: number;
+  readonly waitingBytes: number;
+  /** Call this after the state has changed. */
+  readonly applied: () => void;
+  /** Call when the state machine has failed. Rejects all further requests. */
+  readonly fail: (error: QedError) => void;
+  /** Rejects new requests, and resolves when the pending ones have settled. */
+  readonly close: () => Promise<void>;
+}
 
 export const proposerLimits: ProposerLimits = {
   eventsMax: 100_000,
@@ -92,7 +103,7 @@ interface Proposal {
   retry: RetryState;
 }
 
-export function createProposer(options: ProposerOptions) {
+export function createProposer(options: ProposerOptions): Proposer {
   const { engine, state, clock, limits, admit, makeRecord, onRecord } = options;
   const queue = new RequestQueue<Waiter>(limits);
   let inFlight: Proposal | undefined;
@@ -273,17 +284,14 @@ export function createProposer(options: ProposerOptions) {
     get waitingBytes() {
       return queue.bytes;
     },
-    /** Call this after the state has changed. */
     applied() {
       if (inFlight) resolveIfApplied(inFlight);
       advance();
     },
-    /** Call when the state machine has failed. Rejects all further requests. */
     fail(error: QedError) {
       failure ??= error;
       advance();
     },
-    /** Rejects new requests, and resolves when the pending ones have settled. */
     close: (): Promise<void> =>
       (closing ??= new Promise((resolve) => {
         closed = resolve;

@@ -3,7 +3,7 @@ import { CHAINS_MAX, PAGE_EVENTS_MAX } from './chain-query.ts';
 import { readListedEntry, type ListedEntry, type ListedEntryJson } from './listed-entry.ts';
 import { readTree } from './multiproof.ts';
 import { readPageEvents } from './page-events.ts';
-import { readErasures, type ErasuresJson } from './payloads.ts';
+import { readErasures, type ErasuresJson, type ErasuresProof } from './payloads.ts';
 import {
   malformed,
   readNumber,
@@ -13,7 +13,9 @@ import {
   nullable,
   object,
   signedProof,
+  type SignedSnapshot,
 } from './proof.ts';
+import { type PrunedItem } from '../../trees/hyper/multiproof.ts';
 
 /**
  * `first` and `last` are the oldest and newest events of the chain inside the interval. `before`
@@ -57,23 +59,36 @@ export function mapBounds<From, To>(bounds: ChainBounds<From>, map: (event: From
 
 const point = nullable(readWithoutPayload);
 
-export const parseChain = signedProof({
-  /** The label index, pruned to the keys of all chains. Null if pinned. */
+export const parseChain: (json: unknown) => SignedChain = signedProof({
   index: nullable(readTree),
-  /** One per chain; none if pinned. Heads and bounds have headers, but no payloads. */
   heads: list(point, CHAINS_MAX),
   read: readNumber,
-  /** Null if the request has a position. */
   bounds: nullable(object('bounds', { before: point, first: point, last: point, after: point })),
-  /** In the requested order. */
   events: (json, what) => readPageEvents(json, what, PAGE_EVENTS_MAX),
   erasures: readErasures,
-  /** One inclusion proof for the distinct versions of the events, heads and four bounds. */
   history: historyProof(PAGE_EVENTS_MAX + CHAINS_MAX + 4),
 });
 
-export type SignedChain = ReturnType<typeof parseChain>;
-export type ChainProof = SignedChain['proof'];
+/** Well-formed, but not verified. */
+export interface ChainProof {
+  /** The label index, pruned to the keys of all chains. Null if pinned. */
+  readonly index: readonly PrunedItem[] | null;
+  /** One per chain; none if pinned. Heads and bounds have headers, but no payloads. */
+  readonly heads: readonly (ListedEntry | null)[];
+  readonly read: number;
+  /** Null if the request has a position. */
+  readonly bounds: Readonly<Record<'before' | 'first' | 'last' | 'after', ListedEntry | null>> | null;
+  /** In the requested order. */
+  readonly events: readonly ListedEntry[];
+  readonly erasures: ErasuresProof | null;
+  /** One inclusion proof for the distinct versions of the events, heads and four bounds. */
+  readonly history: readonly Uint8Array[];
+}
+
+export interface SignedChain {
+  readonly proof: ChainProof;
+  readonly signedSnapshot: SignedSnapshot;
+}
 
 function readWithoutPayload(json: unknown): ListedEntry {
   const entry = readListedEntry(json);

@@ -2,7 +2,13 @@
 import { type Hash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { KIND } from '../entry-kinds.ts';
-import { checkListedEntries, headerOf, type ListedEntryJson, type OpenedEvent } from './listed-entry.ts';
+import {
+  checkListedEntries,
+  headerOf,
+  type ListedEntryJson,
+  type OpenedEvent,
+  type ListedEntry,
+} from './listed-entry.ts';
 import { readPageEvents, type PageEncoding } from './page-events.ts';
 import {
   accountPayloads,
@@ -10,8 +16,15 @@ import {
   type ErasuresJson,
   type PayloadClock,
   type VerifiedEvent,
+  type ErasuresProof,
 } from './payloads.ts';
-import { type SignedSnapshotJson, type Snapshot, historyProof, signedProof } from './proof.ts';
+import {
+  type SignedSnapshotJson,
+  type Snapshot,
+  historyProof,
+  signedProof,
+  type SignedSnapshot,
+} from './proof.ts';
 import { checkSignedSnapshot, PORTABLE, type Primitives, type Trust } from './verify.ts';
 import { checkVersion } from '../arguments.ts';
 
@@ -58,15 +71,24 @@ export function resolveListQuery({ from, limit = LIST_ENTRIES_DEFAULT, detail = 
   return { from, limit, detail };
 }
 
-export const parseList = signedProof({
+export const parseList: (json: unknown) => SignedList = signedProof({
   entries: (json, what) => readPageEvents(json, what, LIST_ENTRIES_MAX),
   erasures: readErasures,
-  /** A joint inclusion proof with one path for each boundary: see `checkInclusions`. */
   history: historyProof(2),
 });
 
-export type SignedList = ReturnType<typeof parseList>;
-export type ListProof = SignedList['proof'];
+/** Well-formed, but not verified. */
+export interface ListProof {
+  readonly entries: readonly ListedEntry[];
+  readonly erasures: ErasuresProof | null;
+  /** A joint inclusion proof with one path for each boundary: see `checkInclusions`. */
+  readonly history: readonly Uint8Array[];
+}
+
+export interface SignedList {
+  readonly proof: ListProof;
+  readonly signedSnapshot: SignedSnapshot;
+}
 
 export function verifyList(json: unknown, query: ListQuery, trust: Trust, primitives: Primitives = PORTABLE) {
   resolveListQuery(query);

@@ -12,7 +12,12 @@ import {
   type PrunedItem,
   type PrunedTree,
 } from '../../trees/hyper/multiproof.ts';
-import { checkListedEntries, readListedEntry, type ListedEntryJson } from './listed-entry.ts';
+import {
+  checkListedEntries,
+  readListedEntry,
+  type ListedEntryJson,
+  type ListedEntry,
+} from './listed-entry.ts';
 import {
   malformed,
   readDigest,
@@ -21,6 +26,7 @@ import {
   historyProof,
   list,
   signedProof,
+  type SignedSnapshot,
 } from './proof.ts';
 import { checkDigest } from '../arguments.ts';
 
@@ -63,19 +69,28 @@ export function formatTree(tree: PrunedTree): string[] {
 
 export const readTree = list(readTreeItem, TREE_ITEMS_MAX);
 
-export const parseMemberships = signedProof({
+export const parseMemberships: (json: unknown) => SignedMemberships = signedProof({
   tree: readTree,
-  /** The first entry of each event that is in the log, newest first. */
   events: list(readListedEntry, MEMBERSHIPS_MAX),
+  history: historyProof(MEMBERSHIPS_MAX),
+});
+
+/** Well-formed, but not verified. */
+export interface MembershipsProof {
+  readonly tree: readonly PrunedItem[];
+  /** The first entry of each event that is in the log, newest first. */
+  readonly events: readonly ListedEntry[];
   /**
    * One proof that all these entries are in the history tree of the snapshot: see
    * `checkInclusions`.
    */
-  history: historyProof(MEMBERSHIPS_MAX),
-});
+  readonly history: readonly Uint8Array[];
+}
 
-export type SignedMemberships = ReturnType<typeof parseMemberships>;
-export type MembershipsProof = SignedMemberships['proof'];
+export interface SignedMemberships {
+  readonly proof: MembershipsProof;
+  readonly signedSnapshot: SignedSnapshot;
+}
 
 export function readTreeItem(item: unknown): PrunedItem {
   if (item === 'node' || item === 'empty') return item;

@@ -17,6 +17,7 @@ import {
   readListedEntry,
   type ListedEntry,
   type OpenedEvent,
+  type ListedEntryJson,
 } from './listed-entry.ts';
 import {
   formatSignedSnapshot,
@@ -27,6 +28,8 @@ import {
   nullable,
   object,
   parseSignedSnapshot,
+  type SignedSnapshot,
+  type SignedSnapshotJson,
 } from './proof.ts';
 
 export type PayloadStatus = 'not-stored' | 'present' | 'erased' | 'expired' | 'withheld';
@@ -120,9 +123,14 @@ export function payloadsCheck(counts: PayloadCounts): CheckResult<'payloads'> {
 /** One for each event of a page. */
 const ERASURES_MAX = 1_000;
 
-export type ErasuresJson = ReturnType<typeof formatErasures>;
+export interface ErasuresJson {
+  events: ListedEntryJson[];
+  history: string[];
+  signedSnapshot: SignedSnapshotJson;
+  consistency: string[];
+}
 
-export function formatErasures(proof: ErasuresProof) {
+export function formatErasures(proof: ErasuresProof): ErasuresJson {
   return {
     events: proof.events.map(formatListedEntry),
     history: proof.history.map(encodeHex),
@@ -131,19 +139,25 @@ export function formatErasures(proof: ErasuresProof) {
   };
 }
 
-export const readErasures = nullable(
+export const readErasures: (json: unknown, what: string) => ErasuresProof | null = nullable(
   object('erasures', {
-    /** With headers and payloads. */
     events: list(readListedEntry, ERASURES_MAX),
     history: historyProof(ERASURES_MAX),
-    /** The page's snapshot or a later one. */
     signedSnapshot: parseSignedSnapshot,
-    /** From the page's snapshot to this one. */
     consistency: readDigests,
   }),
 );
 
-export type ErasuresProof = NonNullable<ReturnType<typeof readErasures>>;
+/** The erasures that the tombstones of a page refer to. Well-formed, but not verified. */
+export interface ErasuresProof {
+  /** With headers and payloads. */
+  readonly events: readonly ListedEntry[];
+  readonly history: readonly Uint8Array[];
+  /** The page's snapshot or a later one. */
+  readonly signedSnapshot: SignedSnapshot;
+  /** From the page's snapshot to this one. */
+  readonly consistency: readonly Uint8Array[];
+}
 
 export interface ProvenErasure extends LoggedErasure {
   readonly writer: string;

@@ -45,22 +45,32 @@ export function formatReceipt(receipt: Receipt): Json<Receipt> {
   };
 }
 
-export const readReceipt = object('receipt', {
-  /** The version of the first event. */
+export const readReceipt: (json: unknown) => Receipt = object('receipt', {
   version: readNumber,
-  /** Null for gateways. */
   seed: nullable(hex(SEED_BYTES)),
   writer: readWriter,
   time: readNumber,
   hyperDigest: readDigest,
   indexDigest: readDigest,
-  /** From `encodeReceiptHeaders`. */
   headers: readBase64,
-  /** One inclusion proof for the whole range: see `checkInclusions`. */
   history: historyProof(2),
 });
 
-export type Receipt = ReturnType<typeof readReceipt>;
+/** Well-formed, but not verified. */
+export interface Receipt {
+  /** The version of the first event. */
+  readonly version: number;
+  /** Null for gateways. */
+  readonly seed: Uint8Array | null;
+  readonly writer: string;
+  readonly time: number;
+  readonly hyperDigest: Uint8Array;
+  readonly indexDigest: Uint8Array;
+  /** From `encodeReceiptHeaders`. */
+  readonly headers: Uint8Array;
+  /** One inclusion proof for the whole range: see `checkInclusions`. */
+  readonly history: readonly Uint8Array[];
+}
 
 function readWriter(json: unknown, what: string): string {
   if (typeof json === 'string' && parseWriter(json)) return json;

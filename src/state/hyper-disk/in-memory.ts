@@ -1,5 +1,5 @@
 import { LabelIndex } from '../chains/label-index.ts';
-import { rebuildHyper, rebuildIndex } from '../rebuild-hyper.ts';
+import { rebuildHyper, rebuildIndex } from './rebuild-hyper.ts';
 import type { OpenHyper } from './open-hyper.ts';
 
 /** Rebuilds both trees from all entries and headers on every open. */

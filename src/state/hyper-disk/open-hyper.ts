@@ -14,7 +14,7 @@ import { shareMemory } from '../../trees/hyper/memory-shares.ts';
 import { type HyperTree } from '../../trees/hyper/tree.ts';
 import { LabelIndex } from '../chains/label-index.ts';
 import { versionsFrom } from '../payloads.ts';
-import { checkRoot, hyperReplay, indexReplay, type ReadHeaders, type TreeReplay } from '../rebuild-hyper.ts';
+import { checkRoot, hyperReplay, indexReplay, type ReadHeaders, type TreeReplay } from './rebuild-hyper.ts';
 import { INDEX_DIRECTORY, pinTreeFiles, type PinnedFiles } from './tree-files.ts';
 import { type HyperTuning, quarantine, TreeStore } from './tree-store.ts';
 import { type Entries } from '../../storage/segments/entries.ts';

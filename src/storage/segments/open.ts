@@ -13,7 +13,7 @@ import { type TenantOf } from '../../protocol/tenant-cache.ts';
 import { NO_REMOTE, type RemoteSegments } from '../cold/fetch-blocks.ts';
 import { PayloadLoader } from '../cold/payload-loader.ts';
 import { type Store, corrupt, putNumber } from '../store.ts';
-import { createWriteBuffer } from '../write-buffer.ts';
+import { createWriteBuffer, type WriteBuffer } from '../write-buffer.ts';
 import { Changes } from './changes.ts';
 import { Entries } from './entries.ts';
 import { keyOf, ROW } from './layout.ts';
@@ -40,7 +40,25 @@ export interface SegmentsOptions {
   readonly systemPayload?: (version: number) => Uint8Array | undefined;
 }
 
-export type Segments = Awaited<ReturnType<typeof openSegments>>;
+/** Files and rows that describe the same state after any crash: that of the last flush. */
+export interface Segments {
+  /**
+   * The only write buffer of the Store. A flush atomically covers its rows and everything added to
+   * `entries` and `payloads`. `bytes` counts all three: await a flush when it is large.
+   */
+  readonly writeBuffer: WriteBuffer;
+  readonly entries: Entries;
+  /** Can erase, so only src/state may hold it in a running node. */
+  readonly payloads: Payloads;
+  readonly sealed: Sealer;
+  /** The rows of the history tree, including the level-0 tiles that sealing has moved. */
+  readonly history: {
+    readonly get: (key: Uint8Array) => Uint8Array | undefined;
+    readonly entries: (from: number, to: number) => Uint8Array;
+  };
+  /** Waits for work in flight and closes the files. Neither flushes nor closes the Store. */
+  readonly close: () => Promise<void>;
+}
 
 export const SEGMENT_NAME = /^\d+(-\d+)?\.(entries|payloads)$/;
 
@@ -52,7 +70,7 @@ export async function openSegments({
   systemPayload = () => undefined,
   remote = NO_REMOTE,
   tenantOf = () => undefined,
-}: SegmentsOptions) {
+}: SegmentsOptions): Promise<Segments> {
   const codec = { ...files, hash };
   const pendingBytes = (): number => entries.pendingBytes + payloads.pendingBytes;
   const buffer = createWriteBuffer({ get: (key) => store.get(key), write }, pendingBytes);
@@ -101,17 +119,11 @@ export async function openSegments({
 
   const history = { get, entries: (from: number, to: number) => entries.entries(from, to) };
   return {
-    /**
-     * The only write buffer of the Store. A flush atomically covers its rows and everything added
-     * to `entries` and `payloads`. `bytes` counts all three: await a flush when it is large.
-     */
     writeBuffer: buffer,
     entries,
     payloads,
     sealed: sealer,
-    /** The rows of the history tree, including the level-0 tiles that sealing has moved. */
     history,
-    /** Waits for work in flight and closes the files. Neither flushes nor closes the Store. */
     close,
   };
 }

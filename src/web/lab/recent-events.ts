@@ -1,6 +1,6 @@
 // The newest events of a member. Payloads are read asynchronously, but pages render synchronously.
 import { decodeUtf8 } from '../../crypto/encoding.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 
 export interface EventView {
   readonly version: number;
@@ -10,7 +10,7 @@ export interface EventView {
 
 const EVENTS_SHOWN = 8;
 
-export function createRecentEvents({ balloon, entries, payloads }: StateMachine, onChange: () => void) {
+export function createRecentEvents({ balloon, entries, payloads }: StateReader, onChange: () => void) {
   let events: readonly EventView[] = [];
 
   async function read(): Promise<void> {

@@ -37,7 +37,7 @@ const log = await openStateMachine({
 const random = seededRandom(Number(seed));
 process.stdout.write(`open ${log.balloon.size}\n`);
 for (;;) {
-  if (log.payloads.needsPurge) await log.payloads.removeErased();
+  if (log.maintenance.needsPurge) await log.maintenance.removeErased();
   const events = Array.from({ length: 1 + random.below(Number(eventsMax)) }, () => random.bytes(40));
   const labels = events.map(() => ['all', `user:${random.below(1000)}`]);
   const { size } = log.balloon;

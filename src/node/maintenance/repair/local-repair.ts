@@ -80,7 +80,7 @@ async function repairUnsealed(
 ): Promise<boolean> {
   const { state, signal } = context;
   const salvage = salvageOf(context, copies);
-  const { sealed, payloads } = state;
+  const { sealed, maintenance } = state;
   const check = (bundle: VersionRange) => damageOf(() => sealed.checkUnsealed(bundle));
   const damaged: VersionRange[] = [];
   for (const bundle of bundlesOf(range)) {
@@ -99,7 +99,7 @@ async function repairUnsealed(
   // Only now, because discarding a block also discards the other corrupt blocks of its file.
   for (const bundle of damaged) {
     const damage = await check(bundle);
-    if (damage?.kind === 'payloads') await payloads.discardDamaged(damage.first);
+    if (damage?.kind === 'payloads') await maintenance.discardDamaged(damage.first);
   }
   await restoreRequired(context, range, () => copies, signal);
   for (const bundle of damaged) await sealed.checkUnsealed(bundle);

@@ -1,13 +1,13 @@
 // Computes the hyper tree from a log's entries and the label index from its headers, starting with
 // an empty or older tree. Each root must match the last entry, which the history digest covers.
-import { equalBytes, concatAll } from '../crypto/encoding.ts';
-import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { QedError } from '../base/errors.ts';
-import { ENTRY_BYTES, ENTRY_HYPER_AT, ENTRY_INDEX_AT, sharedEntries } from '../trees/history/entry.ts';
-import { entryAt, entryRuns, type HistoryView } from '../trees/history/reader.ts';
-import { HyperTree } from '../trees/hyper/tree.ts';
-import { type HeaderRun, LabelIndex } from './chains/label-index.ts';
-import { digestsOf } from './balloon.ts';
+import { equalBytes, concatAll } from '../../crypto/encoding.ts';
+import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { QedError } from '../../base/errors.ts';
+import { ENTRY_BYTES, ENTRY_HYPER_AT, ENTRY_INDEX_AT, sharedEntries } from '../../trees/history/entry.ts';
+import { entryAt, entryRuns, type HistoryView } from '../../trees/history/reader.ts';
+import { HyperTree } from '../../trees/hyper/tree.ts';
+import { type HeaderRun, LabelIndex } from '../chains/label-index.ts';
+import { digestsOf } from '../balloon.ts';
 
 /**
  * Entries staged at a time. Larger than a batch so that shared nodes are hashed only once; there
