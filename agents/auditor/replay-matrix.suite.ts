@@ -4,7 +4,7 @@ import { copyVerdict } from '../../src/archive/copy-verdict.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { concatAll } from '../../src/crypto/encoding.ts';
 import { encodeHeaderPage, encodePayloadPage } from '../../src/node/catch-up/catch-up-protocol.ts';
-import { createCatchUpServer } from '../../src/node/catch-up/catch-up-server.ts';
+import { catchUpRoutes } from '../../src/node/catch-up/catch-up-server.ts';
 import { catchUp } from '../../src/node/catch-up/catch-up.ts';
 import { restore } from '../../src/recovery/restore.ts';
 import { isRequired } from '../../src/state/retention.ts';
@@ -30,6 +30,7 @@ import { readersOf } from '../../testutils/fixtures/replay-inputs.ts';
 import { forgedEvents } from '../../testutils/adversarial/forgeries/forged-events.ts';
 import { ruleViolations, type Scenario } from '../../testutils/adversarial/forgeries/rule-violations.ts';
 import { openReplayer, type AuditScope } from './pass.ts';
+import { createRouter } from '../../src/consensus/peers/peer-call.ts';
 
 const { hash } = NATIVE;
 const { signal } = new AbortController();
@@ -153,7 +154,9 @@ export const callers = {
       const { index, time, ...request } = batchOf(at + 1, input);
       await applyRecord(remote, index, { time, requests: [request] });
     }
-    const serve = createCatchUpServer({ state: remote, sign: () => signed, reach: () => Promise.resolve() });
+    const serve = createRouter(
+      catchUpRoutes({ state: remote, sign: () => signed, reach: () => Promise.resolve() }),
+    );
     async function fetch(path: string): Promise<Uint8Array> {
       const [what, , to] = path.split('/');
       const next = Number(to);

@@ -3,12 +3,11 @@
 import { repeat } from '../base/sleep.ts';
 import { PEER_VERSION } from '../base/versions.ts';
 import { type Peer } from '../consensus/peers/peer.ts';
-import { encodeU64, readU64, U64_BYTES } from '../crypto/encoding.ts';
 import { encodeVersionChange } from '../state/record.ts';
 import { type NodeContext, type Service } from './node.ts';
+import { call, route } from '../consensus/peers/peer-call.ts';
+import { PEER_API } from './peer-api.ts';
 
-const VERSION_PATH = 'peer-version';
-const LIMITS = { bytesMax: U64_BYTES, timeoutMs: 2_000, isFrequent: true } as const;
 const POLL_MS = 1_000;
 
 export function clusterVersionService({ engine, state }: NodeContext): Service {
@@ -20,12 +19,12 @@ export function clusterVersionService({ engine, state }: NodeContext): Service {
   }
 
   return {
-    handle: (path) => (path === VERSION_PATH ? encodeU64(PEER_VERSION) : undefined),
+    routes: [route(PEER_API.peerVersion, () => PEER_VERSION)],
     start: () => ({ close: repeat(POLL_MS, raise) }),
   };
 }
 
 /** 0 for a member that is down, because it may return with an older release. */
-async function versionOf({ fetch }: Peer, signal: AbortSignal): Promise<number> {
-  return (await fetch(VERSION_PATH, { ...LIMITS, signal }).then(readU64, () => undefined)) ?? 0;
+async function versionOf(peer: Peer, signal: AbortSignal): Promise<number> {
+  return (await call(peer, PEER_API.peerVersion, {}, { signal }).catch(() => undefined)) ?? 0;
 }

@@ -1,11 +1,9 @@
 // A node's view of its cluster: members, leader changes, admin commands and gossip addresses.
-import { decodeUtf8, encodeUtf8 } from '../crypto/encoding.ts';
 import { formatAddress, isLoopback, parseAddress, reachableHost } from '../http/listen.ts';
 import { type BackgroundTask, type Cluster, type NodeContext } from './node.ts';
 import { readOnlyError } from './startup/directory-state.ts';
-
-const GOSSIP_PATH = 'gossip';
-const GOSSIP_LIMITS = { bytesMax: 300, timeoutMs: 2_000, isFrequent: true } as const;
+import { call, route } from '../consensus/peers/peer-call.ts';
+import { PEER_API } from './peer-api.ts';
 
 export function createCluster(context: NodeContext, isReadOnly = false): Cluster {
   const { identity, engine, state, tracing } = context;
@@ -14,10 +12,8 @@ export function createCluster(context: NodeContext, isReadOnly = false): Cluster
       .members()
       .map(({ nodeId }) => nodeId)
       .sort();
-  let gossipAddr: Uint8Array | undefined;
-  context.services.push({
-    handle: (path) => (path === GOSSIP_PATH ? gossipAddr : undefined),
-  });
+  let gossipAddr: string | undefined;
+  context.services.push({ routes: [route(PEER_API.gossip, () => gossipAddr)] });
   return {
     ...engine,
     version: () => state.clusterVersion,
@@ -27,7 +23,7 @@ export function createCluster(context: NodeContext, isReadOnly = false): Cluster
       const size = matchIndex === 0 ? undefined : state.eventsBy(matchIndex);
       return size === undefined ? undefined : state.balloon.size - size;
     },
-    setGossipAddr: (address) => void (gossipAddr = encodeUtf8(address)),
+    setGossipAddr: (address) => void (gossipAddr = address),
     gossipOfPeers: () => gossipOfPeers(identity.nodeId, engine),
     trace: tracing && ((since) => tracing.recorder.since(since, nodeIds())),
   };
@@ -62,10 +58,10 @@ export async function gossipOfPeers(
     engine.members().map(({ nodeId, raftAddr }) => [nodeId, parseAddress(raftAddr, 'raftAddr').host]),
   );
   const own = hosts.get(nodeId);
-  const found = engine.peers().map(async ({ nodeId: id, fetch }) => {
-    const text = decodeUtf8(await fetch(GOSSIP_PATH, GOSSIP_LIMITS)) ?? '';
+  const found = engine.peers().map(async (peer) => {
+    const text = (await call(peer, PEER_API.gossip, {})) ?? '';
     const address = parseAddress(text, '--gossip-addr');
-    const host = hosts.get(id);
+    const host = hosts.get(peer.nodeId);
     if (isLoopback(address) && host !== own) return [];
     return [formatAddress({ host: reachableHost(address, host ?? '127.0.0.1'), port: address.port })];
   });

@@ -6,7 +6,7 @@ import { QedError } from '../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { createArchiveFloor } from './archive/archive-floor.ts';
-import { createCatchUpServer } from './catch-up/catch-up-server.ts';
+import { catchUpRoutes } from './catch-up/catch-up-server.ts';
 import { catchUp } from './catch-up/catch-up.ts';
 import { AHEAD_MS_MAX, createClockSkewGuard, type ClockSkewGuard, formatTime } from './safety/clock-skew.ts';
 import { createDiskGuard, checkWritableAfter, type DiskGuard } from './safety/disk-guard.ts';
@@ -48,6 +48,7 @@ import { sealingService } from './maintenance/sealing.ts';
 import { registerNodeMetrics, type StorageBytes } from './metrics.ts';
 import { logThrottled, withHint } from '../base/logger.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
+import { createRouter, reportingErrors, type PeerRouter } from '../consensus/peers/peer-call.ts';
 
 export interface NodeParts {
   readonly identity: Identity;
@@ -88,7 +89,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     appliedIndex: state.position,
     isImporting: state.isImporting,
     flush: () => state.flush({ durable: true }),
-    serve: (path) => servePeer(services, path),
+    serve: async (path) => runtime.router?.(path) ?? throwStarting(),
     accepts: (record) => !!runtime.clocks && acceptsForwarded(runtime.clocks, record),
     canParticipate: () =>
       !!runtime.rollbackDetector?.mayParticipate() && performance.now() < runtime.leavesAt,
@@ -148,8 +149,8 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     sealingService(context),
     snapshotService(context),
   );
-  // Last, because it rejects any path while this node is catching up.
   services.push(catchUpService(context));
+  runtime.router = createRouter(services.flatMap(({ routes = [] }) => routes));
 
   runtime.pipeline = await openNodePipeline(context, runtime, () => {
     appends.notify();
@@ -166,6 +167,7 @@ interface Runtime {
   readonly services: Service[];
   readonly tasks: BackgroundTask[];
   leavesAt: number;
+  router?: PeerRouter;
   clocks?: ClockSkewGuard;
   disk?: DiskGuard | undefined;
   forkGuard?: ForkGuard;
@@ -198,15 +200,6 @@ function createHealth(parts: NodeParts, { metrics, logger }: NodeOptions, runtim
     logger.error(`${error.message}; all nodes ignore the record, but investigate its source`);
   });
   return health;
-}
-
-async function servePeer(services: readonly Service[], path: string): Promise<Uint8Array | undefined> {
-  if (services.length === 0) throwStarting();
-  for (const { handle } of services) {
-    const response = await handle?.(path);
-    if (response) return response;
-  }
-  return undefined;
 }
 
 function createCheckpoints(
@@ -254,7 +247,7 @@ function createCheckpoints(
   });
   runtime.forkGuard = forkGuard;
   runtime.rollbackDetector = rollbackDetector;
-  context.services.push({ handle: rollbackDetector.handle }, { handle: cosigning.handle });
+  context.services.push({ routes: [...rollbackDetector.routes, ...cosigning.routes] });
   return {
     cosigning,
     forkGuard,
@@ -274,7 +267,7 @@ function registerSkewGuard(context: NodeContext): ClockSkewGuard {
     onWrong: (error) => logThrottled(logger, 'error', 'rejected an event because of clock skew', error),
   });
   context.services.push({
-    handle: clocks.handle,
+    routes: clocks.routes,
     start() {
       const time = lastTime() ?? 0;
       if (time > now() + AHEAD_MS_MAX)
@@ -286,17 +279,12 @@ function registerSkewGuard(context: NodeContext): ClockSkewGuard {
 }
 
 function catchUpService({ state, signed, health, pipeline }: NodeContext): Service {
-  const handle = createCatchUpServer({
+  const routes = catchUpRoutes({
     state,
     sign: (version) => signed.at(version).signedSnapshot,
     reach: async (index) => pipeline().applier.reach(index, AbortSignal.timeout(CATCH_UP_WAIT_MS)),
   });
-  return {
-    handle: (path) =>
-      handle(path).catch((error: unknown) => {
-        throw health.reportReadError(error);
-      }),
-  };
+  return { routes: reportingErrors(routes, health.reportReadError) };
 }
 
 function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: () => void): Promise<Pipeline> {

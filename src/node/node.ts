@@ -25,6 +25,7 @@ import { type SystemEvent } from '../protocol/system-events/index.ts';
 import { type DiskSpace } from '../storage/disk-reserve.ts';
 import { type Logger } from '../base/logger.ts';
 import { type Reader } from './read/reader.ts';
+import { type PeerRoute } from '../consensus/peers/peer-call.ts';
 
 export interface NodeOptions {
   /** The parts of features that run inside the node. */
@@ -140,7 +141,7 @@ export interface Cluster extends Pick<
 }
 
 export interface Checkpoints {
-  readonly cosigning: Omit<Cosigning, 'handle'>;
+  readonly cosigning: Omit<Cosigning, 'routes'>;
   readonly attachCosignatures: SnapshotSigner['cosigned'];
   /** Compares externally observed checkpoints with the local log. */
   readonly forkGuard: Pick<ForkGuard, 'checkCheckpoint' | 'checkReport' | 'querySources'>;
@@ -150,8 +151,8 @@ export interface Checkpoints {
 
 /** The hooks through which a component or feature takes part in a running node. */
 export interface Service {
-  /** Handles a request from an authenticated peer. Undefined for other paths. */
-  readonly handle?: (path: string) => Promise<Uint8Array | undefined> | Uint8Array | undefined;
+  /** The calls of peer-api.ts that it answers. Only authenticated members can make them. */
+  readonly routes?: readonly PeerRoute[];
   /** Starts a background task, once the replicated log is applied. */
   readonly start?: () => BackgroundTask;
 }

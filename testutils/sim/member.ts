@@ -11,7 +11,7 @@ import { openLog, type ReplicatedLog, type LogOptions } from '../../src/consensu
 import { type Engine } from '../../src/consensus/engine.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { type Added, type AddRequest, type Proposer } from '../../src/node/write/proposer.ts';
-import { createCatchUpServer } from '../../src/node/catch-up/catch-up-server.ts';
+import { catchUpRoutes } from '../../src/node/catch-up/catch-up-server.ts';
 import { catchUp } from '../../src/node/catch-up/catch-up.ts';
 import { type Applier } from '../../src/node/write/applier.ts';
 import { openPipeline } from '../../src/node/write/pipeline.ts';
@@ -32,6 +32,7 @@ import { type Invariants } from './invariants.ts';
 import { type MutationHooks } from './mutation-hooks.ts';
 import { type Environment } from './environment.ts';
 import { TABLES } from '../../src/features/tables.ts';
+import { createRouter, type PeerRouter } from '../../src/consensus/peers/peer-call.ts';
 
 export interface Settings extends Pick<LogOptions, 'tickMs' | 'electionTicks' | 'tail'> {
   readonly segmentBytes: number;
@@ -61,7 +62,7 @@ interface ProcessState {
   readonly engine: Engine;
   readonly adds: Proposer;
   readonly following: Applier;
-  readonly catchUpServer: ReturnType<typeof createCatchUpServer>;
+  readonly catchUpServer: PeerRouter;
 }
 
 const signer = createLogSigner('example.org/log', privateKeyFromSeed(new Uint8Array(32).fill(1)));
@@ -207,11 +208,13 @@ export class Member {
       onFailure: (failure) => isAlive() && this.#end(failure),
       onFetchFailed: (error) => this.#note(() => `cannot catch up: ${String(error)}`),
     });
-    const response = createCatchUpServer({
-      state,
-      sign: (version) => signSnapshot(state.balloon, version, signer),
-      reach: applier.reach,
-    });
+    const response = createRouter(
+      catchUpRoutes({
+        state,
+        sign: (version) => signSnapshot(state.balloon, version, signer),
+        reach: applier.reach,
+      }),
+    );
     if (isAlive())
       this.#life = { state, log, engine, adds: proposer, following: applier, catchUpServer: response };
   }

@@ -8,7 +8,6 @@ import { QedError } from '../../base/errors.ts';
 import { certifiedMember, createCredentials } from '../peers/mutual-tls.ts';
 import {
   checkNode,
-  formatMemberState,
   memberByKey,
   parseMemberState,
   sameRecord,
@@ -25,6 +24,8 @@ import { type ClusterEngine, type MemberStatus, type EngineOptions, logMembers }
 import { ELECTION_TICKS, openLog, TICK_MS, type LogOptions, type LogSettings } from './replicated-log.ts';
 import { createAdminCommands } from './admin-commands.ts';
 import { isEmpty, type BootstrapOptions } from './bootstrap.ts';
+import { call, createRouter, route } from '../peers/peer-call.ts';
+import { ENGINE_API } from '../peers/engine-api.ts';
 
 export interface EmbeddedEngineOptions
   extends EngineOptions, BootstrapOptions, LogSettings, Partial<Pick<LogOptions, 'clock' | 'random'>> {
@@ -36,8 +37,6 @@ export interface EmbeddedEngineOptions
 }
 
 const PING_MS = 1_000;
-const MEMBERS_PATH = 'membership';
-const MEMBERS_LIMITS = { bytesMax: 256 * 1024, timeoutMs: 2_000, isFrequent: true } as const;
 
 /** True if there is no log in the directory yet. This creates and locks the directory. */
 export async function isNewLog(directory: string): Promise<boolean> {
@@ -118,14 +117,10 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
 
   function discoverMembers(): void {
     for (const peer of known().filter(({ id }) => id !== ownId && isConnected(id)))
-      transport
-        .peer(peer)
-        .fetch(MEMBERS_PATH, MEMBERS_LIMITS)
-        .then(onReported, () => undefined);
+      call(transport.peer(peer), ENGINE_API.membership, {}).then(onReported, () => undefined);
   }
 
-  function onReported(bytes: Uint8Array): void {
-    const report = parseMemberState(bytes);
+  function onReported(report: MembershipSnapshot | undefined): void {
     if (!report) return;
     directory.addReport(report);
     updatePeers();
@@ -207,7 +202,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
     callersOf: (key) => directory.callersOf(key),
     onMessage: receive,
     onCommand: commands.execute,
-    onFetch: async (path) => (path === MEMBERS_PATH ? formatMemberState(memberState()) : options.serve(path)),
+    onFetch: createRouter([route(ENGINE_API.membership, memberState)], options.serve),
     logger,
     onConnected: log.refreshStatus,
     onUnreachable: (id) => driver.withNode((node) => node.reportUnreachable(id)),

@@ -8,7 +8,7 @@ import { type KeyObject } from 'node:crypto';
 import { RECORD_BYTES_MAX } from '../../state/record.ts';
 import { nodeClock as clock, timeoutSignal } from '../../base/clock.ts';
 import { publicKeyOf } from '../../crypto/ed25519-node.ts';
-import { encodeHex, encodeU64, equalBytes, readU64, U64_BYTES } from '../../crypto/encoding.ts';
+import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { createCredentials } from '../peers/mutual-tls.ts';
 import { checkNode, sameRecord, type MemberRecord } from '../peers/members.ts';
@@ -20,7 +20,7 @@ import {
   type EngineOptions,
   logMembers,
 } from '../cluster-engine.ts';
-import { createRevisionGuard, REVISION_PATH } from './revision-guard.ts';
+import { createRevisionGuard } from './revision-guard.ts';
 import { openEtcdClient, type EtcdAccess, rangeResponse } from './client.ts';
 import { formatNode, isCreatedAt, LogKeys, one, put, type Epoch, type MacFunction } from './key-layout.ts';
 import { createAdminCommands } from './admin-commands.ts';
@@ -30,8 +30,10 @@ import { dataLossError, readRecords } from './record-reader.ts';
 import { readClusterView, votersOf, type ClusterView } from './cluster-view.ts';
 import { quorumDurableRevision, compact } from './compaction.ts';
 import { createWriter } from './record-writer.ts';
-import { DURABLE_PATH, fetchPosition } from './removal.ts';
+import { fetchPosition } from './removal.ts';
 import { logThrottled } from '../../base/logger.ts';
+import { call, createRouter, route } from '../peers/peer-call.ts';
+import { ENGINE_API } from '../peers/engine-api.ts';
 
 export interface EtcdConfig extends EtcdAccess {
   /** The prefix of all keys. */
@@ -61,7 +63,6 @@ const STALLED_POLLS = 6;
 const PING_TICKS = 2;
 const ALARM_TICKS = 4;
 const TIMEOUT_MS = 10_000;
-const POSITION_PATH = 'position';
 
 export async function openEtcdEngine(options: EtcdEngineOptions): Promise<ClusterEngine> {
   const { etcd, origin, entered, mac, nodeKey, logger } = options;
@@ -259,14 +260,10 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
   function fetchPositions(): void {
     for (const member of known()) {
       if (member.id === ownId || !transport.isConnected(member.id)) continue;
-      const limits = { bytesMax: U64_BYTES, timeoutMs: POLL_MS, isFrequent: true };
-      transport
-        .peer(member)
-        .fetch(POSITION_PATH, limits)
-        .then(
-          (bytes) => void positions.set(member.id, readU64(bytes) ?? 0),
-          () => positions.delete(member.id),
-        );
+      call(transport.peer(member), ENGINE_API.position, {}).then(
+        (position) => void positions.set(member.id, position ?? 0),
+        () => positions.delete(member.id),
+      );
     }
   }
 
@@ -373,11 +370,14 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     onMessage: () => false,
     onCommand: () =>
       Promise.reject(new QedError('not-found', 'the etcd engine does not accept forwarded commands')),
-    async onFetch(path) {
-      if (path === REVISION_PATH) return revisionGuard.respond();
-      if (path === DURABLE_PATH) return encodeU64(await flush());
-      return path === POSITION_PATH ? encodeU64(records.applied) : options.serve(path);
-    },
+    onFetch: createRouter(
+      [
+        route(ENGINE_API.revision, revisionGuard.observed),
+        route(ENGINE_API.durable, () => flush()),
+        route(ENGINE_API.position, () => records.applied),
+      ],
+      options.serve,
+    ),
     logger,
   }).catch(async (error: unknown) => {
     await disconnect();

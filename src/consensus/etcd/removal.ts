@@ -1,22 +1,20 @@
 // Removes a member, for `member remove` and before a rebuild. Compacted records exist only on
 // nodes, and a removed node's data gets deleted, so a majority of the other voters must have them.
 import { QedError } from '../../base/errors.ts';
-import { readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { type MemberRecord } from '../peers/members.ts';
 import { type Peer } from '../peers/peer.ts';
 import { type EtcdClient } from './client.ts';
 import { isCurrent, votersOf, type ClusterView } from './cluster-view.ts';
 import { quorumDurableRevision } from './compaction.ts';
 import { one, remove, type EpochKeys } from './key-layout.ts';
-
-export const DURABLE_PATH = 'durable';
-const LIMITS = { bytesMax: U64_BYTES, timeoutMs: 5_000 } as const;
+import { call } from '../peers/peer-call.ts';
+import { ENGINE_API } from '../peers/engine-api.ts';
 
 /** The index that a member has stored durably, or undefined if it does not respond. */
 export type PositionOf = (member: MemberRecord) => Promise<number | undefined>;
 
-export const fetchPosition = ({ fetch }: Peer): Promise<number | undefined> =>
-  fetch(DURABLE_PATH, LIMITS).then(readU64, () => undefined);
+export const fetchPosition = (peer: Peer): Promise<number | undefined> =>
+  call(peer, ENGINE_API.durable, {}).catch(() => undefined);
 
 export async function checkRemoval(view: ClusterView, nodeId: string, positionOf: PositionOf): Promise<void> {
   const members = view.members.filter((member) => member.nodeId !== nodeId);

@@ -4,15 +4,14 @@
 // seen. So after a start, and after a long disconnection, it requests from its peers the last
 // revision that they have seen. It appends only when a majority of the voters has responded and
 // etcd has reached all of those revisions. A new node has seen no lost record, and is not a voter.
-import { encodeU64, readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../peers/peer.ts';
 import { dataLossError } from './record-reader.ts';
+import { call } from '../peers/peer-call.ts';
+import { ENGINE_API } from '../peers/engine-api.ts';
 
-export const REVISION_PATH = 'revision';
 /** Longer than an etcd leader election, which must not require a new confirmation. */
 export const DISCONNECTED_MS = 10_000;
-const LIMITS = { bytesMax: U64_BYTES, timeoutMs: 2_000, isFrequent: true } as const;
 
 export interface RevisionGuardOptions {
   readonly now: () => number;
@@ -32,9 +31,9 @@ export function createRevisionGuard({ now, peers, voters, readRevision }: Revisi
   async function compareWithPeers(): Promise<void> {
     const counted = voters();
     const responses = await Promise.all(
-      peers().map(async ({ nodeId, fetch }) => ({
-        nodeId,
-        revision: await fetch(REVISION_PATH, LIMITS).then(readU64, () => undefined),
+      peers().map(async (peer) => ({
+        nodeId: peer.nodeId,
+        revision: await call(peer, ENGINE_API.revision, {}).catch(() => undefined),
       })),
     );
     // Read after the responses, so that an intact etcd cannot be behind any of them.
@@ -56,8 +55,8 @@ export function createRevisionGuard({ now, peers, voters, readRevision }: Revisi
     isConfirmed,
     /** Records that etcd had a record at this revision. */
     observe: (revision: number): void => void (observed = Math.max(observed, revision)),
-    /** The response to a peer's request for `REVISION_PATH`. */
-    respond: () => encodeU64(observed),
+    /** The highest observed revision, which peers ask for. */
+    observed: () => observed,
     /**
      * * Call this after each successful poll of etcd. Rejects with `etcd-lost` if a peer has seen
      * more than etcd has, and with `no-leader` while too few peers respond.

@@ -2,7 +2,7 @@
 //
 //   POST /stream        long-lived stream of frames; the response carries pongs
 //   POST /order         admin command for the leader, in JSON
-//   GET  /fetch/<path>  catch-up data
+//   GET  /fetch/<path>  a call (peer-call.ts)
 //
 // Non-members are disconnected after the TLS handshake, before any HTTP is parsed. Protocol
 // violations also close the connection. Connections, headers, bodies, frames, handshake time and

@@ -1,5 +1,5 @@
-// Wire format of catch-up requests and responses (catch-up.ts, catch-up-server.ts). Numbers are
-// big-endian. `sized` bytes are u32 length ‖ bytes.
+// The encodings of the responses to catch-up calls (../peer-api.ts). Numbers are big-endian.
+// `sized` bytes are u32 length ‖ bytes.
 //
 //   head/<index>          the state once record <index> is applied:
 //                         u64 cluster version ‖ u64 archive floor ‖ u64 position
@@ -16,7 +16,6 @@
 //                         u64 version at which the next page starts
 //                         ‖ for each: u64 version ‖ the payload as in a chunk
 //   proof/<start>/<end>   the consistency proof between two sizes: 32 bytes for each hash
-//   state/<number>        the state digest after <number> records, for state-comparison.ts
 import { RECORD_ROW_BYTES } from '../../state/applied-records.ts';
 import { REQUEST_ROW_BYTES_MAX } from '../../state/idempotency.ts';
 import { U64_BYTES } from '../../crypto/encoding.ts';
@@ -28,6 +27,8 @@ import { type StoredPayload } from '../../storage/segments/types.ts';
 import { decodeChunk, encodeChunk, HEADERS, PAYLOADS } from '../../archive/chunks.ts';
 
 export const LENGTH_BYTES = 4;
+/** At least IMPORT_ENTRIES, which a catch-up requests at once. */
+export const ENTRIES_MAX = 65_536;
 
 const HEAD_JSON_BYTES_MAX = 64 * 1024;
 /** Page size for the idempotency table. The last row may exceed it. */

@@ -1,23 +1,15 @@
 // Serves catch-up requests (catch-up.ts). The wire format is in catch-up-protocol.ts.
 import { formatSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
-import { concatAll, decodeDecimal, encodeUtf8 } from '../../crypto/encoding.ts';
+import { concatAll, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { consistencyProof } from '../../trees/history/reader.ts';
 import { type StateReader } from '../../state/state-machine.ts';
-import {
-  encodeHeaderPage,
-  encodeHead,
-  encodePayloadPage,
-  encodeRows,
-  PAGE_BYTES,
-  LENGTH_BYTES,
-  ROWS_BYTES,
-} from './catch-up-protocol.ts';
+import { ENTRIES_MAX, type HeadResponse, PAGE_BYTES, LENGTH_BYTES, ROWS_BYTES } from './catch-up-protocol.ts';
 import { type HeaderItem } from '../../replay/log-source.ts';
 import { versionsFrom } from '../../state/payloads.ts';
+import { route, type PeerRoute } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
-/** At least IMPORT_ENTRIES, which a catch-up requests at once. */
-const ENTRIES_MAX = 65_536;
 /** Bounds the time for which one step blocks the event loop. */
 const LOAD_VERSIONS = 8_192;
 /** Rows are read individually, so their count per response is limited too. */
@@ -31,32 +23,41 @@ export interface CatchUpServerOptions {
   readonly reach: (index: number) => Promise<void>;
 }
 
-export function createCatchUpServer(
-  options: CatchUpServerOptions,
-): (path: string) => Promise<Uint8Array | undefined> {
+export function catchUpRoutes(options: CatchUpServerOptions): PeerRoute[] {
   const { state } = options;
-  const { balloon } = state;
-  return async (path) => {
-    const [what, ...rest] = path.split('/');
-    const [from = -1, to = -1, ...more] = rest.map((text) => decodeDecimal(text) ?? -1);
-    if (more.length > 0 || from < 0) return undefined;
-    // A node that has diverged or is catching up has no valid state to serve.
-    if (state.divergence) throw state.divergence;
-    if (state.isImporting) throw new QedError('busy', 'this node is catching up itself');
-    if (what === 'head' && rest.length === 1) return serveHead(options, from);
-    if (what === 'state' && rest.length === 1) return state.stateDigest(from);
-    if (to < from || rest.length !== 2) return undefined;
-    if (what === 'requests') return serveRows(state, from, to);
-    if (to > balloon.size) return undefined;
-    if (what === 'entries' && to - from <= ENTRIES_MAX) return serveEntries(state, from, to);
-    if (what === 'headers') return serveHeaders(state, from, to);
-    if (what === 'events') return encodePayloadPage(await state.payloads.page(from, to, PAGE_BYTES));
-    if (what !== 'proof' || from === 0) return undefined;
-    return state.entries.load([from - 1, to - 1], () => concatAll(consistencyProof(balloon.view, from, to)));
-  };
+  const { balloon, entries } = state;
+  const isLogged = (from: number, to: number): boolean => from <= to && to <= balloon.size;
+  const routes = [
+    route(PEER_API.head, ({ index }) => serveHead(options, index)),
+    route(PEER_API.stateDigest, ({ number }) => state.stateDigest(number)),
+    route(PEER_API.requests, ({ from, to }) => (from <= to ? serveRows(state, from, to) : undefined)),
+    route(PEER_API.entries, ({ from, to }) =>
+      isLogged(from, to) && to - from <= ENTRIES_MAX ? serveEntries(state, from, to) : undefined,
+    ),
+    route(PEER_API.headers, ({ from, to }) =>
+      isLogged(from, to) ? serveHeaders(state, from, to) : undefined,
+    ),
+    route(PEER_API.payloads, ({ from, to }) =>
+      isLogged(from, to) ? state.payloads.page(from, to, PAGE_BYTES) : undefined,
+    ),
+    route(PEER_API.proof, ({ start, end }) =>
+      start > 0 && isLogged(start, end)
+        ? entries.load([start - 1, end - 1], () => consistencyProof(balloon.view, start, end))
+        : undefined,
+    ),
+  ];
+  return routes.map(({ name, serve }) => ({
+    name,
+    async serve(segments) {
+      // A node that has diverged or is catching up has no valid state to serve.
+      if (state.divergence) throw state.divergence;
+      if (state.isImporting) throw new QedError('busy', 'this node is catching up itself');
+      return serve(segments);
+    },
+  }));
 }
 
-async function serveHead({ state, sign, reach }: CatchUpServerOptions, index: number): Promise<Uint8Array> {
+async function serveHead({ state, sign, reach }: CatchUpServerOptions, index: number): Promise<HeadResponse> {
   await reach(index);
   // Everything from here on is synchronous, so that the tables and the snapshot belong to the same
   // state.
@@ -64,7 +65,7 @@ async function serveHead({ state, sign, reach }: CatchUpServerOptions, index: nu
   const { snapshot } = state.balloon;
   const json = snapshot ? JSON.stringify(formatSignedSnapshot(sign(snapshot.version))) : '';
   const { count, rows } = records.table();
-  return encodeHead({
+  return {
     clusterVersion: state.clusterVersion,
     archiveFloor: state.archiveFloor,
     position,
@@ -74,7 +75,7 @@ async function serveHead({ state, sign, reach }: CatchUpServerOptions, index: nu
     lastIndex: state.balloon.appliedIndex,
     json: encodeUtf8(json),
     records: rows,
-  });
+  };
 }
 
 async function serveEntries({ entries }: StateReader, from: number, to: number): Promise<Uint8Array> {
@@ -90,7 +91,7 @@ async function serveHeaders(
   { entries, systemPayload }: StateReader,
   from: number,
   to: number,
-): Promise<Uint8Array> {
+): Promise<HeaderItem[]> {
   const items: HeaderItem[] = [];
   const versions = versionsFrom(from, Math.min(LOAD_VERSIONS, to - from));
   await entries.loadHeaders(versions, () => {
@@ -102,14 +103,14 @@ async function serveHeaders(
       if (bytes >= PAGE_BYTES) break;
     }
   });
-  return encodeHeaderPage(items);
+  return items;
 }
 
 function serveRows(
   { idempotency }: CatchUpServerOptions['state'],
   from: number,
   to: number,
-): Uint8Array | undefined {
+): Uint8Array[] | undefined {
   const rows: Uint8Array[] = [];
   for (let row = from, bytes = 0; row < to && row < from + ROWS_MAX && bytes < ROWS_BYTES; row++) {
     const value = idempotency.row(row);
@@ -117,5 +118,5 @@ function serveRows(
     rows.push(value);
     bytes += LENGTH_BYTES + value.length;
   }
-  return encodeRows(rows);
+  return rows;
 }

@@ -17,7 +17,7 @@ import { QedError } from '../../base/errors.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
 import { memoryDisk, openMemoryStore, type MemoryDisk } from '../../storage/memory.ts';
-import { createCatchUpServer } from './catch-up-server.ts';
+import { catchUpRoutes } from './catch-up-server.ts';
 import { decodeHead, encodeHead } from './catch-up-protocol.ts';
 import { catchUp } from './catch-up.ts';
 import { compareStates } from '../safety/state-comparison.ts';
@@ -28,6 +28,7 @@ import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { systemRequest } from '../../state/request.ts';
 import { gatewayClaimEvent } from '../../protocol/system-events/gateway-claim.ts';
 import { RangeTable } from '../../features/gateway-ranges/table.ts';
+import { createRouter } from '../../consensus/peers/peer-call.ts';
 
 const signer = createLogSigner('example.org/log', privateKeyFromSeed(new Uint8Array(32).fill(1)));
 const outsider = createLogSigner('example.org/log', privateKeyFromSeed(new Uint8Array(32).fill(2)));
@@ -118,11 +119,13 @@ function peerOf(
     log = signer,
   } = {},
 ): Peer & { readonly requested: string[] } {
-  const response = createCatchUpServer({
-    state,
-    sign: (version) => signSnapshot(state.balloon, version, log),
-    reach: () => Promise.resolve(),
-  });
+  const response = createRouter(
+    catchUpRoutes({
+      state,
+      sign: (version) => signSnapshot(state.balloon, version, log),
+      reach: () => Promise.resolve(),
+    }),
+  );
   const requested: string[] = [];
   return {
     nodeId,

@@ -21,17 +21,7 @@ import { checkConsistency } from '../../trees/history/verify.ts';
 import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type ImportingState } from '../../state/state-machine.ts';
-import {
-  decodeHeaderPage,
-  decodeHead,
-  decodePayloadPage,
-  decodeProof,
-  decodeRows,
-  headBytesMax,
-  PAGE_BYTES_MAX,
-  PROOF_BYTES_MAX,
-  ROWS_BYTES_MAX,
-} from './catch-up-protocol.ts';
+import { headBytesMax } from './catch-up-protocol.ts';
 import {
   type HeaderItem,
   headOf,
@@ -41,6 +31,8 @@ import {
 } from '../../replay/log-source.ts';
 import { replay } from '../../replay/replay.ts';
 import { IMPORT_ENTRIES, stateReplica } from '../../replay/replica.ts';
+import { call } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
 export interface CatchUpOptions {
   /** Default: IMPORT_ENTRIES. */
@@ -96,8 +88,11 @@ async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
 async function fetchHead(peer: Peer, options: CatchUpOptions) {
   const { index, log, hash, verify, signal } = options;
   const recordWindow = options.state.records.window;
-  const response = decodeHead(
-    await peer.fetch(`head/${index}`, { bytesMax: headBytesMax(recordWindow), signal }),
+  const response = await call(
+    peer,
+    PEER_API.head,
+    { index },
+    { bytesMax: headBytesMax(recordWindow), signal },
   );
   if (!response) throw invalidResponse(peer, 'head');
   const { clusterVersion, position, count, json } = response;
@@ -118,9 +113,8 @@ async function* fetchRows(
   signal: AbortSignal,
 ): AsyncGenerator<readonly Uint8Array[]> {
   const isRow = createRowCheck(size);
-  const limits = { bytesMax: ROWS_BYTES_MAX, signal, isFrequent: true };
   for (let row = rowsFrom; row < rowsTo;) {
-    const rows = decodeRows(await peer.fetch(`requests/${row}/${rowsTo}`, limits));
+    const rows = await call(peer, PEER_API.requests, { from: row, to: rowsTo }, { signal });
     if (!rows || rows.length === 0 || row + rows.length > rowsTo || !rows.every(isRow))
       throw invalidResponse(peer, 'idempotency table');
     yield rows;
@@ -152,17 +146,14 @@ async function verifyPrefix(
 }
 
 function peerSource(peer: Peer, head: SignedHead, signal: AbortSignal): LogSource {
-  const limits = { bytesMax: PAGE_BYTES_MAX, signal, isFrequent: true };
-
   async function headers(from: number, to: number): Promise<readonly HeaderItem[]> {
-    const items = decodeHeaderPage(await peer.fetch(`headers/${from}/${to}`, limits));
+    const items = await call(peer, PEER_API.headers, { from, to }, { signal });
     if (!items) throw invalidResponse(peer, 'header page');
     return items;
   }
 
   async function payloads(from: number, to: number): Promise<PayloadItem[]> {
-    const { next = from, rows = [] } =
-      decodePayloadPage(await peer.fetch(`events/${from}/${to}`, limits)) ?? {};
+    const { next = from, rows = [] } = (await call(peer, PEER_API.payloads, { from, to }, { signal })) ?? {};
     if (next <= from || next > to || rows.some(({ version }) => version < from || version >= next))
       throw invalidResponse(peer, 'payload page');
     const items = Array.from<PayloadItem>({ length: next - from });
@@ -181,7 +172,7 @@ function peerSource(peer: Peer, head: SignedHead, signal: AbortSignal): LogSourc
 
 async function fetchEntries(peer: Peer, from: number, to: number, signal: AbortSignal): Promise<Uint8Array> {
   const bytesMax = (to - from) * ENTRY_BYTES;
-  const entries = await peer.fetch(`entries/${from}/${to}`, { bytesMax, signal });
+  const entries = await call(peer, PEER_API.entries, { from, to }, { bytesMax, signal });
   if (entries.length !== bytesMax) throw invalidResponse(peer, 'entry range');
   return entries;
 }
@@ -193,7 +184,7 @@ async function fetchProof(
   signal: AbortSignal,
 ): Promise<Uint8Array[]> {
   if (start === end) return [];
-  return decodeProof(await peer.fetch(`proof/${start}/${end}`, { bytesMax: PROOF_BYTES_MAX, signal }));
+  return call(peer, PEER_API.proof, { start, end }, { signal });
 }
 
 function invalidResponse({ nodeId }: Peer, what: string): QedError {

@@ -1,18 +1,20 @@
 import { createPurgeLease, DEFERRAL_MS_MAX, holdPurgeLease, LEASE_MS } from './purge-lease.ts';
+import { createRouter } from '../../consensus/peers/peer-call.ts';
 
 function setUp() {
   const clock = { now: 0 };
   const lease = createPurgeLease(() => clock.now);
+  const serve = createRouter([lease.route]);
   const peers = [
     { nodeId: 'down', fetch: () => Promise.reject(new Error('unreachable')) },
-    { nodeId: 'up', fetch: async (path: string) => (await lease.handle(path))! },
+    { nodeId: 'up', fetch: async (path: string) => (await serve(path))! },
   ];
   return { clock, lease, renew: () => holdPurgeLease(peers)() };
 }
 
 it('defers a purge only while a peer is catching up', async () => {
   const { clock, lease, renew } = setUp();
-  expect([await lease.handle('head/1'), lease.defersPurge()]).toEqual([undefined, false]);
+  expect(lease.defersPurge()).toBe(false);
   await renew();
   expect(lease.defersPurge()).toBe(true);
   clock.now += LEASE_MS;

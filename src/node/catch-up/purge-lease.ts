@@ -3,8 +3,9 @@
 // their purges. The deferral is bounded, so that no node can prevent the removal of a payload.
 import { repeat } from '../../base/sleep.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
+import { call, route } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
-const PATH = 'purge-lease';
 const RENEW_MS = 1_000;
 /** Outlasts the last renewal, so that the node can resume replication. */
 export const LEASE_MS = 3_000;
@@ -15,11 +16,10 @@ export function createPurgeLease(now: () => number) {
   let renewedAt = -Infinity;
   let dueSince: number | undefined;
   return {
-    handle: (path: string): Promise<Uint8Array | undefined> => {
-      if (path !== PATH) return Promise.resolve(undefined);
+    route: route(PEER_API.purgeLease, () => {
       renewedAt = now();
-      return Promise.resolve(new Uint8Array(0));
-    },
+      return null;
+    }),
     /** Poll this while a purge is due, and purge when it returns false. */
     defersPurge: (): boolean => {
       dueSince ??= now();
@@ -34,7 +34,7 @@ export function createPurgeLease(now: () => number) {
 export function holdPurgeLease(peers: readonly Peer[]): () => Promise<void> {
   const stops = peers.map((peer) =>
     repeat(RENEW_MS, async (signal) => {
-      await peer.fetch(PATH, { bytesMax: 1, signal }).catch(() => undefined);
+      await call(peer, PEER_API.purgeLease, {}, { signal }).catch(() => undefined);
     }),
   );
   return async () => {

@@ -1,11 +1,13 @@
 // Fetches a range of payloads from the other nodes.
 import { type ClusterEngine } from '../../consensus/cluster-engine.ts';
-import { decodePayloadPage, PAGE_BYTES_MAX, type PayloadPage } from '../catch-up/catch-up-protocol.ts';
+import { type PayloadPage } from '../catch-up/catch-up-protocol.ts';
+import { call } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
 /** The rows are unverified, and cover the versions from `from` up to the page's `next`. */
 export type PeerPayloads = (from: number, to: number) => Promise<PayloadPage>;
 
-const LIMITS = { bytesMax: PAGE_BYTES_MAX, timeoutMs: 3_000 } as const;
+const LIMITS = { timeoutMs: 3_000, isFrequent: false } as const;
 /** A hung peer is skipped for this long. */
 const BACKOFF_MS = 30_000;
 
@@ -20,10 +22,10 @@ export function createPeerPayloads(
     const requests = engine
       .peers()
       .filter(({ nodeId }) => !skipUntil.has(nodeId))
-      .map(({ nodeId, fetch }) =>
-        fetch(`events/${from}/${to}`, LIMITS).then(decodePayloadPage, () => {
+      .map((peer) =>
+        call(peer, PEER_API.payloads, { from, to }, LIMITS).catch(() => {
           // A fast failure, as from a peer that lags, is cheap to repeat.
-          if (now() - started >= LIMITS.timeoutMs / 2) skipUntil.set(nodeId, now() + BACKOFF_MS);
+          if (now() - started >= LIMITS.timeoutMs / 2) skipUntil.set(peer.nodeId, now() + BACKOFF_MS);
           return undefined;
         }),
       );

@@ -58,5 +58,5 @@ export function purgeService(node: Node, context: NodeContext): Service {
     }
   }
 
-  return { handle: lease.handle, start: () => ({ close: repeat(POLL_MS, run) }) };
+  return { routes: [lease.route], start: () => ({ close: repeat(POLL_MS, run) }) };
 }

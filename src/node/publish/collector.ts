@@ -6,7 +6,8 @@
 // it cosigns the latest checkpoint. Each outage therefore costs at most one timeout.
 import { waitAtMost } from '../../base/clock.ts';
 import { sleep } from '../../base/sleep.ts';
-import { COSIGN_TIMEOUT_MS, type Cosigning } from './cosigning.ts';
+import { type Cosigning } from './cosigning.ts';
+import { COSIGN_TIMEOUT_MS } from '../peer-api.ts';
 
 export interface CollectorOptions {
   readonly cosigning: Pick<Cosigning, 'peerIds' | 'sign' | 'request'>;

@@ -19,6 +19,7 @@ import { createCosigning, knownLines, verifierOf, withLines, type Cosigning } fr
 import { createCollector } from './collector.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { createNotifier } from '../../base/notifier.ts';
+import { createRouter } from '../../consensus/peers/peer-call.ts';
 
 const origin = 'example.org/log';
 const signer = createLogSigner(origin, keyOfSeed(1));
@@ -115,7 +116,7 @@ function cluster(
 }
 
 async function straight(peer: TestMember, path: string): Promise<Uint8Array> {
-  const bytes = await peer.cosigning.handle(path);
+  const bytes = await createRouter(peer.cosigning.routes)(path);
   if (bytes === undefined) throw new QedError('not-found', `nothing at ${path}`);
   return bytes;
 }
@@ -171,7 +172,9 @@ it('does not wait for a peer that stays behind', async () => {
   growAll([a, b]);
   expect(namesIn(await a.collect(a.signed(1)))).toEqual(['node0', 'node1']);
   expect(
-    await codeOfPromise(c.cosigning.handle(`cosign/2/${encodeHex(a.signed(1).snapshot.historyDigest)}`)),
+    await codeOfPromise(
+      createRouter(c.cosigning.routes)(`cosign/2/${encodeHex(a.signed(1).snapshot.historyDigest)}`),
+    ),
   ).toBe('busy');
 });
 
@@ -241,7 +244,7 @@ it('never cosigns two roots of one size, nor what is not the end of a batch', as
     for (const root of [a.signed(0), a.signed(1), a.signed(2), a.signed(5)].map(({ snapshot }) =>
       encodeHex(snapshot.historyDigest),
     )) {
-      const bytes = await b.cosigning.handle(`cosign/${size}/${root}`).catch(() => undefined);
+      const bytes = await createRouter(b.cosigning.routes)(`cosign/${size}/${root}`).catch(() => undefined);
       if (bytes !== undefined) cosigned.set(size, (cosigned.get(size) ?? new Set()).add(root));
     }
   }
@@ -267,7 +270,7 @@ describe('a peer response', () => {
   ])('is not a cosignature for %j', async (path) => {
     const places = cluster(1);
     growAll(places);
-    expect(await places[0]!.cosigning.handle(path)).toBeUndefined();
+    expect(await createRouter(places[0]!.cosigning.routes)(path)).toBeUndefined();
   });
 
   it.each<[string, (line: string, at: TestMember) => string]>([

@@ -8,25 +8,9 @@
 //
 // Followers fetch publications from the leader over the peer connection, because third parties can
 // relay unpublished snapshots over gossip.
-//
-// Peer RPC paths:
-//
-//   cosign/<size>/<root>   the cosignature line for the checkpoint of that size. A node that has
-//                          a different root returns `diverged`.
-//   published/<version>    the checkpoints that were published last, from this version on: a JSON
-//                          list of signed notes, oldest first.
 import { openCosignatures, parseCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
-import {
-  decodeDecimal,
-  decodeHex,
-  decodeJson,
-  decodeUtf8,
-  encodeHex,
-  encodeUtf8,
-  equalBytes,
-} from '../../crypto/encoding.ts';
-import { DIGEST_BYTES } from '../../crypto/hash.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
 import { addSignatures, formatSignature, parseNote } from '../../crypto/note.ts';
 import { type Cosigner } from '../../crypto/signer.ts';
 import { COSIGNER_KEY, createVerifier, type Verifier } from '../../crypto/vkey.ts';
@@ -36,6 +20,8 @@ import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type Notifier } from '../../base/notifier.ts';
+import { COSIGN_TIMEOUT_MS, PEER_API } from '../peer-api.ts';
+import { call, route, type PeerRoute } from '../../consensus/peers/peer-call.ts';
 
 export interface CosigningOptions {
   readonly origin: string;
@@ -73,16 +59,10 @@ export interface Cosigning {
     from: number,
     signal?: AbortSignal,
   ) => Promise<readonly string[]>;
-  /** Handles a peer request. Undefined for other paths. */
-  readonly handle: (path: string) => Promise<Uint8Array | undefined>;
+  readonly routes: readonly PeerRoute[];
   /** Extracts a note's valid cosignatures by cluster members and `others`. */
   readonly verifiedLines: (note: string, others?: readonly Verifier[]) => string;
 }
-
-/** Enough for a peer in another region to accept a new connection and apply the record. */
-export const COSIGN_TIMEOUT_MS = 2_000;
-const COSIGN_LIMITS = { bytesMax: 1_024, timeoutMs: COSIGN_TIMEOUT_MS, isFrequent: true } as const;
-const PUBLISHED_LIMITS = { timeoutMs: 2_000, isFrequent: true } as const;
 
 export function createCosigning(options: CosigningOptions): Cosigning {
   const { origin, cosigner, rootAt, now, waitMs = COSIGN_TIMEOUT_MS } = options;
@@ -110,23 +90,13 @@ export function createCosigning(options: CosigningOptions): Cosigning {
     }
   }
 
-  async function handle(path: string): Promise<Uint8Array | undefined> {
-    const [what, decimal = '', hex, ...more] = path.split('/');
-    const number = decodeDecimal(decimal);
-    if (number === undefined || more.length > 0) return undefined;
-    if (what === 'published' && hex === undefined)
-      return encodeUtf8(JSON.stringify(await options.published(number)));
-    const requestedRoot = decodeHex(hex ?? '', DIGEST_BYTES);
-    return what === 'cosign' && number > 0 && requestedRoot ? handleCosign(number, requestedRoot) : undefined;
-  }
-
-  async function handleCosign(size: number, requestedRoot: Uint8Array): Promise<Uint8Array> {
+  async function handleCosign(size: number, requestedRoot: Uint8Array): Promise<string> {
     const root = await reached(size);
     if (root === undefined)
       throw new QedError('busy', `cannot cosign: no applied batch ends at size ${size}`);
     if (equalBytes(root, requestedRoot)) {
       disagreeing.delete(undefined);
-      return encodeUtf8(cosign({ origin, size, root }));
+      return cosign({ origin, size, root });
     }
     noteDisagreement(undefined, size);
     throw new QedError('diverged', `this node has a different history digest at size ${size}`);
@@ -138,8 +108,8 @@ export function createCosigning(options: CosigningOptions): Cosigning {
     const member = options.members().find((one) => one.nodeId === nodeId);
     if (!peer || !member) return undefined;
     try {
-      const bytes = await peer.fetch(`cosign/${size}/${encodeHex(root)}`, { ...COSIGN_LIMITS, signal });
-      const line = checkedLine(bytes, checkpoint, verifierOf(member));
+      const response = await call(peer, PEER_API.cosign, { size, root }, { signal });
+      const line = checkedLine(response ?? '', checkpoint, verifierOf(member));
       disagreeing.delete(nodeId);
       return line;
     } catch (error) {
@@ -155,9 +125,12 @@ export function createCosigning(options: CosigningOptions): Cosigning {
     async fetchPublished(leaderId, from, signal) {
       const leader = options.peers().find(({ nodeId }) => nodeId === leaderId);
       if (!leader) return [];
-      return parseNotes(await leader.fetch(`published/${from}`, { ...PUBLISHED_LIMITS, signal }));
+      return parseNotes(await call(leader, PEER_API.published, { from }, { signal }));
     },
-    handle,
+    routes: [
+      route(PEER_API.cosign, ({ size, root }) => (size > 0 ? handleCosign(size, root) : undefined)),
+      route(PEER_API.published, ({ from }) => options.published(from)),
+    ],
     verifiedLines(note, others = []) {
       const members = options.members();
       const input = JSON.stringify([note, members.map(({ nodeId, nodeKey }) => [nodeId, nodeKey]), others]);
@@ -187,15 +160,13 @@ export function knownLines(note: string, verifiers: readonly Verifier[]): string
   return lines.join('');
 }
 
-function parseNotes(bytes: Uint8Array): readonly string[] {
-  const notes = decodeJson(bytes);
+function parseNotes(notes: unknown): readonly string[] {
   if (Array.isArray(notes) && notes.every((note) => typeof note === 'string')) return notes;
   throw new QedError('server-failed', 'invalid response from the leader: expected a list of notes');
 }
 
 /** Verifies that a response is exactly the peer's cosignature. */
-function checkedLine(bytes: Uint8Array, checkpoint: string, verifier: Verifier): string {
-  const line = decodeUtf8(bytes) ?? '';
+function checkedLine(line: string, checkpoint: string, verifier: Verifier): string {
   const { text } = parseNote(checkpoint);
   if (line.indexOf('\n') === line.length - 1 && isBy(verifier, text, line)) return line;
   throw new QedError('signature-invalid', `${verifier.name} returned an invalid cosignature`);

@@ -4,6 +4,7 @@ import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { createClockSkewGuard, validateTimestamp, RELEASED } from './clock-skew.ts';
+import { createRouter } from '../../consensus/peers/peer-call.ts';
 
 const NOW = RELEASED + 400 * 864e5;
 const YEAR = 365.25 * 864e5;
@@ -54,8 +55,8 @@ it('samples peer clocks once, and again before rejecting', async () => {
   expect(reported).toEqual(['clock-wrong']);
   // The times of other nodes' records are checked against the same clocks.
   await clocks.check(theirs);
-  expect(clocks.handle('clock')).toEqual(encodeU64(own));
-  expect(clocks.handle('clock/1')).toBeUndefined();
+  expect(await createRouter(clocks.routes)('clock')).toEqual(encodeU64(own));
+  expect(await createRouter(clocks.routes)('clock/1')).toBeUndefined();
 });
 
 it('validates a forwarded record synchronously, and samples peers in the background', async () => {

@@ -5,9 +5,10 @@
 // A timestamp is compared with peer clocks, the last entry and the release date. A log may resume
 // after years offline, so without peers only a jump of over ten years is detected.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { encodeU64, readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
+import { call, route, type PeerRoute } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
 /** The first day of the year of this release. No correct clock shows an earlier time. */
 export const RELEASED = Date.UTC(2026, 0, 1);
@@ -15,9 +16,7 @@ export const RELEASED = Date.UTC(2026, 0, 1);
 const GAP_MS_MAX = 10 * 365.25 * 24 * 3600 * 1000;
 /** How far a clock may be ahead of the others. */
 export const AHEAD_MS_MAX = 60_000;
-const CLOCK_PATH = 'clock';
-/** Short, because a record may wait for a peer that is down. */
-const SAMPLE_TIMEOUT_MS = 1_000;
+const SAMPLE_TIMEOUT_MS = PEER_API.clock.limits.timeoutMs;
 /** How long a record waits for the peer clocks without which it cannot be checked. */
 const QUORUM_TIMEOUT_MS = 5_000;
 const QUORUM_RETRY_MS = 100;
@@ -45,8 +44,7 @@ export interface ClockSkewGuard {
   readonly accepts: (time: number) => boolean;
   /** Why `check` would reject the current time, according to cached offsets. */
   readonly error: () => QedError | undefined;
-  /** Handles a peer's clock request. Undefined for other paths. */
-  readonly handle: (path: string) => Uint8Array | undefined;
+  readonly routes: readonly PeerRoute[];
 }
 
 export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard {
@@ -56,10 +54,9 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
   let sampledAt = -Infinity;
   let checking: Promise<void> | undefined;
 
-  async function samplePeer({ nodeId, fetch }: Peer, timeoutMs: number): Promise<boolean> {
-    const bytes = await fetch(CLOCK_PATH, { bytesMax: U64_BYTES, timeoutMs }).catch(() => undefined);
-    const time = bytes && readU64(bytes);
-    if (time !== undefined) offsets.set(nodeId, time - performance.now());
+  async function samplePeer(peer: Peer, timeoutMs: number): Promise<boolean> {
+    const time = await call(peer, PEER_API.clock, {}, { timeoutMs }).catch(() => undefined);
+    if (time !== undefined) offsets.set(peer.nodeId, time - performance.now());
     return time !== undefined;
   }
 
@@ -146,7 +143,7 @@ export function createClockSkewGuard(options: ClockSkewOptions): ClockSkewGuard 
       if (performance.now() - sampledAt > SAMPLE_TIMEOUT_MS) void sample();
       return clockWrong(time, reason);
     },
-    handle: (path: string) => (path === CLOCK_PATH ? encodeU64(now()) : undefined),
+    routes: [route(PEER_API.clock, () => now())],
   };
 }
 

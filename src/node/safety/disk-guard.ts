@@ -6,21 +6,21 @@ import { repeat } from '../../base/sleep.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { type NodeContext, type BackgroundTask } from '../node.ts';
 import { logStall } from '../readiness.ts';
+import { call, route, type PeerRoute } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
 export interface DiskGuard {
   /** Why client appends are rejected. */
   readonly error: () => QedError | undefined;
   /** Measures the free space now, and releases the reserve file if the next write needs it. */
   readonly refresh: () => Promise<void>;
-  readonly handle: (path: string) => Uint8Array | undefined;
+  readonly routes: readonly PeerRoute[];
   readonly start: () => BackgroundTask;
 }
 
-const DISK_PATH = 'disk-full';
 const TICK_MS = 1_000;
 /** An idle log uses no space, so peers that have some are polled less often. */
 const IDLE_POLL_MS = 10_000;
-const TIMEOUT_MS = 5_000;
 
 export function createDiskGuard(
   reserve: DiskReserve,
@@ -62,19 +62,18 @@ export function createDiskGuard(
   async function pollPeers(signal: AbortSignal): Promise<void> {
     const [{ committed }, at] = [engine.status(), performance.now()];
     if (committed === allHadSpace?.committed && at - allHadSpace.at < IDLE_POLL_MS) return;
-    const limits = { bytesMax: 1, timeoutMs: TIMEOUT_MS, signal, isFrequent: true };
     const peers = engine.peers();
     const responses = await Promise.all(
-      peers.map(({ fetch }) => fetch(DISK_PATH, limits).catch(() => undefined)),
+      peers.map((peer) => call(peer, PEER_API.diskFull, {}, { signal }).catch(() => undefined)),
     );
-    fullPeers = peers.filter((_, i) => responses[i]?.[0] === 1).map(({ nodeId }) => nodeId);
-    allHadSpace = responses.every((response) => response?.[0] === 0) ? { committed, at } : undefined;
+    fullPeers = peers.filter((_, i) => responses[i]).map(({ nodeId }) => nodeId);
+    allHadSpace = responses.every((isPeerFull) => isPeerFull === false) ? { committed, at } : undefined;
   }
 
   return {
     error,
     refresh,
-    handle: (path: string) => (path === DISK_PATH ? Uint8Array.of(isFull ? 1 : 0) : undefined),
+    routes: [route(PEER_API.diskFull, () => isFull)],
     start() {
       // If the disk cannot be measured, the next append reports why.
       const loops = [repeat(TICK_MS, () => tick().catch(() => undefined)), repeat(TICK_MS, pollPeers)];

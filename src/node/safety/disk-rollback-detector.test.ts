@@ -10,6 +10,7 @@ import {
   TIMEOUT_MS,
   type RollbackDetector,
 } from './disk-rollback-detector.ts';
+import { createRouter } from '../../consensus/peers/peer-call.ts';
 
 // This node is a. Each letter is a node.
 it.each([
@@ -78,7 +79,8 @@ async function stop(one: Side): Promise<void> {
 async function start(one: Side, other: Side): Promise<void> {
   const members = ['a', 'b'].map((nodeId, at) => ({ nodeId, id: at + 1 }));
   async function query(path: string): Promise<Uint8Array> {
-    const response = one.way === 'closed' ? undefined : await other.detector?.handle(path);
+    const response =
+      one.way === 'closed' ? undefined : await createRouter(other.detector?.routes ?? [])(path);
     if (response && one.way === 'responses are lost') one.lost += 1;
     if (!response || one.way !== 'open') throw new QedError('unreachable', 'no response');
     one.responded += 1;

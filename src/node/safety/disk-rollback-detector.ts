@@ -8,31 +8,19 @@
 //
 // Handshakes also exchange the latest published checkpoint, so a cluster detects data loss as soon
 // as a node with the lost data returns.
-//
-//   handshake/<member>/<counter>/<checkpoint, hex> → u64 highest stored counter ‖ checkpoint
-//
-//   Either checkpoint may be empty.
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { sleep } from '../../base/sleep.ts';
 import { Mutex } from '../../base/mutex.ts';
-import {
-  concat,
-  decodeDecimal,
-  decodeHex,
-  decodeUtf8,
-  encodeHex,
-  encodeU64,
-  encodeUtf8,
-  readU64,
-  U64_BYTES,
-} from '../../crypto/encoding.ts';
+import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError, hasCode } from '../../base/errors.ts';
 import { replaceFile, diskError, type Disk } from '../../storage/disk.ts';
 import { type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { parseStored } from '../../base/json.ts';
+import { call, route, type PeerRoute } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
 type Member = Pick<MemberRecord, 'id' | 'nodeId'>;
 
@@ -97,8 +85,7 @@ export interface RollbackDetector {
    * reverts to false.
    */
   readonly mayParticipate: () => boolean;
-  /** Handles a handshake request. Undefined for other paths. */
-  readonly handle: (path: string) => Promise<Uint8Array | undefined>;
+  readonly routes: readonly PeerRoute[];
   /** Starts the handshakes. `published` returns the latest published checkpoint. */
   readonly start: (getPublished: () => string | undefined) => void;
   readonly close: () => Promise<void>;
@@ -107,8 +94,6 @@ export interface RollbackDetector {
 const EVERY_MS = 10_000;
 const RETRY_MS = 200;
 const COMPARE_MS = 500;
-/** The timeout covers a slow link, the peer's fsyncs and COMPARE_MS. */
-const LIMITS = { bytesMax: 2_048, timeoutMs: 5_000, isFrequent: true } as const;
 
 export function createRollbackDetector(options: RollbackDetectorOptions): RollbackDetector {
   const { engine, book = memoryCounters(), isNew = true, everyMs = EVERY_MS, timeoutMs } = options;
@@ -127,7 +112,8 @@ export function createRollbackDetector(options: RollbackDetectorOptions): Rollba
   const isOver = (): boolean => isRolledBack || stop.signal.aborted;
   const pause = (ms: number): Promise<void> => sleep(ms, stop.signal);
 
-  async function sendCounter({ nodeId, fetch }: Peer, own: number): Promise<void> {
+  async function sendCounter(peer: Peer, own: number): Promise<void> {
+    const { nodeId } = peer;
     const before = sent.get(nodeId) ?? 0;
     // Resend an unacknowledged counter. Incrementing it could overtake the peer's value and mask a
     // rollback.
@@ -137,15 +123,11 @@ export function createRollbackDetector(options: RollbackDetectorOptions): Rollba
       await book.save();
     }
     met.delete(nodeId);
-    const encodedCheckpoint = encodeHex(encodeUtf8(published?.() ?? ''));
-    const bytes = await fetch(`handshake/${own}/${number}/${encodedCheckpoint}`, {
-      ...LIMITS,
-      signal: stop.signal,
-    });
-    const peerCounter = readU64(bytes) ?? 0;
-    if (peerCounter > number) reportRollback(nodeId);
+    const request = { member: own, counter: number, checkpoint: encodeUtf8(published?.() ?? '') };
+    const response = await call(peer, PEER_API.handshake, request, { signal: stop.signal });
+    if (response.counter > number) reportRollback(nodeId);
     met.add(nodeId);
-    void containsCheckpoint(bytes.subarray(U64_BYTES), nodeId);
+    void containsCheckpoint(response.checkpoint, nodeId);
   }
 
   function reportRollback(nodeId: string): void {
@@ -226,26 +208,24 @@ export function createRollbackDetector(options: RollbackDetectorOptions): Rollba
 
   return {
     mayParticipate: () => isAdmitted,
-    handle: async (path: string): Promise<Uint8Array | undefined> => {
-      const [what, member = '', decimal = '', hex = '', ...more] = path.split('/');
-      const number = decodeDecimal(decimal);
-      const checkpoint = decodeHex(hex);
-      if (what !== 'handshake' || number === undefined || !checkpoint || more.length > 0) return undefined;
-      if (!published) throw new QedError('busy', 'this node is starting');
-      const caller = engine.members().find(({ id }) => String(id) === member);
-      const before = received.get(member) ?? 0;
-      if (caller && number > before) {
-        received.set(member, number);
-        await book.save();
-      }
-      // A leader that lacks signed entries must detect it before replicating to the caller. The
-      // check may itself need a response from the caller, so the timeout is short.
-      const isLacking =
-        caller &&
-        (await Promise.race([containsCheckpoint(checkpoint, caller.nodeId), pause(COMPARE_MS)])) === false;
-      if (isLacking) throw new QedError('head-rollback', 'this node lacks entries that the log has signed');
-      return concat(encodeU64(Math.max(number, before)), encodeUtf8(published() ?? ''));
-    },
+    routes: [
+      route(PEER_API.handshake, async ({ member, counter: number, checkpoint }) => {
+        if (!published) throw new QedError('busy', 'this node is starting');
+        const caller = engine.members().find(({ id }) => id === member);
+        const before = received.get(String(member)) ?? 0;
+        if (caller && number > before) {
+          received.set(String(member), number);
+          await book.save();
+        }
+        // A leader that lacks signed entries must detect it before replicating to the caller. The
+        // check may itself need a response from the caller, so the timeout is short.
+        const isLacking =
+          caller &&
+          (await Promise.race([containsCheckpoint(checkpoint, caller.nodeId), pause(COMPARE_MS)])) === false;
+        if (isLacking) throw new QedError('head-rollback', 'this node lacks entries that the log has signed');
+        return { counter: Math.max(number, before), checkpoint: encodeUtf8(published() ?? '') };
+      }),
+    ],
     start: (getPublished: () => string | undefined) => {
       published = getPublished;
       running = run();

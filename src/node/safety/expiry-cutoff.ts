@@ -5,14 +5,14 @@
 // request. A cutoff is therefore never stored, and catch-up need not transfer it.
 import { QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
-import { encodeU64, readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { encodeCutoff } from '../../state/record.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
+import { call, route } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
 type Context = Pick<NodeContext, 'engine' | 'state' | 'health' | 'clock' | 'checkClock'>;
 
-const CUTOFF_PATH = 'expiry-cutoff';
 /** Requests within this time share one proposal. */
 const REUSE_MS = 1_000;
 const TIMEOUT_MS = 5_000;
@@ -39,8 +39,7 @@ export function createExpiryCutoff(context: Context): Service & { readonly reque
   async function askLeader(signal: AbortSignal | undefined): Promise<number> {
     const leader = engine.peers().find(({ nodeId }) => nodeId === engine.leader()?.nodeId);
     if (!leader) return propose();
-    const limits = { bytesMax: U64_BYTES, timeoutMs: TIMEOUT_MS, signal, isFrequent: true };
-    return readU64(await leader.fetch(CUTOFF_PATH, limits)) ?? 0;
+    return (await call(leader, PEER_API.expiryCutoff, {}, { signal })) ?? 0;
   }
 
   async function request(signal?: AbortSignal): Promise<number> {
@@ -61,5 +60,5 @@ export function createExpiryCutoff(context: Context): Service & { readonly reque
     return 0;
   }
 
-  return { request, handle: (path) => (path === CUTOFF_PATH ? propose().then(encodeU64) : undefined) };
+  return { request, routes: [route(PEER_API.expiryCutoff, propose)] };
 }

@@ -8,13 +8,15 @@ import { QedError } from '../../base/errors.ts';
 import { gauge } from '../../base/metrics.ts';
 import { repeat } from '../../base/sleep.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
-import { decodeJson, encodeU64, readU64, U64_BYTES } from '../../crypto/encoding.ts';
+import { decodeJson } from '../../crypto/encoding.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { type NodeClock, type NodeOptions, type Service } from '../node.ts';
 import { ClockGuard, type GuardedTime, type SavedTime } from './clock-guard.ts';
 import { formatTime } from './clock-skew.ts';
 import { withHint } from '../../base/logger.ts';
+import { call, route } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
 export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotonic' | 'metrics' | 'logger'> {
   /** The file for the saved time. */
@@ -24,9 +26,7 @@ export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotoni
   readonly isCaughtUp: () => boolean;
 }
 
-const TRUSTED_TIME_PATH = 'trusted-time';
 const TICK_MS = 1_000;
-const TIMEOUT_MS = 5_000;
 const SAVE_MS = 3_600_000;
 const savedTime = z.object({ trusted: z.number(), timestamp: z.number(), isMonotonic: z.boolean() });
 
@@ -62,9 +62,8 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
     saved = time;
   }
 
-  async function askPeer({ fetch }: Peer, signal: AbortSignal): Promise<void> {
-    const limits = { bytesMax: U64_BYTES, timeoutMs: TIMEOUT_MS, signal, isFrequent: true };
-    const time = readU64(await fetch(TRUSTED_TIME_PATH, limits));
+  async function askPeer(peer: Peer, signal: AbortSignal): Promise<void> {
+    const time = await call(peer, PEER_API.trustedTime, {}, { signal });
     if (time !== undefined) guard.confirm(read(), time);
   }
 
@@ -105,8 +104,7 @@ export async function openGuardedClock(options: GuardedClockOptions): Promise<No
       hasReference = true;
       await save();
     },
-    handle: (name) =>
-      name === TRUSTED_TIME_PATH ? encodeU64(hasReference ? observe().trusted : 0) : undefined,
+    routes: [route(PEER_API.trustedTime, () => (hasReference ? observe().trusted : 0))],
     start() {
       // If the time cannot be saved, the older one stays, which can only pause expiry.
       const stop = repeat(TICK_MS, (signal) => tick(signal).catch(() => undefined));

@@ -4,18 +4,16 @@
 // node with a different one stops serving.
 import { encodeComparison } from '../../state/record.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
-import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { type ClusterEngine } from '../../consensus/cluster-engine.ts';
-import { type Peer } from '../../consensus/peers/peer.ts';
+import { call } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../peer-api.ts';
 
 export interface CompareOptions {
   readonly engine: Pick<ClusterEngine, 'submit' | 'peers' | 'members' | 'resign'>;
   readonly state: Pick<StateMachine, 'count' | 'stateDigest' | 'compare'>;
   readonly signal?: AbortSignal;
 }
-
-const TIMEOUT_MS = 5_000;
 
 /**
  * Resolves when the comparison has been submitted. Rejects with `diverged` if this node is the one
@@ -31,7 +29,9 @@ export async function compareStates({ engine, state, signal }: CompareOptions): 
     .filter(({ isVoter }) => isVoter)
     .map(({ nodeId }) => nodeId);
   const peers = engine.peers().filter(({ nodeId }) => voters.includes(nodeId));
-  const responses = await Promise.all(peers.map((peer) => fetchDigest(peer, number, signal)));
+  const responses = await Promise.all(
+    peers.map((peer) => call(peer, PEER_API.stateDigest, { number }, { signal }).catch(() => undefined)),
+  );
   const others = majorityOf(responses, voters.length);
   if (!others || equalBytes(others, own)) {
     engine.submit(encodeComparison({ number, stateDigest: own }));
@@ -42,16 +42,6 @@ export async function compareStates({ engine, state, signal }: CompareOptions): 
   } finally {
     await engine.resign(signal).catch(() => undefined);
   }
-}
-
-async function fetchDigest(
-  peer: Peer,
-  number: number,
-  signal: AbortSignal | undefined,
-): Promise<Uint8Array | undefined> {
-  const limits = { bytesMax: DIGEST_BYTES, timeoutMs: TIMEOUT_MS, signal };
-  const bytes = await peer.fetch(`state/${number}`, limits).catch(() => undefined);
-  return bytes?.length === DIGEST_BYTES ? bytes : undefined;
 }
 
 /** The digest that more than half of all voters have, or undefined. */

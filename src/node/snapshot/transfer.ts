@@ -1,36 +1,21 @@
 // Transfers a state snapshot and sealed segments between members.
-//
-//   snapshot/range                    u64 start ‖ u64 end of the local sealed segments
-//   snapshot/part/<id>/<number>       a part, or nothing after the last. Part 0 starts the transfer
-//   snapshot/segment/<first>          the descriptors of a local segment
-//   snapshot/object/<first>/<sha256>  one of its objects
 import { randomUUID } from 'node:crypto';
-import { ByteWriter } from '../../base/bytes.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
-import { decodeDecimal, encodeHex } from '../../crypto/encoding.ts';
+import { equalBytes } from '../../crypto/encoding.ts';
 import { exportSnapshot } from '../../state/snapshot/export.ts';
-import { snapshotReader } from '../../state/snapshot/format.ts';
 import { type SegmentSource } from '../../state/snapshot/install.ts';
-import {
-  readDescriptor,
-  readObject,
-  writeDescriptor,
-  type ObjectSource,
-  type VersionRange,
-} from '../../storage/sealed/object.ts';
+import { readObject, type ObjectSource, type VersionRange } from '../../storage/sealed/object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
-import { VALUE_BYTES_MAX } from '../../storage/store.ts';
 import { type NodeContext, type Service } from '../node.ts';
+import { SNAPSHOT_PART_BYTES, PEER_API } from '../peer-api.ts';
+import { call, reportingErrors, route } from '../../consensus/peers/peer-call.ts';
 
-const PART_BYTES = 4 * 1024 * 1024;
 const TRANSFERS_MAX = 8;
 /** An abandoned transfer keeps obsolete files on the disk for this long. */
 const IDLE_MS = 60_000;
 /** The first part waits for new tree images. */
 const FIRST_PART_MS = 15 * 60_000;
-const TIMEOUT_MS = 60_000;
-const RANGE_MS = 2_000;
 
 interface Transfer {
   readonly parts: ReturnType<typeof exportSnapshot>;
@@ -50,9 +35,15 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
     await transfer?.parts.return(undefined).catch(health.reportReadError);
   }
 
-  async function servePart(id: string, number: number | undefined): Promise<Uint8Array> {
+  async function servePart({
+    id,
+    number,
+  }: {
+    readonly id: string;
+    readonly number: number;
+  }): Promise<Uint8Array> {
     if (number === 0 && !transfers.has(id) && transfers.size < TRANSFERS_MAX)
-      transfers.set(id, { parts: exportSnapshot(state, PART_BYTES), next: 0 });
+      transfers.set(id, { parts: exportSnapshot(state, SNAPSHOT_PART_BYTES), next: 0 });
     const transfer = transfers.get(id);
     if (!transfer || transfer.next !== number)
       throw new QedError('busy', 'the snapshot transfer has timed out, or too many are in progress');
@@ -73,32 +64,37 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
     return segment ? filesOf(segment) : [];
   }
 
-  async function serve([what, subject = '', detail = '']: readonly string[]): Promise<
-    Uint8Array | undefined
-  > {
-    if (!isServing || state.isImporting || !health.status().isStateUsable)
-      throw new QedError('busy', 'this node cannot serve a state snapshot now');
-    const { size } = state.balloon;
-    const full = size - (size % sealed.segmentLength);
-    if (what === 'range') return new ByteWriter().u64(sealed.evictedEnd).u64(full).finish();
-    if (what === 'part') return servePart(subject, decodeDecimal(detail));
-    const first = decodeDecimal(subject) ?? Infinity;
-    if (what === 'segment') {
-      if (first >= sealed.end || !sealed.isSettled(first)) await sealed.seal();
-      const descriptors = filesAt(first).map(({ descriptor }) => descriptor);
-      return descriptors.reduce(writeDescriptor, new ByteWriter()).finish();
-    }
-    const file = filesAt(first).find(({ descriptor }) => encodeHex(descriptor.sha256) === detail);
-    return what === 'object' && file ? (await readObject(sealed.codec, file)).bytes : undefined;
+  function whileServing<Request, Result>(handler: (request: Request) => Result) {
+    return (request: Request): Result => {
+      if (!isServing || state.isImporting || !health.status().isStateUsable)
+        throw new QedError('busy', 'this node cannot serve a state snapshot now');
+      return handler(request);
+    };
   }
 
+  function serveRange(): VersionRange {
+    const { size } = state.balloon;
+    return { first: sealed.evictedEnd, end: size - (size % sealed.segmentLength) };
+  }
+
+  async function serveSegment({ first }: { readonly first: number }) {
+    if (first >= sealed.end || !sealed.isSettled(first)) await sealed.seal();
+    return filesAt(first).map(({ descriptor }) => descriptor);
+  }
+
+  async function serveObject({ first, sha256 }: { readonly first: number; readonly sha256: Uint8Array }) {
+    const file = filesAt(first).find(({ descriptor }) => equalBytes(descriptor.sha256, sha256));
+    return file && (await readObject(sealed.codec, file)).bytes;
+  }
+
+  const routes = [
+    route(PEER_API.snapshotRange, whileServing(serveRange)),
+    route(PEER_API.snapshotPart, whileServing(servePart)),
+    route(PEER_API.snapshotSegment, whileServing(serveSegment)),
+    route(PEER_API.snapshotObject, whileServing(serveObject)),
+  ];
   return {
-    handle(path) {
-      if (!path.startsWith('snapshot/')) return undefined;
-      return serve(path.split('/').slice(1)).catch((error: unknown) => {
-        throw health.reportReadError(error);
-      });
-    },
+    routes: reportingErrors(routes, health.reportReadError),
     start() {
       isServing = true;
       return {
@@ -111,17 +107,15 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
   };
 }
 
-export async function fetchRange(peer: Peer, signal: AbortSignal): Promise<VersionRange> {
-  const reader = snapshotReader(await peer.fetch('snapshot/range', { timeoutMs: RANGE_MS, signal }));
-  return { first: reader.u64(), end: reader.u64() };
+export function fetchRange(peer: Peer, signal: AbortSignal): Promise<VersionRange> {
+  return call(peer, PEER_API.snapshotRange, {}, { signal });
 }
 
 export async function* fetchSnapshot(peer: Peer, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const id = randomUUID();
   for (let number = 0; ; number++) {
-    const timeoutMs = number === 0 ? FIRST_PART_MS : TIMEOUT_MS;
-    const limits = { bytesMax: PART_BYTES + VALUE_BYTES_MAX, timeoutMs, signal };
-    const part = await peer.fetch(`snapshot/part/${id}/${number}`, limits);
+    const limits = number === 0 ? { signal, timeoutMs: FIRST_PART_MS } : { signal };
+    const part = await call(peer, PEER_API.snapshotPart, { id, number }, limits);
     if (part.length === 0) return;
     yield part;
   }
@@ -129,15 +123,15 @@ export async function* fetchSnapshot(peer: Peer, signal: AbortSignal): AsyncGene
 
 export function peerSegments(peer: Peer, signal: AbortSignal): SegmentSource {
   return async (first) => {
-    const reader = snapshotReader(await peer.fetch(`snapshot/segment/${first}`, { signal }));
-    return reader.repeat((): ObjectSource => {
-      const descriptor = readDescriptor(reader);
-      const path = `snapshot/object/${first}/${encodeHex(descriptor.sha256)}`;
-      const limits = { bytesMax: descriptor.length, timeoutMs: TIMEOUT_MS, signal };
+    const descriptors = await call(peer, PEER_API.snapshotSegment, { first }, { signal });
+    return descriptors.map((descriptor): ObjectSource => {
+      const request = { first, sha256: descriptor.sha256 };
+      const limits = { bytesMax: descriptor.length, signal };
       return {
         name: `a file of ${peer.nodeId}`,
         descriptor,
-        read: async (offset, length) => (await peer.fetch(path, limits)).subarray(offset, offset + length),
+        read: async (offset, length) =>
+          (await call(peer, PEER_API.snapshotObject, request, limits)).subarray(offset, offset + length),
       };
     });
   };

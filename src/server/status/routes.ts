@@ -1,7 +1,6 @@
 // The state of the whole cluster for the console, which may contact only the node that serves it.
 import { z } from 'zod';
 import { QedError } from '../../base/errors.ts';
-import { decodeJson, encodeUtf8 } from '../../crypto/encoding.ts';
 import { type App } from '../../http/create-server.ts';
 import { type Node, type Service } from '../../node/node.ts';
 import { describeMembers } from '../members-route.ts';
@@ -9,21 +8,22 @@ import { type StatusOptions } from '../node-status.ts';
 import { agentsReport, reportAgents, type AgentSources } from './agents.ts';
 import { collectReports } from './collect.ts';
 import { diagnose, reportSchema, type Member, type Report } from './diagnose.ts';
+import { call, route } from '../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../../node/peer-api.ts';
 
-const REPORT_PATH = 'report';
-const REPORT_LIMITS = { bytesMax: 256 * 1024, timeoutMs: 3_000, isFrequent: true } as const;
 /** Both routes must work without a leader. */
 const config = { scope: 'admin', consistency: 'stale' } as const;
 
 /** Answers peers with what GET /members returns. `options` is undefined during startup. */
 export function reportService(node: Node, options: () => StatusOptions | undefined): Service {
   return {
-    async handle(path) {
-      if (path !== REPORT_PATH) return undefined;
-      const current = options();
-      if (!current) throw new QedError('unreachable', 'the node is starting');
-      return encodeUtf8(JSON.stringify(await describeMembers(node, current)));
-    },
+    routes: [
+      route(PEER_API.report, () => {
+        const current = options();
+        if (!current) throw new QedError('unreachable', 'the node is starting');
+        return describeMembers(node, current);
+      }),
+    ],
   };
 }
 
@@ -34,7 +34,7 @@ export function statusRoutes(app: App, node: Node, options: StatusOptions & Agen
   async function fetchReport({ nodeId }: Member): Promise<Report> {
     const peer = node.cluster.peers().find((one) => one.nodeId === nodeId);
     if (!peer) throw new QedError('unreachable', `${node.identity.nodeId} does not know this member yet`);
-    const report = reportSchema.safeParse(decodeJson(await peer.fetch(REPORT_PATH, REPORT_LIMITS)));
+    const report = reportSchema.safeParse(await call(peer, PEER_API.report, {}));
     if (!report.success) throw new QedError('server-failed', 'the node sent a malformed report');
     return report.data;
   }

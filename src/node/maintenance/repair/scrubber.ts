@@ -17,6 +17,8 @@ import { checkObjects, repairDerived, repairObjects, type ArchiveContext } from 
 import { checkFiles, repairFiles, restoreFromAnywhere, segmentOf } from './local-repair.ts';
 import { dueSegment, readScrubState, scrubState, type ScrubState } from './scrub-state.ts';
 import { type RepairContext } from './sources.ts';
+import { call } from '../../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../../peer-api.ts';
 
 export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health' | 'logger'> {
   /** Without it, every start begins a new pass. */
@@ -28,9 +30,6 @@ export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'healt
 const DAY_MS = 86_400_000;
 const PERIOD_MS = { local: 7 * DAY_MS, archive: 30 * DAY_MS };
 const BACKOFF = { initialMs: 1_000, maxMs: 600_000 };
-/** A follower reports damage in the archive to the leader, by the name of the object. */
-export const DAMAGED_PATH = 'damaged/';
-const REPORT_LIMITS = { bytesMax: 0, timeoutMs: 5_000 };
 
 export class Scrubber {
   readonly #options: ScrubberOptions;
@@ -106,7 +105,7 @@ export class Scrubber {
     let isRepaired = false;
     if (!parseObjectName(damage.name)) isRepaired = await repairFiles(this.#options, damage);
     else if (writer) isRepaired = await repairObjects(writer, segmentOf(state, damage.first));
-    else if (leader) await leader.fetch(DAMAGED_PATH + damage.name, { ...REPORT_LIMITS, signal });
+    else if (leader) await call(leader, PEER_API.damaged, damage, { signal });
     else if (this.#options.archive) return;
     health.clearDamage(damage);
     if (!isRepaired) return;

@@ -11,7 +11,9 @@ import { repeat } from '../../../base/sleep.ts';
 import { type Node, type NodeContext, type Service } from '../../node.ts';
 import { repairAll, type RepairProgress } from './full-repair.ts';
 import { segmentOf } from './local-repair.ts';
-import { DAMAGED_PATH, Scrubber, type ScrubberOptions } from './scrubber.ts';
+import { Scrubber, type ScrubberOptions } from './scrubber.ts';
+import { route } from '../../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../../peer-api.ts';
 
 interface RepairRequest {
   /** The location of a backup. */
@@ -95,13 +97,14 @@ export function createRepairService(
       if (latest) await waitAtMost(POLL_MS, latest.done);
       return latest?.job;
     },
-    handle(requested) {
-      const name = requested.startsWith(DAMAGED_PATH) ? requested.slice(DAMAGED_PATH.length) : '';
-      const object = parseObjectName(name);
-      if (!object || !('first' in object)) return undefined;
-      health.reportDamage({ name, kind: object.kind, ...segmentOf(state, object.first) });
-      return new Uint8Array(0);
-    },
+    routes: [
+      route(PEER_API.damaged, ({ name }) => {
+        const object = parseObjectName(name);
+        if (!object || !('first' in object)) return undefined;
+        health.reportDamage({ name, kind: object.kind, ...segmentOf(state, object.first) });
+        return null;
+      }),
+    ],
     start() {
       const stopSteps = repeat(STEP_MS, () => turns.run(() => scrubber.step()));
       return {

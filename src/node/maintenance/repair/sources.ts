@@ -14,8 +14,10 @@ import { unlessDamaged } from '../../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
 import { filesOf } from '../../../storage/segments/sealed-files.ts';
 import { type SealedSegment, type StoredPayload } from '../../../storage/segments/types.ts';
-import { decodeHeaderPage, decodePayloadPage, PAGE_BYTES_MAX } from '../../catch-up/catch-up-protocol.ts';
+import { PAGE_BYTES_MAX } from '../../catch-up/catch-up-protocol.ts';
 import { type Node, type NodeContext } from '../../node.ts';
+import { call, type PeerCall } from '../../../consensus/peers/peer-call.ts';
+import { PEER_API } from '../../peer-api.ts';
 
 export interface RepairContext
   extends
@@ -110,24 +112,28 @@ function storedPayloads({ state }: RepairContext): Copy {
 
 export function peerCopy(peer: Peer, signal: AbortSignal): Copy {
   const limits = { bytesMax: PAGE_BYTES_MAX, timeoutMs: PEER_TIMEOUT_MS, signal, isFrequent: true };
-  /** Empty if the peer's copy is damaged too, or is the damaged archive. */
-  const request = (path: string): Promise<Uint8Array> =>
-    peer.fetch(path, limits).catch((error: unknown) => {
+  /** Undefined if the peer's copy is damaged too, or is the damaged archive. */
+  const request = <Sent, Received>(
+    api: PeerCall<{ from: number; to: number }, Sent, Received>,
+    from: number,
+    to: number,
+  ) =>
+    call(peer, api, { from, to }, limits).catch((error: unknown) => {
       const code = fieldOf(error, 'code');
-      if (code === 'block-damaged' || code === 'store-failed') return new Uint8Array(0);
+      if (code === 'block-damaged' || code === 'store-failed') return undefined;
       throw error;
     });
   return {
     async bundle({ first, end }) {
       const items: HeaderItem[] = [];
       while (first + items.length < end) {
-        const page = decodeHeaderPage(await request(`headers/${first + items.length}/${end}`)) ?? [];
+        const page = (await request(PEER_API.headers, first + items.length, end)) ?? [];
         if (page.length === 0) return undefined;
         items.push(...page.slice(0, end - first - items.length));
       }
       return {
         first,
-        entries: await request(`entries/${first}/${end}`),
+        entries: (await request(PEER_API.entries, first, end)) ?? new Uint8Array(0),
         headers: items.map(({ header }) => header),
         systemPayloads: new Map(items.flatMap(({ payload }, i) => (payload ? [[first + i, payload]] : []))),
       };
@@ -135,7 +141,7 @@ export function peerCopy(peer: Peer, signal: AbortSignal): Copy {
     async payloads({ first, end }) {
       const rows: StoredPayload[] = [];
       for (let from = first; from < end;) {
-        const page = decodePayloadPage(await request(`events/${from}/${end}`));
+        const page = await request(PEER_API.payloads, from, end);
         if (!page || page.next <= from) break;
         rows.push(...page.rows.slice(0, end - from));
         from = page.next;
