@@ -93,13 +93,31 @@ function fieldsOf({ labels = [] }: Match): readonly string[] {
 
 /**
  * Logs one erasure, and confirms it through the selection's client, so that the final search cannot
- * precede it. Only the last one needs to wait for the archive.
+ * precede it. Only the last one needs to wait for the archive, and it reports the locks for all
+ * erasures from the version `since`.
  */
 type Submit = (
   tenant: string | undefined,
   ranges: Ranges,
   isLast: boolean,
-) => Promise<{ readonly version: number; readonly archived: boolean | null; readonly verdict: Verdict }>;
+  since: number | undefined,
+) => Promise<{
+  readonly version: number;
+  readonly archived: boolean | null;
+  readonly locked?: Locked | undefined;
+  readonly verdict: Verdict;
+}>;
+
+/** Objects of the archive that may still have the payloads. `until` is null under a legal hold. */
+export interface Locked {
+  readonly objects: number;
+  readonly until: number | null;
+}
+
+export function describeLocked({ objects, until }: Locked): string {
+  const end = until === null ? 'its legal hold is lifted' : new Date(until).toISOString();
+  return `Object Lock retains ${counted(objects, 'object')} of the archive that may contain the payloads, until ${end}. The leader's daily sweep then deletes them`;
+}
 
 export interface QueryResult {
   readonly verdict: ScopedVerdict & IndexReliance;
@@ -109,6 +127,7 @@ export interface QueryResult {
   readonly erasures: readonly number[];
   /** Null without an archive; undefined if this run logged no erasure. */
   readonly archived: boolean | null | undefined;
+  readonly locked: Locked | undefined;
   readonly indexedFields: readonly string[];
 }
 
@@ -134,10 +153,11 @@ async function submitAll({ versions }: Plan, submit: Submit) {
   const erasures: number[] = [];
   let erased = 0;
   let archived: QueryResult['archived'];
+  let locked: Locked | undefined;
   try {
     for (const [at, { tenant, ranges }] of requests.entries()) {
-      const response = await submit(tenant, ranges, at === requests.length - 1);
-      ({ archived } = response);
+      const response = await submit(tenant, ranges, at === requests.length - 1, erasures[0]);
+      ({ archived, locked } = response);
       problems.push(...response.verdict.checks.filter(({ status }) => status !== 'verified'));
       if (problems.length > 0) break;
       erasures.push(response.version);
@@ -149,7 +169,8 @@ async function submitAll({ versions }: Plan, submit: Submit) {
     problems.push(incomplete(`the request was rejected: ${error.message}`));
   }
   if (archived === false) problems.push(incomplete('the archive is behind'));
-  return { erased, erasures, archived, problems };
+  if (locked) problems.push(incomplete(describeLocked(locked)));
+  return { erased, erasures, archived, locked, problems };
 }
 
 function checkRemaining({ status, blocked, erasable }: Plan): readonly CheckResult[] {

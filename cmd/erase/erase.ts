@@ -16,7 +16,7 @@ import { erasureProof } from '../../src/client/search/erasure-proof.ts';
 import { tenantName, postJson, type TenantOption } from '../../src/client/session.ts';
 import { readCredential, readWholeCredential } from '../../src/client/tenants.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
-import { erasePlanned, planErasure, type Plan, type QueryResult } from './erase-query.ts';
+import { describeLocked, erasePlanned, planErasure, type Plan, type QueryResult } from './erase-query.ts';
 import { findNearMisses, type NearMisses } from './near-misses.ts';
 import { confirm, describeNearMisses, describePlan } from './preview.ts';
 import { mergeRanges, rangesOf, type Ranges } from './ranges.ts';
@@ -57,9 +57,12 @@ const options = {
 
 type Flags = InferredOptionTypes<typeof options>;
 
+const DATE_MS_MAX = 8.64e15;
+
 const responseSchema = z.looseObject({
   version: z.int(),
   archived: z.boolean().nullable(),
+  locked: z.object({ objects: z.int(), until: z.int().min(0).max(DATE_MS_MAX).nullable() }).optional(),
   ignored: z.array(z.int()),
 });
 
@@ -93,14 +96,14 @@ interface Confirmation {
 }
 
 function submitErasure(
-  flags: Flags,
+  flags: Flags & { readonly since?: number | undefined },
   ranges: Ranges,
   context: ProcessContext,
   { client: reader, origin, isApplied = () => true }: Confirmation,
 ) {
-  const { reason, wait } = flags;
+  const { reason, wait, since } = flags;
   const { tenant } = readCredential(flags['api-key'], flags.tenant);
-  const body = { ranges, reason, tenant: tenantName(tenant), wait };
+  const body = { ranges, reason, tenant: tenantName(tenant), wait, since };
   return submitChange(connectionFlagsOf(flags), context, {
     type: erasureEvent,
     client: reader,
@@ -120,7 +123,7 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
     origin: (client) => originOfVersions(flags, client),
     isApplied: (ignored, client) => areErased(client, tenant, ranges, ignored),
   });
-  const { version, archived, ignored } = json;
+  const { version, archived, locked, ignored } = json;
   const named = countVersions(ranges);
   const lines = [
     `Erased ${named - ignored.length} of ${named} payloads (versions ${formatRanges(ranges)}), as recorded in event ${version}.`,
@@ -136,7 +139,8 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
     context.exit(EXIT_INCOMPLETE);
   }
   if (archived !== null) lines.push(archiveLine(archived, flags));
-  if (archived === false) context.exit(EXIT_INCOMPLETE);
+  if (locked) lines.push(`Incomplete: ${describeLocked(locked)}.`);
+  if (archived === false || locked) context.exit(EXIT_INCOMPLETE);
   if (exitCode !== 0) context.exit(exitCode);
   print(context, flags.json, json, [...lines, text].join('\n'));
 }
@@ -186,8 +190,8 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   }
   context.err(describePlan(plan, nearMisses));
   if (plan.erasable > 0 && !flags.yes) await confirm(plan, context);
-  const result = await erasePlanned(selection, plan, async (name, ranges, isLast) => {
-    const request = { ...flags, tenant: name, wait: isLast ? flags.wait : 0 };
+  const result = await erasePlanned(selection, plan, async (name, ranges, isLast, since) => {
+    const request = { ...flags, tenant: name, wait: isLast ? flags.wait : 0, since };
     return (await submitErasure(request, ranges, context, { client })).json;
   });
   const checks = [...result.verdict.checks];

@@ -43,7 +43,10 @@ export interface Contents {
   readonly checkpoint: string;
   /** The size of the checkpoint. 0 before the first publication. */
   readonly size: number;
-  /** No sealed object contains a payload that was erased by an event below this version. */
+  /**
+   * The erasures below this version are complete: no referenced object has their payloads, and a
+   * sweep has deleted the unreferenced ones of their segments, unless Object Lock retains them.
+   */
   readonly purged: number;
   readonly segments: readonly Part[];
   readonly tail: readonly Part[];

@@ -6,6 +6,8 @@
 //
 // After a failed write the node rejects appends but still serves reads. After detecting corruption
 // it rejects both.
+import { type Locks } from '../archive/store/object-store.ts';
+import { type VersionRange } from '../storage/sealed/object.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import type { QedError } from '../base/errors.ts';
 import { type ClusterEngine, type MemberStatus } from '../consensus/cluster-engine.ts';
@@ -77,6 +79,8 @@ export interface ArchiveProgress {
   readonly archivedSize?: (() => number | undefined) | undefined;
   /** The version below which all erasures are known to be applied to the archive. */
   readonly archivePurged?: (() => number | undefined) | undefined;
+  /** The locked objects that may still have payloads of these purged erasures. Asks the store. */
+  readonly archiveLocks?: ((erasures: VersionRange) => Promise<Locks | undefined>) | undefined;
 }
 
 /** The replicated sequence below which a manifest of the archive is a rollback. */

@@ -174,6 +174,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
     addresses: () => addresses,
     archivedSize: archive?.size ?? unconfigured?.progress,
     archivePurged: archive?.purged ?? unconfigured?.progress,
+    archiveLocks: archive?.locks,
     archiveWarning: (archive ?? unconfigured)?.warning,
     gossipView: () => publishing?.gossipView(),
   };

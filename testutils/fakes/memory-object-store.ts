@@ -17,12 +17,14 @@ export interface MemoryObjectStore extends ObjectStore {
   readonly content: Map<string, Uint8Array>;
   /** Tests fill this to imitate a versioned bucket. */
   readonly oldVersions: Map<string, Uint8Array[]>;
-  /** Names that `remove` leaves, as under Object Lock. */
+  /** Names that `remove` leaves, as under Object Lock until `LOCK_END`. */
   readonly locked: Set<string>;
   readonly calls: StoreCall[];
   /** Runs before each call, which it may delay or fail. */
   onCall: ((call: StoreCall) => StoreFault | Promise<StoreFault>) | undefined;
 }
+
+export const LOCK_END = Date.UTC(2100, 0, 1);
 
 export function memoryObjectStore(content = new Map<string, Uint8Array>()): MemoryObjectStore {
   const tagOf = (bytes: Uint8Array): string => encodeHex(nativeDigest(bytes));
@@ -99,6 +101,7 @@ export function memoryObjectStore(content = new Map<string, Uint8Array>()): Memo
         store.oldVersions.delete(name);
         return true;
       }),
+    lockedUntil: (name) => call('lockedUntil', name, () => (store.locked.has(name) ? LOCK_END : undefined)),
     checkWritable: () => call('checkWritable', '', () => undefined),
     close: () => Promise.resolve(),
   };

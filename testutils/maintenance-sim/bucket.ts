@@ -14,6 +14,7 @@ export type BucketFault = 'outage' | 'failing commits' | 'lost responses' | 'slo
 
 /** The current manifest. */
 interface Published {
+  readonly epoch: number;
   readonly purged: number;
   /** The objects that it references. */
   readonly names: readonly string[];
@@ -26,7 +27,11 @@ export const LATE_MS_MAX = 10_000;
 export class Bucket {
   readonly content = new Map<string, Uint8Array>();
   readonly place: Place;
+  /** When each object arrived. */
+  readonly storedAt = new Map<string, number>();
   fault: BucketFault | undefined;
+  /** Fails the listing that only sweeps and repairs need. */
+  failsSweeps = false;
   readonly #random: Random;
   /** Has no latency and no faults. */
   readonly #direct = memoryObjectStore(this.content);
@@ -49,7 +54,8 @@ export class Bucket {
     const segments = manifest.catalog.flatMap((page) =>
       decodeCatalogPage(this.content.get(page.name)!, page),
     );
-    return { purged: manifest.purged, names: objectsOf({ ...manifest, segments }).map(({ name }) => name) };
+    const { epoch, purged } = manifest;
+    return { epoch, purged, names: objectsOf({ ...manifest, segments }).map(({ name }) => name) };
   }
 
   delete(name: string): void {
@@ -63,6 +69,7 @@ export class Bucket {
     client.onCall = (call) => (isRunning() ? this.#transmit(call) : 'lost');
     const observed = <Result>(name: string, write: Promise<Result>): Promise<Result> =>
       write.finally(() => {
+        if (!this.storedAt.has(name) && this.content.has(name)) this.storedAt.set(name, Date.now());
         this.place.update(name, this.content.get(name));
         this.#onChange();
       });
@@ -81,10 +88,11 @@ export class Bucket {
     };
   }
 
-  async #transmit({ method }: StoreCall): Promise<'lost' | 'done' | undefined> {
+  async #transmit({ method, name }: StoreCall): Promise<'lost' | 'done' | undefined> {
     const isSlow = this.fault === 'slow requests' && this.#random.chance(0.3);
     await sleep(this.#random.below(isSlow ? SLOW_MS_MAX : LATENCY_MS_MAX));
     if (this.fault === 'outage' || (this.fault === 'failing commits' && method === 'swap')) return 'lost';
+    if (this.failsSweeps && method === 'listOldVersions' && name === 'payloads/') return 'lost';
     return this.fault === 'lost responses' && this.#random.chance(0.2) ? 'done' : undefined;
   }
 }

@@ -1,5 +1,6 @@
 // What must hold after every step. The expectations come only from what clients were told, never
 // from the retention rule under test.
+import { parseObjectName } from '../../src/archive/object-names.ts';
 import { type Bucket } from './bucket.ts';
 import { type Member } from './member.ts';
 import { type Place } from './place.ts';
@@ -14,6 +15,8 @@ export interface Event {
   mayBeErased: boolean;
   /** It was past its expiry at a time when no hold was certain. */
   mayBeExpired: boolean;
+  /** When its erasure was first requested. */
+  erasedAt?: number;
   /** The version of its acknowledged erasure. */
   erasedBy?: number;
   /** The places that have reported its erasure as complete. */
@@ -41,23 +44,27 @@ export function findLoss({ members, bucket, events }: World): string | undefined
 }
 
 /** No erased payload is in a place that has reported it as purged. */
-export function findReturn(world: World, includesUnreferenced: boolean): string | undefined {
-  const { members, bucket } = world;
-  const erased = world.events.filter(({ erasedBy }) => erasedBy !== undefined);
+export function findReturn({ members, bucket, events }: World): string | undefined {
+  const erased = events.filter(({ erasedBy }) => erasedBy !== undefined);
   const published = erased.length > 0 ? bucket.published() : undefined;
-  // The manifest advances before the replaced objects are deleted, and the writer reports after.
-  const reported = Math.max(...members.map(({ running }) => running?.archive.writer.contents?.purged ?? 0));
-  for (const { serial, version, erasedBy, purgedFrom } of erased) {
+  for (const { serial, version, erasedAt, erasedBy, purgedFrom } of erased) {
     for (const { running, place } of members)
       if (running?.state.maintenance.needsPurge === false && running.state.payloads.erasedBy(version))
         purgedFrom.add(place);
-    if (includesUnreferenced && reported > erasedBy!) purgedFrom.add(bucket.place);
     for (const place of purgedFrom) {
       const name = place.find(serial);
       if (name) return `version ${version} was purged from ${place.name}, but is in ${name}`;
     }
-    const name = published && published.purged > erasedBy! && bucket.place.find(serial, published.names);
-    if (name) return `version ${version} was purged from the manifest, but is in ${name}`;
+    if (!published || published.purged <= erasedBy!) continue;
+    // No writer can stop an upload of its predecessor that is still under way. A later sweep must
+    // delete it, which the end of the run checks.
+    const isLate = (name: string): boolean =>
+      bucket.storedAt.get(name)! >= erasedAt! &&
+      parseObjectName(name)!.epoch < published.epoch &&
+      !published.names.includes(name);
+    for (const [name, serials] of bucket.place.files)
+      if (serials.has(serial) && !isLate(name))
+        return `version ${version} was purged from the archive, but is in ${name}`;
   }
   return undefined;
 }

@@ -19,9 +19,10 @@ export const MUTANTS = {
   },
   /** Deletes an unreferenced object without restoring the payloads that only it has. */
   'blind-sweep': ({ bucket }) =>
-    replaceMethod(ManifestWriter.prototype, 'sweep', function* (sweep) {
-      const steps = sweep();
-      for (let step = steps.next(); !step.done;) {
+    replaceMethod(ManifestWriter.prototype, 'sweep', function* (sweep, isSelected) {
+      const steps = sweep(isSelected);
+      let step = steps.next();
+      while (!step.done) {
         if (step.value.name === 'remove') bucket.delete(step.value.args[0]);
         try {
           step = steps.next(yield step.value);
@@ -29,5 +30,6 @@ export const MUTANTS = {
           step = steps.throw(error);
         }
       }
+      return step.value;
     }),
 } satisfies Record<string, SimulationOptions['mutate']>;

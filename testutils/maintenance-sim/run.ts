@@ -1,5 +1,5 @@
 // npm run chaos maintenance -- [--seed N] [--seeds N] [--trace]
-//   [--scenario NAME] [--mutant NAME] [--unreferenced]
+//   [--scenario NAME] [--mutant NAME]
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
 import { MUTANTS } from './mutants.ts';
@@ -12,7 +12,6 @@ const { values } = parseArgs({
     trace: { type: 'boolean' },
     scenario: { type: 'string' },
     mutant: { type: 'string' },
-    unreferenced: { type: 'boolean' },
   },
 });
 const count = z.coerce.number().int().nonnegative();
@@ -29,7 +28,6 @@ let failures = 0;
 for (let seed = first; seed < first + seeds; seed++) {
   const violation = await simulate(seed, {
     scenario,
-    includesUnreferenced: values.unreferenced,
     mutate: mutant && MUTANTS[mutant],
     trace: values.trace ? print : undefined,
   });

@@ -21,14 +21,12 @@ import { ReplicatedLog } from './replicated-log.ts';
 import { virtualProcess, type VirtualProcess } from './virtual-process.ts';
 
 /** Sequences of faults that chance alone would rarely produce. Every run may include them. */
-export const SCENARIOS = ['failed-commit', 'slow-purge', 'late-upload'] as const;
+export const SCENARIOS = ['failed-commit', 'slow-purge', 'late-upload', 'evicted-gap'] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
 export interface SimulationOptions {
   /** Runs only this, on a tiny log. */
   readonly scenario?: Scenario | undefined;
-  /** Also requires that no unreferenced object of the archive has a purged payload. */
-  readonly includesUnreferenced?: boolean | undefined;
   /** Inserts a bug, and returns the function that removes it. */
   readonly mutate?: ((world: World) => () => void) | undefined;
   readonly trace?: ((line: string) => void) | undefined;
@@ -44,7 +42,7 @@ const BUCKET_FAULTS: readonly BucketFault[] = [
   'slow requests',
   'late uploads',
 ];
-const SCENARIO_NODES: Record<Scenario, number> = { 'failed-commit': 1, 'slow-purge': 3, 'late-upload': 1 };
+const SEGMENT_EVENTS = 256;
 const SETTLE_ROUNDS_MAX = 12;
 /** In virtual time. */
 const RUN_MS_MAX = 60 * MINUTE_MS;
@@ -92,13 +90,15 @@ class Simulation implements World {
     this.#options = options;
     this.#trace = (line) => options.trace?.(`${(time.clock.now() / 1000).toFixed(3)} s  ${line}`);
     const onChange = (): void => void (this.#hasChanged = true);
-    const nodes = options.scenario ? SCENARIO_NODES[options.scenario] : random.pick([1, 1, 3]);
+    const { scenario } = options;
+    const nodes = scenario ? (scenario === 'slow-purge' ? 3 : 1) : random.pick([1, 1, 3]);
+    const evicts = (): boolean => random.chance(0.5) || scenario === 'evicted-gap';
     const [log, bucket] = [new ReplicatedLog(nodes, random), new Bucket(random, onChange)];
     const trace = options.trace && this.#trace;
     [this.#log, this.bucket] = [log, bucket];
     this.members = Array.from(
       { length: nodes },
-      (_, id) => new Member({ id, random, log, bucket, evicts: random.chance(0.5), onChange, trace }),
+      (_, id) => new Member({ id, random, log, bucket, evicts: evicts(), onChange, trace }),
     );
   }
 
@@ -106,7 +106,7 @@ class Simulation implements World {
     if (!this.#hasChanged) return undefined;
     this.#hasChanged = false;
     this.#markExpired();
-    return findLoss(this) ?? findReturn(this, this.#options.includesUnreferenced ?? false);
+    return findLoss(this) ?? findReturn(this);
   }
 
   async run(): Promise<string | undefined> {
@@ -143,17 +143,35 @@ class Simulation implements World {
     const member = this.#random.pick(this.members);
     await this.#append(3);
     await sleep(2_000);
+    if (scenario === 'evicted-gap') return this.#evictGap(member);
     if (scenario === 'failed-commit') this.#disturbBucket('failing commits', 5_000);
     if (scenario === 'late-upload') this.#disturbBucket('late uploads', 2_000);
     await this.#append(3);
     await sleep(2_000 + this.#random.below(scenario === 'slow-purge' ? 10_000 : 1_000));
     const event = this.events.at(-1);
-    // No writer can prevent an upload that arrives after the purge.
     if (scenario === 'late-upload') await sleep(LATE_MS_MAX);
     else if (event) await this.#flipBit(event, member);
     if (scenario === 'slow-purge') this.#slowDisk(member, 15_000);
     await this.#erase(event);
     await sleep(scenario === 'slow-purge' ? 15_000 : 3_000);
+  }
+
+  /** Only a failed commit has left copies, and no sweep succeeds until the segment is evicted. */
+  async #evictGap(member: Member): Promise<void> {
+    this.#disturbBucket('failing commits', 5_000);
+    await this.#append(3);
+    await sleep(2_000);
+    const event = this.events.at(-1);
+    if (event) await this.#flipBit(event, member);
+    await this.#erase(event);
+    this.bucket.failsSweeps = true;
+    await sleep(8_000);
+    await this.#append(SEGMENT_EVENTS);
+    await sleep(8_000);
+    this.bucket.failsSweeps = false;
+    if (this.#random.chance(0.5)) await this.#erase(this.events.at(-SEGMENT_EVENTS - 4));
+    else this.#log.elect();
+    await sleep(3_000);
   }
 
   #markExpired(): void {
@@ -210,6 +228,7 @@ class Simulation implements World {
     const { version, tenant } = event;
     await this.#request(`erase version ${version}`, async ({ node }) => {
       event.mayBeErased = true;
+      event.erasedAt ??= Date.now();
       try {
         const erased = await eraseEvents(node, { ranges: [[version, version]], reason: 'request', tenant });
         if (erased.ignored.length === 0) event.erasedBy = erased.version;

@@ -19,9 +19,3 @@ it.each([
     violation = await simulate(seed, { scenario, mutate: MUTANTS[name] });
   expect(violation).toContain(expected);
 });
-
-// A known defect: the object stays until the next sweep, and `purged` does not wait for it.
-it.failing('deletes a late upload of an erased payload before it reports the purge', async () => {
-  for (let seed = 0; seed < 5; seed++)
-    expect(await simulate(seed, { scenario: 'late-upload', includesUnreferenced: true })).toBeUndefined();
-});

@@ -6,8 +6,8 @@ import { Mutex } from '../../base/mutex.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { type LogSigner } from '../../crypto/signer.ts';
 import { type Contents, type ObjectRef, type Part } from '../manifest.ts';
-import { checkpointName, type ObjectClass } from '../object-names.ts';
-import { type LockClass, type ObjectStore } from '../store/object-store.ts';
+import { checkpointName, parseObjectName, type ObjectClass } from '../object-names.ts';
+import { summarizeLocks, type LockClass, type Locks, type ObjectStore } from '../store/object-store.ts';
 import { runSteps, storeEffects, type Effects, type LogEffects, type Steps } from './effects.ts';
 import { extend, sizeOf, type Edit, type Extension, type LocalSegments } from './extend.ts';
 import { lockCheckpoint } from './lock-checkpoint.ts';
@@ -17,6 +17,8 @@ export interface PublishedLog extends LocalSegments, LogEffects {
   readonly signer: LogSigner;
   /** The checkpoint to publish. Undefined while there is none. */
   readonly checkpoint: () => string | undefined;
+  /** Whether the object has a payload that one of the archive's sealed segments is missing. */
+  readonly isNeeded: (name: string, segments: readonly Part[]) => Promise<boolean>;
 }
 
 export interface Transaction {
@@ -37,19 +39,24 @@ export class ArchiveWriter {
   readonly #commits = new Mutex();
   #tenure = newTenure();
   #contents: Contents | undefined;
+  /** The unreferenced payloads objects that Object Lock has kept, and until when. */
+  readonly #locked = new Map<string, number>();
 
   constructor(store: ObjectStore, log: PublishedLog) {
     this.#store = store;
     this.#log = log;
-    // Every deletion passes here. Even an unreferenced object may be the last copy of a payload.
-    const remove = (name: string) => log.restoreFrom(name).then(() => store.remove(name));
-    this.#effects = { ...log, ...storeEffects(store), remove };
+    this.#effects = { ...log, ...storeEffects(store), remove: (name) => this.#remove(name) };
     this.#manifest = new ManifestWriter({ location: store.name, signer: log.signer, random: randomBytes });
   }
 
   /** As of the last commit whose deletions have finished. Undefined unless this is the writer. */
   get contents(): Contents | undefined {
     return this.#manifest.contents && this.#contents;
+  }
+
+  /** As of the last attempts to delete them. Every takeover makes one. */
+  get locks(): Locks | undefined {
+    return summarizeLocks(this.#locked.values());
   }
 
   /** Whether a sweep was attempted since the last takeover or request. */
@@ -108,15 +115,22 @@ export class ArchiveWriter {
       try {
         await this.#claim(this.#manifest.claimDamaged());
         const empty = this.#manifest.contents!;
-        await this.#transact(async (upload) => {
+        const applied = await this.#transact(async (upload) => {
           const { segments, purged } = await prepare(transactionOf(upload));
           const checkpoint = this.#log.checkpoint();
           if (checkpoint === undefined || sizeOf(checkpoint) < (segments.at(-1)?.end ?? 0))
             throw new QedError('busy', 'this node has no published checkpoint that covers the archive yet');
-          const base = { ...empty, segments, purged: Math.min(purged, sizeOf(checkpoint)) };
+          const base = { ...empty, segments };
           const edit = await extend(base, checkpoint, this.#extension(upload));
           await this.#run(this.#manifest.commit(() => edit?.(base) ?? base));
+          return Math.min(purged, sizeOf(checkpoint));
         });
+        if ((this.#manifest.contents?.purged ?? 0) >= applied) return;
+        // The objects of the old manifest may have erased payloads. If one remains, the erasures
+        // stay pending, and are purged like any others.
+        await this.#claim(this.#manifest.claim());
+        if (await this.#sweep())
+          await this.#run(this.#manifest.commit((latest) => ({ ...latest, purged: applied })));
       } finally {
         // The next publication takes over normally, and sweeps.
         this.#manifest.release();
@@ -142,19 +156,52 @@ export class ArchiveWriter {
     return lockCheckpoint(this.#store, checkpoint, this.#log.signer.verifier);
   }
 
-  /** After a repair, the failure of the last sweep is outdated. */
+  /** After a repair or a backfill, the result of the last sweep is outdated. */
   requestSweep(): void {
     this.#tenure.hasSwept = false;
   }
 
-  sweep(): Promise<void> {
+  async sweep(): Promise<void> {
     this.#tenure.hasSwept = true;
-    return this.#exclusively(() => this.#run(this.#manifest.sweep()));
+    await this.#exclusively(() => this.#sweep());
+  }
+
+  /**
+   * Resolves once every selected object is either referenced, deleted or under Object Lock. Rejects
+   * with `busy` while one is being uploaded, or is still needed.
+   */
+  purge(isSelected: (name: string) => boolean): Promise<void> {
+    return this.#exclusively(async () => {
+      if (this.#manifest.pending.some(isSelected) || !(await this.#sweep(isSelected)))
+        throw new QedError('busy', 'an unreferenced object cannot be deleted yet');
+    });
   }
 
   /** Stops writing. The next publication takes over again, and uploads the whole tail. */
   release(): void {
     this.#manifest.release();
+  }
+
+  /** Returns false if an object remains for another reason than Object Lock. */
+  async #sweep(isSelected = (_name: string) => true): Promise<boolean> {
+    const kept = new Set(await this.#run(this.#manifest.sweep(isSelected)));
+    for (const name of this.#locked.keys())
+      if (isSelected(name) && !kept.has(name)) this.#locked.delete(name);
+    return [...kept].every((name) => !isPayloads(name) || this.#locked.has(name));
+  }
+
+  /** Every deletion passes here. Even an unreferenced object may be the last copy of a payload. */
+  async #remove(name: string): Promise<boolean> {
+    if (!isPayloads(name)) return this.#store.remove(name);
+    await this.#log.restoreFrom(name);
+    // Without a claim, what the archive is missing is unknown. The next writer sweeps.
+    const segments = this.#manifest.contents?.segments;
+    if (!segments || (await this.#log.isNeeded(name, segments))) return false;
+    const isRemoved = await this.#store.remove(name);
+    const until = isRemoved ? undefined : await this.#store.lockedUntil?.(name);
+    if (until === undefined) this.#locked.delete(name);
+    else this.#locked.set(name, until);
+    return isRemoved;
   }
 
   async #claim(steps: Steps<void>): Promise<void> {
@@ -196,6 +243,10 @@ export class ArchiveWriter {
   #run<Result>(steps: Steps<Result>): Promise<Result> {
     return runSteps(steps, this.#effects);
   }
+}
+
+function isPayloads(name: string): boolean {
+  return parseObjectName(name)?.kind === 'payloads';
 }
 
 /** The state that lasts from one takeover to the next. */

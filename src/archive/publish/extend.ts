@@ -63,7 +63,8 @@ export async function extend(
     await limiter.run(async () => (tail[i] = kept[i] ?? (await uploadTailPart(range, extension))));
   await limiter.end();
 
-  const isPurged = base.segments.length === 0 || !(await log.hasErasure({ first: base.purged, end: size }));
+  // An erasure is purged only after a sweep, even if all its payloads were in the tail.
+  const isPurged = !(await log.hasErasure({ first: base.purged, end: size }));
   return (latest) => ({
     ...latest,
     checkpoint,

@@ -162,21 +162,33 @@ export class ManifestWriter {
     yield* this.#orRelease(this.#commit(claim, next, added));
   }
 
-  /** Deletes what crashed and replaced writers left behind, unless the archive is damaged. */
-  *sweep(): Steps<void> {
+  /** This writer's uploads that are not committed yet, including those still under way. */
+  get pending(): readonly string[] {
+    return [...(this.#claim?.pending ?? [])];
+  }
+
+  /**
+   * Deletes the selected objects among those that crashed and replaced writers left behind, unless
+   * a selected, referenced one is missing. Returns the names of those that `remove` has kept.
+   */
+  *sweep(isSelected = (_name: string) => true): Steps<string[]> {
     const claim = this.#held();
     const listed = new Set(yield* perform('list'));
     const deleted = yield* perform('listDeleted');
     const referenced = namesOf([...claim.manifest.catalog, ...objectsOf(claim.contents)]);
-    for (const name of referenced) if (!listed.has(name)) throw this.#damaged(name, 'missing');
+    for (const name of referenced)
+      if (isSelected(name) && !listed.has(name)) throw this.#damaged(name, 'missing');
     const garbage = [...new Set([...listed, ...deleted])].filter(
-      (name) => parseObjectName(name) && !referenced.has(name) && !claim.pending.has(name),
+      (name) =>
+        parseObjectName(name) && isSelected(name) && !referenced.has(name) && !claim.pending.has(name),
     );
-    if (garbage.length === 0) return;
+    if (garbage.length === 0) return [];
     yield* this.#checkListedCheckpoints([...listed]);
     // Another writer may have uploaded some of these. After this, it cannot reference them.
     yield* this.fence();
-    for (const name of garbage) yield* perform('remove', name);
+    const kept: string[] = [];
+    for (const name of garbage) if (!(yield* perform('remove', name))) kept.push(name);
+    return kept;
   }
 
   /** Invalidates every earlier manifest, and with it the claims of all other writers. */

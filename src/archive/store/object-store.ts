@@ -60,10 +60,28 @@ export interface ObjectStore {
   readonly listVersions?: (prefix: string) => AsyncIterable<ObjectVersion>;
   /** Deletes an object, if any, with its old versions. Returns false if Object Lock retains one. */
   readonly remove: (name: string) => Promise<boolean>;
+  /**
+   * Unix time in milliseconds at which the last lock on any version of an object ends or ended.
+   * Infinite under a legal hold, and undefined without a lock. Absent if the store never locks.
+   */
+  readonly lockedUntil?: (name: string) => Promise<number | undefined>;
   /** Throws unless the store is safe to write an archive to. Leaves no object behind. */
   readonly checkWritable: () => Promise<void>;
   /** Requests in flight may fail. */
   readonly close: () => Promise<void>;
+}
+
+/** Objects that Object Lock keeps from being deleted. */
+export interface Locks {
+  readonly objects: number;
+  /** The end of the last lock, as given by `lockedUntil`. */
+  readonly until: number;
+}
+
+/** Takes results of `lockedUntil`. Undefined if none is a lock. */
+export function summarizeLocks(results: Iterable<number | undefined>): Locks | undefined {
+  const ends = [...results].filter((end) => end !== undefined);
+  return ends.length > 0 ? { objects: ends.length, until: ends.reduce((a, b) => Math.max(a, b)) } : undefined;
 }
 
 /** Starts the name of the temporary object of `checkWritable`. */

@@ -6,6 +6,7 @@ import {
   checkName,
   isObjectName,
   PROBE_PREFIX,
+  summarizeLocks,
   type LockClass,
   type ObjectStore,
   type ObjectVersion,
@@ -97,10 +98,24 @@ export function openBucket(bucket: Bucket): ObjectStore {
       const response = await send('DELETE', name, { query: { versionId } });
       if (isDeleted(response)) continue;
       // S3 reports a lock and a missing permission with the same code.
-      if (isLocked(await send('HEAD', name, { query: { versionId } }))) return false;
+      if ((lockEndOf(await send('HEAD', name, { query: { versionId } })) ?? 0) > Date.now()) return false;
       throw response.toError();
     }
     return true;
+  }
+
+  async function lockedUntil(name: string): Promise<number | undefined> {
+    // Object Lock requires versioning.
+    isVersioned ||= await readVersioning();
+    if (!isVersioned) return undefined;
+    const ends: (number | undefined)[] = [];
+    for await (const { key, versionId, isDeleteMarker } of listVersions(client, root + name)) {
+      if (key !== root + name || isDeleteMarker) continue;
+      const response = await send('HEAD', name, { query: { versionId } });
+      if (response.status !== 200 && response.status !== 404) throw response.toError();
+      ends.push(lockEndOf(response));
+    }
+    return summarizeLocks(ends)?.until;
   }
 
   async function* list(prefix: string): AsyncGenerator<string> {
@@ -206,6 +221,7 @@ export function openBucket(bucket: Bucket): ObjectStore {
     listOldVersions,
     listVersions: listAllVersions,
     remove,
+    lockedUntil,
     checkWritable: () => checkObjectLock().then(checkConditionalWrites),
     close: client.close,
   };
@@ -221,10 +237,9 @@ function lockHeaders(body: Uint8Array, periodMs: number | undefined): Record<str
   };
 }
 
-function isLocked({ headers }: S3Response): boolean {
-  return (
-    headers['x-amz-object-lock-legal-hold'] === 'ON' || Date.parse(String(headers[RETAIN_UNTIL])) > Date.now()
-  );
+function lockEndOf({ headers }: S3Response): number | undefined {
+  if (headers['x-amz-object-lock-legal-hold'] === 'ON') return Infinity;
+  return Date.parse(String(headers[RETAIN_UNTIL])) || undefined;
 }
 
 function tagOf({ headers: { etag } }: S3Response): string {

@@ -1,5 +1,6 @@
 // The route that erases payloads. Their digests and proofs remain.
 import { z } from 'zod';
+import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { tenantFor } from '../../http/tenant-access.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
@@ -14,6 +15,7 @@ import { pollUntil } from '../../base/sleep.ts';
 
 const JSON_LIMITS = { ...DEFAULT_JSON_LIMITS, valuesMax: 4_000 };
 const WAIT_SECONDS = 30;
+const LOCKS_MS_MIN = 2_000;
 
 const erasureBody = z
   .strictObject({
@@ -28,28 +30,52 @@ const erasureBody = z
       .max(600)
       .optional()
       .describe(`seconds to wait for the archive; default: ${WAIT_SECONDS}`),
+    since: version.optional().describe('`locked` also covers the earlier erasure events from this version'),
   })
   .meta({ id: 'Erasure', examples: [{ ranges: [[0, 0]], reason: 'request of the data subject' }] });
 
 export const erasedResponse = systemEventResponse
   .extend({
     archived: z.boolean().nullable().describe('null if the log has no archive'),
+    locked: z
+      .object({
+        objects: z.int(),
+        until: z
+          .int()
+          .nullable()
+          .describe('Unix time in milliseconds; null under a legal hold of the bucket'),
+      })
+      .optional()
+      .describe('replaced objects that Object Lock retains, and that may still contain the payloads'),
     ignored: z.array(version).describe('named versions that are not erased events of this tenant'),
   })
   .meta({ id: 'Erased' });
 
-export function eraseRoute(app: App, node: Node, { archivePurged }: ArchiveProgress): void {
+type ArchiveStatus = Pick<z.infer<typeof erasedResponse>, 'archived' | 'locked'>;
+
+export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }: ArchiveProgress): void {
   let isClosing = false;
   app.addHook('preClose', (done) => {
     isClosing = true;
     done();
   });
 
-  async function waitForArchive(version: number, seconds: number): Promise<boolean | null> {
-    if (archivePurged?.() === undefined) return null;
+  async function waitForArchive(since: number, version: number, seconds: number): Promise<ArchiveStatus> {
+    if (archivePurged?.() === undefined) return { archived: null };
+    const deadline = performance.now() + seconds * 1000;
     const isPurged = () => (archivePurged() ?? 0) > version;
     await pollUntil(() => isClosing || isPurged(), seconds * 1000);
-    return isPurged();
+    if (!isPurged()) return { archived: false };
+    // Without the store's answer, a copy may remain that the response would not mention.
+    let status: ArchiveStatus = { archived: false };
+    async function findLocks(): Promise<void> {
+      const locks = await archiveLocks?.({ first: Math.min(since, version), end: version + 1 });
+      const until = locks?.until === Infinity ? null : (locks?.until ?? null);
+      status = { archived: true, ...(locks && { locked: { objects: locks.objects, until } }) };
+    }
+    const finding = findLocks().catch((err: unknown) => app.log.warn({ err }, 'cannot list locked objects'));
+    await waitAtMost(Math.max(LOCKS_MS_MIN, deadline - performance.now()), finding);
+    return status;
   }
 
   app.post(
@@ -69,7 +95,11 @@ export function eraseRoute(app: App, node: Node, { archivePurged }: ArchiveProgr
       },
     },
     async (request, reply) => {
-      const { wait = WAIT_SECONDS, ...erasure } = jsonBody(erasureBody, request, JSON_LIMITS);
+      const {
+        wait = WAIT_SECONDS,
+        since = Infinity,
+        ...erasure
+      } = jsonBody(erasureBody, request, JSON_LIMITS);
       erasure.tenant = tenantFor(request.credential, erasure.tenant);
       if (request.headers[ORIGIN_HEADER] === undefined)
         throw new QedError('bad-request', 'an erasure requires the Qed-Origin header', {
@@ -83,8 +113,8 @@ export function eraseRoute(app: App, node: Node, { archivePurged }: ArchiveProgr
         request.credential.name,
       );
       const signed = node.reader.signed(version);
-      const archived = await waitForArchive(version, wait);
-      return sendJson(reply.code(201), withSnapshot({ version, archived, ignored }, signed));
+      const archive = await waitForArchive(since, version, wait);
+      return sendJson(reply.code(201), withSnapshot({ version, ...archive, ignored }, signed));
     },
   );
 }

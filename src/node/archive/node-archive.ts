@@ -4,7 +4,7 @@ import { openManifest, type Contents } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';
 import { ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { createSchedule } from '../../archive/publish/schedule.ts';
-import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
 import { hasGaps } from '../maintenance/repair/archive-repair.ts';
@@ -13,6 +13,8 @@ import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
 import { startTiering } from '../maintenance/tiering.ts';
+import { erasedSegments, findLocked } from '../maintenance/unreferenced-objects.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
 import { gauge } from '../../base/metrics.ts';
 import { hasCode } from '../../base/errors.ts';
 import { type Warning } from '../health.ts';
@@ -46,6 +48,8 @@ export interface NodeArchive {
   readonly size: () => number;
   /** Likewise, the version below which all erasures are applied to the archive. */
   readonly purged: () => number;
+  /** What Object Lock retains in the segments that the erasures within the range name. */
+  readonly locks: (erasures: VersionRange) => Promise<Locks | undefined>;
   /** A failure or a gap. Undefined on followers, which do not write the archive. */
   readonly warning: () => Warning | undefined;
   readonly close: () => Promise<void>;
@@ -93,6 +97,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     },
     size: () => progress().size,
     purged: () => progress().purged,
+    locks: async (erasures) => findLocked(store, key, await erasedSegments(context.state, erasures)),
     warning: () => loop?.failure() ?? gapWarning(writer.contents, options),
     close: async () => {
       // The last acknowledged events may not be cosigned yet.

@@ -5,10 +5,41 @@ import { newKey, recoverIn } from '../../../testutils/fixtures/recovery.ts';
 import { add, isReady, withTestCluster } from '../../../testutils/fixtures/servers.ts';
 import { manifestIn, storeContains } from '../../../testutils/fixtures/store-contents.ts';
 import { until } from '../../../testutils/fixtures/wait-until.ts';
+import { replaceMethod } from '../../../testutils/fakes/replace-method.ts';
+import { payloadRequest } from '../../../testutils/fixtures/records.ts';
+import { append, exportBatches, openState } from '../../../testutils/fixtures/test-state.ts';
 import { encodeManifest } from '../../archive/manifest.ts';
 import { MANIFEST } from '../../archive/object-names.ts';
 import { archiveFiles } from '../../archive/open-archive.ts';
 import { eraseEvents } from '../../features/erasure/service.ts';
+import { nativeHash } from '../../crypto/hash-node.ts';
+import { TABLES } from '../../features/tables.ts';
+import { openStateMachine } from '../../state/open-state-machine.ts';
+import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
+import { versionsFrom } from '../../state/payloads.ts';
+import { PayloadFiles } from '../../storage/segments/payload-files.ts';
+import { verifiedPayloads } from '../read/payload-matches.ts';
+import { sealedObjects } from './published-log.ts';
+
+it('uploads the payloads that are restored while their segment is being sealed', async () => {
+  const peer = await openState();
+  const store = openMemoryStore(memoryDisk());
+  const state = await openStateMachine({ tables: TABLES, store, hash: nativeHash, segmentLength: 256 });
+  await append(peer, payloadRequest(versionsFrom(0, 256).map(String)));
+  await state.importBatches(...(await exportBatches(peer)));
+  const restored = verifiedPayloads(state, (await peer.payloads.page(0, 256, Infinity)).rows);
+  const undo = replaceMethod(PayloadFiles.prototype, 'freeze', (freeze, range) =>
+    freeze(range).finally(() => state.maintenance.add(restored)),
+  );
+  let count = 0;
+  try {
+    for await (const { descriptor } of sealedObjects(state, { first: 0, end: 256 }))
+      if (descriptor.kind === 'payloads') count += descriptor.count;
+  } finally {
+    undo();
+  }
+  expect(count).toBe(256);
+});
 
 it('keeps the payloads of the tail that a new leader lacks', () =>
   withTestCluster(async (cluster) => {

@@ -1,8 +1,9 @@
 // A node's log as the writer of its archive sees it.
+import { type Part } from '../../archive/manifest.ts';
 import { parseObjectName } from '../../archive/object-names.ts';
 import { type PublishedLog } from '../../archive/publish/archive-writer.ts';
 import { REPAIR_HINT } from '../../archive/publish/ownership.ts';
-import { objectCopies } from '../../archive/repair/copies.ts';
+import { objectCopies, type Candidate } from '../../archive/repair/copies.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { QedError } from '../../base/errors.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
@@ -14,9 +15,12 @@ import {
   type VersionRange,
 } from '../../storage/sealed/object.ts';
 import { restore } from '../maintenance/restore.ts';
+import { hasMissing, salvageFor } from '../maintenance/unreferenced-objects.ts';
 import { type Node } from '../node.ts';
 import { segmentOf } from '../maintenance/repair/local-repair.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
+
+const SETTLE_ATTEMPTS = 3;
 
 export function publishedLog(
   { identity, reader, archiveFloor }: Node,
@@ -40,6 +44,7 @@ export function publishedLog(
     render: (range) => sealed.render(range),
     revision: (range) => sealed.revision(range),
     restoreFrom: (name) => restoreFrom(state, store, name),
+    isNeeded: (name, segments) => isNeeded(state, store, name, segments),
     async hasErasure({ first, end }) {
       for await (const { kind } of state.systemEvents(first, end)) if (kind === KIND.erasure) return true;
       return false;
@@ -51,14 +56,19 @@ export function publishedLog(
   };
 }
 
-async function* sealedObjects(
+/**
+ * Only a settled segment is uploaded. The files of another one may neither have a payload that was
+ * restored meanwhile nor list it as missing, and then nothing would ever add it to the archive.
+ */
+export async function* sealedObjects(
   { sealed }: StateMachine,
   { first, end }: VersionRange,
 ): AsyncGenerator<EncodedObject> {
-  if (sealed.end < end || !sealed.isSettled(first)) await sealed.seal();
+  const isSettled = (): boolean => sealed.end >= end && sealed.isSettled(first);
+  for (let attempt = 0; attempt < SETTLE_ATTEMPTS && !isSettled(); attempt++) await sealed.seal();
   const segment = sealed.at(first);
   const changing = new QedError('busy', `the files of versions ${first} to ${end - 1} are being rewritten`);
-  if (!segment) throw changing;
+  if (!segment || !isSettled()) throw changing;
   if (!segment.isLocal)
     throw new QedError('archive-damaged', `the archive lacks the evicted versions ${first} to ${end - 1}`, {
       hint: REPAIR_HINT,
@@ -75,10 +85,28 @@ async function restoreFrom(state: StateMachine, store: ObjectStore, name: string
   const object = parseObjectName(name);
   if (object?.kind !== 'payloads') return;
   const range = { first: object.first, end: segmentOf(state, object.first).end };
-  const { outage } = await restore(state, range, async () => {
-    const reads = [() => store.get(name)];
-    for await (const { version } of store.listOldVersions(name)) reads.push(() => store.get(name, version));
-    return objectCopies(reads.map((get) => ({ ...object, name, read: async () => (await get())?.bytes })));
-  });
+  const { outage } = await restore(state, range, async () =>
+    objectCopies(await versionsOf(store, name, object.first)),
+  );
   if (outage) throw outage.error;
+}
+
+async function isNeeded(
+  state: StateMachine,
+  store: ObjectStore,
+  name: string,
+  segments: readonly Part[],
+): Promise<boolean> {
+  const object = parseObjectName(name);
+  if (object?.kind !== 'payloads') return false;
+  const segment = segments[Math.floor(object.first / state.sealed.segmentLength)];
+  if (!segment || !hasMissing(segment)) return false;
+  return (await salvageFor(state, store, segment, await versionsOf(store, name, object.first))).length > 0;
+}
+
+/** A payloads object and its old versions. */
+async function versionsOf(store: ObjectStore, name: string, first: number): Promise<Candidate[]> {
+  const reads = [() => store.get(name)];
+  for await (const { version } of store.listOldVersions(name)) reads.push(() => store.get(name, version));
+  return reads.map((get) => ({ kind: 'payloads', first, name, read: async () => (await get())?.bytes }));
 }

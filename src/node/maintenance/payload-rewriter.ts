@@ -9,7 +9,6 @@ import { SKEW_MS } from '../../protocol/limits.ts';
 import { type LogView } from '../../protocol/system-events/index.ts';
 import { holdOn } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantIdOf } from '../../protocol/tenant.ts';
-import { namedVersions } from '../../state/erasure-scope.ts';
 import { retentionOf } from '../../state/retention.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { despiteDamage } from '../../storage/sealed/damage.ts';
@@ -21,11 +20,12 @@ import { compressRows, deadlineOf } from '../../storage/segments/payload-block.t
 import { type NewPayload } from '../../storage/segments/types.ts';
 import { type Node } from '../node.ts';
 import { absencesIn, download, payloadsOf, rowsIn, type PayloadsSource } from './archived-objects.ts';
+import { erasedSegments, hasMissing, listUnreferenced, salvageFor } from './unreferenced-objects.ts';
 
 export interface RewriterOptions extends Pick<Node, 'expiryCutoff'> {
   readonly state: StateMachine;
   readonly store: ObjectStore;
-  readonly writer: Pick<ArchiveWriter, 'contents' | 'update'>;
+  readonly writer: Pick<ArchiveWriter, 'contents' | 'update' | 'purge' | 'requestSweep'>;
   readonly now: () => number;
   /** Returns verified copies of some of these payloads. */
   readonly findPayloads: (versions: readonly number[]) => Promise<readonly NewPayload[]>;
@@ -47,22 +47,22 @@ export class PayloadRewriter {
     this.#options = options;
   }
 
-  /** Applies all published erasures together, so that each object is rewritten once. */
+  /**
+   * Applies all published erasures together, so that each object is rewritten once. The tail is
+   * already without their payloads. `purged` advances last, when no other object has them either.
+   */
   async erase(signal: AbortSignal): Promise<void> {
     const { state, writer } = this.#options;
     const { purged = 0, size = 0 } = writer.contents ?? {};
     if (purged >= size) return;
     // One update around all rewrites, which fails if the archive is taken over in between.
     await writer.update(async () => {
-      const affected = new Set<number>();
-      for await (const { kind, payload } of state.systemEvents(purged, size))
-        for (const version of namedVersions(kind, payload))
-          affected.add(version - (version % state.sealed.segmentLength));
-      await this.#forEach(
-        ({ first }) => affected.has(first),
-        (part) => this.#rewrite(part, {}),
-        signal,
-      );
+      const affected = await erasedSegments(state, { first: purged, end: size });
+      const isAffected = ({ first }: Part): boolean => affected.includes(first);
+      await this.#forEach(isAffected, (part) => this.#rewrite(part, {}), signal);
+      // The sweep keeps an object until the payloads that only it has are back in their segment.
+      await this.#salvage(isAffected, signal);
+      if (!affected.isEmpty) await writer.purge(affected.hasObject);
       return (latest) => ({ ...latest, purged: Math.max(latest.purged, size) });
     });
   }
@@ -86,17 +86,39 @@ export class PayloadRewriter {
   async fill(signal: AbortSignal): Promise<number> {
     const { store, findPayloads } = this.#options;
     let missing = 0;
+    await this.#salvage(() => true, signal);
     await this.#forEach(
-      ({ objects }) => objects.some((object) => object.kind === 'payloads' && object.withheld > 0),
+      hasMissing,
       async (part) => {
         const { missing: versions } = await absencesIn(payloadsOf(store, part));
         const found = await findPayloads(versions);
-        if (found.length > 0) await this.#rewrite(part, { found });
+        if (found.length > 0) await this.#add(part, found);
         else missing += versions.length;
       },
       signal,
     );
     return missing;
+  }
+
+  /** Moves payloads that the selected segments are missing out of unreferenced objects. */
+  async #salvage(isSelected: (part: Part) => boolean, signal: AbortSignal): Promise<void> {
+    const { state, store } = this.#options;
+    let listing: ReturnType<typeof listUnreferenced> | undefined;
+    await this.#forEach(
+      (part) => isSelected(part) && hasMissing(part),
+      async (part) => {
+        listing ??= listUnreferenced(store, () => this.#contents());
+        const found = await salvageFor(state, store, part, await listing);
+        if (found.length > 0) await this.#add(part, found);
+      },
+      signal,
+    );
+  }
+
+  async #add(part: Part, found: readonly NewPayload[]): Promise<void> {
+    await this.#rewrite(part, { found });
+    // An earlier sweep may have kept an object for these.
+    this.#options.writer.requestSweep();
   }
 
   /** A damaged segment does not delay the others. */
@@ -157,9 +179,11 @@ export class PayloadRewriter {
 
       const old: string[] = [];
       const uploaded: ArchivedObject[] = [];
-      async function add({ descriptor, bytes }: EncodedObject): Promise<void> {
+      const add = async ({ descriptor, bytes }: EncodedObject): Promise<void> => {
+        // An erasure may have overtaken this rewrite, and its sweep waits only for begun uploads.
+        if (this.#partAt(part.first) !== part) throw conflict();
         uploaded.push({ ...descriptor, name: (await upload(descriptor, bytes)).name });
-      }
+      };
       for await (const { removed, added } of revisePayloads(codec, objects, {
         absences: { erased, missing },
         expiry,

@@ -112,10 +112,23 @@ function registerProgress({ node, context: { state, metrics, now }, writer }: Ti
     'Events that this node reads from the archive.',
     () => state.sealed.evictedEnd,
   );
+  const locks = () => (node.cluster.status().isLeader ? writer.locks : undefined);
+  gauge(
+    metrics.registry,
+    'qed_archive_locked_objects',
+    'Replaced payloads objects that Object Lock retains, with any erased or expired payloads. 0 on followers.',
+    () => locks()?.objects ?? 0,
+  );
+  gauge(
+    metrics.registry,
+    'qed_archive_locked_until_seconds',
+    'Unix time at which the last of those locks ends. +Inf under a legal hold, and 0 without any.',
+    () => (locks()?.until ?? 0) / 1000,
+  );
   gauge(
     metrics.registry,
     'qed_unpurged_erasure_seconds',
-    'Age of the oldest erasure that is not yet applied to the archive. 0 on followers.',
+    'Age of the oldest erasure whose payloads are still in the archive, locked objects aside. 0 on followers.',
     // A failed database must not fail the whole scrape.
     async () => (await unpurgedMs().catch(() => NaN)) / 1000,
   );

@@ -1,0 +1,103 @@
+// What the archive's unreferenced payloads objects hold. Crashed writers, failed commits and late
+// uploads leave them behind, and Object Lock retains replaced ones. They matter in two ways:
+//
+// - One may have the last copy of a payload that a sealed segment lists as missing. The segment may
+//   be evicted, so that no node can take the payload. It goes straight back into the archive
+//   (payload-rewriter.ts), and until then the writer does not delete the object.
+// - One may have an erased payload. The erasure is purged only after a sweep of its segments, and
+//   its response names what Object Lock has kept from that sweep.
+import { objectsOf, type Contents, type Part } from '../../archive/manifest.ts';
+import { parseObjectName } from '../../archive/object-names.ts';
+import { openArchive } from '../../archive/open-archive.ts';
+import { objectCopies, type Candidate } from '../../archive/repair/copies.ts';
+import { listObjects, type ListedObject } from '../../archive/repair/discover.ts';
+import { summarizeLocks, type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
+import { type Verifier } from '../../crypto/vkey.ts';
+import { namedVersions } from '../../state/erasure-scope.ts';
+import { type StateMachine } from '../../state/state-machine.ts';
+import { unlessDamaged } from '../../storage/sealed/damage.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
+import { bundleOf, groupBy } from '../../storage/segments/layout.ts';
+import { type NewPayload } from '../../storage/segments/types.ts';
+import { absencesIn, payloadsOf } from './archived-objects.ts';
+import { findCopies } from './restore.ts';
+
+const SALVAGE_BYTES = 16 * 1024 * 1024;
+
+/** The segments, sealed or not, that some erasures name. */
+export interface ErasedSegments {
+  readonly isEmpty: boolean;
+  readonly includes: (version: number) => boolean;
+  /** Whether the name is that of a payloads object of one of them. */
+  readonly hasObject: (name: string) => boolean;
+}
+
+/** For the erasure events within the range. */
+export async function erasedSegments(state: StateMachine, events: VersionRange): Promise<ErasedSegments> {
+  const numberOf = (version: number): number => Math.floor(version / state.sealed.segmentLength);
+  const numbers = new Set<number>();
+  for await (const { kind, payload } of state.systemEvents(events.first, events.end))
+    for (const version of namedVersions(kind, payload)) numbers.add(numberOf(version));
+  const includes = (version: number): boolean => numbers.has(numberOf(version));
+  function hasObject(name: string): boolean {
+    const object = parseObjectName(name);
+    return object?.kind === 'payloads' && includes(object.first);
+  }
+  return { isEmpty: numbers.size === 0, includes, hasObject };
+}
+
+/** With their old versions. `read` is called after the listing, so it knows every listed commit. */
+export async function listUnreferenced(
+  store: ObjectStore,
+  read: () => Contents | Promise<Contents>,
+): Promise<ListedObject[]> {
+  const listed = await listObjects(store);
+  const referenced = new Set(objectsOf(await read()).map(({ name }) => name));
+  return listed.filter(({ kind, name }) => kind === 'payloads' && !referenced.has(name));
+}
+
+export function hasMissing({ objects }: Part): boolean {
+  return objects.some((object) => object.kind === 'payloads' && object.withheld > 0);
+}
+
+/**
+ * Verified copies, in these objects, of payloads that the segment lists as missing. Includes
+ * expired ones, because only expiry, with its cutoff, may decide that they can go.
+ */
+export async function salvageFor(
+  state: StateMachine,
+  store: ObjectStore,
+  segment: Part,
+  candidates: readonly Candidate[],
+): Promise<NewPayload[]> {
+  const own = candidates.filter(({ first }) => first >= segment.first && first < segment.end);
+  if (own.length === 0) return [];
+  const sources = objectCopies(own);
+  const { missing } = await absencesIn(payloadsOf(store, segment));
+  const wanted = missing.filter((version) => state.payloads.erasedBy(version) === undefined);
+  const found: NewPayload[] = [];
+  let bytes = 0;
+  for (const versions of groupBy(wanted, bundleOf).values()) {
+    if (bytes >= SALVAGE_BYTES) break;
+    // Without its entry, a payload can be neither verified nor served.
+    for (const row of (await unlessDamaged(() => findCopies(state, versions, sources))) ?? []) {
+      found.push(row);
+      bytes += row.payload.length;
+    }
+  }
+  return found;
+}
+
+/** Asks the store, so that any node can answer. Undefined if these segments have no such lock. */
+export async function findLocked(
+  store: ObjectStore,
+  key: Verifier,
+  segments: ErasedSegments,
+): Promise<Locks | undefined> {
+  if (!store.lockedUntil) return undefined;
+  const unreferenced = await listUnreferenced(store, () => openArchive(store, key));
+  const ends: (number | undefined)[] = [];
+  for (const name of new Set(unreferenced.map((object) => object.name)))
+    if (segments.hasObject(name)) ends.push(await store.lockedUntil(name));
+  return summarizeLocks(ends);
+}
