@@ -5,8 +5,11 @@ function open() {
   const steps: string[] = [];
   const record = (step: string) => Promise.resolve(void steps.push(step));
   const batches = new Batches(
-    (lines) =>
-      lines.includes('bad') ? Promise.reject(new Error('rejected')) : record(`send ${lines.length}`),
+    {
+      bytesOf: (line: string) => line.length + 1,
+      deliver: (lines) =>
+        lines.includes('bad') ? Promise.reject(new Error('rejected')) : record(`send ${lines.length}`),
+    },
     (next) => record(`save ${next}`),
   );
   return { steps, batches };

@@ -1,18 +1,22 @@
-// Delivers lines in order, one bounded batch at a time, and then records how far delivery has got.
+// Delivers items in order, one bounded batch at a time, and then records how far delivery has got.
 
-const BATCH_LINES_MAX = 500;
-/** A longer line is sent alone. */
+const BATCH_ITEMS_MAX = 500;
+/** A larger item is sent alone. */
 const BATCH_BYTES_MAX = 1_000_000;
 
-/** Resolves once the receiver has accepted all lines. */
-export type Deliver = (lines: readonly string[]) => Promise<void>;
+export interface Receiver<Item> {
+  readonly bytesOf: (item: Item) => number;
+  /** Resolves once the receiver has accepted all items. */
+  readonly deliver: (items: readonly Item[]) => Promise<void>;
+}
+
 export type SavePosition = (next: number) => Promise<void>;
 
-export class Batches {
-  readonly #deliver: Deliver;
+export class Batches<Item> {
+  readonly #receiver: Receiver<Item>;
   readonly #save: SavePosition | undefined;
   readonly #failure = new AbortController();
-  #lines: string[] = [];
+  #items: Item[] = [];
   #bytes = 0;
   /** Every match before this version was added. */
   #next = 0;
@@ -21,8 +25,8 @@ export class Batches {
   #sending = Promise.resolve();
   #isQueued = false;
 
-  constructor(deliver: Deliver, save?: SavePosition) {
-    this.#deliver = deliver;
+  constructor(receiver: Receiver<Item>, save?: SavePosition) {
+    this.#receiver = receiver;
     this.#save = save;
   }
 
@@ -31,11 +35,11 @@ export class Batches {
     return this.#failure.signal;
   }
 
-  async add(line: string, next = this.#next): Promise<void> {
+  async add(item: Item, next = this.#next): Promise<void> {
     await this.#sending;
-    const size = Buffer.byteLength(line) + 1;
-    if (this.#lines.length === BATCH_LINES_MAX || this.#bytes + size > BATCH_BYTES_MAX) await this.drain();
-    this.#lines.push(line);
+    const size = this.#receiver.bytesOf(item);
+    if (this.#items.length === BATCH_ITEMS_MAX || this.#bytes + size > BATCH_BYTES_MAX) await this.drain();
+    this.#items.push(item);
     this.#bytes += size;
     this.#next = next;
   }
@@ -55,11 +59,11 @@ export class Batches {
   }
 
   async #send(): Promise<void> {
-    const [lines, next] = [this.#lines, this.#next];
-    this.#lines = [];
+    const [items, next] = [this.#items, this.#next];
+    this.#items = [];
     this.#bytes = 0;
     this.#isQueued = false;
-    if (lines.length > 0) await this.#deliver(lines);
+    if (items.length > 0) await this.#receiver.deliver(items);
     if (next > this.#saved) await this.#save?.(next);
     this.#saved = next;
   }

@@ -17,7 +17,7 @@ it(
       async ({ url, vkey, directory }) => {
         const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
         const logged: string[] = [];
-        const received: string[] = [];
+        const received: unknown[] = [];
         /** Per batch, the number of events that the receiver already had. Negative for a gap. */
         const overlaps: number[] = [];
         let onBatch: (() => void) | undefined;

@@ -163,6 +163,26 @@ it('rejects an export with invalid UTF-8 in place of a replacement character', (
     expect((await qed(`verify ${path} --vkey ${vkey}`)).err).toContain('not UTF-8');
   }));
 
+it('continues past an erased event at a receiver that requires an event in each line', () =>
+  withLog(async (qed, cursor) => {
+    await qed('add --event {"id":1}');
+    await qed('erase --query event-1 --reason request --yes');
+    const events: unknown[] = [];
+    await withReceiver(
+      (batch) => (events.push(...batch.map(({ event }) => event)), 200),
+      async (url) => {
+        expect(await qed(`search --cursor ${cursor} --post ${url}`)).toMatchObject({ exitCode: 0 });
+      },
+    );
+    expect(events).toEqual(['event-0', { 'qed:payload': 'erased' }, 'event-2', 'event-3', { id: 1 }]);
+  }));
+
+it('posts only NDJSON and OTLP, and prints no OTLP', () =>
+  withLog(async (qed) => {
+    expect((await qed('search --format otlp')).err).toContain('requires --post');
+    expect((await qed('search --format csv --post http://127.0.0.1:1')).err).toContain('cannot send');
+  }));
+
 it('sends headers, stops at a rejection, retries and splits batches', () =>
   withLog(async (qed, cursor) => {
     const statuses = [401, 503, 413];

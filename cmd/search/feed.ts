@@ -1,32 +1,49 @@
 // --follow, --cursor and --post: delivers matches at least once, in order and without gaps.
 import { QedError } from '../../src/base/errors.ts';
-import { type SearchStatus } from '../../src/client/search/api.ts';
+import { type Match, type SearchStatus } from '../../src/client/search/api.ts';
 import { indexNotes } from '../../src/verify/index-reliance.ts';
 import { readSeconds, readText } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Connection } from '../client/connect.ts';
 import { exitWith } from '../client/print.ts';
-import { Batches, type Deliver } from './batches.ts';
+import { Batches, type Receiver } from './batches.ts';
 import { type Cursor } from './cursor.ts';
 import { checkVersions, type Flags, type SearchRequest } from './flags.ts';
 import { matchHeader, matchLine, printer, printStatus } from './output.ts';
-import { createPoster } from './post.ts';
+import { createPoster, NDJSON } from './post.ts';
 
 interface Feed extends Connection, SearchRequest {
   readonly cursor: Cursor | undefined;
 }
 
+interface Destination<Item> extends Receiver<Item> {
+  /** Precedes the matches, unless the feed is resumed. */
+  readonly header?: readonly Item[];
+  readonly encode: (match: Match) => Item;
+}
+
 export async function runFeed(feed: Feed, flags: Flags, context: ProcessContext): Promise<void> {
+  const { post, format = 'text' } = flags;
+  if (post !== undefined) return feedTo(await posterOf(post, flags, context), feed, flags, context);
+  const encode = (match: Match): string => matchLine(match, format);
+  return feedTo({ ...printer(context), header: matchHeader(format), encode }, feed, flags, context);
+}
+
+async function feedTo<Item>(
+  destination: Destination<Item>,
+  feed: Feed,
+  flags: Flags,
+  context: ProcessContext,
+): Promise<void> {
   const { client, trust, cursor, query, scope } = feed;
-  const { format = flags.post === undefined ? 'text' : 'ndjson', time, system, strict } = flags;
-  const deliver = receiverOf(flags, context);
+  const { time, system, strict } = flags;
   const tenant = scope.tenant === null ? null : client.tenant;
   const position = cursor?.bind(trust, { query, tenant, time, system, strict }, scope.since);
   const from = position?.next ?? (await firstVersion(feed, flags));
   // Otherwise a restart before the first delivery would move a relative start.
   await position?.save(from);
 
-  const batches = new Batches(deliver, position?.save);
+  const batches = new Batches(destination, position?.save);
   let unknown = 0;
   let hasNotedIndex = false;
   function onProgress(status: SearchStatus): void {
@@ -52,9 +69,9 @@ export async function runFeed(feed: Feed, flags: Flags, context: ProcessContext)
     signal: batches.failed,
   });
   try {
-    if (position?.next === undefined) for (const line of matchHeader(format)) await batches.add(line);
+    if (position?.next === undefined) for (const item of destination.header ?? []) await batches.add(item);
     for await (const match of flags.follow === true ? search.follow(errorReporter(context)) : search)
-      await batches.add(matchLine(match, format), match.version + 1);
+      await batches.add(destination.encode(match), match.version + 1);
   } finally {
     await batches.drain();
   }
@@ -83,8 +100,7 @@ async function firstVersion({ client, query, scope }: Feed, flags: Flags): Promi
   }
 }
 
-function receiverOf({ post: url, header = [], timeout }: Flags, context: ProcessContext): Deliver {
-  if (url === undefined) return printer(context);
+async function posterOf(url: string, { format, header = [], timeout }: Flags, context: ProcessContext) {
   const headers = header.flatMap((one) =>
     one.startsWith('@')
       ? readText(one.slice(1), '--header')
@@ -93,7 +109,9 @@ function receiverOf({ post: url, header = [], timeout }: Flags, context: Process
       : one,
   );
   const timeoutMs = readSeconds(timeout, '--timeout');
-  return createPoster({ url, headers, timeoutMs, onError: errorReporter(context) });
+  const protocol = format === 'otlp' ? (await import('./otlp.ts')).OTLP : NDJSON;
+  const onError = errorReporter(context);
+  return createPoster({ url, protocol, headers, timeoutMs, onError, onWarning: (text) => context.err(text) });
 }
 
 /** Reports connection errors, suppressing consecutive duplicates. */

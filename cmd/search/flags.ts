@@ -62,9 +62,9 @@ export const options = {
       describe: 'Stop after this many matches, or values of --count-by; a feed starts this many back',
     },
     format: {
-      choices: ['text', 'ndjson', 'csv'] as const,
-      describe: 'Format of the results',
-      defaultDescription: 'text',
+      choices: ['text', 'ndjson', 'csv', 'otlp'] as const,
+      describe: 'Format of the results; otlp requires --post',
+      defaultDescription: 'text; ndjson with --post',
     },
     count: { type: 'boolean', describe: 'Print only the number of matches' },
     'count-by': { type: 'string', describe: 'Count the matches by the values of this field' },
@@ -76,7 +76,7 @@ export const options = {
       type: 'string',
       describe: 'File that records delivery; if it exists, resume from it',
     },
-    post: { type: 'string', describe: 'Send the matches to this URL in NDJSON batches' },
+    post: { type: 'string', describe: 'Send the matches to this URL in batches, as NDJSON or OTLP logs' },
     header: {
       ...listOption,
       implies: 'post',
@@ -100,7 +100,7 @@ const CONFLICTS: readonly (readonly [readonly Name[], readonly Name[]])[] = [
   [['sort'], [...FEED_FLAGS, 'count', 'count-by', 'save']],
   [['count'], ['count-by', 'save']],
   [['count-by'], ['save']],
-  [['format'], ['count', 'save', 'post', 'json']],
+  [['format'], ['count', 'save', 'json']],
   [['tenant'], ['default-tenant']],
 ];
 
@@ -120,6 +120,9 @@ export function readRequest(flags: Flags, now: number): SearchRequest {
     const [one, other] = [givenOf(flags, left), givenOf(flags, right)];
     if (one && other) throw usage(`--${one} cannot be combined with --${other}`);
   }
+  if (flags.post === undefined && flags.format === 'otlp') throw usage('--format otlp requires --post');
+  if (flags.post !== undefined && (flags.format === 'text' || flags.format === 'csv'))
+    throw usage(`--post cannot send --format ${flags.format}`, { hint: 'Use ndjson or otlp.' });
   if (flags.limit !== undefined && !isSize(flags.limit)) throw usage('--limit: not a non-negative integer');
   const first = readBound(flags.since, 'since', now);
   const last = readBound(flags.until, 'until', now);

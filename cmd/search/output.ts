@@ -5,8 +5,9 @@ import { hasControls } from '../cli/escape-controls.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventLine, visible } from '../client/print-events.ts';
 import { reportVerdict } from '../client/print.ts';
-import { type Deliver } from './batches.ts';
+import { type Receiver } from './batches.ts';
 import { type Flags } from './flags.ts';
+import { ndjsonLine } from './ndjson.ts';
 import { encodeBase64, encodeHex } from '../../src/crypto/encoding.ts';
 import { formatPayload } from '../../src/protocol/proofs/listed-entry.ts';
 
@@ -23,7 +24,7 @@ export function matchHeader(format: Format): readonly string[] {
 }
 
 export function matchLine(match: Match, format: Format): string {
-  if (format === 'ndjson') return JSON.stringify(match);
+  if (format === 'ndjson') return ndjsonLine(match);
   if (format === 'csv') return csvLine(csvCells(match));
   return eventLine({ ...match, time: match.eventTime });
 }
@@ -70,10 +71,13 @@ export function countLines({ values, missing }: FieldCounts, format: Format): re
 }
 
 /** Waits for a slow reader, so that results do not pile up in memory. */
-export function printer(context: ProcessContext): Deliver {
-  return async (lines) => {
-    context.out(lines.join('\n'));
-    await context.flush?.();
+export function printer(context: ProcessContext): Receiver<string> {
+  return {
+    bytesOf: (line) => Buffer.byteLength(line) + 1,
+    async deliver(lines) {
+      context.out(lines.join('\n'));
+      await context.flush?.();
+    },
   };
 }
 

@@ -123,7 +123,7 @@ describe('control characters', () => {
   it('are escaped in NDJSON, which keeps its value', async () => {
     const { user } = JSON.parse(text) as { user: string };
     expect(Object.values(JSON.parse(await print('--format ndjson')) as object)).toEqual(
-      expect.arrayContaining([text, [label]]),
+      expect.arrayContaining([JSON.parse(text), [label]]),
     );
     expect(JSON.parse(await print('--count-by user --format ndjson'))).toEqual({ count: 1, value: user });
   });

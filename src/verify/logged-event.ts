@@ -11,7 +11,7 @@ import {
 } from '../protocol/proofs/payloads.ts';
 import { type Check } from './checks.ts';
 
-/** `JSON.stringify` gives the format of `qed search --format ndjson`. */
+/** `JSON.stringify` gives the format of `qed search --json`. */
 export interface LoggedEvent {
   readonly version: number;
   /** Unix time in milliseconds, by the log's clock. */

@@ -69,6 +69,10 @@ export const MESSAGES = {
   },
   ArrayValue: { values: [1, ['AnyValue']] },
   KeyValueList: { values: [1, ['KeyValue']] },
+  Response: { partialSuccess: [1, 'PartialSuccess'] },
+  PartialSuccess: { rejectedLogRecords: [1, 'integer'], errorMessage: [2, 'text'] },
+  /** google.rpc.Status, the body of an error response. */
+  Status: { message: [2, 'text'] },
 } as const satisfies Readonly<Record<string, Fields>>;
 
 /** Maximum message nesting. Each array or map value uses up to three levels. */

@@ -1,0 +1,24 @@
+// The lines of --format ndjson. Each has an `event` that is not blank, which Splunk requires.
+import { type Match } from '../../src/client/search/api.ts';
+import { encodeBase64 } from '../../src/crypto/encoding.ts';
+import { eventJson } from '../../src/verify/logged-event.ts';
+import { parseStructured } from './structured-payload.ts';
+
+/** Includes control characters, which receivers trim like spaces. */
+const BLANK = /^[\s\p{Control}]*$/u;
+
+/** `event` comes last, so that a pattern finds the line's own fields before the payload's. */
+export function ndjsonLine(match: Match): string {
+  const { event, text = '', payload, eventTime, verified } = match;
+  const isText = !BLANK.test(text);
+  const eventBase64 = event && !isText ? encodeBase64(event) : undefined;
+  const fields = eventJson({ ...match, event: undefined, text: undefined });
+  const head = JSON.stringify({ ...fields, eventTime, verified, eventBase64 }).slice(0, -1);
+  const content = isText ? embed(text) : JSON.stringify({ 'qed:payload': event ? 'base64' : payload });
+  return `${head},"event":${content}}`;
+}
+
+/** Copies the text, so that numbers keep their digits. JSON has line breaks only between tokens. */
+function embed(text: string): string {
+  return parseStructured(text) ? text.replace(/[\n\r][ \t\n\r]*/g, '') : JSON.stringify(text);
+}

@@ -1,0 +1,131 @@
+// Feeds a real VictoriaLogs, whose OTLP decoder is independent of this project.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { createClient } from '../../src/client/client.ts';
+import { encodeHex } from '../../src/crypto/encoding.ts';
+import { findProgram, itWith } from '../../testutils/e2e/harness/find-program.ts';
+import { programArgs } from '../../testutils/e2e/harness/programs.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
+import { freePort } from '../../testutils/fixtures/temp.ts';
+import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+
+const EVENTS = 1_800;
+const OLD_TIME = '2023-07-10T12:00:00.123Z';
+const GUIDE = readFileSync(new URL('../../docs/guides/feed.md', import.meta.url).pathname, 'utf8');
+
+type Query = (query: string) => Promise<Record<string, string>[]>;
+
+async function withVictoriaLogs(directory: string, work: (url: string, query: Query) => Promise<void>) {
+  const address = `127.0.0.1:${await freePort()}`;
+  const url = `http://${address}`;
+  const flags = [`-httpListenAddr=${address}`, `-storageDataPath=${directory}`, '-retentionPeriod=100y'];
+  const child = spawn(findProgram('victoria-logs')!, flags, { stdio: 'ignore' });
+  const ended = once(child, 'close');
+  const query: Query = async (text) => {
+    await (await fetch(`${url}/internal/force_flush`, { method: 'POST' })).text();
+    const body = new URLSearchParams({ query: text });
+    const lines = (await (await fetch(`${url}/select/logsql/query`, { method: 'POST', body })).text()).split(
+      '\n',
+    );
+    return lines.slice(0, -1).map((line) => JSON.parse(line) as Record<string, string>);
+  };
+  try {
+    await until('VictoriaLogs listens', () =>
+      fetch(`${url}/health`).then(
+        ({ ok }) => ok,
+        () => false,
+      ),
+    );
+    await work(`${url}/insert/opentelemetry/v1/logs`, query);
+  } finally {
+    child.kill('SIGKILL');
+    await ended;
+  }
+}
+
+itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2')(
+  'delivers every event to VictoriaLogs, past an erased one and a SIGKILL',
+  () =>
+    withTestServer(
+      async ({ url, vkey, directory }) => {
+        const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+        const log = ['-e', url, '-k', API_KEY, '--vkey', vkey];
+        const payment = await client.add(
+          `{"time":"${OLD_TIME}","user":{"name":"zoë"},"id":9007199254740993,"debt":-5,"rate":0.25,"ok":false,"to":[1,"a"]}`,
+          { tenant: 'acme', labels: ['account:42', 'kind:payment'] },
+        );
+        const secret = await client.add({ user: 'bob' });
+        const events = Array.from({ length: EVENTS }, (_, n) => ({
+          n,
+          outcome: n % 600 ? 'success' : 'denied',
+        }));
+        const { versions } = await client.addBulk([...events, 'plain text', '', Uint8Array.of(0xff), 'null']);
+        const erase = ['erase', '--query', 'bob', '--reason', 'request', '--yes'];
+        expect(await runQed([...erase, ...log])).toMatchObject({ exitCode: 0 });
+
+        await withVictoriaLogs(join(directory, 'victoria'), async (receiver, query) => {
+          const feed = (to: string, ...more: string[]) => {
+            const flags = ['--cursor', join(directory, 'cursor'), '--format', 'otlp', '--post', to, ...more];
+            return spawn(process.execPath, [...programArgs('qed'), 'search', ...flags, ...log], {
+              env: { ...process.env, XDG_CONFIG_HOME: directory },
+              stdio: 'ignore',
+              timeout: 60_000,
+            });
+          };
+          // The feed dies after VictoriaLogs has stored its second batch, before the response.
+          let requests = 0;
+          const relay = createServer((request, response) => {
+            void buffer(request).then(async (body) => {
+              const headers = { 'content-type': request.headers['content-type']! };
+              const { status } = await fetch(receiver, { method: 'POST', headers, body });
+              if (++requests < 2) response.writeHead(status).end();
+              else first.kill('SIGKILL');
+            });
+          });
+          await once(relay.listen(0, '127.0.0.1'), 'listening');
+          const first = feed(`http://127.0.0.1:${(relay.address() as AddressInfo).port}`, '-f');
+          expect(await once(first, 'exit').finally(() => relay.close())).toEqual([null, 'SIGKILL']);
+          const delivered = async () =>
+            (await query('* | uniq by (qed.version)'))
+              .map((row) => Number(row['qed.version']))
+              .sort((a, b) => a - b);
+          expect((await delivered()).length).toBeLessThan(EVENTS);
+
+          expect(await once(feed(receiver), 'exit')).toEqual([0, null]);
+          const all = [payment.version, secret.version, ...versions];
+          await until('all events are searchable', async () => (await delivered()).length >= all.length);
+          expect(await delivered()).toEqual(all);
+          expect(await query('qed.tenant:=acme qed.labels:"account:42" user.name:=zoë')).toMatchObject([
+            {
+              _time: OLD_TIME,
+              _stream: '{service.name="qed"}',
+              id: '9007199254740993',
+              debt: '-5',
+              rate: '0.25',
+              ok: 'false',
+              to: '[1,"a"]',
+              'qed.version': String(payment.version),
+              'qed.digest': encodeHex(payment.eventDigest),
+              'qed.labels': '["account:42","kind:payment"]',
+            },
+          ]);
+          expect(await query('qed.payload:=erased')).toMatchObject([
+            { 'qed.version': String(secret.version) },
+          ]);
+          expect(await query('user:bob')).toEqual([]);
+          expect(await query('"plain text"')).toHaveLength(1);
+          const alert = /expr: '(.*)'/.exec(GUIDE)![1]!;
+          expect(await query(alert.replace('>10', '>0'))).toMatchObject([{ denied: '3' }]);
+          expect(await query(alert)).toEqual([]);
+        });
+      },
+      { storeEvents: true },
+    ),
+  180_000,
+);
