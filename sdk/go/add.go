@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
@@ -68,6 +69,18 @@ type Added struct {
 	proof func(context.Context) ([]byte, error)
 	// Incomplete is why the receipt is only partly verified, or nil. See Config.AllowIncomplete.
 	Incomplete error
+}
+
+// MarshalJSON writes the fields that the results of all SDKs have. That is not a proof: use Proof.
+func (a Added) MarshalJSON() ([]byte, error) {
+	return json.Marshal(struct {
+		Version        int64          `json:"version"`
+		Time           int64          `json:"time"`
+		EventDigest    Digest         `json:"eventDigest"`
+		Writer         string         `json:"writer"`
+		Verified       bool           `json:"verified"`
+		SignedSnapshot SignedSnapshot `json:"signedSnapshot"`
+	}{a.Version, a.Time.UnixMilli(), a.EventDigest, a.Writer, a.Incomplete == nil && a.proof != nil, a.SignedSnapshot})
 }
 
 // Proof returns the receipt as a document for [Verifier] or `qed verify`. It reveals the

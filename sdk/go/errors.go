@@ -16,6 +16,9 @@ type Error struct {
 	// verify`.
 	Evidence json.RawMessage
 	Cause    error
+
+	// original is set for key-reused if only a generated salt and time differ. It is not verified.
+	original *generated
 }
 
 func (e *Error) Error() string {

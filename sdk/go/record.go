@@ -21,6 +21,8 @@ type Entity struct {
 	Type  string `json:"type,omitempty"`
 	Name  string `json:"name,omitempty"`
 	Email string `json:"email,omitempty"`
+	// Metadata has other attributes, such as a "role".
+	Metadata map[string]any `json:"metadata,omitempty"`
 }
 
 // AuditEvent is the standard audit event. Action and Actor are required.
@@ -40,24 +42,81 @@ type AuditEvent struct {
 	Metadata map[string]any `json:"metadata,omitempty"`
 }
 
-// Record is like Add for a standard audit event. Its salt makes each call log a new event.
-func (c *Client) Record(ctx context.Context, event AuditEvent) (*Added, error) {
-	payload, err := event.payload(time.UnixMilli(c.clock.millis()))
-	if err != nil {
-		return nil, err
+const timestampLayout = "2006-01-02T15:04:05.000Z"
+
+// generated is what Record adds to an event.
+type generated struct {
+	salt string
+	// now is the default of OccurredAt.
+	now time.Time
+}
+
+// readGenerated returns nil unless both values have exactly the form that Record writes.
+func readGenerated(value any) *generated {
+	fields, _ := value.(map[string]any)
+	salt, _ := fields["salt"].(string)
+	text, _ := fields["occurredAt"].(string)
+	now, err := time.Parse(timestampLayout, text)
+	if _, isSalt := decodeHex(salt, 16); !isSalt || err != nil || now.Format(timestampLayout) != text {
+		return nil
 	}
-	added, err := c.Add(ctx, payload, WithTenant(event.Tenant.or(c.tenant)))
+	return &generated{salt, now}
+}
+
+// Record is like Add for a standard audit event, to which it adds a random salt. Each call logs a
+// new event, unless it has [WithIdempotencyKey]: calls with the same key, event and credential
+// within ten minutes log it once, also from another process. It takes no other option.
+func (c *Client) Record(ctx context.Context, event AuditEvent, options ...AddOption) (*Added, error) {
+	var chosen addOptions
+	for _, option := range options {
+		option(&chosen)
+	}
+	if len(chosen.labels) > 0 || !chosen.tenant.isZero() {
+		return nil, invalidRecord(errors.New("its only option is WithIdempotencyKey"))
+	}
+	// A log that never sees the payload must not choose its salt.
+	if chosen.hasKey && c.digestsOnly {
+		err := fail("bad-request", "cannot record with an idempotency key if payloads are not sent")
+		return nil, withHint(err, "Keep the result of Salted, and pass it to Add with the key.")
+	}
+	options = append(slices.Clip(options), WithTenant(event.Tenant.or(c.tenant)))
+	send := func(values generated) (*Added, error) {
+		payload, err := event.payload(values)
+		if err != nil {
+			return nil, err
+		}
+		return c.Add(ctx, payload, options...)
+	}
+	added, err := send(generated{randomKey(), time.UnixMilli(c.clock.millis())})
 	var failed *Error
-	if errors.As(err, &failed) && (failed.Code == "outcome-unknown" || failed.Hint == unverifiedHint) {
+	if !errors.As(err, &failed) {
+		return added, err
+	}
+	if !chosen.hasKey && (failed.Code == "outcome-unknown" || failed.Hint == unverifiedHint) {
 		// The caller lacks the salt, so it can neither resend the event nor query its membership.
 		failed.Hint = "The event may be logged. Search for it before you record it again."
+	}
+	// After a lost response, the conflict is the cause of outcome-unknown.
+	errors.As(failed.Cause, &failed)
+	original := failed.original
+	if !chosen.hasKey || original == nil {
+		return added, err
+	}
+	// A retry conflicts with its first attempt, whose salt and time the log returns. The receipt
+	// still proves the caller's own event.
+	added, err = send(*original)
+	// Any other time was not a default, so the caller did not give this event.
+	if added != nil && event.OccurredAt.IsZero() && added.Time.Sub(original.now).Abs() > skewMillis*time.Millisecond {
+		err := fail("key-reused", "the idempotency key was already used for version %d, which occurred at %s",
+			added.Version, original.now.Format(timestampLayout))
+		return nil, withHint(err, "If this is a retry, pass that time as OccurredAt.")
 	}
 	return added, err
 }
 
-func (e AuditEvent) payload(now time.Time) ([]byte, error) {
+func (e AuditEvent) payload(values generated) ([]byte, error) {
 	if e.OccurredAt.IsZero() {
-		e.OccurredAt = now
+		e.OccurredAt = values.now
 	}
 	e.OccurredAt = e.OccurredAt.UTC()
 	data, err := json.Marshal(e)
@@ -73,8 +132,8 @@ func (e AuditEvent) payload(now time.Time) ([]byte, error) {
 	if !isObject {
 		return nil, invalidRecord(errors.New("its context or metadata is not valid JSON"))
 	}
-	fields["occurredAt"] = e.OccurredAt.Format("2006-01-02T15:04:05.000Z")
-	fields["salt"] = randomKey()
+	fields["occurredAt"] = e.OccurredAt.Format(timestampLayout)
+	fields["salt"] = values.salt
 	text, err := canonicalJSON(fields, 0)
 	if err != nil {
 		return nil, invalidRecord(err)

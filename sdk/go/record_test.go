@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -24,7 +25,7 @@ func TestRecordVectors(t *testing.T) {
 	}
 	readVectors(t, "sdk", &vectors)
 	for _, c := range vectors.Records {
-		payload, err := c.Event.payload(time.Now())
+		payload, err := c.Event.payload(generated{randomKey(), time.Now()})
 		must(t, err)
 		equal(t, regexp.MustCompile(`[0-9a-f]{32}`).ReplaceAllString(string(payload), ""), c.Payload)
 	}
@@ -40,9 +41,53 @@ func TestRecordVectors(t *testing.T) {
 		if decoder.Decode(&event) != nil {
 			continue // The type cannot express this event.
 		}
-		if _, err := event.payload(time.Now()); CodeOf(err) != "bad-request" || !strings.Contains(err.Error(), c.Error) {
+		if _, err := event.payload(generated{randomKey(), time.Now()}); CodeOf(err) != "bad-request" || !strings.Contains(err.Error(), c.Error) {
 			t.Errorf("%s: %v", text, err)
 		}
+	}
+}
+
+func TestRecordRetry(t *testing.T) {
+	log := strings.Fields(os.Getenv("QED_BOUND"))
+	if len(log) == 0 {
+		t.Skip("QED_BOUND is not set")
+	}
+	config := Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2], Timeout: 2 * time.Minute}
+	// Each call has a new client, as after a restart.
+	record := func(key string, role string, at time.Time) (*Added, error) {
+		event := AuditEvent{Action: "go.retried", Actor: Entity{ID: "u", Metadata: map[string]any{"role": role}}, OccurredAt: at}
+		return connect(t, config).Record(context.Background(), event, WithIdempotencyKey("go/"+key))
+	}
+	var none time.Time
+	for key, at := range map[string]time.Time{"default": none, "dated": time.Unix(1e9, 0)} {
+		first, err := record(key, "admin", at)
+		must(t, err)
+		again, err := record(key, "admin", at)
+		must(t, err)
+		equal(t, again.Version, first.Version)
+		equal(t, again.EventDigest, first.EventDigest)
+		_, err = record(key, "guest", at)
+		wantCode(t, err, "key-reused")
+		_, err = record(key, "admin", time.Unix(2e9, 0))
+		wantCode(t, err, "key-reused")
+
+		text, err := json.Marshal(again)
+		must(t, err)
+		want := fmt.Sprintf(`{"version":%d,"time":%d,"eventDigest":"%s",`, first.Version, first.Time.UnixMilli(), first.EventDigest)
+		equal(t, bytes.HasPrefix(text, []byte(want)) && bytes.Contains(text, []byte(`"verified":true`)), true)
+	}
+	_, err := record("dated", "admin", none)
+	wantCode(t, err, "key-reused")
+	config.DigestsOnly = true
+	_, err = record("digest", "admin", none)
+	wantCode(t, err, "bad-request")
+}
+
+func TestOriginalValuesAreValidated(t *testing.T) {
+	salt, at := randomKey(), "2026-03-01T12:00:00.000Z"
+	equal(t, readGenerated(map[string]any{"salt": salt, "occurredAt": at}).salt, salt)
+	for _, c := range [][2]any{{"", at}, {salt + " fraud", at}, {1, at}, {salt, "2026-03-01T12:00:00,000Z"}, {salt, nil}} {
+		equal(t, readGenerated(map[string]any{"salt": c[0], "occurredAt": c[1]}) == nil, true)
 	}
 }
 

@@ -290,5 +290,9 @@ func serverError(node string, status int, json any) *Error {
 	if code == "" || verificationCodes[code] || resultCodes[code] || code == "bug" {
 		return fail("server-failed", "%s responded %d: %s %s", node, status, code, message)
 	}
-	return &Error{Code: code, Message: message, Hint: text("hint")}
+	rejection := &Error{Code: code, Message: message, Hint: text("hint")}
+	if code == "key-reused" {
+		rejection.original = readGenerated(object["original"])
+	}
+	return rejection
 }

@@ -145,6 +145,12 @@ export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(rows, code);
 }
 
+/** What `record` generated for the first attempt of an audit event. */
+export interface OriginalValues {
+  readonly salt: string;
+  readonly occurredAt: string;
+}
+
 export class QedError extends Error {
   override readonly name = 'QedError';
   readonly code: ErrorCode;
@@ -152,6 +158,8 @@ export class QedError extends Error {
   readonly hint: string | undefined;
   /** Sent as Retry-After. */
   declare readonly retryAfterSeconds?: number;
+  /** For `key-reused`, if the events differ in nothing else. Not verified. */
+  declare readonly original?: OriginalValues;
 
   constructor(
     code: ErrorCode,
@@ -160,12 +168,15 @@ export class QedError extends Error {
       readonly hint?: string | undefined;
       readonly cause?: unknown;
       readonly retryAfterSeconds?: number | undefined;
+      readonly original?: OriginalValues | undefined;
     } = {},
   ) {
     super(message, 'cause' in options ? { cause: options.cause } : undefined);
     this.code = code;
     this.hint = options.hint;
     if (options.retryAfterSeconds !== undefined) this.retryAfterSeconds = options.retryAfterSeconds;
+    // Not enumerable, so that logging the error does not keep a salt beyond its erasure.
+    if (options.original) Object.defineProperty(this, 'original', { value: options.original });
   }
 
   get kind(): ErrorKind {

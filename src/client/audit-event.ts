@@ -8,7 +8,7 @@ import { type TenantOption } from './session.ts';
 
 const SALT_BYTES = 16;
 const EVENT_FIELDS = ['tenant', 'action', 'actor', 'targets', 'occurredAt', 'outcome', 'context', 'metadata'];
-const ENTITY_FIELDS = ['id', 'type', 'name', 'email'];
+const ENTITY_FIELDS = ['id', 'type', 'name', 'email', 'metadata'];
 
 interface Entity {
   /** Use an opaque identifier: indexed values remain searchable after erasure. */
@@ -16,6 +16,8 @@ interface Entity {
   readonly type?: string | null | undefined;
   readonly name?: string | null | undefined;
   readonly email?: string | null | undefined;
+  /** Other attributes, such as `{ role: 'admin' }`. */
+  readonly metadata?: object | null | undefined;
 }
 
 /** Optional fields that are null or empty are omitted from the payload. */
@@ -66,13 +68,20 @@ function readFields(value: unknown, path: string, names: readonly string[]): Fie
 }
 
 function readEntity(value: unknown, path: string): Entity {
-  const { id, type, name, email } = readFields(value, path, ENTITY_FIELDS);
+  const { id, type, name, email, metadata } = readFields(value, path, ENTITY_FIELDS);
   return {
     id: requiredText(id, `${path}.id`),
     type: optionalText(type, `${path}.type`),
     name: optionalText(name, `${path}.name`),
     email: optionalText(email, `${path}.email`),
+    metadata: optionalObject(metadata, `${path}.metadata`),
   };
+}
+
+/** True for exactly the form that payloads have. */
+export function isTimestamp(text: string): boolean {
+  const time = parseTimestamp(text);
+  return time !== undefined && new Date(time).toISOString() === text;
 }
 
 function readTime(value: unknown): string {

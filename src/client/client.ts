@@ -11,9 +11,11 @@ import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
 import { type Primitives, PORTABLE } from '../protocol/proofs/verify.ts';
 import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 import { QedError } from '../base/errors.ts';
+import { isObject } from '../base/json.ts';
 import { copyArgument, rejectUnknownOptions, SCOPE, SWITCH, type OptionNames } from '../base/options.ts';
 import { add, addBulk, addDigests, type AddOptions, type BulkOptions } from './append/append.ts';
-import { auditPayload, type AuditEvent } from './audit-event.ts';
+import { record, RECORD_HINT, type RecordOptions } from './append/record.ts';
+import { type AuditEvent } from './audit-event.ts';
 import { requireComplete, type Checked } from '../verify/checks.ts';
 import { type Added, type AddedBulk } from './append/send.ts';
 import { createCoalescer } from './append/coalesce.ts';
@@ -116,8 +118,8 @@ export interface ClientOptions {
 }
 
 export interface Client {
-  /** Appends a standard audit event. Each call logs a new event, because it adds a salt. */
-  readonly record: (event: AuditEvent) => Promise<Added>;
+  /** Appends a standard audit event. Without an idempotency key, each call logs a new one. */
+  readonly record: (event: AuditEvent, options?: RecordOptions) => Promise<Added>;
   readonly add: (event: Content, options?: AddOptions) => Promise<Added>;
   readonly addBulk: (events: readonly Content[], options?: BulkOptions) => Promise<AddedBulk>;
   readonly addDigests: (eventDigests: readonly Uint8Array[], options?: BulkOptions) => Promise<AddedBulk>;
@@ -190,6 +192,7 @@ const ADD: OptionNames<AddOptions> = {
   tenant: SCOPE,
   keyCreatedAt: true,
 };
+const RECORD: OptionNames<RecordOptions> = { idempotencyKey: true };
 const BULK: OptionNames<BulkOptions> = { ...ADD, tenants: true };
 const TENANT_READ: OptionNames<ReadScope> = { tenant: SCOPE };
 const EVENT: OptionNames<Selection> = { ...TENANT_READ, label: SCOPE };
@@ -236,7 +239,6 @@ const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {
 };
 
 const APPEND_HINT = 'The events may be logged. Request a membership proof before you add them again.';
-const RECORD_HINT = 'The event may be logged. Search for it before you record it again.';
 
 /** For calls that block a web request. A failover takes longest with etcd, whose lease is 4 s. */
 const INTERACTIVE_DEADLINE_MS = 10_000;
@@ -252,13 +254,10 @@ export function createClient(options: ClientOptions): Client {
     return result;
   }
   return {
-    async record(one, given?: object) {
-      // The options of `add`, such as a tenant, must not be ignored.
-      known('record', given, {});
-      const payload = auditPayload(one, session.now());
-      const scope = known('record', 'tenant' in one ? { tenant: one.tenant } : {}, ADD);
-      const added = add(interactive, coalesce, payload, scope);
-      return complete(await added.catch(throwWithRecordHint), RECORD_HINT);
+    async record(one, given) {
+      const scope = known('record', isObject(one) && 'tenant' in one ? { tenant: one.tenant } : {}, ADD);
+      const settings = { ...known('record', given, RECORD), ...scope };
+      return complete(await record(interactive, coalesce, one, settings), RECORD_HINT);
     },
     add: async (one, given) =>
       complete(await add(interactive, coalesce, one, known('add', given, ADD)), APPEND_HINT),
@@ -291,12 +290,6 @@ export function createClient(options: ClientOptions): Client {
     trust: session.trust,
     head: async () => session.head?.signedSnapshot(),
   };
-}
-
-/** The caller of `record` lacks the salt, so it cannot retry with the same idempotency key. */
-function throwWithRecordHint(error: unknown): never {
-  if (!(error instanceof QedError) || error.code !== 'outcome-unknown') throw error;
-  throw new QedError(error.code, error.message, { hint: RECORD_HINT, cause: error.cause });
 }
 
 export function openSession(options: ClientOptions): Session {

@@ -360,7 +360,7 @@ export function sendJson(reply: FastifyReply, json: string | Uint8Array): Fastif
   return reply.header('content-type', 'application/json; charset=utf-8').send(json);
 }
 
-export const errorBody = ({ code, message, hint }: QedError) => ({ code, message, hint });
+export const errorBody = ({ code, message, hint, original }: QedError) => ({ code, message, hint, original });
 
 function sendError(error: unknown, request: FastifyRequest, reply: FastifyReply): void {
   const publicError = toPublicError(error, request);

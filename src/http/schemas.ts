@@ -282,6 +282,10 @@ export const errorResponse = z
     code: z.enum(codes),
     message: z.string(),
     hint: z.string().optional(),
+    original: z
+      .strictObject({ salt: z.string(), occurredAt: z.string() })
+      .optional()
+      .describe('for key-reused: the values of the logged audit event, if nothing else differs'),
   })
   .meta({ id: 'Error' });
 

@@ -19,6 +19,7 @@ import {
   singleReceiptJson,
   withIncremental,
 } from '../node/read/receipt-json.ts';
+import { explainConflict, keyReused } from './key-conflict.ts';
 
 const VERIFIED_HEADER = 'qed-verified-version';
 
@@ -44,9 +45,13 @@ export function appendRoutes(app: App, node: Node): void {
   const { reader } = node;
 
   async function add(request: FastifyRequest, events: Events): Promise<Added> {
-    return checkAdded(
-      await node.writer.add({ key: requestKey(request), writer: request.credential.name, ...events }),
-    );
+    const added = await node.writer.add({
+      key: requestKey(request),
+      writer: request.credential.name,
+      ...events,
+    });
+    if (added.kind === 'conflict') throw await explainConflict(reader, added, events);
+    return added;
   }
 
   async function addOne(request: FastifyRequest): Promise<string> {
@@ -126,13 +131,11 @@ export function appendRoutes(app: App, node: Node): void {
 }
 
 export function addTo({ writer: log, reader }: Node): AddPart {
-  return async (key, read, writer) => checkAdded(await log.add({ key, writer, ...read(reader) }));
-}
-
-/** Throws unless the events are in the log. */
-export function checkAdded(added: Added): Added {
-  if (added.kind !== 'conflict') return added;
-  throw new QedError('key-reused', 'the idempotency key was already used for different events');
+  return async (key, read, writer) => {
+    const added = await log.add({ key, writer, ...read(reader) });
+    if (added.kind === 'conflict') throw keyReused();
+    return added;
+  };
 }
 
 export function verifiedVersion(request: FastifyRequest): number | undefined {

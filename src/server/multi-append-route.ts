@@ -14,7 +14,8 @@ import { type Added } from '../node/write/proposer.ts';
 import { randomSeed } from '../state/request.ts';
 import { BULK_LIMITS, readAll, readEvent } from '../ingest/http/append-bodies.ts';
 import { keyOf, rejectRequestTenant } from '../ingest/http/append-request.ts';
-import { checkAdded, verifiedHeader, verifiedVersion } from './append-routes.ts';
+import { verifiedHeader, verifiedVersion } from './append-routes.ts';
+import { explainConflict } from './key-conflict.ts';
 
 const REQUESTS_MAX = 256;
 
@@ -40,7 +41,9 @@ export function multiAppendRoute(app: App, { reader, writer }: Node): void {
       credential,
       readAll(1, reader, () => readEvent(item['event'])),
     );
-    return checkAdded(await writer.add({ key, seed, writer: credential.name, ...events }));
+    const added = await writer.add({ key, seed, writer: credential.name, ...events });
+    if (added.kind === 'conflict') throw await explainConflict(reader, added, events);
+    return added;
   }
 
   function errorJson(request: FastifyRequest, caught: unknown): string {

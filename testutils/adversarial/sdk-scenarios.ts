@@ -127,6 +127,22 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     ...search('acme', ({ payload }) => payload?.startsWith('acme') === true, TENANTS_API_KEY),
     log: 'tenants',
   },
+  {
+    operation: 'client.record',
+    variant: 'retry',
+    log: 'writable',
+    profiles: ['key'],
+    async run(c) {
+      const [id] = c.payloads as [string];
+      const record = () => clientOf(c).record({ action: 'paid', actor: { id } }, { idempotencyKey: id });
+      await record();
+      return ifVerified(record(), ({ version }) => [version]);
+    },
+    truth({ events }, { payloads }) {
+      const start = `{"action":"paid","actor":{"id":"${payloads[0]!}"},"occurredAt":"${new Date(NOW).toISOString()}",`;
+      return events.filter(({ payload }) => payload?.startsWith(start)).map(({ version }) => version);
+    },
+  },
   { ...add([], false), variant: 'digest', profiles: ['fresh'] },
   { ...add([], true), variant: 'payload', profiles: ['pinned'] },
   { ...add([LABEL], false), variant: 'label', profiles: ['key'] },

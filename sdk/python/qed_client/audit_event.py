@@ -1,15 +1,20 @@
 """The standard audit event, and the salt that keeps an erased payload from being guessed."""
 
+import json
+import re
 import secrets
-from collections.abc import Mapping
-from datetime import UTC, datetime
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 
 from .canonical import canonical_json
-from .errors import QedError
-from .times import format_timestamp
+from .errors import IncompleteError, QedError
+from .receipts import Added
+from .times import SKEW_MS, format_timestamp
+from .transport import RETRY_HINT
 
-Entity = Mapping[str, str | None]
-_ENTITY_FIELDS = "id", "type", "name", "email"
+Entity = Mapping[str, str | Mapping[str, object] | None]
+_ENTITY_FIELDS = "id", "type", "name", "email", "metadata"
 
 
 def audit_payload(
@@ -36,16 +41,70 @@ def audit_payload(
     return salted({name: value for name, value in fields.items() if value})
 
 
+def record_once(
+    send: Callable[[str], Added], payload: str, *, has_key: bool, has_time: bool
+) -> Added:
+    """A retry conflicts with its first attempt, whose salt and time the log then returns.
+
+    The event is sent again with them, so the receipt still proves the caller's own event.
+    """
+    try:
+        return send(payload)
+    except QedError as error:
+        if not has_key and RETRY_HINT in (error.hint or ""):
+            # The caller lacks the salt, so it cannot send the same event again.
+            hint = "The event may be logged. Search for it before you record it again."
+            raise type(error)(error.code, error.message, hint) from error.__cause__
+        # After a lost response, the conflict is the cause of `outcome-unknown`.
+        conflict = error.__cause__ if isinstance(error.__cause__, QedError) else error
+        original = _read_original(conflict.original) if has_key else None
+        if original is None:
+            raise
+    salt, time = original
+    fields = json.loads(payload) | {"salt": salt}
+    if has_time:
+        return send(canonical_json(fields))
+    try:
+        added = send(canonical_json(fields | {"occurredAt": time}))
+    except IncompleteError as error:
+        if error.result is not None:
+            _require_default(time, error.result[0])
+        raise
+    _require_default(time, added)
+    return added
+
+
+def _require_default(time: str, added: Added) -> None:
+    """A time far from that of the log was not a default, so the caller did not give this event."""
+    if abs(datetime.fromisoformat(time) - added.time) > timedelta(milliseconds=SKEW_MS):
+        use = f"version {added.version}, which occurred at {time}"
+        hint = "If this is a retry, pass that time as occurred_at."
+        raise QedError("key-reused", f"the idempotency key was already used for {use}", hint)
+
+
+def _read_original(value: object) -> tuple[str, str] | None:
+    """The salt and time of a first attempt, if both have exactly the form that payloads have."""
+    match value:
+        case {"salt": str(salt), "occurredAt": str(time)} if re.fullmatch("[0-9a-f]{32}", salt):
+            with suppress(QedError):
+                if format_timestamp(time) == time:
+                    return salt, time
+    return None
+
+
 def _entity(value: object, path: str) -> Entity:
     """Rejects unknown fields, so that passing a whole user record cannot log its secrets."""
     fields = _mapping(value, path)
-    entity = {"id": _text(fields.get("id"), f"{path}.id")}
-    for name, text in fields.items():
+    entity: dict[str, str | Mapping[str, object]] = {"id": _text(fields.get("id"), f"{path}.id")}
+    for name, field in fields.items():
         if name not in _ENTITY_FIELDS:
             advice = f"use {', '.join(_ENTITY_FIELDS)}, and put other data in metadata"
             raise _invalid(f"{path} has the unknown field {name!r}; {advice}")
-        if text not in (None, ""):
-            entity[name] = _text(text, f"{path}.{name}")
+        if name == "metadata":
+            if field is not None and (metadata := _mapping(field, f"{path}.metadata")):
+                entity[name] = metadata
+        elif field not in (None, ""):
+            entity[name] = _text(field, f"{path}.{name}")
     return entity
 
 

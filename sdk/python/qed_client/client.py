@@ -7,10 +7,11 @@ from base64 import b64encode
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from ssl import SSLContext
 from types import EllipsisType
 
-from .audit_event import Entity, audit_payload
+from .audit_event import Entity, audit_payload, record_once
 from .chains import Interval, Order
 from .credentials import DefaultTenant, expects_unbound, read_credential, token_claims
 from .errors import (
@@ -215,21 +216,23 @@ class Client:
         context: Mapping[str, object] | None = None,
         metadata: Mapping[str, object] | None = None,
         tenant: str | Tenant | None = None,
+        key: str | None = None,
     ) -> Added:
-        """Appends a standard audit event. Each call logs a new event, because it adds a salt.
+        """Appends a standard audit event, with a random salt.
 
-        The actor and each target have an `id`, and optionally a `type`, `name` and `email`. Use
-        opaque identifiers: indexed values remain searchable after erasure.
+        The actor and each target have an `id`, and optionally a `type`, `name`, `email` and
+        `metadata`. Use opaque identifiers: indexed values remain searchable after erasure.
+
+        `key` is the idempotency key. Calls with the same key, event and credential within ten
+        minutes log it once, also from another process. Without one, each call logs a new event.
         """
         payload = audit_payload(action, actor, targets, occurred_at, outcome, context, metadata)
-        try:
-            return self.add(payload, tenant=tenant)
-        except QedError as error:
-            if RETRY_HINT not in (error.hint or ""):
-                raise
-            # The caller lacks the salt, so it cannot send the same event again.
-            hint = "The event may be logged. Search for it before you record it again."
-            raise type(error)(error.code, error.message, hint) from error.__cause__
+        # A log that never sees the payload must not choose its salt.
+        if key is not None and not self._send_payloads:
+            message = "cannot record with an idempotency key if payloads are not sent"
+            raise QedError("bad-request", message, "Pass the same salted(event) to add instead.")
+        send = partial(self.add, tenant=tenant, key=key)
+        return record_once(send, payload, has_key=key is not None, has_time=occurred_at is not None)
 
     def add(
         self,

@@ -12,6 +12,9 @@ class QedError(Exception):
     Match on `code`, not on the message. `hint` optionally suggests a next step.
     """
 
+    original: object = None
+    """For `key-reused`, the salt and time of an otherwise equal audit event. Not verified."""
+
     def __init__(self, code: str, message: str, hint: str | None = None) -> None:
         super().__init__(f"{message} ({code}){'' if hint is None else f'. {hint}'}")
         self.code = code

@@ -38,7 +38,7 @@ from .proofs import (
     read_response,
     read_text,
 )
-from .times import SKEW_MS, to_datetime
+from .times import SKEW_MS, to_datetime, to_ms
 from .trees import Tree, are_included, digest_of, root_before, u64
 from .verify import check_included
 
@@ -71,6 +71,17 @@ class Added:
     """With `keep_proof`, the saved receipt of the whole request."""
     incomplete: IncompleteError | None = field(default=None, compare=False)
     """Why the receipt is only partly verified. The event is logged: do not resend it."""
+
+    def to_json(self) -> dict[str, Any]:
+        """The fields that the results of all SDKs have, for `json.dumps`. It is not a proof."""
+        return {
+            "version": self.version,
+            "time": to_ms(self.time),
+            "eventDigest": self.event_digest.hex(),
+            "writer": self.writer,
+            "verified": self.incomplete is None,
+            "signedSnapshot": self.signed_snapshot.to_json(),
+        }
 
 
 class SentEvent(NamedTuple):

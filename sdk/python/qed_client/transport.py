@@ -354,7 +354,10 @@ def _server_error(endpoint: str, status: int, response: object) -> QedError:
         return IncompleteError(code, f"{endpoint}: {message}", text("hint"))
     if not code or message is None or code in VERIFICATION_CODES or code == "bug":
         return QedError("server-failed", f"{endpoint} responded {status}: {code} {message}")
-    return QedError(code, message, text("hint"))
+    error = QedError(code, message, text("hint"))
+    if code == "key-reused" and isinstance(response, dict):
+        error.original = response.get("original")
+    return error
 
 
 def _outcome(request: Request, error: QedError, maybe_done: bool) -> QedError:

@@ -1,3 +1,4 @@
+import json
 import os
 import re
 import unittest
@@ -55,6 +56,39 @@ class InputsTest(unittest.TestCase):
         self.assertEqual(verify(logged_since="1h", limit=2), 2)
         for part in {"limit": 1}, {"limit": 0}, {"first": added[1].version}, {"logged_until": "1d"}:
             self.assertRaisesRegex(IncompleteError, "result-incomplete", verify, **part)
+
+
+class RecordRetry(unittest.TestCase):
+    @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
+    def test_logs_once_across_restarts(self) -> None:
+        url, vkey, api_key = os.environ["QED_BOUND"].split()
+
+        def record(key: str, role: str, time: str | None, **options: Any) -> Any:
+            client = Client(url, vkey=vkey, api_key=api_key, timeout=120, **options)
+            actor: Any = {"id": "u", "metadata": {"role": role, "share": 1e21}}
+            return client.record(action="retried", actor=actor, occurred_at=time, key=f"py/{key}")
+
+        for key, time in ("default", None), ("dated", "2001-01-01T00:00:00Z"):
+            first, again = record(key, "admin", time), record(key, "admin", time)
+            fields = json.loads(json.dumps(again.to_json()))
+            self.assertEqual(
+                [fields[name] for name in ("version", "time", "eventDigest", "verified")],
+                [first.version, to_ms(first.time), first.event_digest.hex(), True],
+            )
+            for change in ("guest", time), ("admin", "2002-01-01T00:00:00Z"):
+                self.assertRaisesRegex(QedError, "key-reused", record, key, *change)
+        self.assertRaisesRegex(QedError, "occurred at 2001", record, "dated", "admin", None)
+        self.assertRaisesRegex(QedError, "not sent", record, "d", "a", None, send_payloads=False)
+
+    def test_ignores_malformed_original_values(self) -> None:
+        salt, time = "ab" * 16, "2026-03-01T12:00:00.000Z"
+        for values in ("", time), (f"{salt} fraud", time), (1, time), (salt, "2026"), (salt, None):
+            client, error = Mock(), QedError("key-reused", "reused")
+            error.original = dict(zip(("salt", "occurredAt"), values))
+            client.add.side_effect = error
+            with self.assertRaisesRegex(QedError, "key-reused"):
+                Client.record(client, action="a", actor={"id": "u"}, key="k")
+            client.add.assert_called_once()
 
 
 class ViewerScope(unittest.TestCase):

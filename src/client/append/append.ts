@@ -20,7 +20,7 @@ import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
 import { idempotencyKeyFromText } from '../../protocol/salt.ts';
 import { checkDigest } from '../../protocol/arguments.ts';
 import { type Coalesce } from './coalesce.ts';
-import { sendAlone, type Added, type AddedBulk, type Call, type Item } from './send.ts';
+import { addedJson, sendAlone, type Added, type AddedBulk, type Call, type Item } from './send.ts';
 
 /** Larger events are sent alone, which bounds the size of a coalesced request. */
 export const COALESCED_BYTES_MAX = 16 * 1024;
@@ -60,7 +60,8 @@ export async function add(
   const added = await (call.item !== undefined ? coalesce(call) : sendAlone(session, call));
   const { included, writer, time, signedSnapshot, save, verified, verdict } = added;
   const [eventDigest, version] = [added.eventDigests[0]!, added.versionFirst];
-  return { eventDigest, version, included, writer, time, signedSnapshot, save, verified, verdict };
+  const toJSON = addedJson;
+  return { version, time, eventDigest, writer, included, verified, verdict, signedSnapshot, save, toJSON };
 }
 
 export async function addBulk(

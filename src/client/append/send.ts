@@ -2,7 +2,8 @@
 // the response proves the events, their labels and tenants.
 import { QedError } from '../../base/errors.ts';
 import { isObject } from '../../base/json.ts';
-import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
+import { formatSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import {
   checkAppendResponse,
   incompleteChecks,
@@ -28,6 +29,8 @@ interface Appended extends Checked {
   readonly signedSnapshot: SignedSnapshot;
   /** The text of a saved proof for `verifyFile`: of all events, or only of the one at `index`. */
   readonly save: (index?: number) => Promise<string>;
+  /** Makes `JSON.stringify` write digests in hex. That JSON is not a proof: use `save`. */
+  readonly toJSON: () => object;
 }
 
 export interface Added extends Appended {
@@ -177,8 +180,21 @@ export function resultOf(
       const { request, ...input } = formatSavedReceipt(session.primitives.hash, response, all, only);
       return saveProof(session, [{ kind: 'receipt', request, pinned, inputs: [input] }]);
     },
+    toJSON: addedBulkJson,
     ...conclude(session, ['append'], [...pinned.checks, appendCheck({ from, to }), ...open]),
   };
+}
+
+export function addedJson(this: Added): object {
+  return { ...appendedJson(this), eventDigest: encodeHex(this.eventDigest) };
+}
+
+function addedBulkJson(this: AddedBulk): object {
+  return { ...appendedJson(this), eventDigests: this.eventDigests.map((digest) => encodeHex(digest)) };
+}
+
+function appendedJson({ save: _save, toJSON: _toJSON, ...fields }: Appended): object {
+  return { ...fields, signedSnapshot: formatSignedSnapshot(fields.signedSnapshot) };
 }
 
 /**

@@ -105,7 +105,7 @@ function serverError(response: TransportResponse, url: string): QedError {
       response.status === 404 ? 'not-found' : 'server-failed',
       `${where} without error details`,
     );
-  const options = { hint: reported.hint };
+  const options = { hint: reported.hint, original: reported.original };
   const { kind } = errorTable[reported.code];
   if (kind === 'caller' || kind === 'unavailable')
     return new QedError(reported.code, reported.message, options);
@@ -115,9 +115,16 @@ function serverError(response: TransportResponse, url: string): QedError {
 const MESSAGE_CHARS_MAX = 1_000;
 
 function readError(bytes: Uint8Array) {
-  const { code, message, hint } = fieldsOf(decodeJson(bytes));
+  const { code, message, hint, original } = fieldsOf(decodeJson(bytes));
   if (!isErrorCode(code) || typeof message !== 'string') return undefined;
-  return { code, message: printable(message), hint: typeof hint === 'string' ? printable(hint) : undefined };
+  const { salt, occurredAt } = fieldsOf(original);
+  const hasOriginal = code === 'key-reused' && typeof salt === 'string' && typeof occurredAt === 'string';
+  return {
+    code,
+    message: printable(message),
+    hint: typeof hint === 'string' ? printable(hint) : undefined,
+    original: hasOriginal ? { salt, occurredAt } : undefined,
+  };
 }
 
 /** Truncates untrusted text and strips control characters, for terminals and logs. */

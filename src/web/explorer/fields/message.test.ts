@@ -18,6 +18,14 @@ it('shows matches first, then the message, and no column again', () => {
   ]);
 });
 
+it('shows the metadata of actors and targets, which the standard columns omit', () => {
+  const names = ['actor.id', 'actor.metadata.role', 'salt', 'targets.id', 'targets.metadata.size'];
+  const fields = names.map((name) => ({ name, value: 'x' }));
+  expect(
+    messageOf(fields, ['actor.name', 'action', 'targets.name'], highlight).map(({ name }) => name),
+  ).toEqual(['targets.metadata.size', 'actor.metadata.role']);
+});
+
 it('cuts long text around its first match', () => {
   const long = `${'a'.repeat(500)}Denied${'b'.repeat(500)}denied`;
   const show = (chars: number) =>

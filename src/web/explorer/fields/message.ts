@@ -23,8 +23,8 @@ const PRINTABLE = /[^\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Default_Ignorabl
 const PROSE = /(?:message|msg|description|reason|^log|^text)$/i;
 const SUBJECT = /^(?:target|resource|object|metadata|details|request(?:Parameters|URI))/;
 const BOOKKEEPING = /(?:version|time|timestamp|date|salt|occurredAt|(?:request|event|audit)_?id)$/i;
-/** The standard event's columns make these redundant. */
-const SUMMARIZED = /^(?:actor\.|targets\.|salt$|occurredAt$)/;
+/** The standard event's columns make these redundant. They do not show metadata. */
+const SUMMARIZED = /^(?:(?:actor|targets)\.(?!metadata\.)|salt$|occurredAt$)/;
 
 export const isProse = (name: string): boolean => name === 'outcome' || PROSE.test(name);
 

@@ -1,0 +1,63 @@
+// Appends a standard audit event, once per idempotency key.
+//
+// Every call generates a new salt, so a retry conflicts with its first attempt. The log then
+// returns the salt and time of that attempt (src/server/key-conflict.ts), and the event is resent
+// with them. Nothing else comes from the log: the receipt still proves the caller's own event.
+import { QedError } from '../../base/errors.ts';
+import { SKEW_MS } from '../../protocol/limits.ts';
+import { auditPayload, isTimestamp, type AuditEvent } from '../audit-event.ts';
+import { type Session } from '../session.ts';
+import { add, type AddOptions } from './append.ts';
+import { type Coalesce } from './coalesce.ts';
+import { type Added } from './send.ts';
+
+export interface RecordOptions {
+  /**
+   * Such as `order-4711/refund`. Calls with the same key, event and credential within ten minutes
+   * log it once, also from another process. Default: each call logs a new event.
+   */
+  readonly idempotencyKey?: AddOptions['idempotencyKey'];
+}
+
+export const RECORD_HINT = 'The event may be logged. Search for it before you record it again.';
+
+export async function record(
+  session: Session,
+  coalesce: Coalesce,
+  event: AuditEvent,
+  options: RecordOptions & Pick<AddOptions, 'tenant'>,
+): Promise<Added> {
+  const payload = auditPayload(event, session.now());
+  const hasOwnTime = (event.occurredAt ?? undefined) !== undefined;
+  const hasKey = options.idempotencyKey !== undefined;
+  // A log that never sees the payload must not choose its salt.
+  if (hasKey && !session.sendEvents)
+    throw new QedError('bad-request', 'cannot record with an idempotency key if payloads are not sent', {
+      hint: 'Keep the result of salted(event), and pass it to add with the key.',
+    });
+  try {
+    return await add(session, coalesce, payload, options);
+  } catch (error) {
+    if (!(error instanceof QedError)) throw error;
+    if (!hasKey) throw withRecordHint(error);
+    // After a lost response, the conflict is the cause of `outcome-unknown`.
+    const conflict = error.cause instanceof QedError ? error.cause : error;
+    const { salt = '', occurredAt = '' } = conflict.original ?? {};
+    if (!/^[0-9a-f]{32}$/.test(salt) || !isTimestamp(occurredAt)) throw error;
+    if (hasOwnTime) return add(session, coalesce, { ...payload, salt }, options);
+    const added = await add(session, coalesce, { ...payload, salt, occurredAt }, options);
+    // Any other time was not a default, so the caller did not give this event.
+    if (Math.abs(Date.parse(occurredAt) - added.time) <= SKEW_MS) return added;
+    throw new QedError(
+      'key-reused',
+      `the idempotency key was already used for version ${added.version}, which occurred at ${occurredAt}`,
+      { hint: 'If this is a retry, pass that time as occurredAt.' },
+    );
+  }
+}
+
+/** The caller lacks the salt and the random key, so it cannot send the same request again. */
+function withRecordHint(error: QedError): QedError {
+  if (error.code !== 'outcome-unknown') return error;
+  return new QedError(error.code, error.message, { hint: RECORD_HINT, cause: error.cause });
+}
