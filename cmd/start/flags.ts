@@ -37,6 +37,7 @@ import {
   readMemory,
   inGroup,
 } from '../cli/flags.ts';
+import { oidcOptions } from './oidc-flags.ts';
 
 export const startOptions = {
   path: { alias: 'p', type: 'string', default: './qed-data', describe: 'Data directory' },
@@ -116,7 +117,10 @@ export const startOptions = {
       describe: 'API key with all scopes; prefer QED_API_KEY',
     },
     'api-keys-file': { type: 'string', describe: 'API key file, one per line: name scopes sha256' },
-    'denied-keys-file': { type: 'string', describe: 'Logged keys to reject on this node, one name per line' },
+    'denied-keys-file': {
+      type: 'string',
+      describe: 'Logged keys and people to reject on this node, one name per line',
+    },
     'public-proofs': {
       type: 'boolean',
       describe: 'Serve tiles and membership proofs without an API key, even with logged keys or tenants',
@@ -149,6 +153,7 @@ export const startOptions = {
       defaultDescription: 'that of --advertise-host',
     },
   }),
+  ...oidcOptions,
   ...inGroup('Engine:', {
     engine: {
       choices: ['embedded', 'etcd'] as const,

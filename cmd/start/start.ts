@@ -21,6 +21,7 @@ import {
   type StartFlags,
   readNodeOptions,
 } from './flags.ts';
+import { readOidc } from './oidc-flags.ts';
 import { formatBanner } from './banner.ts';
 import { software } from '../version/version.ts';
 import { type Command } from '../cli/command.ts';
@@ -85,6 +86,8 @@ async function runServer(flags: StartFlags): Promise<void> {
   let earlyReloads = 0;
   let reload = (): void => void (earlyReloads += 1);
   process.on('SIGHUP', () => reload());
+  const oidc = await readOidc(flags, access, logger);
+  access = { ...access, oidc };
   enableEagerCompilation();
   reduceGcFrequency();
   // Imported lazily so that usage errors are reported quickly.
@@ -131,7 +134,7 @@ async function runServer(flags: StartFlags): Promise<void> {
   console.log(formatBanner(server, flags, { isTls: tls !== undefined, hasConsole: pages !== undefined }));
   reload = () =>
     reloadEach(logger, {
-      'API keys': () => (access = readAccess(flags, logger)),
+      'API keys': () => (access = { ...readAccess(flags, logger), oidc }),
       certificates() {
         const renewed = readTls(flags);
         if (renewed) server.renewTls(renewed);

@@ -23,6 +23,14 @@ tls:
   # The certificate must cover RELEASE, 127.0.0.1 and each RELEASE-node-N.RELEASE-node.
   secret: ''
 
+# Single sign-on: members of one of the groups may read. Setting the issuer also enables the access
+# log. The chart does not include a login proxy.
+oidc:
+  issuer: ''
+  audience: ''
+  groups: []
+  groupsClaim: groups
+
 # For all pods.
 tolerations: []
 

@@ -63,7 +63,7 @@ func splitCredential(text string) (secret string, tenant Tenant, ok bool) {
 	return parts[1], Tenant{Name: string(name), Key: key}, ok && err == nil && isTenantName(string(name))
 }
 
-type viewerClaims struct{ Sub, Tenant, TenantID, Label string }
+type viewerClaims struct{ Iss, Sub, Tenant, TenantID, Label string }
 
 // tokenClaims returns the unverified claims of a viewer token. They are empty for other secrets.
 func tokenClaims(secret string) viewerClaims {
@@ -73,7 +73,8 @@ func tokenClaims(secret string) viewerClaims {
 	}
 	var claims viewerClaims
 	text, err := base64.RawURLEncoding.DecodeString(parts[1])
-	if err != nil || json.Unmarshal(text, &claims) != nil {
+	// Only OIDC tokens have an issuer. They are unbound, whatever else they claim.
+	if err != nil || json.Unmarshal(text, &claims) != nil || claims.Iss != "" {
 		return viewerClaims{}
 	}
 	return claims

@@ -106,7 +106,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   busy: 'The server is overloaded or not ready, a source lags, or the request was cancelled. Nothing was proposed; retry later.',
   'outcome-unknown': 'The request may or may not have taken effect. Check the log before retrying.',
   'key-unconfirmed':
-    'The key is suspended after a restore, or the node cannot check it without a leader. Retry later.',
+    'The key is suspended after a restore, or the node cannot check it without a leader or its OIDC issuer. Retry later.',
   'no-leader':
     'The cluster has no leader, or the leader just changed. Nothing was proposed; retry in a second.',
   'clock-wrong':
@@ -133,8 +133,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'The gateway spool is full, usually after a long log outage. Nothing was accepted; retry later or raise --spool-max.',
   'snapshot-conflict':
     'The store has a different snapshot of that version, signed by the same log. It stores both as evidence of a fork.',
-  unauthorized: 'The API key is missing or invalid. Pass one with -k or in the Api-Key header.',
-  forbidden: 'The API key lacks the required scope, or a browser attempted a cross-origin write.',
+  unauthorized: 'The API key or token is missing or invalid. Pass one with -k or in the Api-Key header.',
+  forbidden: 'The credential lacks the required scope or group, or a browser attempted a cross-origin write.',
   'host-unknown':
     'To prevent DNS rebinding, requests without an API key must use a loopback host name. Use localhost, send a key, or set --allowed-host.',
   'rate-limited':

@@ -52,7 +52,9 @@ export function isIssued(secret: string): boolean {
 /** The unverified claims of a viewer token. Empty for other secrets. */
 export function tokenClaims(secret: string): Readonly<Record<string, unknown>> {
   const [, claims = ''] = /^eyJ[\w-]+\.([\w-]+)\.[\w-]+$/.exec(secret) ?? [];
-  return fieldsOf(decodeJson(decodeUrlText(claims) ?? ''));
+  const fields = fieldsOf(decodeJson(decodeUrlText(claims) ?? ''));
+  // Only OIDC tokens have an issuer. They are unbound, whatever else they claim.
+  return 'iss' in fields ? {} : fields;
 }
 
 /** Undefined unless the secret is a viewer token. */

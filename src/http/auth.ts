@@ -2,14 +2,14 @@
 //
 // The node stores only SHA-256 digests of keys. That is sufficient for long random keys (`openssl
 // rand -hex 32`), but short keys can be brute-forced. `isGuessable` detects them.
-import { timingSafeEqual } from 'node:crypto';
+import { timingSafeEqual, type KeyObject } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { type IncomingHttpHeaders } from 'node:http';
 import { decodeHex } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 import { QedError, reasonOf, usage } from '../base/errors.ts';
-import { isName, LOCAL_PREFIX } from '../protocol/writer-identity.ts';
+import { isName, isOidcName, LOCAL_PREFIX } from '../protocol/writer-identity.ts';
 import { SCOPES, type Scope } from '../protocol/system-events/log-view.ts';
 
 export type { Scope };
@@ -36,13 +36,13 @@ export type Permission =
 
 /** The identity of a request. */
 export interface Credential {
-  /** Logged as the writer of its events. Empty without a valid key. A token has its parent's. */
+  /** The writer of its events. Empty without a valid key. A viewer token has its parent's. */
   readonly name: string;
   /** `admin` includes the other scopes. */
   readonly scopes: readonly Scope[];
   readonly tenant?: string | undefined;
   readonly label?: string | undefined;
-  /** A token is always bound: without `tenant`, to the default tenant. */
+  /** True for a viewer token. It is always bound: without `tenant`, to the default tenant. */
   readonly isToken?: boolean;
   /** The SHA-256 of the key. Absent for tokens. */
   readonly digest?: Uint8Array;
@@ -52,6 +52,12 @@ export interface Credential {
 
 /** Resolves anything but a local key. With `isLinearizable`, it reflects every revocation. */
 export type Resolver = (presented: string, isLinearizable: boolean) => Credential | Promise<Credential>;
+
+/**
+ * Checks a token of the OpenID Connect issuer. Never rejects. A valid token has only the scope
+ * `read`, and a name that no key can have and that is the same on all nodes with this log key.
+ */
+export type OidcAuthenticator = (token: string, logKey: KeyObject) => Promise<Credential>;
 
 /** Both methods reject if this node cannot confirm its state with the leader. */
 export interface ReadBarrier {
@@ -83,8 +89,10 @@ export interface Access {
   readonly mayLackKeys?: boolean;
   /** True once the node knows that it has left its cluster, whose erasures no longer reach it. */
   readonly isRemoved?: boolean;
-  /** Names of logged keys that this node rejects. Unlike a revocation, it needs no quorum. */
+  /** Logged keys and people that this node rejects. Unlike a revocation, it needs no quorum. */
   readonly deniedKeys?: ReadonlySet<string> | undefined;
+  /** Absent without single sign-on. */
+  readonly oidc?: OidcAuthenticator | undefined;
   /** Absent on servers that hold no replicated state. */
   readonly barrier?: ReadBarrier;
   readonly resolve?: Resolver;
@@ -142,8 +150,8 @@ export function readApiKeys(path: string): readonly ApiKey[] {
 export function readDeniedKeys(path: string): ReadonlySet<string> {
   const names = readLines(path).map(({ words, where }) => {
     const name = words.join(' ');
-    if (isName(name)) return name;
-    throw usage(`${where}: expected the name of a logged key`);
+    if (isName(name) || isOidcName(name)) return name;
+    throw usage(`${where}: expected the name of a logged key, or oidc:SUBJECT`);
   });
   return new Set(names);
 }
@@ -196,8 +204,8 @@ export function credentialOf(
   return findKey(keys, presented) ?? resolve?.(presented.split('~', 1)[0]!, isLinearizable) ?? INVALID;
 }
 
-export function hasKeys({ keys, hasKeyFile = false, hasLoggedKeys = false }: Access): boolean {
-  return keys.length > 0 || hasKeyFile || hasLoggedKeys;
+export function hasKeys({ keys, hasKeyFile = false, hasLoggedKeys = false, oidc }: Access): boolean {
+  return keys.length > 0 || hasKeyFile || hasLoggedKeys || oidc !== undefined;
 }
 
 export function isBound({ tenant, isToken = false }: Credential): boolean {
@@ -233,8 +241,8 @@ export function revealsDigests(permission: Permission): boolean {
   return permission === 'read' || permission === 'membership';
 }
 
-function isPrivate({ hasLoggedKeys = false, hasTenants = false }: Access): boolean {
-  return hasLoggedKeys || hasTenants;
+function isPrivate({ hasLoggedKeys = false, hasTenants = false, oidc }: Access): boolean {
+  return hasLoggedKeys || hasTenants || oidc !== undefined;
 }
 
 /** True if the node has keys, but serves entries without one although no flag asks for that. */
@@ -291,6 +299,11 @@ export function checkAccess(access: Access, permission: Permission, credential: 
       hint: 'Read the events of one tenant with qed search, or POST /proofs/label.',
     });
   }
+  if (isOidcName(credential.name)) {
+    throw new QedError('forbidden', 'single sign-on grants only the scope read', {
+      hint: `Use an API key with the scope ${SCOPES_FOR[permission].join(' or ')}.`,
+    });
+  }
   throw new QedError(
     'forbidden',
     `the API key does not have the scope ${SCOPES_FOR[permission].join(' or ')}`,
@@ -300,7 +313,7 @@ export function checkAccess(access: Access, permission: Permission, credential: 
 
 function missingKeyMessage(access: Access, permission: Permission): string {
   if (revealsDigests(permission) && isPrivate(access) && !access.readsNeedKey) {
-    const cause = access.hasTenants ? 'tenants' : 'logged keys';
+    const cause = access.hasTenants ? 'tenants' : access.hasLoggedKeys ? 'logged keys' : 'single sign-on';
     return `this request needs an API key with the scope read: the log has ${cause}, and the node runs without --public-proofs`;
   }
   return `${permission.startsWith('read-') ? 'reading events' : 'this request'} needs an API key`;

@@ -242,6 +242,10 @@ export const infoResponse = z
     nodeVkey: z.string(),
     keepsEvents: z.boolean().describe('whether payloads sent to this node are stored'),
     role: z.enum(['leader', 'candidate', 'follower']),
+    singleSignOn: z
+      .literal(true)
+      .optional()
+      .describe('the node accepts OIDC tokens, and this request has a bearer token'),
     leaderId: z.string().nullable(),
     term: z.int(),
     version: version.nullable().describe('the last version; null while the log is empty'),

@@ -4,6 +4,8 @@
 export const RANGE_MAX = 65_535;
 /** Starts the names of keys that are configured on a node instead of being logged. */
 export const LOCAL_PREFIX = 'local:';
+/** Starts the names of people who sign in. They only read, so they are never a writer. */
+export const OIDC_PREFIX = 'oidc:';
 
 const WRITER = /^((?:local:)?[\w.-]{1,64})?(?:@gateway:(0|[1-9]\d{0,4}))?$/;
 
@@ -16,6 +18,10 @@ export interface Writer {
 /** True for a valid name of a logged credential or a label rule. */
 export function isName(name: unknown): name is string {
   return typeof name === 'string' && /^[\w.-]{1,64}$/.test(name);
+}
+
+export function isOidcName(name: string): boolean {
+  return /^oidc:[\w.|-]{1,64}$/.test(name);
 }
 
 export function formatWriter({ credential, range }: Writer): string {

@@ -1,5 +1,6 @@
 // Sends every kind of credential to every registered route. The expectations are independent of
 // the scopes that routes declare, so a new route fails until it is listed here.
+import { fakeIssuer } from '../../testutils/fakes/fake-issuer.ts';
 import { administrators, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { createKey } from '../../testutils/fixtures/logged-keys.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
@@ -19,9 +20,11 @@ const UNUSABLE: Readonly<Record<string, number>> = {
   expired: 401,
   orphaned: 401,
   suspended: 503,
+  'expired-person': 401,
+  outsider: 403,
 };
 const ADMINS = ['local', 'admin'];
-const AUDITORS = [...ADMINS, 'read'];
+const AUDITORS = [...ADMINS, 'read', 'person'];
 const TOKENS = ['acme-token', 'label-token', 'default-token'];
 const READERS = [...AUDITORS, 'acme', 'globex', ...TOKENS];
 const VALID = [...READERS, 'append', 'erase'];
@@ -75,7 +78,11 @@ async function token(parent: string, claims: object): Promise<string> {
 }
 
 beforeAll(async () => {
-  const access = () => ({ ...administrators('root')(), ...settings });
+  const { oidc, sign } = fakeIssuer();
+  keys['person'] = await sign();
+  keys['expired-person'] = await sign({ exp: 1 });
+  keys['outsider'] = await sign({ groups: ['other'] });
+  const access = () => ({ ...administrators('root')(), oidc, ...settings });
   api = await openTestApi({ storeEvents: true, now: Date.now, api: { access } });
   const addresses = () => ({
     httpAddr: null,
@@ -269,7 +276,7 @@ it('rejects actions for another tenant', async () => {
     reason: 'r',
     tenant: 'acme',
   });
-  await expectPost([...AUDITORS, 'acme'], '/tokens', { tenant: 'acme', ttlSeconds: 60 });
+  await expectPost([...ADMINS, 'read', 'acme'], '/tokens', { tenant: 'acme', ttlSeconds: 60 });
   await expectPost([...AUDITORS, 'acme', 'acme-token', 'label-token'], '/suggestions/labels', {
     tenant: 'acme',
   });

@@ -15,7 +15,7 @@ export interface Addresses {
   readonly gossipAddr: string | null;
 }
 
-export interface InfoOptions extends Pick<AppOptions, 'tls'> {
+export interface InfoOptions extends Pick<AppOptions, 'tls' | 'access'> {
   /** Called for each request, because ports are only known once they are open. */
   readonly addresses: () => Addresses;
   readonly software: string;
@@ -26,7 +26,7 @@ export interface InfoOptions extends Pick<AppOptions, 'tls'> {
 const config = { scope: 'anyone' } as const;
 
 export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
-  const { addresses, tls, software, embedOrigins = [] } = options;
+  const { access, addresses, tls, software, embedOrigins = [] } = options;
   const { identity } = node;
   app.get(
     '/info',
@@ -38,13 +38,26 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
         response: { 200: infoResponse },
       },
     },
-    () => {
+    ({ headers }) => {
       const { role, term } = node.cluster.status();
       const { origin, nodeId, signer, cosigner } = identity;
       const { keepsEvents, version = null } = node.reader;
       const who = { nodeId, origin, vkey: signer.vkey, nodeVkey: cosigner.vkey };
       const leaderId = node.cluster.leader()?.nodeId ?? null;
-      return { ...who, keepsEvents, role, leaderId, term, version, ...addresses(), embedOrigins, software };
+      // Tells the console that a proxy signs its requests in.
+      const singleSignOn = (access().oidc && /^Bearer /i.test(headers.authorization ?? '')) || undefined;
+      return {
+        ...who,
+        keepsEvents,
+        role,
+        leaderId,
+        term,
+        version,
+        ...addresses(),
+        embedOrigins,
+        singleSignOn,
+        software,
+      };
     },
   );
   app.get(

@@ -27,6 +27,7 @@ const everything = [
   'engine=etcd,etcd.endpoints={http://etcd:2379},etcd.allowHttp=true',
   'etcd.authSecret=auth,archive.existingClaim=archive,nodes.serviceAccountName=qed',
   'secrets.logKeyEncrypted=true',
+  'oidc.issuer=https://login.example.org,oidc.audience=qed,oidc.groups={auditors,team: a}',
   'tls.secret=api-tls,tolerations[0].operator=Exists,nodes.zoneSpread=DoNotSchedule',
 ];
 
@@ -36,6 +37,14 @@ itWith('helm', HELM)('the chart configures TLS, tolerations and zone spreading',
   expect(count('http://qed-node')).toBe(0);
   expect(['--tls-key=', '--tls-ca=', 'items: [{ key: ca.crt'].map(count)).toEqual([1, 3, 3]);
   expect(['operator: Exists', 'whenUnsatisfiable: DoNotSchedule'].map(count)).toEqual([5, 1]);
+});
+
+itWith('helm', HELM)('the chart configures single sign-on', () => {
+  expect(renderChart(...everything)).toMatch(
+    /--log-access[^]*"--oidc-audience=qed"[^]*"--oidc-group=team: a"/,
+  );
+  expect(renderChart()).not.toContain('--oidc');
+  expect(() => renderChart('oidc.issuer=https://a,oidc.audience=qed')).toThrow('oidc.groups: required');
 });
 
 itWith('helm', HELM)('the chart passes lint, includes alert rules, and enforces required values', () => {

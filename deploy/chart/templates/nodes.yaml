@@ -96,6 +96,18 @@ spec:
             {{- with .Values.archive.cacheSize }}
             - --cache-size={{ . }}
             {{- end }}
+            {{- if .Values.oidc.issuer }}
+            {{- if not .Values.oidc.groups }}
+            {{- fail "oidc.groups: required with oidc.issuer" }}
+            {{- end }}
+            - --log-access
+            - {{ print "--oidc-issuer=" .Values.oidc.issuer | quote }}
+            - {{ print "--oidc-audience=" (required "oidc.audience: required with oidc.issuer" .Values.oidc.audience) | quote }}
+            - {{ print "--oidc-groups-claim=" .Values.oidc.groupsClaim | quote }}
+            {{- range .Values.oidc.groups }}
+            - {{ print "--oidc-group=" . | quote }}
+            {{- end }}
+            {{- end }}
             {{- with .Values.nodes.args }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -71,4 +71,5 @@ def token_claims(secret: str | None) -> dict[str, object]:
         claims = json.loads(urlsafe_b64decode(body + "=="))
     except ValueError:
         return {}
-    return claims if isinstance(claims, dict) else {}
+    # Only OIDC tokens have an issuer. They are unbound, whatever else they claim.
+    return claims if isinstance(claims, dict) and "iss" not in claims else {}

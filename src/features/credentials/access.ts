@@ -1,4 +1,5 @@
-// Authenticates logged keys and tokens against replicated state.
+// Authenticates logged keys and viewer tokens against replicated state. Other tokens go to single
+// sign-on, which needs none.
 //
 // Shippers drop events on 401, so it is returned only for a definite result. If this node may be
 // missing a change, it catches up first, or returns 503.
@@ -20,12 +21,13 @@ import { createReadBarrier } from '../../node/read/read-barrier.ts';
 import { credentialOfKey, credentialStatus } from '../../protocol/system-events/credential.ts';
 import { type LoggedCredential } from '../../protocol/system-events/log-view.ts';
 import { KEY_PATTERN } from './service.ts';
-import { verifyToken } from '../viewer-tokens/token.ts';
+import { isViewerToken, verifyToken } from '../viewer-tokens/token.ts';
 
-const TOKEN_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]+$/;
+const TOKEN_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]*$/;
 
 const REVOKED = rejected(() => new QedError('unauthorized', 'the API key was revoked or rotated'));
 const INVALID_TOKEN = rejected(() => new QedError('unauthorized', 'the token is invalid or has expired'));
+const DENIED = rejected(() => new QedError('forbidden', 'your account is denied on this node'));
 const SUSPENDED = rejected(
   () =>
     new QedError('key-unconfirmed', 'the API key is suspended because the log was restored or recovered', {
@@ -94,6 +96,11 @@ function createResolver(node: Node, local: () => Access, barrier: ReadBarrier): 
   return (presented, isLinearizable) => {
     const isKey = KEY_PATTERN.test(presented);
     if (!isKey && !TOKEN_PATTERN.test(presented)) return INVALID;
+    const { oidc } = local();
+    if (oidc && !isKey && !isViewerToken(presented))
+      return oidc(presented, node.identity.logKey).then((found) =>
+        local().deniedKeys?.has(found.name) ? DENIED : found,
+      );
     const retry = (): Promise<Credential> =>
       barrier.current().then(
         () => (isKey ? findKey : findToken)(presented),

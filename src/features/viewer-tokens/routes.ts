@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { QedError } from '../../base/errors.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
-import { hasScopeFor, type Credential } from '../../http/auth.ts';
+import { hasScopeFor, hasValidKey, type Credential } from '../../http/auth.ts';
 import { type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
 import { tenant as tenantSchema } from '../../http/schemas.ts';
@@ -79,7 +79,7 @@ function parentHash(credential: Credential): Uint8Array {
   if (credential.isToken) throw new QedError('forbidden', 'a token cannot create tokens');
   if (credential.digest && hasScopeFor(credential, 'read')) return credential.digest;
   throw new QedError(
-    credential.digest ? 'forbidden' : 'unauthorized',
+    hasValidKey(credential) ? 'forbidden' : 'unauthorized',
     'creating a token needs an API key with the scope read',
   );
 }

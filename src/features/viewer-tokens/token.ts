@@ -14,6 +14,8 @@ import { type ApiKey } from '../../http/auth.ts';
 
 const ALGORITHM = 'HS256';
 const TYPE = 'qed-viewer+jwt';
+const HEADER = { alg: ALGORITHM, typ: TYPE };
+const ENCODED_HEADER = Buffer.from(JSON.stringify(HEADER)).toString('base64url');
 /** How far the clock of the issuing node may be ahead. */
 const SKEW_SECONDS = 60;
 const NO_PARENT = new Uint8Array(DIGEST_BYTES);
@@ -44,7 +46,12 @@ export function macKey({ identity, reader }: Node, parentHash: Uint8Array, tenan
 }
 
 export function signToken(key: Uint8Array, claims: z.output<typeof claimsSchema>): Promise<string> {
-  return new SignJWT(claims).setProtectedHeader({ alg: ALGORITHM, typ: TYPE }).sign(key);
+  return new SignJWT(claims).setProtectedHeader(HEADER).sign(key);
+}
+
+/** Tells viewer tokens from other JWTs, without verifying them. */
+export function isViewerToken(token: string): boolean {
+  return token.startsWith(`${ENCODED_HEADER}.`);
 }
 
 /**

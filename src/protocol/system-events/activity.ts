@@ -1,6 +1,6 @@
 // Events that record the log's own use. They change no configuration.
 import { KIND } from '../entry-kinds.ts';
-import { parseWriter } from '../writer-identity.ts';
+import { isOidcName, parseWriter } from '../writer-identity.ts';
 import { invalid, readFields, readList, readNumber, readString, saltedCodec, type Salted } from './codec.ts';
 import { type SystemEvent } from './system-event.ts';
 
@@ -49,7 +49,10 @@ export const accessEvent: SystemEvent<Salted<AccessSummary>> = {
 function readCount(json: unknown): AccessCount {
   const fields = readFields(json, 'a count');
   const { credential } = fields;
-  if (typeof credential !== 'string' || parseWriter(credential)?.credential !== credential)
+  if (
+    typeof credential !== 'string' ||
+    !(isOidcName(credential) || parseWriter(credential)?.credential === credential)
+  )
     throw invalid('credential', 'is not the name of a key');
   const count = (name: string) => readNumber(fields[name], name);
   return { credential, denied: count('denied'), exports: count('exports'), reads: count('reads') };

@@ -22,7 +22,7 @@ export function ErrorNotice({ error }: { readonly error: QedError }) {
     return (
       <Note tone="plain" title={error.code === 'forbidden' ? 'Permission denied' : 'API key required'}>
         <p>
-          {error.code === 'forbidden' && 'Your API key lacks the required permission. '}
+          {error.code === 'forbidden' && 'You lack the required permission. '}
           <a href="#/sign-in">Sign in</a> with a key that allows this.
         </p>
       </Note>

@@ -6,6 +6,7 @@ import { createClient, openSession, type ClientOptions } from '../../client/clie
 import { get } from '../../client/session.ts';
 import type { Diagnosis } from '../../server/status/diagnose.ts';
 import { chooseKey, createHeadStore, type BrowserStorage } from './trust.ts';
+import { fetchProxySession, watchProxySession, type ProxySession } from './proxy-session.tsx';
 import { createJobRunner } from '../explorer/worker/worker.tsx';
 
 /** A reverse proxy may serve the page under a path prefix. */
@@ -58,10 +59,18 @@ export function openClients(
   return { trust, client: createClient(options), runJob: createJobRunner(options) };
 }
 
-export async function connect(apiKey: string | undefined, update: UpdateFindings) {
+/** `onSession` is called only if a proxy signs the user in. An API key takes precedence. */
+export async function connect(
+  apiKey: string | undefined,
+  update: UpdateFindings,
+  onSession: (session: ProxySession) => void,
+) {
   const info = await fetchInfo();
+  const hasSession = apiKey === undefined && info.all['singleSignOn'] === true;
+  if (hasSession) onSession(await fetchProxySession(BASE));
+  const transport = hasSession ? watchProxySession(BASE, onSession) : undefined;
   const pinnedKey = chooseKey(storage, info.vkey, Date.now());
-  return { info, pinnedKey, apiKey, ...openClients({ apiKey, trust: pinnedKey.text }, update) };
+  return { info, pinnedKey, apiKey, ...openClients({ apiKey, transport, trust: pinnedKey.text }, update) };
 }
 
 export type LogConnection = Awaited<ReturnType<typeof connect>>;

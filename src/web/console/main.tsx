@@ -7,6 +7,7 @@ import { connect, type LogConnection, type Findings, storage } from './connect.t
 import { parseRoute, useCounter, useQuery } from './hooks.tsx';
 import { EventsPage } from './events-page.tsx';
 import { LookUp } from './lookup.tsx';
+import { SessionNotice, type ProxySession } from './proxy-session.tsx';
 import { SignIn } from './sign-in.tsx';
 import { Note, ErrorNotice, FindingNotes } from './components.tsx';
 import { pinKey, type PinnedKey, clearTrust } from './trust.ts';
@@ -31,12 +32,20 @@ function Console() {
   const apiKey = sessionStorage.getItem(API_KEY) ?? undefined;
   const [attempt, restart] = useCounter();
   const [findings, setFindings] = useState<Findings>({});
-  const { value: log, error } = useQuery(() => connect(apiKey, setFindings), [apiKey, attempt]);
+  const [proxySession, setSession] = useState<ProxySession>();
+  const { value: connected, error } = useQuery(
+    () => connect(apiKey, setFindings, setSession),
+    [apiKey, attempt],
+  );
+  const session = apiKey === undefined ? proxySession : undefined;
+  const lost = session?.state === 'active' ? undefined : session;
+  // No events stay on the screen after the session.
+  const log = lost ? undefined : connected;
 
   const beforeSignIn = useRef('#/');
   if (page !== 'sign-in') beforeSignIn.current = location.hash || '#/';
 
-  const origin = log?.info.origin;
+  const origin = connected?.info.origin;
   useEffect(() => {
     if (origin !== undefined) document.title = `${origin}: qed`;
   }, [origin]);
@@ -75,7 +84,11 @@ function Console() {
           ))}
           <a href="verifier.html">Verify a file</a>
         </nav>
-        {apiKey === undefined ? (
+        {session?.state === 'active' ? (
+          <span class="quiet" title="Your name in the access log">
+            Signed in as {session.name}
+          </span>
+        ) : apiKey === undefined ? (
           <a href="#/sign-in">Sign in</a>
         ) : (
           <button type="button" class="link" onClick={() => updateApiKey('')}>
@@ -84,10 +97,11 @@ function Console() {
         )}
       </header>
       <main id="content" class={isExplorer ? 'full' : undefined}>
-        {error && <ErrorNotice error={error} />}
+        {error && !lost && <ErrorNotice error={error} />}
+        {lost && page !== 'sign-in' && <SessionNotice session={lost} />}
         <FindingNotes findings={findings} />
         {log && <KeyMismatchWarning log={log} onAccept={updatePinnedKey} />}
-        {!log && !error && <p class="quiet">Connecting…</p>}
+        {!log && !error && !lost && <p class="quiet">Connecting…</p>}
         {log && isExplorer && (
           <EventsPage
             log={log}
@@ -99,19 +113,19 @@ function Console() {
           />
         )}
         {log && page === 'lookup' && <LookUp key={tenant} client={log.client} tenant={tenant} />}
-        {page === 'cluster' && !isArchive && <ClusterPage key={apiKey} apiKey={apiKey} />}
+        {page === 'cluster' && !isArchive && !lost && <ClusterPage key={apiKey} apiKey={apiKey} />}
         {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
         {log && page === 'trust' && (
           <TrustPage log={log} onChoice={updatePinnedKey} onForget={() => updatePinnedKey(undefined)} />
         )}
       </main>
       <footer>
-        {log?.info.software} ·{' '}
+        {connected?.info.software} ·{' '}
         {isArchive ? (
           `archive up to version ${log.info.version}`
         ) : (
           <>
-            node {log?.info.nodeId} · <a href="docs">HTTP API</a>
+            node {connected?.info.nodeId} · <a href="docs">HTTP API</a>
           </>
         )}
       </footer>

@@ -1,0 +1,103 @@
+// Accepts the tokens of one OpenID Connect issuer as read-only credentials. Login and sessions
+// belong to a reverse proxy. It turns a cookie into a token, so any web page can cause requests
+// with one: such a credential must never be able to change anything.
+import { createHmac, type KeyObject } from 'node:crypto';
+import { JOSEAlgNotAllowed, JOSEError, JWTClaimValidationFailed, JWTExpired } from 'jose/errors';
+import { decodeJwt } from 'jose/jwt/decode';
+import { jwtVerify } from 'jose/jwt/verify';
+import { QedError, reasonOf } from '../../base/errors.ts';
+import { Lru } from '../../base/lru.ts';
+import { rejected, type Credential, type OidcAuthenticator } from '../../http/auth.ts';
+import { OIDC_PREFIX } from '../../protocol/writer-identity.ts';
+import { createIssuerKeys, type IssuerOptions } from './issuer-keys.ts';
+
+export interface OidcOptions extends IssuerOptions {
+  readonly audience: string;
+  /** Membership of one suffices. */
+  readonly groups: readonly string[];
+  readonly groupsClaim: string;
+}
+
+/** Only asymmetric ones: with HMAC, the issuer's public key would be the secret. */
+const ALGORITHMS = 'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA Ed25519'.split(' ');
+const SKEW_SECONDS = 60;
+/** The limit of OpenID Connect Core, section 2. */
+const SUBJECT_CHARS_MAX = 255;
+/**
+ * UUIDs and the random identifiers of common issuers. It excludes addresses, and names and phone
+ * numbers as far as their form allows. Without a dot, it cannot equal a pseudonym.
+ */
+const OPAQUE = /^(?=(?:\D*\d){3})[\w|-]{20,64}$/;
+const PSEUDONYMS_MAX = 10_000;
+
+const CLAIM_PROBLEMS: Readonly<Record<string, string>> = {
+  aud: 'has an audience other than --oidc-audience',
+  nbf: 'is not valid yet',
+  exp: 'has no valid expiry time',
+};
+
+export function createOidcAuthenticator(options: OidcOptions): OidcAuthenticator {
+  const { issuer, audience, groups, groupsClaim, now, logger } = options;
+  const findKey = createIssuerKeys(options);
+  const pseudonyms = new Lru<string, { readonly name: string }>(PSEUDONYMS_MAX);
+
+  /**
+   * The access log cannot be erased, so it gets a pseudonym for a subject that may name a person.
+   * That is keyed, because a plain hash would confirm a guessed address.
+   */
+  function nameOf(subject: string, logKey: KeyObject): string {
+    if (OPAQUE.test(subject)) return OIDC_PREFIX + subject;
+    return pseudonyms.get(subject, () => {
+      const mac = createHmac('sha256', logKey.export({ format: 'der', type: 'pkcs8' }))
+        .update(`qed subject pseudonym v1\n${JSON.stringify([issuer, subject])}`)
+        .digest('hex');
+      const name = `${OIDC_PREFIX}hmac.${mac.slice(0, 32)}`;
+      logger.info(`the subject ${JSON.stringify(subject)} has the pseudonym ${name}`);
+      return { name };
+    }).name;
+  }
+
+  async function authenticate(token: string, logKey: KeyObject): Promise<Credential> {
+    // Checked first, so that foreign tokens cause no request. The signature covers the same bytes.
+    if (decodeJwt(token).iss !== issuer) throw refusal('has an issuer other than --oidc-issuer');
+    const { payload } = await jwtVerify(token, findKey, {
+      algorithms: ALGORITHMS,
+      audience,
+      requiredClaims: ['exp'],
+      clockTolerance: SKEW_SECONDS,
+      currentDate: new Date(now()),
+    });
+    const { sub } = payload;
+    if (typeof sub !== 'string' || sub === '' || sub.length > SUBJECT_CHARS_MAX)
+      throw refusal(`has no subject of 1 to ${SUBJECT_CHARS_MAX} characters`);
+    const memberships = [payload[groupsClaim]].flat();
+    if (groups.some((group) => memberships.includes(group)))
+      return { name: nameOf(sub, logKey), scopes: ['read'] };
+    const hasClaim = payload[groupsClaim] !== undefined;
+    throw new QedError('forbidden', 'your account is not in a group that may read this log', {
+      hint: hasClaim
+        ? 'Ask the operator of the log for access (--oidc-group).'
+        : `The token has no claim "${groupsClaim}". Check the scopes of the login, and --oidc-groups-claim.`,
+    });
+  }
+
+  return (token, logKey) =>
+    authenticate(token, logKey).catch((error: unknown) => rejected(() => explain(error)));
+}
+
+function explain(error: unknown): QedError {
+  if (error instanceof QedError) return error;
+  if (error instanceof JWTExpired) return refusal('has expired');
+  if (error instanceof JOSEAlgNotAllowed)
+    return refusal('is not signed with an accepted asymmetric algorithm');
+  if (error instanceof JWTClaimValidationFailed)
+    return refusal(CLAIM_PROBLEMS[error.claim] ?? `has an invalid claim "${error.claim}"`);
+  if (error instanceof JOSEError && /^ERR_JW(?:KS_NO_MATCHING_KEY|S_SIGNATURE)/.test(error.code))
+    return refusal('is not signed by a key of the issuer');
+  // A malformed token, or an unusable key such as a short one.
+  return refusal(`is invalid: ${reasonOf(error).slice(0, 200)}`);
+}
+
+function refusal(problem: string): QedError {
+  return new QedError('unauthorized', `the OIDC token ${problem}`, { hint: 'Sign in again.' });
+}
