@@ -1,4 +1,9 @@
-// Assembles a node from its keys, state machine, consensus engine and features.
+// Assembles a node from its keys, state machine and consensus engine, in this order:
+//
+//   1. health and the clock, which the engine's hooks need
+//   2. the engine
+//   3. the reader, writer and guards; the caller then adds its services
+//   4. `start`: the peer router, the write pipeline, and the background tasks
 import { randomBytes } from 'node:crypto';
 import { nodeClock } from '../base/clock.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
@@ -72,16 +77,58 @@ const LEAVE_MS = 5_000;
 /** How long a peer that catches up may wait for this node to reach the state it needs. */
 const CATCH_UP_WAIT_MS = 20_000;
 
-/** Builds a node and takes ownership of its parts. Resolves once the log is fully applied. */
-export async function composeNode(parts: NodeParts, options: NodeOptions): Promise<Node> {
+export interface ComposedNode {
+  /** Only for building services until `start` has resolved. It then owns the parts. */
+  readonly node: Node;
+  readonly context: NodeContext;
+  /** Call once. Peers get `busy` until then. Resolves once the log is fully applied. */
+  readonly start: (added: readonly Service[]) => Promise<void>;
+}
+
+/**
+ * What an earlier step must call in a later one. These cycles are inherent: the engine calls the
+ * node from the moment it listens, and health reports on everything that reports to it.
+ */
+interface Runtime {
+  /** When the engine stops participating, after health has found a rollback. */
+  leavesAt: number;
+  /** The engine asks them whether to vote and accept records, and they ask it for its peers. */
+  guards?: Guards;
+  /** Set with all routes at once, so that peers never see only some of them. */
+  router?: PeerRouter;
+  /** Opening it applies the log, which needs the guards. The reader and writer wait for it. */
+  pipeline?: Pipeline;
+  /** They use the pipeline. Health, cosigning and the pipeline itself call them. */
+  tasks?: Tasks;
+}
+
+interface Guards {
+  readonly clocks: ClockSkewGuard;
+  readonly disk: DiskGuard | undefined;
+  readonly forkGuard: ForkGuard;
+  readonly rollbackDetector: RollbackDetector;
+}
+
+interface Tasks {
+  readonly readiness: Readiness;
+  readonly leader: LeaderTasks;
+  readonly background: BackgroundTask[];
+}
+
+export async function composeNode(parts: NodeParts, options: NodeOptions): Promise<ComposedNode> {
   const { identity, state, tracing } = parts;
-  const runtime: Runtime = { services: [], tasks: [], leavesAt: Infinity };
-  const { services } = runtime;
+  const { metrics, logger, monotonic } = options;
+  const runtime: Runtime = { leavesAt: Infinity };
+  const services: Service[] = [];
   const health = createHealth(parts, options, runtime);
   const clock = await openGuardedClock({
-    ...options,
+    now: options.now,
+    monotonic,
+    metrics,
+    logger,
     path: parts.clockPath,
     state,
+    // Not called before the clock's task starts.
     peers: () => engine.peers(),
     isCaughtUp: () => !!runtime.pipeline && !runtime.pipeline.applier.lagError(),
   });
@@ -90,20 +137,30 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     isImporting: state.isImporting,
     flush: () => state.flush({ durable: true }),
     serve: async (path) => runtime.router?.(path) ?? throwStarting(),
-    accepts: (record) => !!runtime.clocks && acceptsForwarded(runtime.clocks, record),
+    accepts: (record) => !!runtime.guards && acceptsForwarded(runtime.guards.clocks, record),
     canParticipate: () =>
-      !!runtime.rollbackDetector?.mayParticipate() && performance.now() < runtime.leavesAt,
+      !!runtime.guards?.rollbackDetector.mayParticipate() && performance.now() < runtime.leavesAt,
     isCatchingUp() {
       const applier = runtime.pipeline?.applier;
       return !applier || (applier.lagError() ?? applier.proposalError()) !== undefined;
     },
-    logger: options.logger,
+    logger,
     recorder: tracing?.recorder,
   });
   const signed = createSnapshotSigner(state.balloon, identity, health.checkSigning);
   const pipeline = (): Pipeline => runtime.pipeline ?? throwStarting();
-  const context = {
-    ...options,
+  // Required, so that the compiler reports an option that is not passed on.
+  const context: Required<NodeContext> = {
+    archive: options.archive,
+    cacheBytes: options.cacheBytes,
+    compareMs: options.compareMs,
+    tenantRateMax: options.tenantRateMax,
+    onApplied: options.onApplied,
+    onReopenDue: options.onReopenDue,
+    published: options.published,
+    monotonic,
+    metrics,
+    logger,
     identity,
     state,
     hash: nativeHash,
@@ -118,12 +175,15 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     checkClock: async (time = clock.now()): Promise<void> => clocks.check(time),
   };
 
-  // All services register in this turn of the event loop, so peers never see only some of them.
   const appends = createNotifier();
   const reader = createReader(context, appends.next);
   const cutoff = createExpiryCutoff(context);
-  runtime.disk = parts.reserve && createDiskGuard(parts.reserve, context);
-  services.push(clock, cutoff, runtime.disk ?? {});
+  const disk = parts.reserve && createDiskGuard(parts.reserve, context);
+  const { checkpoints, forkGuard, rollbackDetector } = createCheckpoints(context, reader, parts, runtime);
+  const { clocks, service: clockService } = createSkewGuard(context);
+  const guards = { clocks, disk, forkGuard, rollbackDetector };
+  runtime.guards = guards;
+  services.push(clock, cutoff, disk ?? {});
   const node: Node = {
     identity,
     reader,
@@ -136,45 +196,34 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     diskSpace: parts.reserve?.space,
     writer: createWriter(context),
     cluster: createCluster(context, parts.isReadOnly),
-    checkpoints: createCheckpoints(context, reader, parts, runtime),
+    checkpoints,
     health,
-    close: () => closeNode(context, runtime),
+    close: () => closeNode(context, guards, runtime.tasks),
   };
-  for (const feature of options.features) services.push(feature(node, context));
-  const clocks = registerSkewGuard(context);
-  runtime.clocks = clocks;
-  services.push(
-    missingPayloadService(node, context),
-    clusterVersionService(context),
-    sealingService(context),
-    snapshotService(context),
-  );
-  services.push(catchUpService(context));
-  runtime.router = createRouter(services.flatMap(({ routes = [] }) => routes));
 
-  runtime.pipeline = await openNodePipeline(context, runtime, () => {
-    appends.notify();
-    for (const task of runtime.tasks) task.notify?.();
-    options.onApplied?.();
-  });
-  startTasks(context, runtime, node);
-  registerNodeMetrics(context, parts.storageBytes);
-  return node;
-}
+  async function start(added: readonly Service[]): Promise<void> {
+    services.push(
+      ...added,
+      clockService,
+      missingPayloadService(node, context),
+      clusterVersionService(context),
+      sealingService(context),
+      snapshotService(context),
+      catchUpService(context),
+    );
+    runtime.router = createRouter(services.flatMap(({ routes = [] }) => routes));
 
-/** Components that start late, and are referenced by callbacks of earlier ones. */
-interface Runtime {
-  readonly services: Service[];
-  readonly tasks: BackgroundTask[];
-  leavesAt: number;
-  router?: PeerRouter;
-  clocks?: ClockSkewGuard;
-  disk?: DiskGuard | undefined;
-  forkGuard?: ForkGuard;
-  rollbackDetector?: RollbackDetector;
-  pipeline?: Pipeline;
-  readiness?: Readiness;
-  leaderTasks?: LeaderTasks;
+    runtime.pipeline = await openNodePipeline(context, disk, () => {
+      appends.notify();
+      for (const task of runtime.tasks?.background ?? []) task.notify?.();
+      options.onApplied?.();
+    });
+    runtime.tasks = startWatching(context, reader);
+    for (const service of services) if (service.start) runtime.tasks.background.push(service.start());
+    registerNodeMetrics(context, parts.storageBytes);
+  }
+
+  return { node, context, start };
 }
 
 function createHealth(parts: NodeParts, { metrics, logger }: NodeOptions, runtime: Runtime): HealthWatch {
@@ -188,10 +237,10 @@ function createHealth(parts: NodeParts, { metrics, logger }: NodeOptions, runtim
     () => runtime.pipeline?.applier.lagError(),
     // Everything that makes this node reject appends, other than load.
     () =>
-      runtime.disk?.error() ??
-      runtime.readiness?.error() ??
+      runtime.guards?.disk?.error() ??
+      runtime.tasks?.readiness.error() ??
       runtime.pipeline?.applier.proposalError() ??
-      runtime.clocks?.error(),
+      runtime.guards?.clocks.error(),
   );
   if (parts.isReadOnly) health.reportWriteFailure(readOnlyError('append'));
   parts.state.onMalformed((error) => {
@@ -207,7 +256,7 @@ function createCheckpoints(
   reader: Reader,
   parts: NodeParts,
   runtime: Runtime,
-): Checkpoints {
+): Pick<Guards, 'forkGuard' | 'rollbackDetector'> & { readonly checkpoints: Checkpoints } {
   const { identity, state, engine, health, logger } = context;
   const { balloon } = state;
   const rootAt = (size: number): Promise<Uint8Array> =>
@@ -224,7 +273,7 @@ function createCheckpoints(
     members: engine.members,
     onDisagreement(nodeId, size) {
       logger.error(`history digest mismatch at size ${size} between this node and ${nodeId ?? 'the leader'}`);
-      runtime.leaderTasks?.requestComparison();
+      runtime.tasks?.leader.requestComparison();
     },
     published: async (from) => (await context.published?.(from)) ?? [],
     grown: reader.nextAppend,
@@ -245,18 +294,20 @@ function createCheckpoints(
       logThrottled(logger, 'error', `${nodeId} lacks signed events: its data was rolled back or is corrupt`),
     onRollback: health.reportCorruption,
   });
-  runtime.forkGuard = forkGuard;
-  runtime.rollbackDetector = rollbackDetector;
   context.services.push({ routes: [...rollbackDetector.routes, ...cosigning.routes] });
-  return {
+  const checkpoints = {
     cosigning,
     forkGuard,
     attachCosignatures: context.signed.cosigned,
     startHandshakes: rollbackDetector.start,
   };
+  return { checkpoints, forkGuard, rollbackDetector };
 }
 
-function registerSkewGuard(context: NodeContext): ClockSkewGuard {
+function createSkewGuard(context: NodeContext): {
+  readonly clocks: ClockSkewGuard;
+  readonly service: Service;
+} {
   const { state, engine, now, logger } = context;
   const lastTime = (): number | undefined => state.balloon.snapshot?.time;
   const clocks = createClockSkewGuard({
@@ -266,7 +317,7 @@ function registerSkewGuard(context: NodeContext): ClockSkewGuard {
     lastTime,
     onWrong: (error) => logThrottled(logger, 'error', 'rejected an event because of clock skew', error),
   });
-  context.services.push({
+  const service: Service = {
     routes: clocks.routes,
     start() {
       const time = lastTime() ?? 0;
@@ -274,8 +325,8 @@ function registerSkewGuard(context: NodeContext): ClockSkewGuard {
         logger.warn(`the last entry is dated ${formatTime(time)}, in the future; new entries will be too`);
       return watchLeader(context, () => void clocks.sample());
     },
-  });
-  return clocks;
+  };
+  return { clocks, service };
 }
 
 function catchUpService({ state, signed, health, pipeline }: NodeContext): Service {
@@ -287,7 +338,11 @@ function catchUpService({ state, signed, health, pipeline }: NodeContext): Servi
   return { routes: reportingErrors(routes, health.reportReadError) };
 }
 
-function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: () => void): Promise<Pipeline> {
+function openNodePipeline(
+  context: NodeContext,
+  disk: DiskGuard | undefined,
+  onApplied: () => void,
+): Promise<Pipeline> {
   const { identity, state, engine, hash, health, signed, metrics, logger } = context;
 
   async function fetchUpTo(index: number, signal: AbortSignal): Promise<number> {
@@ -337,7 +392,7 @@ function openNodePipeline(context: NodeContext, { disk }: Runtime, onApplied: ()
   });
 }
 
-function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): void {
+function startWatching(context: NodeContext, reader: Reader): Tasks {
   const { state, engine, health, logger } = context;
   const { applier } = context.pipeline();
   const readiness = startReadiness({
@@ -347,8 +402,7 @@ function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): v
     clock: nodeClock,
     onChange: (error) => logStall(logger, error),
   });
-  runtime.readiness = readiness;
-  runtime.leaderTasks = startLeaderTasks({
+  const leader = startLeaderTasks({
     engine,
     state,
     isStuck: () => readiness.isStalled() || applier.failure !== undefined || state.divergence !== undefined,
@@ -356,18 +410,23 @@ function startTasks(context: NodeContext, runtime: Runtime, { reader }: Node): v
     onDivergence: health.reportWriteFailure,
     onFailure: (error) => logThrottled(logger, 'warn', 'periodic leader task failed; retrying', error),
   });
-  for (const { start } of context.services) if (start) runtime.tasks.push(start());
+  return { readiness, leader, background: [] };
 }
 
-async function closeNode({ pipeline, state, tracing }: NodeContext, runtime: Runtime): Promise<void> {
+/** Not simply the reverse order: appends must settle first, while everything else still runs. */
+async function closeNode(
+  { pipeline, state, tracing }: NodeContext,
+  guards: Guards,
+  tasks: Tasks | undefined,
+): Promise<void> {
   const { proposer, applier } = pipeline();
-  runtime.readiness?.close();
+  tasks?.readiness.close();
   await proposer.close();
-  await runtime.leaderTasks?.close();
-  runtime.forkGuard?.close();
-  await runtime.rollbackDetector?.close();
+  await tasks?.leader.close();
+  guards.forkGuard.close();
+  await guards.rollbackDetector.close();
   // A task may be waiting for the applier, so they close together.
-  await Promise.all([...runtime.tasks, applier].map(async (task) => task.close()));
+  await Promise.all([...(tasks?.background ?? []), applier].map(async (task) => task.close()));
   await state.close();
   await tracing?.close();
 }

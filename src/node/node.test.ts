@@ -24,7 +24,6 @@ import { createMetrics } from '../http/metrics.ts';
 import { type Node } from './node.ts';
 import { openNode, type OpenNodeOptions } from './startup/open-node.ts';
 import { TABLES } from '../features/tables.ts';
-import { purgeService } from './maintenance/purge.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
 
@@ -317,16 +316,16 @@ describe('on a real directory', () => {
     });
     const listeners = { raft, http, management: http };
     try {
-      return await openNode({
+      const { node } = await openNode({
         tables: TABLES,
         logger: silent,
-        features: [purgeService],
         path,
         now: Date.now,
         metrics: createMetrics(),
         listeners,
         ...more,
       });
+      return node;
     } finally {
       await raft.release();
     }

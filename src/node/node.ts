@@ -30,8 +30,6 @@ import { type Reader } from './read/reader.ts';
 import { type PeerRoute } from '../consensus/peers/peer-call.ts';
 
 export interface NodeOptions {
-  /** The parts of features that run inside the node. */
-  readonly features: readonly ((node: Node, context: NodeContext) => Service)[];
   /** Client events per second and tenant that this node accepts. Default: no limit. */
   readonly tenantRateMax?: number | undefined;
   /** Supplies evicted segments. */
@@ -47,7 +45,7 @@ export interface NodeOptions {
   readonly metrics: Metrics;
   readonly logger: Logger;
   /** A write failed on a full disk, which has space again. Repeated until the node is closed. */
-  readonly onReopenDue?: () => void;
+  readonly onReopenDue?: (() => void) | undefined;
   /** Called when the log has grown. */
   readonly onApplied?: (() => void) | undefined;
   /** Recently published checkpoints from this version on, served to followers. */

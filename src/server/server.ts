@@ -4,9 +4,6 @@
 import { type Server as HttpServer } from 'node:http';
 import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
-import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../node/archive/node-archive.ts';
-import { watchUnconfigured } from '../node/archive/unconfigured.ts';
-import { createRepairService, type RepairService } from '../node/maintenance/repair/service.ts';
 import { buildApi, type ApiOptions } from './api.ts';
 import { type App, type HttpLimits, type Tls } from '../http/create-server.ts';
 import { type Addresses } from './info-routes.ts';
@@ -23,19 +20,20 @@ import { registerHostMetrics } from './host-metrics.ts';
 import { reopenable, type Reopenable } from './reopenable.ts';
 import { buildManagement, buildMetrics } from './management.ts';
 import { createMetrics, registerProcessMetrics } from '../http/metrics.ts';
-import { type Node, type NodeContext, type Service } from '../node/node.ts';
+import { type Node } from '../node/node.ts';
 import { openNode, type OpenNodeOptions } from '../node/startup/open-node.ts';
 import { openPublishing, type Publishing, type PublishingOptions } from '../node/publish/publishing.ts';
 import { type StatusOptions } from './node-status.ts';
-import { reportService } from './status/routes.ts';
+import { reportRoute } from './status/routes.ts';
 import { startAccessLog } from '../features/usage/access-log.ts';
 import { TABLES } from '../features/tables.ts';
 import { logThrottled } from '../base/logger.ts';
-import { purgeService } from '../node/maintenance/purge.ts';
+import { Cleanup } from '../base/cleanup.ts';
+import { Mutex } from '../base/mutex.ts';
 
 export interface ServerOptions
   extends
-    Omit<OpenNodeOptions, 'features' | 'tables' | 'metrics' | 'listeners'>,
+    Omit<OpenNodeOptions, 'peerRoutes' | 'tables' | 'metrics' | 'listeners'>,
     Pick<PublishingOptions, 'gossip' | 'witnesses' | 'publishIntervalMs' | 'mirrors'>,
     Pick<ApiOptions, 'access' | 'tls' | 'corsOrigins' | 'embedOrigins' | 'allowedHosts' | 'console'> {
   readonly http: ListenConfig;
@@ -43,10 +41,6 @@ export interface ServerOptions
   readonly metrics: ListenConfig;
   /** The listener for other nodes. By default any free port on loopback. */
   readonly raft?: ListenConfig | undefined;
-  /** The archive. It is also queried before the node signs anything. */
-  readonly archive?: ArchiveConfig | undefined;
-  /** The operator has stopped archiving, rather than omitted the archive. */
-  readonly isArchiveDisabled?: boolean | undefined;
   readonly httpLimits?: Partial<HttpLimits>;
   /** Logs reads, exports and denied requests. */
   readonly logsAccess?: boolean | undefined;
@@ -124,26 +118,31 @@ function onSamePorts(options: ServerOptions, addresses: Addresses): ServerOption
   };
 }
 
+/** If one part cannot be opened, those opened before it are closed again. */
 async function openServer(options: ServerOptions): Promise<Server> {
-  let certificate = options.tls?.cert;
-  const { logger, tls } = options;
-  const metrics = createMetrics();
-  let publishing: Publishing | undefined;
-  let archive: NodeArchive | undefined;
-  let repair: RepairService | undefined;
-  let statusOptions: StatusOptions | undefined = undefined;
-  const reporting = (opened: Node): Service => reportService(opened, () => statusOptions);
-  const ports = await reservePorts(options);
-  function archiving(opened: Node, context: NodeContext): Service {
-    archive = options.archive && createNodeArchive({ ...options.archive, node: opened, context });
-    repair = createRepairService(opened, context, { path: options.path, archive });
-    return repair;
+  const cleanup = new Cleanup();
+  try {
+    return await composeServer(options, cleanup);
+  } catch (error) {
+    await cleanup.close();
+    throw error;
   }
-  const unconfigured = options.archive || options.isArchiveDisabled ? undefined : watchUnconfigured();
-  const node = await openNode({
+}
+
+async function composeServer(options: ServerOptions, { defer, close }: Cleanup): Promise<Server> {
+  let certificate = options.tls?.cert;
+  const { path, logger, tls } = options;
+  const metrics = createMetrics();
+  // Two late bindings remain, because a node applies records and answers peers as soon as it is
+  // open: the outbox needs the open node, and the report needs the archive's state.
+  let publishing: Publishing | undefined = undefined;
+  let reported: { readonly node: Node; readonly options: StatusOptions } | undefined = undefined;
+  const ports = await reservePorts(options);
+  defer(() => releaseAll(ports));
+  const { node, archive, repair, unconfigured } = await openNode({
     tables: TABLES,
     ...options,
-    features: [reporting, purgeService, archiving, ...(unconfigured ? [unconfigured.service] : [])],
+    peerRoutes: [reportRoute(() => reported)],
     metrics,
     listeners: {
       raft: ports.raft,
@@ -152,11 +151,8 @@ async function openServer(options: ServerOptions): Promise<Server> {
     },
     onApplied: () => publishing?.outbox.notify(),
     published: async (from) => publishing?.outbox.recent(from) ?? [],
-  }).catch(async (error: unknown) => {
-    await releaseAll(ports);
-    throw error;
   });
-  const accessLog = options.logsAccess ? startAccessLog(node, node.clock.now, logger) : undefined;
+  defer(() => node.close());
   const apps: App[] = [];
   const closeApps = () => Promise.all(apps.map((app) => app.close()));
   let addresses: Addresses = {
@@ -178,7 +174,31 @@ async function openServer(options: ServerOptions): Promise<Server> {
     archiveWarning: (archive ?? unconfigured)?.warning,
     gossipView: () => publishing?.gossipView(),
   };
-  statusOptions = shared;
+  reported = { node, options: shared };
+  registerProcessMetrics(metrics.registry);
+  registerHostMetrics(metrics.registry, { ...options, certificate: () => certificate });
+
+  const { witnesses, gossip, publishIntervalMs } = options;
+  const mirrors = [...(options.mirrors ?? []), ...(archive ? [archive.mirror] : [])];
+  publishing = await openPublishing({
+    node,
+    path,
+    metrics,
+    logger,
+    witnesses,
+    gossip,
+    publishIntervalMs,
+    mirrors,
+  });
+  defer(publishing.close);
+  const { outbox } = publishing;
+  // After the rollback check has begun, so that the node does not sign while it waits.
+  await archive?.checkLocation();
+  archive?.start(() => outbox.newest()?.checkpoint);
+  defer(() => archive?.close());
+  const accessLog = options.logsAccess ? startAccessLog(node, node.clock.now, logger) : undefined;
+  defer(() => accessLog?.close());
+  defer(closeApps);
 
   async function start(name: Listener, app: App, { config, release }: ReservedPort): Promise<Address> {
     apps.push(app);
@@ -194,39 +214,19 @@ async function openServer(options: ServerOptions): Promise<Server> {
     addresses = { ...addresses, [name]: formatAddress(address) };
   }
 
-  async function closeParts(): Promise<void> {
-    await closeApps();
-    await accessLog?.close();
-    await archive?.close();
-    await publishing?.close();
-    await node.close();
+  const api = await buildApi(node, { ...shared, outbox, corsOrigins: options.corsOrigins });
+  recordAddress('raftAddr', ports.raft.config.address);
+  const httpAddress = await start('httpAddr', api, ports.http);
+  await start('mgmtAddr', await buildManagement(node, { ...shared, repair }), ports.management);
+  await start('metricsAddr', await buildMetrics(node, { ...shared, tls: undefined }), ports.metrics);
+  if (gossip) {
+    const gossipAddress = await publishing.join(gossip, httpAddress, tls ? 'https' : 'http');
+    warnPortFallback(gossip, gossipAddress, logger);
+    recordAddress('gossipAddr', gossipAddress);
   }
 
-  try {
-    registerProcessMetrics(metrics.registry);
-    registerHostMetrics(metrics.registry, { ...options, certificate: () => certificate });
-    const mirrors = [...(options.mirrors ?? []), ...(archive ? [archive.mirror] : [])];
-    publishing = await openPublishing({ ...options, mirrors, node, metrics });
-    // After the rollback check has begun, so that the node does not sign while it waits.
-    await archive?.checkLocation();
-    const { outbox } = publishing;
-    archive?.start(() => outbox.newest()?.checkpoint);
-    const api = await buildApi(node, { ...shared, outbox, corsOrigins: options.corsOrigins });
-    recordAddress('raftAddr', ports.raft.config.address);
-    const httpAddress = await start('httpAddr', api, ports.http);
-    await start('mgmtAddr', await buildManagement(node, { ...shared, repair }), ports.management);
-    await start('metricsAddr', await buildMetrics(node, { ...shared, tls: undefined }), ports.metrics);
-    if (options.gossip) {
-      const gossipAddress = await publishing.join(options.gossip, httpAddress, tls ? 'https' : 'http');
-      warnPortFallback(options.gossip, gossipAddress, logger);
-      recordAddress('gossipAddr', gossipAddress);
-    }
-  } catch (error) {
-    await closeParts();
-    await releaseAll(ports);
-    throw error;
-  }
-
+  // A second caller must wait, rather than close the node under the archive.
+  const closing = new Mutex();
   return {
     node,
     addresses,
@@ -240,7 +240,7 @@ async function openServer(options: ServerOptions): Promise<Server> {
       }, graceMs);
       await closeApps();
       clearTimeout(timer);
-      await closeParts();
+      await closing.run(close);
     },
   };
 }

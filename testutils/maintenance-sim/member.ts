@@ -5,13 +5,12 @@ import { remoteSegments } from '../../src/archive/remote-segments.ts';
 import { Mutex } from '../../src/base/mutex.ts';
 import { sleep } from '../../src/base/sleep.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { purgeService } from '../../src/node/maintenance/purge.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import { createMetrics } from '../../src/http/metrics.ts';
-import { createNodeArchive, type NodeArchive } from '../../src/node/archive/node-archive.ts';
+import { type NodeArchive } from '../../src/node/archive/node-archive.ts';
 import { composeNode } from '../../src/node/compose-node.ts';
-import { type Node, type NodeContext } from '../../src/node/node.ts';
-import { createRepairService, type RepairService } from '../../src/node/maintenance/repair/service.ts';
+import { type Node } from '../../src/node/node.ts';
+import { type RepairService } from '../../src/node/maintenance/repair/service.ts';
 import { readState } from '../../src/state/balloon-rows.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
 import { type StateMachine } from '../../src/state/state-machine.ts';
@@ -29,6 +28,7 @@ import { type Bucket } from './bucket.ts';
 import { Place } from './place.ts';
 import { nodeIdOf, type ReplicatedLog } from './replicated-log.ts';
 import { treesWithImage, type ImagePart } from './tree-images.ts';
+import { createMaintenance } from '../../src/node/maintenance/maintenance.ts';
 
 export interface MemberOptions {
   readonly id: number;
@@ -94,13 +94,7 @@ export class Member {
       remote: remoteSegments(store),
       openHyper: treesWithImage(this.#image),
     });
-    let services: Pick<Running, 'archive' | 'repair'> | undefined;
-    function archiving(node: Node, context: NodeContext): RepairService {
-      const archive = createNodeArchive({ store, everyMs: PUBLISH_MS, node, context });
-      services = { archive, repair: createRepairService(node, context, { path: undefined, archive }) };
-      return services.repair;
-    }
-    const node = await composeNode(
+    const { node, context, start } = await composeNode(
       {
         identity: { ...testDisks(nodeIdOf(id), LOG_KEY).identity, keepsEvents: true },
         state,
@@ -108,7 +102,6 @@ export class Member {
         storageBytes: () => Promise.resolve({ database: 0, log: 0 }),
       },
       {
-        features: [purgeService, archiving],
         archive: { store },
         cacheBytes: evicts ? 0 : undefined,
         now: () => Date.now(),
@@ -116,13 +109,16 @@ export class Member {
         logger: trace ? loggerTo((line) => isCurrent() && trace(`${nodeIdOf(id)}: ${line}`)) : silent,
       },
     );
+    const config = { path: undefined, archive: { store, everyMs: PUBLISH_MS } };
+    const { archive, repair, services } = createMaintenance(node, context, config);
+    await start(services);
     // Stands in for the time that a node saves in its data directory.
     await node.clock.confirm(Date.now());
     const { reader } = node;
-    services!.archive.start(() =>
+    archive!.start(() =>
       reader.version === undefined ? undefined : reader.latest().signedSnapshot.checkpoint,
     );
-    this.running = { node, state, ...services! };
+    this.running = { node, state, archive: archive!, repair };
   }
 
   /** Cuts the power. The old process is cut off, and winds down on storage that nothing reads. */

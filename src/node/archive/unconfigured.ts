@@ -1,5 +1,6 @@
 // Detects that this node lacks --archive although its log has one: every writer raises the floor.
 import { type Node, type NodeContext, type Service } from '../node.ts';
+import { type Warning } from '../health.ts';
 
 const WARNING = {
   code: 'archive-unconfigured',
@@ -7,23 +8,27 @@ const WARNING = {
   hint: 'Restart it with --archive. To stop archiving, give every node --archive none.',
 };
 
-export function watchUnconfigured() {
+export interface UnconfiguredWatch extends Service {
+  readonly warning: () => Warning | undefined;
+  /** Nothing counts as archived, so erasures are incomplete and gateways keep their events. */
+  readonly progress: () => 0 | undefined;
+}
+
+export function watchUnconfigured(node: Node, { state, logger }: NodeContext): UnconfiguredWatch {
   let isUnconfigured = false;
-  const service = (node: Node, { state, logger }: NodeContext): Service => ({
+
+  function notify(): void {
+    if (isUnconfigured || node.isReadOnly || state.archiveFloor === 0) return;
+    isUnconfigured = true;
+    logger.error(`${WARNING.message}. ${WARNING.hint}`);
+  }
+
+  return {
     start() {
-      function notify(): void {
-        if (isUnconfigured || node.isReadOnly || state.archiveFloor === 0) return;
-        isUnconfigured = true;
-        logger.error(`${WARNING.message}. ${WARNING.hint}`);
-      }
       notify();
       return { notify, close: () => undefined };
     },
-  });
-  return {
-    service,
     warning: () => (isUnconfigured ? WARNING : undefined),
-    /** Nothing counts as archived, so erasures are incomplete and gateways keep their events. */
     progress: () => (isUnconfigured ? 0 : undefined),
   };
 }

@@ -44,7 +44,7 @@ import {
 import { checkRestoreFinished, clearState, readOnlyError, stateOf } from './directory-state.ts';
 import { COUNTERS_FILE, openHandshakeCounters } from '../safety/disk-rollback-detector.ts';
 import { composeNode, type NodeParts } from '../compose-node.ts';
-import { type Node, type NodeOptions, type NodeContext } from '../node.ts';
+import { type Node, type NodeOptions } from '../node.ts';
 import {
   checkArchiveGiven,
   checkEngine,
@@ -72,8 +72,18 @@ import { openTracing } from '../tracing.ts';
 import { storedPosition } from '../../state/state-rows.ts';
 import { type BalloonEvent } from '../../state/hyper-disk/open-hyper.ts';
 import { type Logger } from '../../base/logger.ts';
+import { Cleanup } from '../../base/cleanup.ts';
+import { type PeerRoute } from '../../consensus/peers/peer-call.ts';
+import { type ArchiveConfig } from '../archive/node-archive.ts';
+import { watchUnconfigured, type UnconfiguredWatch } from '../archive/unconfigured.ts';
+import { createMaintenance, type Maintenance } from '../maintenance/maintenance.ts';
 
 export interface OpenNodeOptions extends IdentityOptions, NodeOptions, Omit<StateOptions, 'disk'> {
+  readonly archive?: ArchiveConfig | undefined;
+  /** The operator has stopped archiving, rather than omitted the archive. */
+  readonly isArchiveDisabled?: boolean | undefined;
+  /** Peer calls that higher layers answer. */
+  readonly peerRoutes?: readonly PeerRoute[] | undefined;
   /** Directory of the replicated log. The default is `raft` in the data directory. */
   readonly raftPath?: string | undefined;
   /** The reserved port for other nodes, and the addresses for clients and operators. */
@@ -103,17 +113,24 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions, Omit<Stat
   readonly handshakeTimeoutMs?: number | undefined;
 }
 
+export interface OpenedNode extends Pick<Maintenance, 'archive' | 'repair'> {
+  /** Running. Closing it stops its maintenance, and closes its data directory. */
+  readonly node: Node;
+  /** Only without an archive, unless archiving is disabled. */
+  readonly unconfigured: UnconfiguredWatch | undefined;
+}
+
 /** Loaded only when it is needed, because most nodes start faster without it. */
 const loadEtcd = () => import('./open-etcd.ts');
 
 /** Opens a node. If one part cannot be opened, those opened before it are closed again. */
-export async function openNode(options: OpenNodeOptions): Promise<Node> {
+export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
   const { path, etcd, engine = 'embedded', logger } = options;
   const raftPath = options.raftPath ?? join(path, 'raft');
-  const opened: (() => Promise<void>)[] = [];
+  const onFailure = new Cleanup();
   async function keep<Part extends { close: () => Promise<void> }>(opening: Promise<Part>): Promise<Part> {
     const part = await opening;
-    opened.push(() => part.close());
+    onFailure.defer(() => part.close());
     return part;
   }
   try {
@@ -191,17 +208,37 @@ export async function openNode(options: OpenNodeOptions): Promise<Node> {
       clockPath: join(path, 'clock.json'),
       isReadOnly,
     };
-    const cleanup = (...running: [Node, NodeContext]) => ({ start: () => startCleanup(context, ...running) });
-    const node = await composeNode(parts, { ...options, features: [...options.features, cleanup] });
+    const opened = await startNode(parts, context, options);
+    const { node } = opened;
     store.verifyDeferred().catch((error: unknown) => {
       if (error instanceof QedError && error.code === 'store-corrupt') node.health.reportCorruption(error);
       else logger.warn({ err: error }, 'cannot check the database files; will retry at the next start');
     });
-    return node;
+    return opened;
   } catch (error) {
-    for (const close of opened.reverse()) await close().catch(() => undefined);
+    await onFailure.close().catch(() => undefined);
     throw error;
   }
+}
+
+async function startNode(
+  parts: NodeParts,
+  startup: StartupContext,
+  options: OpenNodeOptions,
+): Promise<OpenedNode> {
+  const { node, context, start } = await composeNode(parts, options);
+  const { archive, repair, services } = createMaintenance(node, context, {
+    path: options.path,
+    archive: options.archive,
+  });
+  const unconfigured = archive || options.isArchiveDisabled ? undefined : watchUnconfigured(node, context);
+  await start([
+    { routes: options.peerRoutes ?? [] },
+    ...services,
+    unconfigured ?? {},
+    { start: () => startCleanup(startup, node, context) },
+  ]);
+  return { node, archive, repair, unconfigured };
 }
 
 function openState(

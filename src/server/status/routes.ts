@@ -2,29 +2,27 @@
 import { z } from 'zod';
 import { QedError } from '../../base/errors.ts';
 import { type App } from '../../http/create-server.ts';
-import { type Node, type Service } from '../../node/node.ts';
+import { type Node } from '../../node/node.ts';
 import { describeMembers } from '../members-route.ts';
 import { type StatusOptions } from '../node-status.ts';
 import { agentsReport, reportAgents, type AgentSources } from './agents.ts';
 import { collectReports } from './collect.ts';
 import { diagnose, reportSchema, type Member, type Report } from './diagnose.ts';
-import { call, route } from '../../consensus/peers/peer-call.ts';
+import { call, route, type PeerRoute } from '../../consensus/peers/peer-call.ts';
 import { PEER_API } from '../../node/peer-api.ts';
 
 /** Both routes must work without a leader. */
 const config = { scope: 'admin', consistency: 'stale' } as const;
 
-/** Answers peers with what GET /members returns. `options` is undefined during startup. */
-export function reportService(node: Node, options: () => StatusOptions | undefined): Service {
-  return {
-    routes: [
-      route(PEER_API.report, () => {
-        const current = options();
-        if (!current) throw new QedError('unreachable', 'the node is starting');
-        return describeMembers(node, current);
-      }),
-    ],
-  };
+/** Answers peers with what GET /members returns. `running` is undefined during startup. */
+export function reportRoute(
+  running: () => { readonly node: Node; readonly options: StatusOptions } | undefined,
+): PeerRoute {
+  return route(PEER_API.report, () => {
+    const current = running();
+    if (!current) throw new QedError('unreachable', 'the node is starting');
+    return describeMembers(current.node, current.options);
+  });
 }
 
 export function statusRoutes(app: App, node: Node, options: StatusOptions & AgentSources): void {
