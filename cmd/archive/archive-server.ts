@@ -14,6 +14,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
 import { openFiles, isUrl, openStoreAt } from './locations.ts';
 import { software } from '../version/version.ts';
+import { describeGaps } from '../../src/storage/sealed/gaps.ts';
 
 interface Options extends MirrorOptions {
   readonly checkHistory: CheckHistory;
@@ -24,7 +25,7 @@ interface Options extends MirrorOptions {
 
 interface ArchiveServer {
   readonly url: string;
-  /** A sentence that says where the served events end. Undefined if only tiles are served. */
+  /** Says where the served events end, and which are lost. Undefined if only tiles are served. */
   readonly extent: string | undefined;
   /** A private directory that is removed afterwards. */
   readonly scratch: string;
@@ -69,6 +70,7 @@ export async function startArchiveServer(options: Options, context: ProcessConte
   return { url, scratch, extent: archived && extentOf(archived) };
 }
 
-function extentOf({ snapshot: { version, time } }: ArchivedLog): string {
-  return `The archive ends at version ${version}, logged at ${new Date(time).toISOString()}.`;
+function extentOf({ snapshot: { version, time }, lost }: ArchivedLog): string {
+  const end = `The archive ends at version ${version}, logged at ${new Date(time).toISOString()}.`;
+  return lost.length === 0 ? end : `${end} ATTENTION: ${describeGaps(lost)}.`;
 }

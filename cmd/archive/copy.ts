@@ -1,5 +1,5 @@
 // qed archive copy: updates a verified backup of an archive.
-import { copyVerdict } from '../../src/archive/copy-verdict.ts';
+import { copyVerdict, describeEvents, withLost } from '../../src/archive/copy-verdict.ts';
 import type { Reread } from '../../src/archive/copy/reread.ts';
 import { UNIT_MS } from '../../src/base/duration.ts';
 import { type CheckResult } from '../../src/base/verdict.ts';
@@ -44,19 +44,20 @@ export const copyCommand: Command<typeof options> = {
     const skipped = result.skipped.map((name): CheckResult => ({
       name: 'checkpoints',
       status: 'incomplete',
-      message: `${name} is corrupt, and could not be copied from ${from.name}.`,
+      message: `${name} is corrupt, and could not be copied from ${from.name}. Run qed archive repair. If it is of an earlier key, delete it.`,
     }));
+    const uncompared = [...heads.notChecked(), ...result.uncompared];
     printVerdict(
       context,
       flags.json,
-      copyVerdict({ ...result, uncompared: heads.notChecked() }, 'payloads', [
+      copyVerdict({ ...result, uncompared }, 'payloads', [
         ...rereadCheck(result.reread, context.now()),
         ...skipped,
       ]),
       {
-        json: { archive: to.name, ...result },
+        json: { archive: to.name, ...result, payloads: withLost(result.payloads, result.lost) },
         uncompared: heads.notChecked(),
-        heading: `${to.name} holds ${result.size} events of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
+        heading: `${to.name} holds ${describeEvents(result)} of ${trust.log.name}; ${copied} objects copied, ${deleted} deleted`,
         footer:
           locked > 0
             ? [`Object Lock retains ${locked} replaced objects, which may hold erased payloads.`]

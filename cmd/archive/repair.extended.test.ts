@@ -32,6 +32,7 @@ import {
 import { manifestIn, storeContains } from '../../testutils/fixtures/store-contents.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { archiveCommand } from './archive.ts';
+import { statusOf } from '../../src/server/node-status.ts';
 
 const DAY_MS = 86_400_000;
 const DAMAGED = { code: 'block-damaged' };
@@ -101,21 +102,25 @@ function simulatedClock() {
 
 it('finds and repairs damage to files and objects that nobody reads', () => {
   const clock = simulatedClock();
-  return withLog(clock, async ({ server, files, named, flip, isIntact }) => {
+  return withLog(clock, async ({ server, content, files, named, flip, isIntact }) => {
     const [sealed, open] = [files(/-\d+\.entries/)[1]!, files(/^\d+\.entries/)[0]!];
     const intact = readFileSync(open);
+    const checkpoints = () => named('checkpoints/').map((name) => Buffer.from(content.get(name)!).toString());
+    const signed = checkpoints();
     for (const file of [sealed, open]) flipBit(file);
     for (const name of [
       named('entries/')[0]!,
       ...named('payloads/'),
       ...named('catalog/'),
       ...named('state/'),
+      ...named('checkpoints/'),
     ])
       flip(name);
     await until('everything is repaired', async () => {
       clock.skipped += 2 * DAY_MS;
       return !existsSync(sealed) && readFileSync(open).equals(intact) && (await isIntact());
     });
+    await until('the checkpoints are signed again', () => String(checkpoints()) === String(signed));
     expect(await readRepaired(server)).toEqual(EVENTS);
   });
 });
@@ -196,7 +201,10 @@ it('reports the payloads that a purge has dropped, until a backup restores them'
     const report = async (...args: string[]): Promise<unknown> =>
       JSON.parse((await repair('--json', ...args)).out);
     expect(await repair()).toMatchObject({ exitCode: 2, err: expect.stringContaining('--from') as unknown });
+    const problems = async () => (await statusOf(a.node, { software: '' })).warnings.map(({ code }) => code);
+    expect(await problems()).toContain('payload-withheld');
     expect(await report('--accept-data-loss')).toMatchObject({ lost: 75 });
+    expect(await problems()).not.toContain('payload-withheld');
     expect(await report('--from', backup)).toMatchObject({ repaired: 1, lost: 0 });
   }));
 

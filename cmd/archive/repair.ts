@@ -8,6 +8,7 @@ import { mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '..
 import { type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
+import { describeGaps } from '../../src/storage/sealed/gaps.ts';
 
 const options = {
   from: { type: 'string', describe: 'A backup that the node can read: a directory or s3://bucket/prefix' },
@@ -44,7 +45,7 @@ export const repair: Command<typeof options> = {
       context.progress(job.checked, job.total, 'segments');
       if (job.id !== id) throw new QedError('busy', 'another repair has started; see the log of the node');
     }
-    const { error, checked, repaired, lost, isManifestRebuilt } = job;
+    const { error, checked, repaired, checkpoints, lost, gaps, isManifestRebuilt } = job;
     if (error)
       throw new QedError(
         isErrorCode(error.code) ? error.code : 'server-failed',
@@ -53,9 +54,16 @@ export const repair: Command<typeof options> = {
       );
     const lines = [`Segments checked: ${checked}. Repaired: ${repaired}.`];
     if (isManifestRebuilt) lines.push('The manifest was rebuilt.');
+    if (checkpoints > 0) lines.push(`Corrupt checkpoints replaced: ${checkpoints}.`);
+    if (gaps.length > 0) lines.push(`ATTENTION: ${describeGaps(gaps)}.`);
     if (lost > 0) lines.push(`ATTENTION: events without an intact copy: ${lost}. Audits will be incomplete.`);
     if (lost > 0 && isManifestRebuilt)
       lines.push('Check --archive: if it is wrong, correct it and repair again to get them back.');
-    printUnverified(context, flags.json, { checked, repaired, lost, isManifestRebuilt }, lines.join('\n'));
+    printUnverified(
+      context,
+      flags.json,
+      { checked, repaired, checkpoints, lost, gaps, isManifestRebuilt },
+      lines.join('\n'),
+    );
   },
 };

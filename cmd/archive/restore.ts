@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { payloadOptions, locationOptions, openFiles } from './locations.ts';
 import { type Command } from '../cli/command.ts';
 import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
-import { copyVerdict } from '../../src/archive/copy-verdict.ts';
+import { copyVerdict, describeEvents, withLost } from '../../src/archive/copy-verdict.ts';
 import { printVerdict } from './print-verdict.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import type { Verifier } from '../../src/crypto/vkey.ts';
@@ -60,7 +60,7 @@ export const restoreCommand: Command<typeof options> = {
       onProgress: ({ events, of }) => context.progress(events, of),
       onDamage: ({ message }) => context.err(`Warning: ${message}`),
     });
-    const { size, note, before, payloads } = restored;
+    const { size, note, before, lost, payloads } = restored;
     const lines = [
       ...restored.skipped.map((reason) => `ATTENTION: skipped a state snapshot: ${reason}.`),
       'The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.',
@@ -72,6 +72,7 @@ export const restoreCommand: Command<typeof options> = {
         {
           from: before,
           size,
+          lost,
           payloads,
           isReplayed: true,
           knownSize: discovered?.knownSize,
@@ -80,9 +81,9 @@ export const restoreCommand: Command<typeof options> = {
         flags.events ? 'payloads' : 'headers',
       ),
       {
-        json: { path: resolve(path), size, checkpoint: note, payloads },
+        json: { path: resolve(path), size, checkpoint: note, lost, payloads: withLost(payloads, lost) },
         uncompared: heads.notChecked(),
-        heading: `${size} events of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,
+        heading: `${describeEvents(restored)} of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,
         footer: flags.events
           ? lines
           : ['ATTENTION: the restored log reports its payloads as withheld.', ...lines],

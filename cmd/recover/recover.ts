@@ -8,6 +8,7 @@ import { restrictNewFiles } from '../cli/daemon.ts';
 import { readText, usage } from '../cli/flags.ts';
 import { headOptions, readTrust, readTrustText, trustOption } from '../cli/trust-flag.ts';
 import { startOptions, readNodeOptions } from '../start/flags.ts';
+import { describeGaps, uncheckedIn } from '../../src/storage/sealed/gaps.ts';
 
 /** Accepted but not listed, so that the node's configuration file can be used. */
 const hiddenStartOptions = Object.fromEntries(
@@ -81,6 +82,8 @@ export const recoverCommand: Command<typeof options> = {
       now: context.now,
       onProgress: ({ events, of }) => context.progress(events, of),
       onSkippedSnapshot: (reason) => context.err(`ATTENTION: skipped a state snapshot: ${reason}.`),
+      onGaps: (lost) =>
+        context.err(`ATTENTION: ${describeGaps(lost)}; not checked: ${uncheckedIn(lost).join('; ')}.`),
     }).finally(() => node.archive?.store.close());
     context.err(formatFindings(report));
     if (flags['dry-run']) {

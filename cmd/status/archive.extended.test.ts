@@ -17,9 +17,9 @@ const flagsOf = ({ addresses }: Server) => ['-k', OPERATOR_KEY, '--mgmt-endpoint
 const repair = (server: Server) =>
   runCommand(archiveCommand, ['archive', 'repair', '--accept-data-loss', ...flagsOf(server)]);
 
-async function problems(server: Server, code: string) {
+async function problems(server: Server, code: string, kind: 'problems' | 'warnings' = 'problems') {
   const { out } = await runCommand(statusCommand, ['status', '--json', ...flagsOf(server)]);
-  return (JSON.parse(out) as Diagnosis).problems.filter((problem) => problem.code === code);
+  return (JSON.parse(out) as Diagnosis)[kind].filter((problem) => problem.code === code);
 }
 
 async function erase(server: Server, versions: string) {
@@ -48,7 +48,7 @@ it('names a node without the archive, whose erasures are incomplete unless archi
     expect(await problems(b, 'archive-unconfigured')).toEqual([]);
   }));
 
-it('reports withheld payloads until they are erased', () =>
+it('names the accepted loss of payloads as a warning, until they are erased', () =>
   withTestCluster(async ({ start, path }) => {
     const server = await start('a', SEGMENTS);
     await fill(server);
@@ -56,9 +56,10 @@ it('reports withheld payloads until they are erased', () =>
     await until('the segments are sealed', () => sealed().length === 2);
     flipBit(sealed()[0]!);
     await repair(server);
-    expect(await problems(server, 'payload-withheld')).toHaveLength(1);
-    await erase(server, '0-511');
     expect(await problems(server, 'payload-withheld')).toEqual([]);
+    expect(await problems(server, 'events-lost', 'warnings')).toHaveLength(1);
+    await erase(server, '0-511');
+    expect(await problems(server, 'events-lost', 'warnings')).toEqual([]);
   }));
 
 it.each(['entries/', 'payloads/'])('suggests a repair of missing %s, and reports an accepted gap', (prefix) =>
@@ -78,7 +79,11 @@ it.each(['entries/', 'payloads/'])('suggests a repair of missing %s, and reports
     expect(problem!.next).toContain('qed archive repair');
     expect(problem!.message).not.toContain('cannot archive');
     expect(await repair(server)).toMatchObject({ exitCode: 0 });
-    await until('the gap is reported', async () => (await problems(server, 'archive-incomplete')).length > 0);
+    await until(
+      'the gap is reported',
+      async () => (await problems(server, 'events-lost', 'warnings')).length > 0,
+    );
+    expect(await problems(server, 'archive-incomplete')).toEqual([]);
   }),
 );
 

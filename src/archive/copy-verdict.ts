@@ -1,6 +1,7 @@
 // The verdict on a copy of a log: an archive or a restored data directory.
 import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
 import { payloadsCheck, type PayloadCounts } from '../replay/payload-rules.ts';
+import { countLost, describeGaps, gapsWithin, uncheckedIn, type Gaps } from '../storage/sealed/gaps.ts';
 
 type CopyScope = 'headers' | 'payloads';
 
@@ -10,6 +11,8 @@ export interface CopyResult {
   readonly size: number;
   /** Exceeds `size` if the source has traces of later entries. */
   readonly knownSize?: number | undefined;
+  readonly lost: Gaps;
+  /** Of the events outside the gaps. */
   readonly payloads: PayloadCounts;
   /** What could not be compared with the stored head. */
   readonly uncompared?: readonly string[] | undefined;
@@ -25,12 +28,28 @@ const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
   payloads: [],
 };
 
+/** Nothing shows which of the lost events had a payload, so each counts as withheld. */
+export function withLost(counts: PayloadCounts, lost: Gaps): PayloadCounts {
+  return { ...counts, withheld: counts.withheld + countLost(lost) };
+}
+
+/** `1044 of 1300 events`, or `1300 events`. */
+export function describeEvents({ size, lost }: Pick<CopyResult, 'size' | 'lost'>): string {
+  return `${lost.length > 0 ? `${size - countLost(lost)} of ` : ''}${size} events`;
+}
+
+export function gapCheck(lost: Gaps): CheckResult<'gaps'>[] {
+  const message = `The log has accepted that ${describeGaps(lost)}.`;
+  return lost.length > 0 ? [{ name: 'gaps', status: 'incomplete', code: 'block-damaged', message }] : [];
+}
+
 export function copyVerdict(
-  { from, size, knownSize = size, payloads, isReplayed, uncompared = [] }: CopyResult,
+  { from, size, knownSize = size, lost, payloads, isReplayed, uncompared = [] }: CopyResult,
   scope: CopyScope,
   additional: readonly CheckResult[] = [],
 ): ScopedVerdict {
-  const message = `${size - from} entries and headers match the signed checkpoint of size ${size}.`;
+  const verified = size - from - countLost(gapsWithin(lost, { first: from, end: size }));
+  const message = `${verified} entries and headers match the signed checkpoint of size ${size}.`;
   const verdict = decideVerdict<CheckResult>(scope === 'payloads' ? ['entries', 'payloads'] : ['entries'], [
     knownSize > size
       ? {
@@ -40,11 +59,13 @@ export function copyVerdict(
           message: `${message} ${knownSize - size} more lack a checkpoint or an intact object. ${LOST_MANIFEST_HINT}`,
         }
       : { name: 'entries', status: 'verified', message },
-    ...(scope === 'payloads' ? [payloadsCheck(payloads)] : []),
+    ...gapCheck(lost),
+    ...(scope === 'payloads' ? [payloadsCheck(withLost(payloads, lost))] : []),
     ...additional,
   ]);
   const notChecked = [
     ...uncompared,
+    ...uncheckedIn(lost),
     ...(from > 0
       ? [`the first ${from} entries and their payloads, which an earlier run or a state snapshot supplied`]
       : []),

@@ -14,6 +14,8 @@ import { type Verifier } from '../crypto/vkey.ts';
 import type { Descriptor, VersionRange } from '../storage/sealed/object.ts';
 import { MANIFEST, parseObjectName } from './object-names.ts';
 import { formatJson } from '../consensus/peers/members.ts';
+import { type Gaps } from '../storage/sealed/gaps.ts';
+import { TILE_WIDTH } from '../trees/history/position.ts';
 
 export const PAGE_SEGMENTS = 1_024;
 
@@ -28,6 +30,8 @@ export type ArchivedObject = Descriptor & { readonly name: string };
 /** A sealed segment or a part of the tail: one entries object, and any payloads objects. */
 export interface Part extends VersionRange {
   readonly objects: readonly ArchivedObject[];
+  /** The operator has accepted the loss of its withheld payloads. */
+  readonly isLossAccepted?: true | undefined;
 }
 
 export interface CatalogRef extends ObjectRef, VersionRange {}
@@ -50,6 +54,8 @@ export interface Contents {
   readonly purged: number;
   readonly segments: readonly Part[];
   readonly tail: readonly Part[];
+  /** Within the segments. Their entries objects have placeholders exactly there. */
+  readonly lost: Gaps;
   /** Oldest first. */
   readonly snapshots: readonly StateSnapshot[];
 }
@@ -79,7 +85,11 @@ const archivedObject = z
     z.object({ ...extent, ...tallies, kind: z.literal('payloads'), deadline: count }),
   ])
   .refine(({ first, end, footerOffset, length }) => first < end && footerOffset < length);
-const partsSchema = z.array(z.object({ ...range, objects: z.array(archivedObject) }).refine(isWhole));
+const partsSchema = z.array(
+  z
+    .object({ ...range, objects: z.array(archivedObject), isLossAccepted: z.literal(true).optional() })
+    .refine(isWhole),
+);
 const manifestSchema = z.object({
   sequence: count,
   epoch: count,
@@ -89,6 +99,7 @@ const manifestSchema = z.object({
   purged: count,
   catalog: z.array(z.object({ ...reference, ...range })),
   tail: partsSchema,
+  lost: z.array(z.object(range)).default([]),
   snapshots: z.array(z.object({ size: count, parts: z.array(z.object(reference)) })),
 });
 
@@ -113,6 +124,8 @@ export function parseManifest(bytes: Uint8Array): Manifest {
     const { size } = parseCheckpoint(parseNote(manifest.checkpoint).text);
     if (size !== manifest.size || !covers([...manifest.catalog, ...manifest.tail], { first: 0, end: size }))
       throw corrupt(MANIFEST, 'its objects do not cover its checkpoint');
+    if (!areGaps(manifest.lost, manifest.catalog.at(-1)?.end ?? 0))
+      throw corrupt(MANIFEST, 'its lost ranges are not bundles of its segments');
     return manifest;
   } catch (error) {
     const isMalformed = error instanceof QedError && error.code === 'note-malformed';
@@ -175,6 +188,17 @@ function isWhole({ first, end, objects }: Part): boolean {
   const entries = objects.filter(({ kind }) => kind === 'entries');
   const isInside = objects.every((object) => object.first >= first && object.end <= end);
   return isInside && entries.length === 1 && covers(entries, { first, end });
+}
+
+function areGaps(ranges: readonly VersionRange[], sealedEnd: number): boolean {
+  return ranges.every(
+    ({ first, end }, i) =>
+      first % TILE_WIDTH === 0 &&
+      end % TILE_WIDTH === 0 &&
+      first > (ranges[i - 1]?.end ?? -1) &&
+      first < end &&
+      end <= sealedEnd,
+  );
 }
 
 function covers(ranges: readonly VersionRange[], whole: VersionRange): boolean {

@@ -60,6 +60,7 @@ async function openLog(bundles: number, segmentLength: number) {
     },
   };
   const remote = remoteSegments({
+    list: () => ReadableStream.from([]),
     name: bucket.name,
     get: (name) => meter.delay(() => bucket.get(name)),
     getRange: (...range) => meter.delay(() => bucket.getRange(...range)),
@@ -99,7 +100,7 @@ async function openLog(bundles: number, segmentLength: number) {
     const size = parts.at(-1)!.end;
     const catalog = [{ ...upload('catalog', encodeCatalogPage(parts)), first: 0, end: size }];
     const checkpoint = signer.signCheckpoint({ size, root: new Uint8Array(32) });
-    const manifest = { sequence: 1, epoch: 1, floor: 1, purged: 0, tail: [], snapshots: [] };
+    const manifest = { sequence: 1, epoch: 1, floor: 1, purged: 0, tail: [], lost: [], snapshots: [] };
     bucket.content.set(MANIFEST, encodeManifest({ ...manifest, checkpoint, size, catalog }, signer));
   }
 

@@ -6,10 +6,12 @@ import { Lru, shared } from '../base/lru.ts';
 import { concatAll } from '../crypto/encoding.ts';
 import { type NamedObject, type RemoteSegments } from '../storage/cold/fetch-blocks.ts';
 import { split } from '../storage/segments/layout.ts';
-import { parseManifest, type Manifest } from './manifest.ts';
-import { MANIFEST } from './object-names.ts';
+import { parseManifest, type Manifest, type Part } from './manifest.ts';
+import { MANIFEST, parseObjectName } from './object-names.ts';
 import { type ObjectStore } from './store/object-store.ts';
 import { catalogReader } from './read/layout.ts';
+import { entriesOf } from './read/object-reader.ts';
+import { type EntriesDescriptor } from '../storage/sealed/object.ts';
 
 /** A request queues only some of its GETs at a time, so requests take turns. */
 const REQUEST_GETS_MAX = 64;
@@ -18,12 +20,20 @@ const QUEUED_GETS_MAX = 4096;
 /** A scan reads whole aligned windows, whose transfer takes about as long as a round trip. */
 const WINDOW_BYTES = 4 * 1024 * 1024;
 const CACHED_WINDOWS = 16;
+const ENTRIES = 'entries/';
+
+interface Found extends Pick<Manifest, 'lost'> {
+  readonly segment: Part;
+}
 
 /** Sends no request until the first read. */
-export function remoteSegments(store: Pick<ObjectStore, 'name' | 'get' | 'getRange'>): RemoteSegments {
+export function remoteSegments(
+  store: Pick<ObjectStore, 'name' | 'get' | 'getRange' | 'list'>,
+): RemoteSegments {
   const manifests = new Lru<string, Promise<Manifest>>(1);
   const segmentAt = catalogReader(store);
   const windows = new Lru<string, Promise<Uint8Array | undefined>>(CACHED_WINDOWS);
+  const listings = new Lru<string, Promise<string[]>>(1);
   const getRange = limited(store.getRange);
 
   async function loadManifest(): Promise<Manifest> {
@@ -32,16 +42,16 @@ export function remoteSegments(store: Pick<ObjectStore, 'name' | 'get' | 'getRan
     return parseManifest(found.bytes);
   }
 
-  async function find(first: number): Promise<NamedObject[]> {
-    const { catalog } = await shared(manifests, MANIFEST, loadManifest);
+  async function find(first: number): Promise<Found> {
+    const { catalog, lost } = await shared(manifests, MANIFEST, loadManifest);
     const segment = await segmentAt(catalog, first);
     if (segment?.first !== first)
       throw new QedError('archive-damaged', 'the manifest does not list that segment');
-    return segment.objects.map((descriptor) => ({ name: descriptor.name, descriptor }));
+    return { segment, lost };
   }
 
   /** The cached manifest may precede the segment, or name a page that was replaced. */
-  async function objects(first: number): Promise<NamedObject[]> {
+  async function findCurrent(first: number): Promise<Found> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await find(first);
@@ -58,6 +68,38 @@ export function remoteSegments(store: Pick<ObjectStore, 'name' | 'get' | 'getRan
           );
       }
     }
+  }
+
+  async function objects(first: number): Promise<NamedObject[]> {
+    const { segment } = await findCurrent(first);
+    return segment.objects.map((descriptor) => ({ name: descriptor.name, descriptor }));
+  }
+
+  /**
+   * Starting a node and rebuilding a manifest both read entries, so these must not depend on the
+   * manifest. Payloads do: an object that it does not list may hold expired ones.
+   */
+  async function entries({ first, length }: EntriesDescriptor) {
+    try {
+      const { segment, lost } = await findCurrent(first);
+      return { name: entriesOf(segment).name, lost };
+    } catch (error) {
+      if (!hasCode(error, 'store-failed')) throw error;
+      for (const name of await shared(listings, ENTRIES, listEntries)) {
+        const parsed = parseObjectName(name);
+        if (parsed?.kind !== 'entries' || parsed.first !== first) continue;
+        // A leftover of the tail is shorter.
+        if ((await getRange(name, length - 1, 2))?.length === 1) return { name, lost: [] };
+      }
+      listings.clear();
+      throw error;
+    }
+  }
+
+  async function listEntries(): Promise<string[]> {
+    const names: string[] = [];
+    for await (const name of store.list(ENTRIES)) names.push(name);
+    return names;
   }
 
   async function read(name: string, offset: number, length: number, isScan: boolean) {
@@ -78,10 +120,11 @@ export function remoteSegments(store: Pick<ObjectStore, 'name' | 'get' | 'getRan
 
   function invalidate(isDamaged = false): void {
     manifests.clear();
+    listings.clear();
     if (isDamaged) windows.clear();
   }
 
-  return { concurrency: REQUEST_GETS_MAX, objects, read, invalidate };
+  return { concurrency: REQUEST_GETS_MAX, objects, entries, read, invalidate };
 }
 
 function limited(getRange: ObjectStore['getRange']): ObjectStore['getRange'] {

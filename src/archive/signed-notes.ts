@@ -5,6 +5,8 @@ import { decodeUtf8 } from '../crypto/encoding.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { openHead, type Head, type HeadUse } from '../verify/head.ts';
 import { type TrustRoot } from '../verify/trust.ts';
+import { openCheckpoint } from '../crypto/checkpoint.ts';
+import { type Verifier } from '../crypto/vkey.ts';
 
 export const CHECKPOINT = 'checkpoint';
 
@@ -32,5 +34,14 @@ export async function readHead(files: Files, trust: TrustRoot, use: HeadUse): Pr
     throw new QedError(error.code, `the checkpoint of ${files.name}: ${error.message}`, {
       hint: isReplaced ? `Use an archive of ${trust.log.name}.` : error.hint,
     });
+  }
+}
+
+export function isSignedCheckpoint(note: Uint8Array, key: Verifier): boolean {
+  try {
+    openCheckpoint(note, key, nativeVerify);
+    return true;
+  } catch {
+    return false;
   }
 }

@@ -8,17 +8,21 @@ import { matchesRef, type Contents, type ObjectRef, type StateSnapshot } from '.
 import { type ArchiveWriter } from './publish/archive-writer.ts';
 import { readManifest, catalogReader } from './read/layout.ts';
 import { type ObjectStore } from './store/object-store.ts';
+import { sleep } from '../base/sleep.ts';
+import { type Gaps } from '../storage/sealed/gaps.ts';
 
 const PART_BYTES = 64 * 1024 * 1024;
 /** For all snapshots together. The manifest lists each part, and its size is limited. */
 const PARTS_MAX = 4_096;
 
-/** After the log has grown by a sixteenth, and by at least a segment. */
+/** After the log has grown by a sixteenth and by at least a segment, or if a gap needs one. */
 export function isSnapshotDue(
-  { size, snapshots }: Pick<Contents, 'size' | 'snapshots'>,
+  { size, snapshots, lost }: Pick<Contents, 'size' | 'snapshots' | 'lost'>,
   segmentLength: number,
 ): boolean {
   const last = snapshots.at(-1)?.size ?? 0;
+  const lostEnd = lost.at(-1)?.end;
+  if (lostEnd !== undefined && last <= lostEnd && lostEnd < size) return true;
   return size - last >= Math.max(segmentLength, last / 16);
 }
 
@@ -26,7 +30,7 @@ export function isSnapshotDue(
 export function publishSnapshot(
   writer: ArchiveWriter,
   state: StateMachine,
-  { untilArchived, signal }: { untilArchived: (size: number) => Promise<void>; signal?: AbortSignal },
+  { pollMs, signal }: { readonly pollMs: number; readonly signal?: AbortSignal },
 ): Promise<void> {
   return writer.update(async ({ upload }) => {
     const parts: ObjectRef[] = [];
@@ -40,7 +44,11 @@ export function publishSnapshot(
       parts.push(await upload('state', part.bytes));
       size = part.size ?? size;
     }
-    await untilArchived(size);
+    // If this node is no longer the writer, the commit fails.
+    while (writer.contents && writer.contents.size < size) {
+      await sleep(pollMs, signal);
+      signal?.throwIfAborted();
+    }
     const fits = (other: StateSnapshot): boolean => other.parts.length + parts.length <= PARTS_MAX;
     return (latest) => ({
       ...latest,
@@ -57,6 +65,8 @@ export interface ArchivedSnapshots {
   /** The end of the archive's sealed segments. */
   readonly sealedEnd: number;
   readonly segments: SegmentSource;
+  /** The gaps that the log has signed. */
+  readonly lost: Gaps;
 }
 
 /** Rejects unless `log` has signed the manifest. That key must not be revoked. */
@@ -67,25 +77,14 @@ export async function openSnapshots(
 ): Promise<ArchivedSnapshots> {
   const segmentAt = catalogReader(store);
 
-  async function read(ref: ObjectRef): Promise<Uint8Array> {
-    signal?.throwIfAborted();
-    const stored = await store.get(ref.name);
-    if (stored && matchesRef(stored.bytes, ref)) return stored.bytes;
-    throw new QedError(
-      'archive-damaged',
-      `${ref.name} of ${store.name} is ${stored ? 'corrupt' : 'missing'}`,
-    );
-  }
-
-  async function* readAll(refs: readonly ObjectRef[]): AsyncGenerator<Uint8Array> {
-    for (const ref of refs) yield await read(ref);
-  }
-
   const manifest = await readManifest(store, log);
   const { snapshots, catalog } = manifest;
   return {
     size: manifest.size,
-    snapshots: snapshots.map(({ size, parts }) => ({ size, parts: readAll(parts) })).reverse(),
+    lost: manifest.lost,
+    snapshots: snapshots
+      .map(({ size, parts }) => ({ size, parts: readSnapshotParts(store, parts, signal) }))
+      .reverse(),
     sealedEnd: catalog.at(-1)?.end ?? 0,
     async segments(first) {
       signal?.throwIfAborted();
@@ -99,4 +98,21 @@ export async function openSnapshots(
       }));
     },
   };
+}
+
+export async function* readSnapshotParts(
+  store: ObjectStore,
+  refs: readonly ObjectRef[],
+  signal?: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  for (const ref of refs) {
+    signal?.throwIfAborted();
+    const stored = await store.get(ref.name);
+    if (!stored || !matchesRef(stored.bytes, ref))
+      throw new QedError(
+        'archive-damaged',
+        `${ref.name} of ${store.name} is ${stored ? 'corrupt' : 'missing'}`,
+      );
+    yield stored.bytes;
+  }
 }

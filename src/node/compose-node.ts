@@ -54,6 +54,7 @@ import { registerNodeMetrics, type StorageBytes } from './metrics.ts';
 import { logThrottled, withHint } from '../base/logger.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { createRouter, reportingErrors, type PeerRouter } from '../consensus/peers/peer-call.ts';
+import { lossesOf } from './maintenance/repair/losses.ts';
 
 export interface NodeParts {
   readonly identity: Identity;
@@ -192,7 +193,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     clock,
     expiryCutoff: cutoff.request,
     archiveFloor: createArchiveFloor(context, reader),
-    firstMissing: async () => (await context.state.payloads.missing(0, 1))[0],
+    losses: () => lossesOf(context.state),
     diskSpace: parts.reserve?.space,
     writer: createWriter(context),
     cluster: createCluster(context, parts.isReadOnly),

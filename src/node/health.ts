@@ -5,6 +5,7 @@
 // A damaged segment fails only the requests that need it. It is listed here until it is repaired.
 import { QedError } from '../base/errors.ts';
 import { DamageError, type Damage } from '../storage/sealed/damage.ts';
+import { GapError } from '../storage/sealed/gaps.ts';
 
 export interface Health {
   readonly isReady: boolean;
@@ -97,7 +98,7 @@ export function watchHealth(
       if (error) throw error;
     },
     reportReadError: (error: unknown): unknown => {
-      if (error instanceof DamageError) reportDamage(error.damage);
+      if (error instanceof DamageError && !(error instanceof GapError)) reportDamage(error.damage);
       if (error instanceof QedError && isCorruption(error)) reportCorruption(error);
       return error;
     },

@@ -28,6 +28,7 @@ import { type DiskSpace } from '../storage/disk-reserve.ts';
 import { type Logger } from '../base/logger.ts';
 import { type Reader } from './read/reader.ts';
 import { type PeerRoute } from '../consensus/peers/peer-call.ts';
+import { type Losses } from './maintenance/repair/losses.ts';
 
 export interface NodeOptions {
   /** Client events per second and tenant that this node accepts. Default: no limit. */
@@ -62,7 +63,7 @@ export interface Node {
   /** The time up to which expired payloads without a hold may be deleted, or 0 if none may. */
   readonly expiryCutoff: (signal?: AbortSignal) => Promise<number>;
   readonly archiveFloor: ArchiveFloor;
-  readonly firstMissing?: () => Promise<number | undefined>;
+  readonly losses?: () => Promise<Losses>;
   readonly diskSpace?: (() => DiskSpace) | undefined;
   readonly writer: Writer;
   readonly reader: Reader;

@@ -44,6 +44,7 @@ import {
   PROOF_BYTES_MAX,
   ROWS_BYTES_MAX,
 } from './catch-up/catch-up-protocol.ts';
+import { type Gaps } from '../storage/sealed/gaps.ts';
 
 /** Enough for a peer in another region to accept a new connection and apply the record. */
 export const COSIGN_TIMEOUT_MS = 2_000;
@@ -92,6 +93,14 @@ const VERSION_RANGE: Codec<VersionRange, VersionRange> = {
   decode(bytes) {
     const reader = snapshotReader(bytes);
     return { first: reader.u64(), end: reader.u64() };
+  },
+};
+
+const GAPS: Codec<Gaps, Gaps> = {
+  encode: (gaps) => gaps.reduce((out, { first, end }) => out.u64(first).u64(end), new ByteWriter()).finish(),
+  decode(bytes) {
+    const reader = snapshotReader(bytes);
+    return reader.repeat(() => ({ first: reader.u64(), end: reader.u64() }));
   },
 };
 
@@ -198,6 +207,14 @@ export const PEER_API = {
     limits: { bytesMax: DEFAULT_BYTES_MAX, timeoutMs: 2_000 },
     since: 2,
     summary: 'The first version and the end of the full local segments, each as u64',
+  }),
+  snapshotGaps: declareCall({
+    name: 'snapshot/gaps',
+    parameters: {},
+    response: GAPS,
+    limits: { bytesMax: DEFAULT_BYTES_MAX, timeoutMs: 2_000 },
+    since: 2,
+    summary: 'The first version and the end of each gap in the local segments, as u64',
   }),
   snapshotPart: declareCall({
     name: 'snapshot/part',

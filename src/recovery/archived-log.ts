@@ -23,6 +23,7 @@ import { openLevelStore } from '../storage/level.ts';
 import { restore, type RestoreOptions } from './restore.ts';
 import { stateOnDisk } from '../node/startup/data-directory.ts';
 import { type Snapshot } from '../protocol/proofs/proof.ts';
+import { type Gaps } from '../storage/sealed/gaps.ts';
 
 /** A log that was restored from an archive. It can prove events, but cannot sign. */
 export interface ArchivedLog {
@@ -30,6 +31,8 @@ export interface ArchivedLog {
   readonly snapshot: Snapshot;
   /** Adds the read API. */
   readonly addRoutes: (app: App, access: () => Access) => void;
+  /** Reads that need these versions fail. */
+  readonly lost: Gaps;
   readonly close: () => Promise<void>;
 }
 
@@ -40,7 +43,7 @@ type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'checkHis
 /** A state snapshot is not trusted here, because clients verify every response. */
 export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
   const { files, log, path, software } = options;
-  const { size, note } = await restore({
+  const { size, note, lost } = await restore({
     ...options,
     tables: TABLES,
     hash,
@@ -76,6 +79,7 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
   const info = { origin: log.name, vkey: formatVkey(log), role: 'archive', version: snapshot.version };
   return {
     snapshot,
+    lost,
     addRoutes: (app: App, access: () => Access) => {
       const schedule = scheduledReads();
       app.get('/info', { config: { scope: 'anyone' } }, () => ({ ...info, keepsEvents: true, software }));

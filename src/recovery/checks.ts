@@ -20,6 +20,7 @@ import { type Files } from '../storage/archive-files.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { listedKey, openHead, pastOf } from '../verify/head.ts';
 import { type PastKey, type TrustRoot } from '../verify/trust.ts';
+import { aroundGaps, describeGaps, unlessLost } from '../storage/sealed/gaps.ts';
 
 const TIMEOUT_MS = 30_000;
 const SCAN_BYTES = 4 * 1024 * 1024;
@@ -36,7 +37,8 @@ export function lineOf(trust: TrustRoot, vkey: string): PastKey | undefined {
 export async function checkLineage(trust: TrustRoot, vkey: string, tree: LocalTree): Promise<string[]> {
   const line = lineOf(trust, vkey);
   for (const past of trust.past)
-    if ((await relationOf(past, tree)) === 'other')
+    // An earlier recovery must not prevent all later ones by ending in a gap.
+    if ((await unlessLost(() => relationOf(past, tree))) === 'other')
       throw otherHistory(`the past line of ${past.verifier.name}`);
   if (!line) return [];
   if (tree.size > line.size) throw otherHistory(`the cut of ${line.verifier.name} at size ${line.size}`);
@@ -94,7 +96,10 @@ async function readOutbox(directory: string): Promise<TreeHead | undefined> {
 export async function checkHeads(heads: readonly KnownHead[], tree: LocalTree): Promise<string[]> {
   const risks = heads.map(async ({ source, head, error, isForgeable }) => {
     if (error !== undefined) return `${source} cannot be checked: ${error}`;
-    if (!head || (await relationOf(head, tree)) === 'ours') return [];
+    if (!head) return [];
+    const relation = await unlessLost(() => relationOf(head, tree));
+    if (!relation) return `${source} cannot be checked: its checkpoint ends among lost versions`;
+    if (relation === 'ours') return [];
     if (head.size > tree.size) return `${source} shows ${head.size} entries, but the data has ${tree.size}`;
     if (isForgeable) return `${source} shows a different history`;
     throw otherHistory(`the checkpoint of ${source}`);
@@ -135,8 +140,12 @@ export async function scanData(state: StateMachine, now: number): Promise<string
     decodeHeader(entries.header(version))!.stored &&
     isRequired(state, version, now - SKEW_MS);
   let missing = 0;
+  const lost = state.sealed.lost();
   for (let from = state.sealed.evictedEnd; from < balloon.size;) {
-    const { rows, next } = await payloads.page(from, balloon.size, SCAN_BYTES);
+    const [intact] = aroundGaps(lost, { first: from, end: balloon.size });
+    if (!intact) break;
+    from = intact.first;
+    const { rows, next } = await payloads.page(from, intact.end, SCAN_BYTES);
     entries.headerBytes(from, next);
     const wrong = rows.find((row) => !payloadMatches(state, row));
     if (wrong)
@@ -150,5 +159,8 @@ export async function scanData(state: StateMachine, now: number): Promise<string
     const present = new Set(rows.map(({ version }) => version));
     for (; from < next; from++) if (!present.has(from) && mustExist(from)) missing += 1;
   }
-  return missing > 0 ? [`missing payloads that are neither erased nor expired: ${missing}`] : [];
+  return [
+    ...(lost.length > 0 ? [describeGaps(lost)] : []),
+    ...(missing > 0 ? [`missing payloads that are neither erased nor expired: ${missing}`] : []),
+  ];
 }

@@ -63,6 +63,7 @@ import {
 } from './checks.ts';
 import { readCheckpoint, restore, type RestoreOptions } from './restore.ts';
 import { withScratchCopy } from './scratch-copy.ts';
+import { type Gaps } from '../storage/sealed/gaps.ts';
 
 export interface RecoverOptions
   extends
@@ -86,6 +87,8 @@ export interface RecoverOptions
   readonly cacheBytes?: number | undefined;
   /** A state snapshot of `from` was corrupt or forged, so its events were replayed instead. */
   readonly onSkippedSnapshot?: ((reason: string) => void) | undefined;
+  /** The state snapshot of `from` could not be verified there. */
+  readonly onGaps?: ((lost: Gaps) => void) | undefined;
   readonly memory?: number | undefined;
   readonly now: () => number;
 }
@@ -211,8 +214,16 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
   const leavesSegments = context.cacheBytes !== undefined && context.archive?.name === files.name;
   const lacksManifest = isArchiveFiles(files) && !(await files.store.get(MANIFEST));
   const source = lacksManifest ? (await discoverArchive(files.store, log, head)).files : files;
-  const { skipped } = await restore({ ...context, tables: TABLES, files: source, log, hash, leavesSegments });
+  const { skipped, lost } = await restore({
+    ...context,
+    tables: TABLES,
+    files: source,
+    log,
+    hash,
+    leavesSegments,
+  });
   for (const reason of skipped) context.onSkippedSnapshot?.(reason);
+  if (lost.length > 0) context.onGaps?.(lost);
 }
 
 async function planRecovery(state: StateMachine, vkey: string, context: Context) {

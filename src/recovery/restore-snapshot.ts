@@ -12,6 +12,7 @@ import {
   type SnapshotTarget,
 } from '../state/snapshot/install.ts';
 import { DamageError } from '../storage/sealed/damage.ts';
+import { type Gaps } from '../storage/sealed/gaps.ts';
 
 export interface SnapshotRestore extends Pick<DownloadOptions, 'onProgress' | 'skipsVerification'> {
   readonly archive: ObjectStore;
@@ -27,7 +28,7 @@ export interface SnapshotRestore extends Pick<DownloadOptions, 'onProgress' | 's
 export async function restoreSnapshot(
   target: SnapshotTarget,
   options: SnapshotRestore,
-): Promise<{ readonly isInstalled: boolean; readonly skipped: readonly string[] }> {
+): Promise<{ readonly isInstalled: boolean; readonly skipped: readonly string[]; readonly lost: Gaps }> {
   const skipped: string[] = [];
   function skip(error: unknown): undefined {
     // A replay needs no signed manifest, and salvages the intact blocks of a payloads object.
@@ -41,10 +42,11 @@ export async function restoreSnapshot(
   }
 
   const archived = await openSnapshots(options.archive, options.log).catch(skip);
+  const lost = archived?.lost ?? [];
   for (const { size, parts } of archived?.snapshots ?? [])
     if (size <= options.size && (await prepareTarget(target)) === 'empty')
       await unpackSnapshot(target, parts, size).catch(skip);
-  if ((await prepareTarget(target)) !== 'unpacked' || !archived) return { isInstalled: false, skipped };
+  if ((await prepareTarget(target)) !== 'unpacked' || !archived) return { isInstalled: false, skipped, lost };
   await options.record(true);
   try {
     // The second attempt finds the objects that have replaced those of the first.
@@ -52,13 +54,14 @@ export async function restoreSnapshot(
     await completeSnapshot(target, {
       ...options,
       sources,
+      lost,
       from: options.leavesSegments ? archived.sealedEnd : 0,
     });
-    return { isInstalled: true, skipped };
+    return { isInstalled: true, skipped, lost };
   } catch (error) {
     skip(error);
     await discardSnapshot(target);
     await options.record(false);
-    return { isInstalled: false, skipped };
+    return { isInstalled: false, skipped, lost };
   }
 }

@@ -37,6 +37,7 @@ import { createAccounting, eventsIn, type PrivateSource } from '../archive/priva
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import { restoreSnapshot } from './restore-snapshot.ts';
 import { isRequired } from '../state/retention.ts';
+import { aroundGaps, GapError, gapsWithin, mergeGaps, type Gaps } from '../storage/sealed/gaps.ts';
 
 export interface RestoreOptions extends StateOptions {
   readonly files: Files;
@@ -69,6 +70,8 @@ export interface Restored {
   readonly before: number;
   /** Why state snapshots could not be used. */
   readonly skipped: readonly string[];
+  /** The state snapshot is unverified there, and `payloads` does not count them. */
+  readonly lost: Gaps;
   /** Covers this run, and the payloads that an earlier run could not obtain. */
   readonly payloads: PayloadCounts;
 }
@@ -96,7 +99,7 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
   const wasComplete = await begin(path, vkey, archive !== undefined);
   const markComplete = (): Promise<void> =>
     writeState(path, { ...readState(path), state: 'read-only', vkey });
-  const { state, isInstalled, skipped } = await openState(archive, options);
+  const { state, isInstalled, skipped, lost: signed } = await openState(archive, options);
   let mismatch: string | undefined;
   try {
     const before = state.balloon.size;
@@ -106,15 +109,19 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
         hint: 'Pass an empty directory as --path.',
       });
     if (isInstalled) options.counts.present += sealedPayloads(state);
-    await importTree(target.note, state, options);
-    if (isInstalled)
-      options.counts.erased += (await state.sealed.absences({ first: 0, end: before })).erased.size;
+    const evicted = { first: 0, end: state.sealed.evictedEnd };
+    const lost = mergeGaps([...gapsWithin(signed, evicted), ...state.sealed.lost()]);
+    await importTree(target.note, state, options).catch((error: unknown) => {
+      throw error instanceof GapError ? replayStopped(error) : error;
+    });
+    for (const range of isInstalled ? aroundGaps(lost, { first: 0, end: before }) : [])
+      options.counts.erased += (await state.sealed.absences(range)).erased.size;
     await importWithheld(before, state, options);
     await state.finishImport(state.balloon.appliedIndex, []);
     await recountRequired(options.counts, state, options.now());
     await state.maintenance.removeErased();
     await markComplete();
-    return { size: target.size, note: target.note, before, skipped, payloads: options.counts };
+    return { size: target.size, note: target.note, before, skipped, lost, payloads: options.counts };
   } finally {
     await state.close();
     // Nothing was imported, so the earlier restore is still complete.
@@ -141,11 +148,17 @@ async function openState(archive: ObjectStore | undefined, options: RestoreConte
         onProgress: ({ versions }) => options.onProgress?.({ events: versions, of: size }),
       }));
     const state = await openStateMachine({ ...target, files: target.openFiles() });
-    return { state, isInstalled: false, skipped: [], ...snapshot };
+    return { state, isInstalled: false, skipped: [], lost: [], ...snapshot };
   } catch (error) {
     await store.close();
     throw error;
   }
+}
+
+function replayStopped({ code, message }: GapError): QedError {
+  return new QedError(code, `cannot replay the log: ${message}`, {
+    hint: 'Only a later state snapshot gets past them. Restore from the archive or a current copy into an empty directory, without --replay, --head or --no-events.',
+  });
 }
 
 function sealedPayloads({ sealed }: StateMachine): number {

@@ -19,6 +19,7 @@ import { type LogSource, type NamedPayload, type PayloadItem } from './log-sourc
 import { violation, type Violation } from './public-rules.ts';
 import { type CheckResult } from '../base/verdict.ts';
 import { payloadStatus } from '../protocol/proofs/payloads.ts';
+import { unlessLost } from '../storage/sealed/gaps.ts';
 
 /** Counts client events with `stored` = 1. */
 export type PayloadCounts = Record<'present' | 'erased' | 'expired' | 'withheld', number>;
@@ -153,7 +154,8 @@ function createAbsenceCheck(options: PayloadCheckOptions) {
   const { hash, source, now = Date.now, requiresPayloads, isHeld } = options;
   const erasures = new Lru<number, ReturnType<typeof readErasure>>(CACHED_ERASURES);
   async function readErasure(version: number) {
-    const event = await readEvent(source, hash, version);
+    // A tombstone whose erasure is lost proves nothing.
+    const event = await unlessLost(() => readEvent(source, hash, version));
     const erasure =
       event?.kind === KIND.erasure && event.payload ? erasureEvent.decode(event.payload) : undefined;
     return (

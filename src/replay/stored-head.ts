@@ -13,6 +13,7 @@ import { pastOf, type Head } from '../verify/head.ts';
 import { type OpenedSnapshot } from '../verify/snapshot-head.ts';
 import { type TreeHead, type TrustRoot } from '../verify/trust.ts';
 import { type Tree } from './tile-reader.ts';
+import { unlessLost } from '../storage/sealed/gaps.ts';
 
 /** A signed checkpoint, and the tiles that match it. */
 export interface SignedTree {
@@ -89,7 +90,10 @@ export async function compareWithStored(
     return { matched: 0, notChecked: ['consistency with the stored head, whose key is revoked'] };
   const common = Math.min(surviving, tree.size);
   const prefix = longestPrefix(stored, common, hash);
-  if (prefix && !equalBytes(await tree.rootAt(prefix.size), prefix.root)) {
+  const root = prefix && (await unlessLost(() => tree.rootAt(prefix.size)));
+  if (prefix && !root)
+    return { matched: 0, notChecked: ['consistency with the stored head, which ends among lost versions'] };
+  if (prefix && root && !equalBytes(root, prefix.root)) {
     const evidence = prefix.size === stored.size ? await evidenceOf(stored, signed) : undefined;
     const error = conflictError(trust, stored, signed.target, prefix.size);
     return { conflict: { error, evidence }, matched: 0, notChecked: [] };

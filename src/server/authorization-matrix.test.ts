@@ -64,7 +64,17 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
       /retention/confirm-clock /join /leave /transfer-leadership /drills/delay /drills/cut /repair`,
   },
 ];
-const JOB = { id: '', isDone: true, total: 0, checked: 0, repaired: 0, lost: 0, isManifestRebuilt: false };
+const JOB = {
+  id: '',
+  isDone: true,
+  total: 0,
+  checked: 0,
+  repaired: 0,
+  checkpoints: 0,
+  lost: 0,
+  gaps: [],
+  isManifestRebuilt: false,
+};
 
 const keys: Record<string, string> = { local: 'root', wrong: 'wrong', unknown: `qed_${'A'.repeat(43)}` };
 let settings: Partial<Access> = {};

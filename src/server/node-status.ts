@@ -3,8 +3,12 @@ import { z } from 'zod';
 import { PEER_VERSION } from '../base/versions.ts';
 import { damageWarning, type Warning } from '../node/health.ts';
 import { type Node, type ArchiveProgress } from '../node/node.ts';
+import { type AcceptedLoss } from '../node/maintenance/repair/losses.ts';
+import { mergeGaps } from '../storage/sealed/gaps.ts';
 
 const problem = z.object({ code: z.string(), message: z.string(), hint: z.string().optional() });
+
+const ranges = z.array(z.object({ first: z.int(), end: z.int() }));
 
 export const nodeStatus = z.object({
   software: z.string(),
@@ -16,6 +20,10 @@ export const nodeStatus = z.object({
   archivedEvents: z.int().nullable().describe('null without an archive'),
   error: problem.nullable().describe('why the node is not ready'),
   warnings: z.array(problem),
+  lost: z
+    .object({ entries: ranges, payloads: ranges.describe('each lacks some payloads') })
+    .optional()
+    .describe('accepted losses, on the disk or in the archive; `end` is exclusive'),
 });
 
 export type NodeStatus = z.output<typeof nodeStatus>;
@@ -26,7 +34,9 @@ export const repairStatus = z.object({
   total: z.int(),
   checked: z.int(),
   repaired: z.int(),
+  checkpoints: z.int(),
   lost: z.int(),
+  gaps: ranges.readonly(),
   isManifestRebuilt: z.boolean(),
   error: problem.optional(),
 });
@@ -34,11 +44,16 @@ export const repairStatus = z.object({
 export interface StatusOptions extends ArchiveProgress {
   readonly software: string;
   readonly archiveWarning?: (() => Warning | undefined) | undefined;
+  readonly archiveLoss?: (() => AcceptedLoss) | undefined;
 }
 
 export async function statusOf(node: Node, options: StatusOptions): Promise<NodeStatus> {
   // A failed database must not fail the report.
-  const withheld = await node.firstMissing?.().catch(() => undefined);
+  const { firstMissing: withheld, accepted } = (await node.losses?.().catch(() => undefined)) ?? {};
+  const lostOf = (kind: keyof AcceptedLoss) => [
+    ...mergeGaps([accepted, options.archiveLoss?.()].flatMap((loss) => loss?.[kind] ?? [])),
+  ];
+  const lost = { entries: lostOf('entries'), payloads: lostOf('payloads') };
   const etcdFailures = (await node.cluster.checkEtcd?.()) ?? [];
   const { error, warning, damage } = node.health.status();
   const damaged = damageWarning(damage);
@@ -58,7 +73,7 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
     warnings.push({
       code: 'payload-withheld',
       message: `payloads are missing, the first at version ${withheld}`,
-      hint: 'Start the other nodes, or run qed archive repair --from BACKUP. Without any copy, erase them.',
+      hint: 'Start the other nodes, or run qed archive repair --from BACKUP. Without any copy, pass --accept-data-loss.',
     });
   return {
     software: options.software,
@@ -70,5 +85,6 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
     archivedEvents: options.archivedSize?.() ?? null,
     error: error ? problem.parse(error) : null,
     warnings,
+    ...(lost.entries.length + lost.payloads.length > 0 && { lost }),
   };
 }

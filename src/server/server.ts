@@ -172,6 +172,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     archivePurged: archive?.purged ?? unconfigured?.progress,
     archiveLocks: archive?.locks,
     archiveWarning: (archive ?? unconfigured)?.warning,
+    archiveLoss: archive?.acceptedLoss,
     gossipView: () => publishing?.gossipView(),
   };
   reported = { node, options: shared };

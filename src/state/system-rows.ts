@@ -54,7 +54,7 @@ export function planSystemEvent(
 
 export function readSystemEvent(rows: Pick<Store, 'get'>, version: number): SystemRow | undefined {
   const value = rows.get(rowKey(EVENT, version));
-  return value && decodeRow(version, value);
+  return value && decodeSystemRow(version, value);
 }
 
 export async function* readSystemEvents(
@@ -62,7 +62,8 @@ export async function* readSystemEvents(
   from: number,
   to: number,
 ): AsyncGenerator<SystemRow> {
-  for await (const { number, value } of rowsOf(rows, EVENT, { from, to })) yield decodeRow(number, value);
+  for await (const { number, value } of rowsOf(rows, EVENT, { from, to }))
+    yield decodeSystemRow(number, value);
 }
 
 /** `isLogged` compares a row with its entry, if that is available. Rows also have checksums. */
@@ -83,7 +84,7 @@ export async function loadView(
   return view;
 }
 
-function decodeRow(version: number, value: Uint8Array): SystemRow {
+export function decodeSystemRow(version: number, value: Uint8Array): SystemRow {
   const reader = new ByteReader(value, (reason) => corrupt(`system event ${version}: ${reason}`));
   const [kind, time] = [reader.u8(), reader.u64()];
   return { version, kind, time, tenantId: reader.bytes(TENANT_ID_BYTES), payload: reader.rest() };

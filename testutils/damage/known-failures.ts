@@ -33,21 +33,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     cases: /^lone node \/ WAL \/ (body|truncated|deleted)$/,
     symptom: DEAD_END,
   },
-  {
-    cause: 'qed archive repair reads evicted events through the manifest that it must rebuild',
-    cases: /^eviction \/ (manifest \/ (?!footer)|catalog \/)/,
-    symptom: /^cannot resume: the hints form a circle after \[repair\]/,
-  },
-  {
-    cause: 'qed archive copy stops at entries whose loss was accepted',
-    cases: /^eviction \/ entries object \//,
-    symptom: /^cannot back up: .*cannot read versions/,
-  },
-  {
-    cause: 'nothing repairs a corrupt object in checkpoints/',
-    cases: /^eviction \/ checkpoint \/ (body|footer|truncated)$/,
-    symptom: /^copy exits with 2 .*could not be copied/,
-  },
 ];
 
 export function knownFailureOf({ name }: Case): KnownFailure | undefined {

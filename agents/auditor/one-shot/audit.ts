@@ -40,6 +40,7 @@ import { isArchiveFiles } from '../../../src/archive/open-archive.ts';
 import { readManifest } from '../../../src/archive/read/layout.ts';
 import { type Manifest } from '../../../src/archive/manifest.ts';
 import { readHead } from '../../../src/archive/signed-notes.ts';
+import { gapCheck } from '../../../src/archive/copy-verdict.ts';
 
 export interface Audit {
   readonly target: string;
@@ -216,7 +217,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     if (isArchiveFiles(files))
       await attempt('manifest', async () => {
         found.manifest = await readManifest(files.store, target.key);
-        return [];
+        return gapCheck(found.manifest.lost);
       });
     const tree = await openTree({ files, hash, checkpoint: target });
     const adopted = { hash, target, tree };

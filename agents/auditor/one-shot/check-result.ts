@@ -11,6 +11,7 @@ export type CheckName =
   | 'since'
   | 'recovery'
   | 'entries'
+  | 'gaps'
   | 'map'
   | 'headers'
   | 'payloads'

@@ -16,6 +16,7 @@ import { errorCheck, type Check, type CheckName } from './check-result.ts';
 import { count } from './format.ts';
 import { openHead, type Head } from '../../../src/verify/head.ts';
 import { CHECKPOINT, readNote } from '../../../src/archive/signed-notes.ts';
+import { unlessLost } from '../../../src/storage/sealed/gaps.ts';
 
 export interface ExternalSource {
   readonly files: Files;
@@ -88,8 +89,12 @@ export async function findFork(
 ): Promise<Check | undefined> {
   const { tree, target } = options;
   if (older.size === 0) return undefined;
-  const startRoot = await tree.rootAt(older.size);
-  if (equalBytes(startRoot, older.root)) return findInsideBatch(name, from, older, options);
+  const startRoot = await unlessLost(() => tree.rootAt(older.size));
+  if (!startRoot) {
+    const message = `The checkpoint of ${from} ends among lost versions, and cannot be compared.`;
+    return { name, status: 'incomplete', code: 'block-damaged', message };
+  }
+  if (equalBytes(startRoot, older.root)) return unlessLost(() => findInsideBatch(name, from, older, options));
   const message = `The audited history differs from that of ${from}. The log has signed both.`;
   const check = { name, status: 'failed', code: 'consistency-mismatch', message } as const;
   // Evidence holds the signatures of one key.

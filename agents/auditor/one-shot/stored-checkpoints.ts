@@ -92,6 +92,7 @@ export async function compareStoredCheckpoints(
   time: number,
 ): Promise<readonly Check[]> {
   const { size } = options.target;
+  let lost = 0;
   for (const one of checkpoints) {
     const from = `${describe(one)} in ${location}`;
     if (one.head.size > size) {
@@ -100,7 +101,13 @@ export async function compareStoredCheckpoints(
       return [...problems, { name, status: 'incomplete', code: 'head-rollback', message }];
     }
     const fork = await findFork(name, from, one.head, options);
-    if (fork) return [...problems, fork];
+    // A later one may still prove a fork.
+    if (fork?.status === 'incomplete') lost += 1;
+    else if (fork) return [...problems, fork];
+  }
+  if (lost > 0) {
+    const message = `${count(lost, 'checkpoint')} in ${location} cannot be compared with lost versions.`;
+    return [...problems, { name, status: 'incomplete', code: 'block-damaged', message }];
   }
   if (problems.length > 0 || checkpoints.length === 0) return problems;
   const message = `The audited history includes ${count(checkpoints.length, 'checkpoint')} stored in ${location}. ${describeLocks(checkpoints, time)}`;

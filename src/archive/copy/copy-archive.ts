@@ -1,5 +1,6 @@
 // Copies an archive to a backup, which may be the last copy of the log. Neither damage to the
-// source nor the log key may empty it: only logged erasures and expiry remove payloads.
+// source nor the log key may empty it: only logged erasures and expiry remove payloads,
+// and a gap (gaps.ts) is copied only where the backup has no intact entries.
 //
 // A run rereads a part of the copy (reread.ts), uploads the missing and damaged objects, verifies
 // the new ones as the destination returns them, and only then replaces the manifest and deletes
@@ -22,7 +23,9 @@ import { lockCheckpoint } from '../publish/lock-checkpoint.ts';
 import { type LockClass, type ObjectStore } from '../store/object-store.ts';
 import { openDestination, openSignedArchive, type Destination, type SignedArchive } from './destination.ts';
 import { dueObjects, recordChecks, type Reread } from './reread.ts';
-import { verifyCopy } from './verify-copy.ts';
+import { checkKeepsEntries, verifyCopy } from './verify-copy.ts';
+import { unlessLost } from '../../storage/sealed/gaps.ts';
+import { snapshotAfterGaps } from './lost-config.ts';
 
 export interface CopyOptions {
   readonly from: ObjectStore;
@@ -39,6 +42,7 @@ export interface CopyOptions {
 
 export interface Copied extends CopyResult {
   readonly checkpoint: string;
+  readonly uncompared: readonly string[];
   readonly objects: { readonly copied: number; readonly deleted: number; readonly locked: number };
   readonly reread: Reread;
   /** Objects in `checkpoints/` without an intact copy. A restore from the manifest needs none. */
@@ -55,6 +59,8 @@ interface Run extends CopyOptions {
   /** The objects that this run has reread or copied, and that are now intact. */
   readonly checked: Set<string>;
   readonly damaged: Set<string>;
+  /** The sizes of the checkpoints that end in a gap, so that only their signatures were checked. */
+  readonly uncompared: Set<number>;
 }
 
 const CONCURRENCY = 8;
@@ -75,6 +81,7 @@ export async function copyArchive(options: CopyOptions): Promise<Copied> {
     bytesRead: new Map(),
     checked: new Set(),
     damaged: new Set(),
+    uncompared: new Set(),
   };
   await findIntact(run);
   const kept = run.present.size;
@@ -103,6 +110,11 @@ export async function copyArchive(options: CopyOptions): Promise<Copied> {
     from: oldMark.size,
     size: archive.size,
     checkpoint: archive.checkpoint,
+    lost: archive.lost,
+    uncompared:
+      run.uncompared.size > 0
+        ? [`the roots of checkpoints that end among lost versions: ${run.uncompared.size}`]
+        : [],
     payloads,
     objects,
     reread: {
@@ -190,11 +202,13 @@ async function checkExtends(run: Run, archive: SignedArchive): Promise<void> {
       { hint: 'Keep the copy. Repair the source with qed archive repair --from, or copy to a new location.' },
     );
   if (archive.size === 0) throw new QedError('log-empty', `cannot copy ${from.name}: it has no events`);
+  await checkKeepsEntries(destination, archive);
+  snapshotAfterGaps(from, archive);
   const tree = await treeOf(archiveFiles(from), archive, trust);
   const prefixes: TreeHead[] = trust.past.slice(0, 1).filter(({ size }) => size <= tree.size);
   if (old) prefixes.push(openHead(trust, old.checkpoint, 'stored', nativeVerify));
   for (const { size, root } of prefixes)
-    if (!equalBytes(await tree.rootAt(size), root))
+    if (!equalBytes((await rootAt(run, tree, size)) ?? root, root))
       throw new QedError(
         'consistency-mismatch',
         `${from.name} does not extend the trusted checkpoint of size ${size}`,
@@ -203,6 +217,12 @@ async function checkExtends(run: Run, archive: SignedArchive): Promise<void> {
         },
       );
   await run.checkHistory?.({ target: openHead(trust, archive.checkpoint, 'stored', nativeVerify), tree });
+}
+
+async function rootAt({ uncompared }: Run, tree: Tree, size: number): Promise<Uint8Array | undefined> {
+  const root = await unlessLost(() => tree.rootAt(size));
+  if (!root) uncompared.add(size);
+  return root;
 }
 
 async function transfer(run: Run, { tail, catalog, segments, snapshots }: SignedArchive): Promise<void> {
@@ -261,7 +281,7 @@ async function copyCheckpoints(run: Run, tree: Tree): Promise<string[]> {
   for (const name of names) {
     if (!isCovered(name, trust, tree.size)) continue;
     const { size } = parseCheckpointName(name)!;
-    const head = { size, root: await tree.rootAt(size) };
+    const head = { size, root: await rootAt(run, tree, size) };
     const own = due.has(name) ? await reread(run, name) : undefined;
     if (!own || !isCheckpointOf(own, trust, head)) {
       const found = await from.get(name);
@@ -278,10 +298,14 @@ async function copyCheckpoints(run: Run, tree: Tree): Promise<string[]> {
   return corrupt;
 }
 
-function isCheckpointOf(note: Uint8Array, trust: TrustRoot, head: TreeHead): boolean {
+function isCheckpointOf(
+  note: Uint8Array,
+  trust: TrustRoot,
+  head: { size: number; root: Uint8Array | undefined },
+): boolean {
   try {
     const { size, root } = openHead(trust, decodeUtf8(note) ?? '', 'stored', nativeVerify);
-    return size === head.size && equalBytes(root, head.root);
+    return size === head.size && equalBytes(root, head.root ?? root);
   } catch (error) {
     if (error instanceof QedError) return false;
     throw error;

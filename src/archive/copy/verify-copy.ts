@@ -16,6 +16,12 @@ import { COPY_MARK } from '../object-names.ts';
 import { createAccounting, eventsIn, type PrivateSource } from '../private-source.ts';
 import { ObjectReader } from '../read/object-reader.ts';
 import { type Destination, type Mark } from './destination.ts';
+import { invalidSnapshot } from '../../state/snapshot/format.ts';
+import { planSystemEvent, type SystemRow } from '../../state/system-rows.ts';
+import { unlessDamaged } from '../../storage/sealed/damage.ts';
+import { aroundGaps, describeGaps, gapAt, gapsWithin, splitAtGaps } from '../../storage/sealed/gaps.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
+import { lostSystemEvents } from './lost-config.ts';
 
 export interface Verification {
   readonly destination: Destination;
@@ -46,8 +52,9 @@ export async function verifyCopy(
   for (const part of unverifiedParts(destination, archive)) {
     const { withheld } = counts;
     const checkLosses = createLossCheck(verification, part, view);
-    for await (const events of bundlesIn(source, part.first, part.end))
-      await account(events, view.tenantSecret, checkLosses);
+    for (const { first, end } of aroundGaps(archive.lost, part))
+      for await (const events of bundlesIn(source, first, end))
+        await account(events, view.tenantSecret, checkLosses);
     if (counts.withheld > withheld) incomplete.push(part.first);
     onProgress?.(part.end, archive.size);
   }
@@ -55,9 +62,14 @@ export async function verifyCopy(
 }
 
 /** Checks the new erasures and expiry times against the policies before them. */
-async function checkRetention({ destination: { store, mark }, source, now }: Verification) {
+async function checkRetention({ destination: { store, mark }, archive, source, now }: Verification) {
+  const { lost } = archive;
   const eventAt = async (version: number) => (await eventsIn(source, version, version + 1))[0]!;
-  const timeAt = async (version: number) => (await eventAt(version)).time;
+  /** The event before a gap is as young as any that an erasure up to there can still remove. */
+  async function timeAt(version: number): Promise<number> {
+    const intact = (gapAt(lost, version)?.first ?? version + 1) - 1;
+    return intact < 0 ? 0 : (await eventAt(intact)).time;
+  }
   const config: number[] = [];
   let view = EMPTY_VIEW;
 
@@ -72,18 +84,38 @@ async function checkRetention({ destination: { store, mark }, source, now }: Ver
     if (CONFIG_KINDS.includes(event.kind)) config.push(event.version);
   }
 
+  let claimed: Promise<SystemRow[]> | undefined;
+  async function applyLost({ first, end }: VersionRange): Promise<void> {
+    for (const event of await (claimed ??= lostSystemEvents(store, archive))) {
+      if (event.version < first || event.version >= end || !CONFIG_KINDS.includes(event.kind)) continue;
+      const planned = planSystemEvent(source.hash, event, view);
+      if (typeof planned === 'string') throw invalidSnapshot(planned);
+      view = planned.view;
+      config.push(event.version);
+    }
+  }
+
   for (const version of mark.config) {
+    if (version < mark.size && gapAt(lost, version)) {
+      await applyLost({ first: version, end: version + 1 });
+      continue;
+    }
     const event = version < mark.size && (await eventAt(version));
     if (!event || !CONFIG_KINDS.includes(event.kind))
       throw corruptFile(store, COPY_MARK, `version ${version} is not a policy`);
     await apply(event);
   }
-  for await (const events of bundlesIn(source, mark.size, source.tree.size))
-    for (const event of events) {
-      if (event.kind === KIND.erasure || CONFIG_KINDS.includes(event.kind)) await apply(event);
-      const invalid = event.kind === KIND.client && expiryViolation(event, view);
-      if (invalid) throw invalid.error;
-    }
+  const added = { first: mark.size, end: source.tree.size };
+  for (const range of splitAtGaps(lost, added)) {
+    if (gapAt(lost, range.first)) await applyLost(range);
+    else
+      for await (const events of bundlesIn(source, range.first, range.end))
+        for (const event of events) {
+          if (event.kind === KIND.erasure || CONFIG_KINDS.includes(event.kind)) await apply(event);
+          const invalid = event.kind === KIND.client && expiryViolation(event, view);
+          if (invalid) throw invalid.error;
+        }
+  }
   return { view, config };
 }
 
@@ -93,6 +125,26 @@ function unverifiedParts({ archive: old, mark }: Destination, archive: Contents)
   return partsOf(archive).filter(
     (part) => part.end > mark.size || !isDeepStrictEqual(part, verified.get(part.first)),
   );
+}
+
+/** Throws if the previous copy has intact entries in a gap of `archive`. */
+export async function checkKeepsEntries(
+  { store, archive: old }: Destination,
+  archive: Contents,
+): Promise<void> {
+  const reader = new ObjectReader(store);
+  for (const gap of archive.lost.flatMap((one) => aroundGaps(old?.lost ?? [], one)))
+    for (const part of partsOf(old))
+      for (const { first, end } of gapsWithin([gap], part))
+        for (let at = first; at < end; at = bundleEnd(at))
+          if (await unlessDamaged(() => reader.bundle(part, at)))
+            throw new QedError(
+              'block-damaged',
+              `${store.name} would lose intact entries: in the source, ${describeGaps([gap])}`,
+              {
+                hint: 'The copy is unchanged. Run qed archive repair --from with the copy. If the gap remains, keep this copy, and copy to a new location.',
+              },
+            );
 }
 
 /** Throws for a withheld payload that the previous copy has. */
@@ -112,15 +164,22 @@ function createLossCheck(
     return status === 'withheld' || (status === 'expired' && isHeldIn(view, header, now()));
   }
 
+  /** A copy that is damaged in the same place would otherwise never be updated again. */
+  const hasIntact = (object: (typeof previous)[number], version: number) =>
+    unlessDamaged(async () => {
+      const block = (await reader.payloadsIndex(object)).block(version);
+      return block && (await reader.read(object, block));
+    });
+
   return async (events, items) => {
     for (const { version } of events.filter((event, at) => !items[at] && isRequired(event)))
       for (const object of previous)
-        if ((await reader.payloadsIndex(object)).block(version))
+        if (await hasIntact(object, version))
           throw new QedError(
             'payload-withheld',
             `${store.name} would lose the payload at version ${version}, which is neither erased nor expired`,
             {
-              hint: 'The copy is intact. Retry; if this persists, check both clocks and run qed archive repair --from with the copy.',
+              hint: 'The copy is intact. Retry; if this persists, check both clocks and run qed archive repair --from with the copy. If that restores nothing, copy to a new location.',
             },
           );
   };

@@ -212,7 +212,7 @@ it('rebuilds a lost manifest from existing objects', async () => {
   await publish();
   const { segments } = writer.contents!;
   store.content.delete(MANIFEST);
-  await writer.rebuild(() => Promise.resolve({ segments, purged: 0 }));
+  await writer.rebuild(() => Promise.resolve({ segments, lost: [], purged: 0 }));
   await publish();
   await writer.sweep();
   expect(writer.contents).toMatchObject({ size: 300, segments });

@@ -12,6 +12,7 @@ import { runSteps, storeEffects, type Effects, type LogEffects, type Steps } fro
 import { extend, sizeOf, type Edit, type Extension, type LocalSegments } from './extend.ts';
 import { lockCheckpoint } from './lock-checkpoint.ts';
 import { ManifestWriter } from './manifest-writer.ts';
+import { repairCheckpoints, type CheckpointRepair } from '../repair/checkpoints.ts';
 
 export interface PublishedLog extends LocalSegments, LogEffects {
   readonly signer: LogSigner;
@@ -109,18 +110,18 @@ export class ArchiveWriter {
    * objects that already exist. The rest of the log is uploaded from local files.
    */
   rebuild(
-    prepare: (transaction: Transaction) => Promise<Pick<Contents, 'segments' | 'purged'>>,
+    prepare: (transaction: Transaction) => Promise<Pick<Contents, 'segments' | 'lost' | 'purged'>>,
   ): Promise<void> {
     return this.#exclusively(async () => {
       try {
         await this.#claim(this.#manifest.claimDamaged());
         const empty = this.#manifest.contents!;
         const applied = await this.#transact(async (upload) => {
-          const { segments, purged } = await prepare(transactionOf(upload));
+          const { segments, lost, purged } = await prepare(transactionOf(upload));
           const checkpoint = this.#log.checkpoint();
           if (checkpoint === undefined || sizeOf(checkpoint) < (segments.at(-1)?.end ?? 0))
             throw new QedError('busy', 'this node has no published checkpoint that covers the archive yet');
-          const base = { ...empty, segments };
+          const base = { ...empty, segments, lost };
           const edit = await extend(base, checkpoint, this.#extension(upload));
           await this.#run(this.#manifest.commit(() => edit?.(base) ?? base));
           return Math.min(purged, sizeOf(checkpoint));
@@ -154,6 +155,15 @@ export class ArchiveWriter {
   /** Locks a checkpoint from `contents`. False if there is nothing to lock. */
   lock(checkpoint: string): Promise<boolean> {
     return lockCheckpoint(this.#store, checkpoint, this.#log.signer.verifier);
+  }
+
+  /** Signs the corrupt objects of `checkpoints/` again. */
+  repairCheckpoints(signal: AbortSignal): Promise<CheckpointRepair> {
+    const sign = async (size: number) =>
+      size > 0 && size <= (this.contents?.size ?? 0)
+        ? this.#log.lastCheckpoint({ first: size - 1, end: size })
+        : undefined;
+    return repairCheckpoints(this.#store, this.#log.signer.verifier, sign, signal);
   }
 
   /** After a repair or a backfill, the result of the last sweep is outdated. */

@@ -7,6 +7,8 @@ import { parseNote } from '../../crypto/note.ts';
 import type { EncodedObject, VersionRange } from '../../storage/sealed/object.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { type ArchivedObject, type Contents, type Part } from '../manifest.ts';
+import { nodeCodec } from '../../storage/sealed/codec-node.ts';
+import { gapsOf, mergeGaps } from '../../storage/sealed/gaps.ts';
 
 /** Objects contain no payload that was erased before they were requested. */
 export interface LocalSegments {
@@ -56,9 +58,10 @@ export async function extend(
 
   const segments: Part[] = [];
   const tail: Part[] = [];
+  const lost: VersionRange[] = [];
   const limiter = createConcurrencyLimiter(CONCURRENT_PARTS);
   for (const [i, range] of ranges.segments.entries())
-    await limiter.run(async () => (segments[i] = await uploadSegment(range, extension)));
+    await limiter.run(async () => (segments[i] = await uploadSegment(range, extension, lost)));
   for (const [i, range] of ranges.tail.entries())
     await limiter.run(async () => (tail[i] = kept[i] ?? (await uploadTailPart(range, extension))));
   await limiter.end();
@@ -72,6 +75,7 @@ export async function extend(
     purged: isPurged ? size : latest.purged,
     segments: [...latest.segments, ...segments],
     tail,
+    lost: mergeGaps([...latest.lost, ...lost]),
   });
 }
 
@@ -98,10 +102,17 @@ export function sizeOf(checkpoint: string): number {
   return parseCheckpoint(parseNote(checkpoint).text).size;
 }
 
-async function uploadSegment(range: VersionRange, { log, upload, saveCheckpoint }: Extension): Promise<Part> {
+/** Adds its gaps to `lost`. A node has some if it accepted a loss before it had an archive. */
+async function uploadSegment(
+  range: VersionRange,
+  { log, upload, saveCheckpoint }: Extension,
+  lost: VersionRange[],
+): Promise<Part> {
   const objects: ArchivedObject[] = [];
-  for await (const object of log.sealed(range))
+  for await (const object of log.sealed(range)) {
+    lost.push(...gapsOf(nodeCodec, object));
     objects.push({ ...object.descriptor, name: await upload(object, true) });
+  }
   const note = await log.lastCheckpoint(range);
   if (note !== undefined) await saveCheckpoint(note);
   return { ...range, objects };

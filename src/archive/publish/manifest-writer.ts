@@ -9,8 +9,7 @@
 //
 // `upload` and `discard` may run at any time. The other operations must not overlap.
 import { assert, QedError, hasCode } from '../../base/errors.ts';
-import { openCheckpoint, parseCheckpoint } from '../../crypto/checkpoint.ts';
-import { nativeVerify } from '../../crypto/ed25519-node.ts';
+import { parseCheckpoint } from '../../crypto/checkpoint.ts';
 import { parseNote } from '../../crypto/note.ts';
 import { type LogSigner } from '../../crypto/signer.ts';
 import {
@@ -48,6 +47,8 @@ import {
   openOwnManifest,
   REPAIR_HINT,
 } from './ownership.ts';
+import { GapError } from '../../storage/sealed/gaps.ts';
+import { isSignedCheckpoint } from '../signed-notes.ts';
 
 export interface WriterOptions {
   /** For messages. */
@@ -283,7 +284,13 @@ export class ManifestWriter {
     const own = names.filter((name) => parseCheckpointName(name)?.keyId === verifier.id);
     for (const name of own.toSorted().toReversed()) {
       const stored = yield* perform('get', name);
-      if (stored && isSignedCheckpoint(stored.bytes, verifier)) return yield* this.#checkPrefix(stored.bytes);
+      if (!stored || !isSignedCheckpoint(stored.bytes, verifier)) continue;
+      try {
+        return yield* this.#checkPrefix(stored.bytes);
+      } catch (error) {
+        // The log is longer than this checkpoint, but has lost the entries to compare it with.
+        if (!(error instanceof GapError)) throw error;
+      }
     }
   }
 
@@ -320,10 +327,10 @@ export class ManifestWriter {
 }
 
 function nextEpoch(manifest: Manifest, segments: readonly Part[], tag: string | undefined): Claim {
-  const { checkpoint, size, purged, tail, snapshots } = manifest;
+  const { checkpoint, size, purged, tail, lost, snapshots } = manifest;
   return {
     manifest: { ...manifest, epoch: manifest.epoch + 1 },
-    contents: { checkpoint, size, purged, segments, tail, snapshots },
+    contents: { checkpoint, size, purged, segments, tail, lost, snapshots },
     tag,
     pending: new Set(),
   };
@@ -351,13 +358,4 @@ function namesOf(refs: readonly ObjectRef[]): Set<string> {
 
 function isSame<Item>(one: readonly Item[], other: readonly Item[]): boolean {
   return one.length === other.length && one.every((item, index) => item === other[index]);
-}
-
-function isSignedCheckpoint(note: Uint8Array, verifier: LogSigner['verifier']): boolean {
-  try {
-    openCheckpoint(note, verifier, nativeVerify);
-    return true;
-  } catch {
-    return false;
-  }
 }

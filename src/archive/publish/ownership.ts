@@ -39,6 +39,7 @@ export function emptyManifest(signer: LogSigner, sequence: number): Manifest {
     purged: 0,
     catalog: [],
     tail: [],
+    lost: [],
     snapshots: [],
   };
 }

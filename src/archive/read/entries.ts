@@ -9,10 +9,17 @@ import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { encodeEntryBundle, type TileName } from '../../trees/history/tlog-tiles.ts';
 import { type Layout } from './layout.ts';
 import { entriesOf, type ObjectReader } from './object-reader.ts';
+import { checkNotLost } from '../../storage/sealed/gaps.ts';
 
 /** An archive as of one manifest. */
 export interface View extends Layout {
   readonly objects: ObjectReader;
+}
+
+/** Throws `GapError` if the bundle of this version is lost. */
+export async function readBundle(view: View, version: number) {
+  checkNotLost(view.lost, version);
+  return view.objects.bundle(await view.partAt(version), version);
 }
 
 /** Renders every width that the tile has had. Undefined for a tile beyond the archive. */
@@ -24,7 +31,7 @@ export async function renderTile(
   const first = index * TILE_WIDTH * span;
   if (first + width * span > view.size) return undefined;
   if (span === 1) {
-    const { entries, tile } = await view.objects.bundle(await view.partAt(first), first);
+    const { entries, tile } = await readBundle(view, first);
     if (level === 0) return tile.subarray(0, width * DIGEST_BYTES);
     return encodeEntryBundle(entries.subarray(0, width * ENTRY_BYTES));
   }
@@ -44,7 +51,7 @@ async function subtreeRoot(view: View, first: number, length: number): Promise<U
 
 /** Stops at the end of the bundle. */
 export async function readHeaderItems(view: View, from: number, to: number): Promise<HeaderItem[]> {
-  const { first, headers, systemPayloads } = await view.objects.bundle(await view.partAt(from), from);
+  const { first, headers, systemPayloads } = await readBundle(view, from);
   return headers
     .slice(from - first, to - first)
     .map((header, at) => ({ header, payload: systemPayloads.get(from + at) }));

@@ -20,7 +20,7 @@ import {
 import { MANIFEST } from '../object-names.ts';
 import { type ObjectStore } from '../store/object-store.ts';
 
-export interface Layout extends Pick<Manifest, 'sequence' | 'checkpoint' | 'size' | 'purged'> {
+export interface Layout extends Pick<Manifest, 'sequence' | 'checkpoint' | 'size' | 'purged' | 'lost'> {
   /** The version must be below `size`. */
   readonly partAt: (version: number) => Promise<Part>;
 }

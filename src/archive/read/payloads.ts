@@ -7,6 +7,7 @@ import { type PayloadBlock } from '../../storage/segments/payload-block.ts';
 import { bundleEnd, CHUNK_BYTES } from '../chunks.ts';
 import { type ArchivedObject } from '../manifest.ts';
 import { type View } from './entries.ts';
+import { checkNotLost } from '../../storage/sealed/gaps.ts';
 
 /** Stops at the end of the bundle, or after about a chunk. Payloads in `skipped` are left out. */
 export async function readPayloadItems(
@@ -15,6 +16,7 @@ export async function readPayloadItems(
   to: number,
   skipped: readonly Damage[],
 ): Promise<PayloadItem[]> {
+  checkNotLost(view.lost, from);
   const part = await view.partAt(from);
   const end = Math.min(to, bundleEnd(from), part.end);
   const items: PayloadItem[] = Array.from({ length: end - from }, () => undefined);

@@ -6,7 +6,8 @@ import { erasureCovers, erasureEvent } from '../../protocol/system-events/erasur
 import { type PayloadItem } from '../../replay/log-source.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../trees/history/entry.ts';
 import { bundleEnd } from '../chunks.ts';
-import { readHeaderItems, type View } from './entries.ts';
+import { readBundle, readHeaderItems, type View } from './entries.ts';
+import { gapAt } from '../../storage/sealed/gaps.ts';
 
 type Erasure = Parameters<typeof erasureCovers>[0];
 
@@ -38,7 +39,8 @@ export class PendingErasures {
     const isReusable = this.#scanned.first <= purged && this.#scanned.end <= size;
     let erasures = isReusable ? this.#scanned.erasures.filter(({ version }) => version >= purged) : [];
     for (let at = Math.max(purged, isReusable ? this.#scanned.end : 0); at < size; at = bundleEnd(at)) {
-      const found = await erasuresFrom(view, at);
+      // The leader still knows the erasures of a gap, and purges them.
+      const found = gapAt(view.lost, at) ? [] : await erasuresFrom(view, at);
       if (found.length > 0) erasures = checkBound([...erasures, ...found]);
       this.#scanned = { first: purged, end: Math.min(size, bundleEnd(at)), erasures };
     }
@@ -48,10 +50,7 @@ export class PendingErasures {
 
 /** Stops at the end of the bundle. Malformed events are left to the replay to report. */
 async function erasuresFrom(view: View, from: number): Promise<Erasure[]> {
-  const { first, entries, headers, systemPayloads } = await view.objects.bundle(
-    await view.partAt(from),
-    from,
-  );
+  const { first, entries, headers, systemPayloads } = await readBundle(view, from);
   return [...systemPayloads].flatMap(([version, payload]) => {
     if (version < from || entries[(version - first) * ENTRY_BYTES + ENTRY_KIND_AT] !== KIND.erasure)
       return [];

@@ -2,8 +2,14 @@
 import { Lru } from '../../base/lru.ts';
 import { nodeCodec } from '../../storage/sealed/codec-node.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
-import { entriesFooter, type Bundle } from '../../storage/sealed/entries-object.ts';
-import { decodeBlock, describeObject, type Block, type VersionRange } from '../../storage/sealed/object.ts';
+import { entriesFooter, type Bundle, type EntriesIndex } from '../../storage/sealed/entries-object.ts';
+import {
+  decodeBlock,
+  describeObject,
+  type Block,
+  type EntriesDescriptor,
+  type VersionRange,
+} from '../../storage/sealed/object.ts';
 import { payloadsFooter } from '../../storage/sealed/payloads-object.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 
@@ -12,6 +18,13 @@ export interface Copy {
   /** May extend beyond the range. */
   readonly bundle: (range: VersionRange) => Promise<Bundle | undefined>;
   readonly payloads: (range: VersionRange) => Promise<readonly StoredPayload[]>;
+  /** The index of that entries object, if this copy has its footer. */
+  readonly index?: (of: EntriesDescriptor) => Promise<EntriesIndex | undefined>;
+}
+
+/** The footer that a node has kept of an evicted segment. */
+export interface KeptIndex extends VersionRange {
+  readonly index: EntriesIndex;
 }
 
 /** A file, an object or an old version of one. */
@@ -24,39 +37,50 @@ export interface Candidate {
 
 const OPEN_OBJECTS = 16;
 
-/** Each object is read whole, when it is first needed. */
-export function objectCopies(candidates: readonly Candidate[]): Copy[] {
+/** Each object is read whole, when it is first needed. `kept` stands in for a damaged footer. */
+export function objectCopies(candidates: readonly Candidate[], kept?: KeptIndex): Copy[] {
   const cache = new Lru<Candidate, ReturnType<typeof openObject>>(OPEN_OBJECTS);
   return candidates.map((candidate) => {
     let end = Infinity;
     async function open(kind: Candidate['kind'], range: VersionRange) {
       if (kind !== candidate.kind || range.end <= candidate.first || range.first >= end) return undefined;
-      const object = await cache.get(candidate, () => openObject(candidate));
+      const object = await cache.get(candidate, () => openObject(candidate, kept));
       end = object?.end ?? 0;
       return object;
     }
     return {
       bundle: async (range) => (await open('entries', range))?.bundle?.(range),
+      index: async (of) => (await open('entries', of))?.index?.(of),
       payloads: async (range) => (await (await open('payloads', range))?.payloads?.(range)) ?? [],
     };
   });
 }
 
-async function openObject({ name, read }: Candidate): Promise<(Partial<Copy> & { end: number }) | undefined> {
+async function openObject(
+  { name, kind, read }: Candidate,
+  kept: KeptIndex | undefined,
+): Promise<(Partial<Copy> & { end: number }) | undefined> {
   const bytes = await unlessDamaged(read);
-  const descriptor = bytes && describeObject(nodeCodec, bytes);
-  if (!descriptor) return undefined;
-  const { first, end } = descriptor;
+  if (!bytes) return undefined;
   const decode = <Value>(block: Block<Value>): Value =>
     decodeBlock(block, bytes.subarray(block.offset, block.offset + block.length));
-
-  if (descriptor.kind === 'entries') {
-    const index = await unlessDamaged(() => decode(entriesFooter(nodeCodec, { name, descriptor })));
-    const bundle: Copy['bundle'] = async (range) =>
-      index && range.first >= first && range.end <= end
+  const indexOf = (descriptor: EntriesDescriptor) =>
+    unlessDamaged(() => decode(entriesFooter(nodeCodec, { name, descriptor })));
+  const entriesCopy = ({ first, end, index }: KeptIndex) => ({
+    end,
+    index: indexOf,
+    bundle: async (range: VersionRange) =>
+      range.first >= first && range.end <= end
         ? unlessDamaged(() => decode(index.bundle(range.first)))
-        : undefined;
-    return { end, bundle };
+        : undefined,
+  });
+
+  const descriptor = describeObject(nodeCodec, bytes);
+  if (!descriptor) return kind === 'entries' && kept ? entriesCopy(kept) : undefined;
+  const { first, end } = descriptor;
+  if (descriptor.kind === 'entries') {
+    const index = await indexOf(descriptor);
+    return index && entriesCopy({ first, end, index });
   }
   const index = await unlessDamaged(() => decode(payloadsFooter(nodeCodec, { name, descriptor })));
   async function payloads(range: VersionRange): Promise<StoredPayload[]> {

@@ -97,7 +97,7 @@ export async function discoverArchive(
     getRange: async (name, offset, length) => (await bytesOf(name))?.subarray(offset, offset + length),
   };
   return {
-    files: archiveFiles(discovered, { ...head, purged: head.size, segments, tail: [] }),
+    files: archiveFiles(discovered, { ...head, purged: head.size, segments, tail: [], lost: [] }),
     knownSize: objects.reduce((size, object) => Math.max(size, object.end), checkpoints[0]!.size),
   };
 }

@@ -17,6 +17,7 @@ import {
   lostBundle,
   type Bundle,
   type EncodedBundle,
+  type EntriesIndex,
 } from '../../storage/sealed/entries-object.ts';
 import { type EncodedObject, type VersionRange } from '../../storage/sealed/object.ts';
 import { encodePayloadsObjects, OBJECT_BYTES } from '../../storage/sealed/payloads-object.ts';
@@ -29,6 +30,7 @@ import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { type HistoryView } from '../../trees/history/reader.ts';
 import { tileBytes } from '../../trees/history/tlog-tiles.ts';
 import { type Copy } from './copies.ts';
+import { gapAt, type Gaps } from '../../storage/sealed/gaps.ts';
 
 export interface SalvageOptions {
   readonly state: Pick<StateMachine, 'balloon' | 'sealed' | 'payloads' | 'tenantOf'>;
@@ -98,8 +100,11 @@ export class Salvage {
     };
   }
 
-  /** New objects for a sealed segment, of which `knownMissing` payloads were missing before. */
-  async *segment(range: VersionRange, knownMissing: number): AsyncGenerator<EncodedObject> {
+  /**
+   * New objects for a sealed segment. What was lost before needs no new consent: `knownMissing`
+   * payloads, and the bundles in `knownGaps`.
+   */
+  async *segment(range: VersionRange, knownMissing: number, knownGaps: Gaps): AsyncGenerator<EncodedObject> {
     const { sealed, balloon } = this.#options.state;
     const { erased } = await sealed.absences(range);
     const bundles: EncodedBundle[] = [];
@@ -110,8 +115,8 @@ export class Salvage {
       await sealed.codec.pause();
       const bundle = await this.bundle({ first, end });
       if (!bundle) {
-        this.lose({ first, end }, TILE_WIDTH);
-        const index = await unlessDamaged(() => sealed.entriesIndex(first));
+        if (!gapAt(knownGaps, first)) this.lose({ first, end }, TILE_WIDTH);
+        const index = await this.#originalIndex(first);
         bundles.push(lostBundle({ first, end, time, root: bundleRoot(balloon.view, first) }, index));
         continue;
       }
@@ -134,6 +139,15 @@ export class Salvage {
     if (this.#outage) throw this.#outage.error;
     if (!this.#options.onLoss) throw noCopyError(range, `${events} of them`, 'pass --accept-data-loss');
     this.#options.onLoss(events);
+  }
+
+  /** A node that joined from a state snapshot may never have read the footer. */
+  async #originalIndex(version: number): Promise<EntriesIndex | undefined> {
+    const { sealed } = this.#options.state;
+    const { descriptor } = sealed.at(version)!.entries;
+    let index = await unlessDamaged(() => sealed.entriesIndex(version));
+    for (const copy of this.#copies) index ??= await this.#ask(copy, async () => copy.index?.(descriptor));
+    return index;
   }
 
   async #wanted({ first, entries, headers }: Omit<Bundle, 'systemPayloads'>): Promise<Map<number, Wanted>> {

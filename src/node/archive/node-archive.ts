@@ -7,7 +7,7 @@ import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
-import { hasGaps } from '../maintenance/repair/archive-repair.ts';
+import { lacksPayloads } from '../maintenance/repair/archive-repair.ts';
 import { startSnapshots } from '../snapshot/publish.ts';
 import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.ts';
 import { publishedLog } from './published-log.ts';
@@ -19,6 +19,7 @@ import { gauge } from '../../base/metrics.ts';
 import { hasCode } from '../../base/errors.ts';
 import { type Warning } from '../health.ts';
 import { type Mirror } from '../publish/publishing.ts';
+import { type AcceptedLoss } from '../maintenance/repair/losses.ts';
 
 export interface ArchiveConfig {
   readonly store: ObjectStore;
@@ -50,8 +51,10 @@ export interface NodeArchive {
   readonly purged: () => number;
   /** What Object Lock retains in the segments that the erasures within the range name. */
   readonly locks: (erasures: VersionRange) => Promise<Locks | undefined>;
-  /** A failure or a gap. Undefined on followers, which do not write the archive. */
+  /** A failure, or missing payloads. Undefined on followers, which do not write the archive. */
   readonly warning: () => Warning | undefined;
+  /** Empty on followers, too. */
+  readonly acceptedLoss: () => AcceptedLoss;
   readonly close: () => Promise<void>;
 }
 
@@ -98,7 +101,11 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     size: () => progress().size,
     purged: () => progress().purged,
     locks: async (erasures) => findLocked(store, key, await erasedSegments(context.state, erasures)),
-    warning: () => loop?.failure() ?? gapWarning(writer.contents, options),
+    warning: () => loop?.failure() ?? missingWarning(writer.contents, options),
+    acceptedLoss: () => ({
+      entries: writer.contents?.lost ?? [],
+      payloads: writer.contents?.segments.filter((part) => part.isLossAccepted && lacksPayloads(part)) ?? [],
+    }),
     close: async () => {
       // The last acknowledged events may not be cosigned yet.
       newest = () =>
@@ -108,11 +115,12 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   };
 }
 
-function gapWarning(contents: Contents | undefined, { store, context }: NodeArchiveOptions) {
-  const parts = contents?.segments.filter((part) => hasGaps(context.state, part)) ?? [];
+function missingWarning(contents: Contents | undefined, { store }: NodeArchiveOptions) {
+  const parts = contents?.segments.filter((part) => lacksPayloads(part) && !part.isLossAccepted) ?? [];
   if (parts.length === 0) return undefined;
-  const message = `${store.name} lacks events between versions ${parts[0]!.first} and ${parts.at(-1)!.end - 1}`;
-  return { code: 'archive-incomplete', message, hint: 'Run qed archive repair --from BACKUP.' };
+  const message = `${store.name} lacks payloads between versions ${parts[0]!.first} and ${parts.at(-1)!.end - 1}`;
+  const hint = 'Run qed archive repair --from BACKUP. Without any copy, pass --accept-data-loss.';
+  return { code: 'archive-incomplete', message, hint };
 }
 
 /** A node that is not the writer reads the manifest, but only while something asks for it. */

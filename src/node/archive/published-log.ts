@@ -19,6 +19,7 @@ import { hasMissing, salvageFor } from '../maintenance/unreferenced-objects.ts';
 import { type Node } from '../node.ts';
 import { segmentOf } from '../maintenance/repair/local-repair.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
+import { unlessLost } from '../../storage/sealed/gaps.ts';
 
 const SETTLE_ATTEMPTS = 3;
 
@@ -49,10 +50,11 @@ export function publishedLog(
       for await (const { kind } of state.systemEvents(first, end)) if (kind === KIND.erasure) return true;
       return false;
     },
-    async lastCheckpoint({ first, end }) {
-      const size = end === balloon.size ? end : await state.batchStart(end);
-      return size > first ? (await reader.covering(size - 1)).signedSnapshot.checkpoint : undefined;
-    },
+    lastCheckpoint: ({ first, end }) =>
+      unlessLost(async () => {
+        const size = end === balloon.size ? end : await state.batchStart(end);
+        return size > first ? (await reader.covering(size - 1)).signedSnapshot.checkpoint : undefined;
+      }),
   };
 }
 

@@ -12,7 +12,10 @@ it.each([
   [16_000, 17_000],
 ])('follows a snapshot of %i events with one of %i', (last, size) => {
   const snapshots = last > 0 ? [{ size: last, parts: [] }] : [];
-  expect([size - 1, size].map((one) => isSnapshotDue({ size: one, snapshots }, 256))).toEqual([false, true]);
+  expect([size - 1, size].map((one) => isSnapshotDue({ size: one, snapshots, lost: [] }, 256))).toEqual([
+    false,
+    true,
+  ]);
 });
 
 it('joins from the snapshot in the archive, and leaves old segments there', () =>

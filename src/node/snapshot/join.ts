@@ -15,11 +15,12 @@ import {
   type SnapshotTarget,
 } from '../../state/snapshot/install.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import { type VersionRange } from '../../storage/sealed/object.ts';
+import { describeGaps, mergeGaps, uncheckedIn } from '../../storage/sealed/gaps.ts';
 import { verifiedPayloads } from '../read/payload-matches.ts';
 import { createPeerPayloads } from '../maintenance/peer-payloads.ts';
-import { fetchRange, fetchSnapshot, peerSegments } from './transfer.ts';
+import { fetchGaps, fetchRange, fetchSnapshot, peerSegments } from './transfer.ts';
 import { type Logger } from '../../base/logger.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
 
 export interface JoinSources {
   /** Empty unless this node may need a snapshot. */
@@ -137,13 +138,16 @@ async function complete(
   const fromPeers = Array.from(ordered, (peer) => peerSegments(peer, signal));
   for (let attempt = 0; (await prepareTarget(target)) === 'unpacked'; attempt++) {
     const archived = await openArchived(sources);
+    const listed = await fetchGaps(found && attempt === 0 ? [found.peer] : peers, signal);
     try {
-      await completeSnapshot(target, {
+      const lost = await completeSnapshot(target, {
+        lost: mergeGaps([...(archived?.lost ?? []), ...listed]),
         sources: archived ? [archived.segments, ...fromPeers] : fromPeers,
         from: evicts ? Math.max(archived?.sealedEnd ?? 0, found?.range.first ?? 0) : 0,
         signal,
         onProgress: ({ versions, of }) => logger.debug(`fetched ${versions} of ${of} events`),
       });
+      if (lost.length > 0) logger.warn(`${describeGaps(lost)}; not checked: ${uncheckedIn(lost).join('; ')}`);
     } catch (error) {
       if (hasCode(error, 'store-closed', 'node-removed')) throw error;
       report(error, sources);

@@ -15,19 +15,11 @@ export function startSnapshots(
   let failures = 0;
 
   async function round(signal: AbortSignal): Promise<void> {
-    async function untilArchived(size: number): Promise<void> {
-      // If this node is no longer the writer, the commit fails.
-      while (writer.contents && writer.contents.size < size) {
-        await sleep(everyMs, signal);
-        signal.throwIfAborted();
-      }
-    }
-
     const { contents } = writer;
     if (!contents || !health.status().isStateUsable) return;
     if (!isSnapshotDue(contents, state.sealed.segmentLength)) return;
     try {
-      await publishSnapshot(writer, state, { untilArchived, signal });
+      await publishSnapshot(writer, state, { pollMs: everyMs, signal });
       failures = 0;
     } catch (error) {
       if (signal.aborted) return;

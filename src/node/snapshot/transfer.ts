@@ -10,6 +10,7 @@ import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { type NodeContext, type Service } from '../node.ts';
 import { SNAPSHOT_PART_BYTES, PEER_API } from '../peer-api.ts';
 import { call, reportingErrors, route } from '../../consensus/peers/peer-call.ts';
+import { mergeGaps, type Gaps } from '../../storage/sealed/gaps.ts';
 
 const TRANSFERS_MAX = 8;
 /** An abandoned transfer keeps obsolete files on the disk for this long. */
@@ -89,6 +90,7 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
 
   const routes = [
     route(PEER_API.snapshotRange, whileServing(serveRange)),
+    route(PEER_API.snapshotGaps, whileServing(sealed.lost)),
     route(PEER_API.snapshotPart, whileServing(servePart)),
     route(PEER_API.snapshotSegment, whileServing(serveSegment)),
     route(PEER_API.snapshotObject, whileServing(serveObject)),
@@ -109,6 +111,12 @@ export function snapshotService({ state, health }: Pick<NodeContext, 'state' | '
 
 export function fetchRange(peer: Peer, signal: AbortSignal): Promise<VersionRange> {
   return call(peer, PEER_API.snapshotRange, {}, { signal });
+}
+
+/** Of the peers that respond. A member has the log's key, so it could sign the same list. */
+export async function fetchGaps(peers: readonly Peer[], signal: AbortSignal): Promise<Gaps> {
+  const asked = peers.map((peer) => call(peer, PEER_API.snapshotGaps, {}, { signal }).catch(() => []));
+  return mergeGaps((await Promise.all(asked)).flat());
 }
 
 export async function* fetchSnapshot(peer: Peer, signal: AbortSignal): AsyncGenerator<Uint8Array> {

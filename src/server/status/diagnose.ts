@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { nodeStatus, type NodeStatus } from '../node-status.ts';
 import { diagnoseAgents, type AgentsDiagnosis, type Finding } from './diagnose-agents.ts';
 import { type AgentsReport } from './agents.ts';
+import { describeGaps } from '../../storage/sealed/gaps.ts';
 
 export const reportSchema = z.object({
   vkey: z.string(),
@@ -98,7 +99,19 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
     nodes,
     problems: all,
     ...agents,
+    warnings: [...nodes.flatMap(lossWarnings), ...agents.warnings],
   };
+}
+
+/** An accepted loss may last for ever, and must not hide problems or block a rolling restart. */
+function lossWarnings({ nodeId, status }: NodeSummary): Finding[] {
+  const { entries = [], payloads = [] } = status?.lost ?? {};
+  const losses = [
+    ...(entries.length > 0 ? [describeGaps(entries)] : []),
+    ...(payloads.length > 0 ? [`some payloads of ${describeGaps(payloads)}`] : []),
+  ];
+  const next = `The loss was accepted. If you find a backup, run qed archive repair --from BACKUP on ${nodeId}.`;
+  return losses.map((message) => ({ code: 'events-lost', message: `${nodeId}: ${message}`, next }));
 }
 
 const NO_LEADER: Problem = {

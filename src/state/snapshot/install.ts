@@ -17,6 +17,7 @@ import {
   readDescriptor,
   readObject,
   writeDescriptor,
+  type EncodedObject,
   type EntriesDescriptor,
   type ObjectSource,
 } from '../../storage/sealed/object.ts';
@@ -35,6 +36,7 @@ import { derivedKindOf } from './rows.ts';
 import { verifySnapshot } from './verify.ts';
 import { IMPORTING_KEY, INSTALLING_KEY, VERSION_KEY } from '../state-rows.ts';
 import { type Sealer } from '../../storage/segments/sealer.ts';
+import { aroundGaps, checkGaps, gapsOf, gapsWithin, type Gaps } from '../../storage/sealed/gaps.ts';
 
 export interface SnapshotTarget extends Omit<StateMachineOptions, 'files'> {
   readonly openFiles: () => SegmentFiles;
@@ -50,6 +52,8 @@ export interface DownloadOptions {
   readonly sources: readonly SegmentSource[];
   /** Earlier segments stay evicted, unless the trees need them. */
   readonly from: number;
+  /** The gaps that the log's key vouches for. A source with any other gap is damaged. */
+  readonly lost?: Gaps | undefined;
   /** Only for a temporary copy that enforces nothing, and whose every response is verified. */
   readonly skipsVerification?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -146,8 +150,11 @@ async function unpackFrame(
   }
 }
 
-/** If the snapshot is invalid, the target is left empty. After any other failure, call it again. */
-export async function completeSnapshot(target: SnapshotTarget, options: DownloadOptions): Promise<void> {
+/**
+ * Returns the gaps that kept it from verifying everything. If the snapshot is invalid, the target
+ * is left empty. After any other failure, call it again.
+ */
+export async function completeSnapshot(target: SnapshotTarget, options: DownloadOptions): Promise<Gaps> {
   const { store } = target;
   const imagedSize = snapshotReader(store.get(INSTALLING_KEY)!).u64();
   const segments = await openSegments({ ...target, files: target.openFiles() });
@@ -155,7 +162,7 @@ export async function completeSnapshot(target: SnapshotTarget, options: Download
     const { sealed, entries, payloads } = segments;
     const from = Math.max(0, Math.min(options.from, imagedSize - 1));
     while (sealed.evictedEnd > from) {
-      await downloadSegment(sealed, options.sources);
+      await downloadSegment(sealed, options);
       const of = entries.size - from;
       options.onProgress?.({ versions: Math.min(of, entries.size - sealed.evictedEnd), of });
     }
@@ -166,67 +173,89 @@ export async function completeSnapshot(target: SnapshotTarget, options: Download
   } finally {
     await segments.close();
   }
+  let lost: Gaps;
   try {
-    await verifyTarget(target, options);
+    lost = await verifyTarget(target, options);
   } catch (error) {
     if (!(error instanceof InvalidSnapshot) && !hasCode(error, 'store-corrupt')) throw error;
     await discardSnapshot(target);
     throw error instanceof InvalidSnapshot ? error : invalidSnapshot(reasonOf(error));
   }
   await store.write([del(INSTALLING_KEY)]);
+  return lost;
 }
 
-/** Passes the objects of a segment to `use`, from one source after another until it succeeds. */
+/**
+ * Passes the entries and the other objects of a segment to `use`, from one source after another
+ * until it succeeds. A gap is accepted only if no source has the segment without one.
+ */
 async function fromSources<Result>(
-  { first, entries }: SealedSegment,
-  sources: readonly SegmentSource[],
-  use: (objects: readonly ObjectSource[], entries: ObjectSource<EntriesDescriptor>) => Promise<Result>,
+  { codec }: Sealer,
+  segment: SealedSegment,
+  { sources, lost = [] }: DownloadOptions,
+  use: (
+    entries: EncodedObject<EntriesDescriptor>,
+    others: readonly ObjectSource[],
+  ) => Promise<Result> | Result,
   isFinal = (): boolean => false,
 ): Promise<Result> {
+  const { first, entries } = segment;
   const isExpected = (object: ObjectSource): object is ObjectSource<EntriesDescriptor> =>
     object.descriptor.kind === 'entries' && equalBytes(object.descriptor.root, entries.descriptor.root);
   let failure: unknown = new QedError('unreachable', 'cannot download segments: there is no peer or archive');
-  for (const source of sources) {
-    try {
-      const objects = await source(first);
-      const expected = objects.find(isExpected);
-      if (!expected)
-        throw new QedError(
-          'not-found',
-          `cannot download the segment at version ${first}: the source lacks it`,
+  for (const allowed of gapsWithin(lost, segment).length > 0 ? [[], lost] : [[]]) {
+    for (const source of sources) {
+      try {
+        const objects = await source(first);
+        const expected = objects.find(isExpected);
+        if (!expected)
+          throw new QedError(
+            'not-found',
+            `cannot download the segment at version ${first}: the source lacks it`,
+          );
+        const object = await readObject(codec, expected);
+        checkGaps(codec, expected.name, object, allowed);
+        return await use(
+          object,
+          objects.filter((one) => one !== expected),
         );
-      return await use(objects, expected);
-    } catch (error) {
-      if (isFinal()) throw error;
-      failure = error;
+      } catch (error) {
+        if (isFinal()) throw error;
+        failure = error;
+      }
     }
   }
   throw failure;
 }
 
-function downloadSegment(sealed: Sealer, sources: readonly SegmentSource[]): Promise<void> {
+function downloadSegment(sealed: Sealer, options: DownloadOptions): Promise<void> {
   const segment = sealed.at(sealed.evictedEnd - 1)!;
 
-  async function* readAll(objects: readonly ObjectSource[]) {
-    for (const object of objects) yield await readObject(sealed.codec, object);
+  async function* readAll(entries: EncodedObject, others: readonly ObjectSource[]) {
+    yield entries;
+    for (const object of others) yield await readObject(sealed.codec, object);
   }
 
-  const install = (objects: readonly ObjectSource[]) => sealed.install(segment.first, readAll(objects));
-  return fromSources(segment, sources, install, () => sealed.at(segment.first)!.isLocal);
+  const install = (...objects: Parameters<typeof readAll>) =>
+    sealed.install(segment.first, readAll(...objects));
+  return fromSources(sealed, segment, options, install, () => sealed.at(segment.first)!.isLocal);
 }
 
 /** An evicted segment is downloaded for this purpose, but not stored. */
-async function readEntries({ codec }: Sealer, segment: SealedSegment, sources: readonly SegmentSource[]) {
-  if (segment.isLocal) return readObject(codec, segment.entries);
-  const object = await fromSources(segment, sources, (_, entries) => readObject(codec, entries));
-  const encoded = ({ descriptor }: Pick<ObjectSource, 'descriptor'>) =>
-    writeDescriptor(new ByteWriter(), descriptor).finish();
-  if (equalBytes(encoded(object), encoded(segment.entries))) return object;
+async function readEntries(sealed: Sealer, segment: SealedSegment, options: DownloadOptions) {
+  if (segment.isLocal) return readObject(sealed.codec, segment.entries);
+  const object = await fromSources(sealed, segment, options, (entries) => entries);
+  const [found, claimed] = [object.descriptor, segment.entries.descriptor];
+  const encoded = (descriptor: EntriesDescriptor) => writeDescriptor(new ByteWriter(), descriptor).finish();
+  // Losing or restoring a bundle changes the object's hash. Reads go by that of its footer.
+  if (equalBytes(encoded({ ...found, sha256: claimed.sha256 }), encoded(claimed))) return object;
+  // A segment that is lost together with its footer gets a new one, and is never read.
+  if (aroundGaps(gapsOf(sealed.codec, object), segment).length === 0) return object;
   throw invalidSnapshot(`it misdescribes the segment at version ${segment.first}`);
 }
 
 /** Opening compares the last tiles and entry with the history digest, and both trees with it. */
-async function verifyTarget(target: SnapshotTarget, options: DownloadOptions): Promise<void> {
+async function verifyTarget(target: SnapshotTarget, options: DownloadOptions): Promise<Gaps> {
   // The mark stays until the check has passed.
   const store: Store = {
     ...target.store,
@@ -235,17 +264,19 @@ async function verifyTarget(target: SnapshotTarget, options: DownloadOptions): P
   };
   const state = await openStateMachine({ ...target, store, files: target.openFiles() });
   try {
-    if (options.skipsVerification) return;
-    const batches = await verifySnapshot(state, {
+    if (options.skipsVerification) return [];
+    const { batches, lost } = await verifySnapshot(state, {
       ...target,
+      allowsGaps: state.sealed.lost().length > 0 || (options.lost ?? []).length > 0,
       readEntries(segment) {
         options.signal?.throwIfAborted();
-        return readEntries(state.sealed, segment, options.sources);
+        return readEntries(state.sealed, segment, options);
       },
     });
     // Nothing authenticates the index of the last record, so it becomes that of a replay.
     state.importLastIndex(batches);
     await state.flush();
+    return lost;
   } finally {
     await state.close();
   }

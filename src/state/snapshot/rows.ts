@@ -1,9 +1,10 @@
 // The kinds of database row in a state snapshot, and their comparison with rows that are derived
 // from the log. The keys are listed in storage.md.
-import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
+import { encodeHex, equalBytes, readU64, U64_BYTES } from '../../crypto/encoding.ts';
 import { ROW } from '../../storage/segments/layout.ts';
 import { type Store, type Write } from '../../storage/store.ts';
-import { invalidSnapshot } from './format.ts';
+import { FRAME, invalidSnapshot, snapshotReader } from './format.ts';
+import { decodeSystemRow, type SystemRow } from '../system-rows.ts';
 
 const PREFIXES = {
   'hash tile': 'h',
@@ -23,6 +24,18 @@ export function derivedKindOf(key: Uint8Array): DerivedKind | undefined {
   return KINDS.find((kind) => start.startsWith(PREFIXES[kind]));
 }
 
+/** As the snapshot claims them. Reads no further than the rows, which precede the trees. */
+export async function* systemEventsIn(parts: AsyncIterable<Uint8Array>): AsyncGenerator<SystemRow> {
+  for await (const part of parts) {
+    for (const reader = snapshotReader(part.subarray(1)); reader.remaining > 0;) {
+      const [type, key, value] = [reader.u8(), reader.sized(), reader.sized()];
+      if (type === FRAME.treeFile) return;
+      if (type === FRAME.row && derivedKindOf(key) === 'system event')
+        yield decodeSystemRow(snapshotReader(key.subarray(1)).u64(), new Uint8Array(value));
+    }
+  }
+}
+
 /**
  * Checks that a store has exactly the derived rows, without keeping them in memory: each must be
  * stored, and their numbers must agree. So no row may be derived twice with the same value.
@@ -34,13 +47,24 @@ export class RowComparison {
   /** Rows that a later write must still bring to their stored value. */
   readonly #differing = new Map<string, Uint8Array>();
 
-  constructor(store: Pick<Store, 'get' | 'range'>) {
+  readonly #ignored = new Set<DerivedKind | undefined>();
+  readonly #isLost: (version: number) => boolean;
+
+  /** A seek row that points to a lost version may be stored without being derived. */
+  constructor(store: Pick<Store, 'get' | 'range'>, isLost: (version: number) => boolean) {
     this.#store = store;
+    this.#isLost = isLost;
+  }
+
+  /** Gives up on a kind of row, which can no longer be derived. */
+  ignore(kind: DerivedKind): void {
+    this.#ignored.add(kind);
   }
 
   /** Takes the writes of a replay, in its order. */
   expect(write: Write): void {
     const { key } = write;
+    if (this.#ignored.size > 0 && this.#ignored.has(derivedKindOf(key))) return;
     const stored = this.#store.get(key);
     if (!stored || write.type !== 'put') throw invalidSnapshot(`${describe(key)} is missing`);
     if (!equalBytes(stored, write.value)) {
@@ -48,19 +72,22 @@ export class RowComparison {
       return;
     }
     if (this.#differing.size > 0) this.#differing.delete(encodeHex(key));
-    this.#count(key, 1);
+    this.#count(key, stored, 1);
   }
 
   async finish(): Promise<void> {
     for (const key of this.#differing.values())
-      throw invalidSnapshot(`${describe(key)} does not match the log`);
-    for await (const [key] of this.#store.range({})) this.#count(key, -1);
+      if (!this.#ignored.has(derivedKindOf(key)))
+        throw invalidSnapshot(`${describe(key)} does not match the log`);
+    for await (const [key, value] of this.#store.range({})) this.#count(key, value, -1);
     for (const [kind, balance] of this.#balance)
-      if (balance !== 0) throw invalidSnapshot(`it has a surplus ${kind} that the log does not contain`);
+      if (balance !== 0 && !this.#ignored.has(kind))
+        throw invalidSnapshot(`it has a surplus ${kind} that the log does not contain`);
   }
 
-  #count(key: Uint8Array, change: number): void {
+  #count(key: Uint8Array, value: Uint8Array, change: number): void {
     const kind = derivedKindOf(key);
+    if (kind === 'seek row' && value.length === U64_BYTES && this.#isLost(readU64(value) ?? -1)) return;
     if (kind) this.#balance.set(kind, (this.#balance.get(kind) ?? 0) + change);
   }
 }

@@ -24,6 +24,7 @@ import { indexKey } from '../../protocol/labels.ts';
 import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import {
   memorySource,
+  readBlock,
   readDescriptor,
   readObject,
   writeDescriptor,
@@ -32,7 +33,7 @@ import {
 import { keyOf, ROW } from '../../storage/segments/layout.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { storeFiles } from '../../storage/segments/store-files.ts';
-import { encodeState, readState } from '../balloon-rows.ts';
+import { encodeState, readState, seekKey } from '../balloon-rows.ts';
 import { onDisk } from '../hyper-disk/open-index.suite.ts';
 import { openStateMachine } from '../open-state-machine.ts';
 import { versionsFrom } from '../payloads.ts';
@@ -40,6 +41,8 @@ import { type StateMachine } from '../state-machine.ts';
 import { exportSnapshot } from './export.ts';
 import { FRAME, snapshotReader } from './format.ts';
 import { completeSnapshot, prepareTarget, unpackSnapshot, type SnapshotTarget } from './install.ts';
+import { encodeBundle, encodeEntriesObject, lostBundle } from '../../storage/sealed/entries-object.ts';
+import { type Gaps } from '../../storage/sealed/gaps.ts';
 
 function targetAt(treesPath: string): SnapshotTarget {
   const store = openMemoryStore(memoryDisk());
@@ -82,7 +85,13 @@ async function fill(state: StateMachine): Promise<void> {
   await events(1);
 }
 
-let source: { part: Uint8Array; objects: ObjectSource[]; chainKey: Uint8Array; eventKey: Uint8Array };
+let source: {
+  part: Uint8Array;
+  objects: ObjectSource[];
+  withGap: ObjectSource[];
+  chainKey: Uint8Array;
+  eventKey: Uint8Array;
+};
 
 beforeAll(() =>
   withTempDir(async (path) => {
@@ -97,22 +106,38 @@ beforeAll(() =>
     );
     const { tenantId, given } = decodeHeader(state.entries.header(3))!;
     const chainKey = indexKey(hash, { kind: 0, tenantId, labelDigest: given[0]!.labelDigest });
-    source = { part, objects, chainKey, eventKey: state.entries.eventDigest(3).slice() };
+    const index = await state.sealed.entriesIndex(0);
+    const intact = encodeBundle(state.sealed.codec, await readBlock(objects[0]!, index.bundle(256)));
+    const entries = encodeEntriesObject(state.sealed.codec, [lostBundle(index.summary(0), index), intact]);
+    source = {
+      part,
+      objects,
+      withGap: [memorySource('entries', entries)],
+      chainKey,
+      eventKey: state.entries.eventDigest(3).slice(),
+    };
     await state.close();
   }),
 );
 
 /** Passes the installed state to `check`. `from: Infinity` leaves the segment evicted. */
-function install(forge: Forgery, from = 0, check = (_state: StateMachine): unknown => undefined) {
+function install(
+  forge: Forgery,
+  from = 0,
+  check = (_state: StateMachine): unknown => undefined,
+  lost?: Gaps,
+) {
   return withTempDir(async (path) => {
-    const segments = () => Promise.resolve(source.objects);
+    const objects = lost ? source.withGap : source.objects;
+    const segments = () => Promise.resolve(objects);
     const read = (name: string, offset: number, length: number) =>
-      source.objects.find((object) => object.name === name)!.read(offset, length);
-    const remote = { objects: segments, read, concurrency: 1, invalidate: () => undefined };
+      objects.find((object) => object.name === name)!.read(offset, length);
+    const entries = () => Promise.resolve({ name: objects[0]!.name, lost: lost ?? [] });
+    const remote = { objects: segments, entries, read, concurrency: 1, invalidate: () => undefined };
     const target = { ...targetAt(join(path, 'trees')), remote };
     try {
       await unpackSnapshot(target, ReadableStream.from([forgePart(source.part, forge)]));
-      await completeSnapshot(target, { sources: [segments], from });
+      expect(await completeSnapshot(target, { sources: [segments], from, lost })).toEqual(lost ?? []);
     } catch (error) {
       expect(await prepareTarget(target)).toBe('empty');
       throw error;
@@ -197,6 +222,37 @@ it('rejects a false descriptor of an evicted segment', () => {
       return [type, key, writeDescriptor(new ByteWriter(), descriptor).finish()];
     });
   return expect(install(forge, Infinity)).rejects.toThrow('misdescribes the segment');
+});
+
+describe('with a gap', () => {
+  const GAP = [{ first: 0, end: 256 }];
+  const keyAt = (prefix: string, version: number) => prefix + String.fromCharCode(...encodeU64(version));
+
+  it.each([0, Infinity])('accepts an honest snapshot, with local segments from version %d', (from) =>
+    install((frames) => frames, from, undefined, GAP),
+  );
+
+  it('rejects a gap that nothing lists', () =>
+    withTempDir(async (path) => {
+      const target = targetAt(path);
+      await unpackSnapshot(target, ReadableStream.from([source.part]));
+      const sources = [() => Promise.resolve(source.withGap)];
+      await expect(completeSnapshot(target, { sources, from: 0 })).rejects.toThrow('only a placeholder');
+    }));
+
+  it.each<[string, Forgery]>([
+    ['a later erasure', replaceRow(keyAt('y', 533), () => [])],
+    ['the mark of a later hold', replaceRow(keyAt('Y', 794), () => [])],
+    ['the mark of a lost system event', replaceRow(keyAt('Y', 0), () => [])],
+    [
+      'the time of a lost system event',
+      replaceRow(keyAt('y', 0), ([key, value]) => [[key, flipped(value, 2)]]),
+    ],
+    ['a tile', replaceRow('h\x01', ([key, value]) => [[key, flipped(value, 0)]])],
+    ['a seek row', addRow(seekKey(new Uint8Array(32), 64), encodeU64(300))],
+    ['an erased version after it', addRow(keyOf(ROW.erased, 300), encodeU64(532))],
+    ['an erased version within it', addRow(keyOf(ROW.erased, 9), encodeU64(532))],
+  ])('still verifies %s', (_, forge) => expect(install(forge, 0, undefined, GAP)).rejects.toThrow(INVALID));
 });
 
 /** Edits the pieces of a tree image (image.ts), and corrects their checksums. */

@@ -6,6 +6,10 @@
 // up to the history digest, and the rows are derived again by the rules of a replay. This is
 // several times cheaper than a replay, because it hashes each tree only once and reads no payloads.
 //
+// A gap (gaps.ts) leaves only the roots of its bundles. Its system events are then taken from the
+// snapshot: they must obey the rules and yield the stored rows, but nothing proves that they were
+// logged, or that they are all. Callers must say so (`uncheckedIn`).
+//
 // The caller must still compare the history digest with a checkpoint.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getU64, U64_BYTES, viewOf } from '../../base/bytes.ts';
@@ -22,6 +26,7 @@ import {
   type Block,
   type EncodedObject,
   type EntriesDescriptor,
+  type VersionRange,
 } from '../../storage/sealed/object.ts';
 import { keyOf, ROW, split } from '../../storage/segments/layout.ts';
 import { type SealedSegment } from '../../storage/segments/types.ts';
@@ -49,19 +54,30 @@ import { headerRunOf, seekRowOf } from '../chains/label-index.ts';
 import { loadScope, namedVersions } from '../erasure-scope.ts';
 import { tenantIdIn } from '../retention.ts';
 import { type StateMachine, type StateMachineOptions } from '../state-machine.ts';
-import { planSystemEvent, readSystemEvent } from '../system-rows.ts';
+import { planSystemEvent, readSystemEvent, readSystemEvents, type SystemRow } from '../system-rows.ts';
 import { addRun, openTables, planTables, type SequencedBatch, type Table, type WriterRun } from '../table.ts';
 import { invalidSnapshot } from './format.ts';
 import { RowComparison } from './rows.ts';
+import { assert } from '../../base/errors.ts';
+import { gapAt, gapsOf, mergeGaps, splitAtGaps, type Gaps } from '../../storage/sealed/gaps.ts';
 
 export interface VerifyOptions extends Pick<StateMachineOptions, 'store' | 'hash' | 'tables'> {
-  /** Returns the object that the segment's descriptor names, whether it is local or evicted. */
+  /** Whether `readEntries` may return an object with gaps. */
+  readonly allowsGaps: boolean;
+  /** Returns the object of a segment, local or evicted. The caller vouches for its gaps. */
   readonly readEntries: (segment: SealedSegment) => Promise<EncodedObject<EntriesDescriptor>>;
 }
 
 interface Scan extends VerifyOptions {
   readonly state: StateMachine;
   readonly rows: RowComparison;
+  /** The gaps that the scan has reached. */
+  readonly lost: VersionRange[];
+}
+
+export interface VerifiedSnapshot {
+  readonly batches: number;
+  readonly lost: Gaps;
 }
 
 /** Consecutive events. */
@@ -70,26 +86,42 @@ type Events = Pick<Bundle, 'first' | 'entries' | 'headers'>;
 /** A chain is looked up once in each step. A header can have hundreds of links. */
 const STEP_EVENTS = 32 * TILE_WIDTH;
 
-/** Throws `invalidSnapshot` if the state contradicts its entries. Returns the number of batches. */
-export async function verifySnapshot(state: StateMachine, options: VerifyOptions): Promise<number> {
+/** Throws `invalidSnapshot` if the state contradicts its entries. */
+export async function verifySnapshot(state: StateMachine, options: VerifyOptions): Promise<VerifiedSnapshot> {
   // First, because the chains are looked up in the index.
   for (const tree of [state.balloon.hyper, state.balloon.index])
     for (const _ of tree.check()) await nextTurn();
-  const scan = { ...options, state, rows: new RowComparison(options.store) };
+  const lost: VersionRange[] = [];
+  const rows = new RowComparison(options.store, (version) => gapAt(lost, version) !== undefined);
+  const scan = { ...options, state, rows, lost };
   const chains = new ChainCheck(scan);
   const batches = new BatchCheck(scan, await openTables(options.tables, openMemoryStore(), options.hash));
   for await (const events of authenticatedEvents(scan)) {
-    chains.add(events);
-    await batches.add(events);
+    if ('headers' in events) {
+      chains.add(events);
+      await batches.add(events);
+    } else {
+      assert(options.allowsGaps, 'a segment has a gap that nothing lists');
+      lost.push(events);
+      await batches.addGap(events);
+    }
   }
   batches.endBatch();
   await scan.rows.finish();
   chains.finish();
-  return batches.count;
+  return { batches: batches.count, lost: mergeGaps(lost) };
 }
 
-/** Derives every hash tile. Opening the state has compared the last ones with the digest. */
-async function* authenticatedEvents({ state, hash, rows, readEntries }: Scan): AsyncGenerator<Events> {
+/**
+ * Yields events and gaps in order, and derives every hash tile. Opening the state has compared the
+ * last ones with the digest.
+ */
+async function* authenticatedEvents({
+  state,
+  hash,
+  rows,
+  readEntries,
+}: Scan): AsyncGenerator<Events | VersionRange> {
   const { sealed, entries } = state;
   const edge: GrowingTile[] = [];
   const tileAt = (level: number, version: number) =>
@@ -108,13 +140,19 @@ async function* authenticatedEvents({ state, hash, rows, readEntries }: Scan): A
     const object = await readEntries(segment);
     const name = `the segment at version ${segment.first}`;
     const index = decodeIn(object, entriesFooter(sealed.codec, { ...object, name }));
-    for (const [first, end] of split(segment.first, segment.end, STEP_EVENTS)) {
-      const bundles = Array.from(split(first, end, TILE_WIDTH), ([from]) => {
-        pushRoot(1, index.summary(from).root, from);
-        return decodeIn(object, index.bundle(from));
-      });
-      const headers = bundles.flatMap((bundle) => bundle.headers);
-      yield { first, entries: concatAll(bundles.map((bundle) => bundle.entries)), headers };
+    for (const [from] of split(segment.first, segment.end, TILE_WIDTH))
+      pushRoot(1, index.summary(from).root, from);
+    const gaps = gapsOf(sealed.codec, object);
+    for (const range of splitAtGaps(gaps, segment)) {
+      if (gapAt(gaps, range.first)) yield range;
+      else
+        for (const [first, end] of split(range.first, range.end, STEP_EVENTS)) {
+          const bundles = Array.from(split(first, end, TILE_WIDTH), ([from]) =>
+            decodeIn(object, index.bundle(from)),
+          );
+          const headers = bundles.flatMap((bundle) => bundle.headers);
+          yield { first, entries: concatAll(bundles.map((bundle) => bundle.entries)), headers };
+        }
     }
   }
   for (const [first, end] of split(sealed.end, entries.size, TILE_WIDTH)) {
@@ -152,7 +190,7 @@ class ChainCheck {
   }
 
   add({ first, entries, headers }: Events): void {
-    const { rows, state } = this.#scan;
+    const { rows, state, allowsGaps, lost } = this.#scan;
     const run = headerRunOf(headers, entries);
     const { keys, links, versions } = this.#grouper.group(run, first);
     const view = viewOf(run.bytes);
@@ -162,7 +200,12 @@ class ChainCheck {
       const chain = links[i + 1]!;
       const version = first + links[i + 2]!;
       const position = getU64(view, at);
-      const seek = seekRowOf(position, version, getU64(view, at + U64_BYTES));
+      const previous = getU64(view, at + U64_BYTES);
+      let seek = seekRowOf(position, version, previous);
+      // A chain's first row is written with its second link, which may be lost.
+      if (allowsGaps && position === 1 && !gapAt(lost, previous)) seek = undefined;
+      if (allowsGaps && position === 0 && (state.balloon.index.latest(keyAt(chain))?.count ?? 0) > 1)
+        seek = { position, version };
       if (seek) rows.expect(putNumber(seekKey(keyAt(chain), seek.position), seek.version));
       if (version !== versions[chain]) continue;
       const head = state.balloon.index.latest(keyAt(chain));
@@ -174,7 +217,8 @@ class ChainCheck {
   }
 
   finish(): void {
-    if (this.#heads !== this.#scan.state.balloon.index.size)
+    // Any number of chains may end in a gap.
+    if (this.#scan.lost.length === 0 && this.#heads !== this.#scan.state.balloon.index.size)
       throw invalidSnapshot('the label index has a chain head that the log does not contain');
   }
 }
@@ -188,6 +232,9 @@ class BatchCheck {
   /** Identifies the current batch, which may continue in the next step. */
   #indexDigest: Uint8Array = new Uint8Array(0);
   #runs: WriterRun[] = [];
+  #hasTableRows = false;
+  /** Of the last system event in a gap, until the next entry has confirmed it. */
+  #claimedTime = 0;
 
   constructor(scan: Scan, tables: readonly Table[]) {
     this.#scan = scan;
@@ -205,11 +252,23 @@ class BatchCheck {
       }
       const entry = decodeEntry(rest.subarray(0, ENTRY_BYTES));
       if (!entry) throw invalidSnapshot(`entry ${first + from} is malformed`);
+      if (entry.time < this.#claimedTime) throw invalidSnapshot('a lost system event is dated after its gap');
+      this.#claimedTime = 0;
       const count = entry.kind === KIND.client ? sharedEntries(rest, 0, Infinity) : 1;
       if (entry.kind === KIND.client) this.#addRuns(first + from, headers.slice(from, from + count));
-      else await this.#addSystemEvent(first + from, entry, tenantIdIn(headers[from]!));
+      else await this.#addSystemEvent(this.#loggedEvent(first + from, entry, headers[from]!));
       from += count;
     }
+  }
+
+  async addGap({ first, end }: VersionRange): Promise<void> {
+    this.endBatch();
+    for await (const event of readSystemEvents(this.#scan.store, first, end)) {
+      this.#claimedTime = Math.max(this.#claimedTime, event.time);
+      await this.#addSystemEvent(event);
+    }
+    // The offsets of a gateway count its lost events too.
+    if (this.#hasTableRows) this.#scan.rows.ignore('gateway row');
   }
 
   endBatch(): void {
@@ -227,18 +286,25 @@ class BatchCheck {
     }
   }
 
-  async #addSystemEvent(
-    version: number,
-    { kind, time, eventDigest }: Entry,
-    tenantId: Uint8Array,
-  ): Promise<void> {
-    const { hash, store, state, rows } = this.#scan;
-    const payload = readSystemEvent(store, version)?.payload;
-    if (!payload || !equalBytes(hash.digest(payload), eventDigest))
+  #loggedEvent(version: number, { kind, time, eventDigest }: Entry, header: Uint8Array): SystemRow {
+    const payload = readSystemEvent(this.#scan.store, version)?.payload;
+    if (!payload || !equalBytes(this.#scan.hash.digest(payload), eventDigest))
       throw invalidSnapshot(`the system event at version ${version} is missing or modified`);
+    return { kind, version, time, tenantId: tenantIdIn(header), payload };
+  }
+
+  async #addSystemEvent(event: SystemRow): Promise<void> {
+    const { hash, state, rows, lost } = this.#scan;
+    const { kind, version, tenantId, payload } = event;
     const earlier = namedVersions(kind, payload).filter((named) => named < version);
-    const { covered, referencedTime } = await loadScope(state.entries, earlier, tenantId);
-    const event = { kind, version, time, tenantId, payload };
+    const intact = earlier.filter((named) => !gapAt(lost, named));
+    const scope = await loadScope(state.entries, intact, tenantId);
+    const { referencedTime } = scope;
+    // Whether it covers a lost version depends on that version's header.
+    const claimed = earlier.filter(
+      (named) => gapAt(lost, named) && state.payloads.erasedBy(named) === version,
+    );
+    const covered = [...scope.covered, ...claimed];
     const systemEvent = planSystemEvent(hash, event, this.#view, () => referencedTime);
     if (typeof systemEvent === 'string') throw invalidSnapshot(systemEvent);
     this.#view = systemEvent.view;
@@ -253,6 +319,7 @@ class BatchCheck {
   #applyTables(batch: SequencedBatch): void {
     const { writes, commit } = planTables(this.#tables, batch);
     for (const write of writes) this.#scan.rows.expect(write);
+    this.#hasTableRows ||= writes.length > 0;
     commit();
   }
 }

@@ -14,6 +14,7 @@ import { type WriteBuffer } from '../write-buffer.ts';
 import { BlockFetch, localReader, readBlockSync, relocating, type RemoteSegments } from './fetch-blocks.ts';
 import { type Store, put } from '../store.ts';
 import { bisect } from '../../base/bisect.ts';
+import { checkNotLost } from '../sealed/gaps.ts';
 
 const SEALED_BYTES = 64 * 1024 * 1024;
 const UNSEALED_BYTES = 16 * 1024 * 1024;
@@ -162,7 +163,10 @@ export class EntryLoader {
     }
     let hasFooters = true;
     for (const [segment, firsts] of bySegment) {
-      const name = segment.isLocal ? segment.entries.name : await this.#remoteName(segment);
+      const { name, lost } = segment.isLocal
+        ? { name: segment.entries.name, lost: segment.lost }
+        : await this.#parts.remote.entries(segment.entries.descriptor);
+      for (const first of firsts) checkNotLost(lost, first);
       const addBlocks = (index: EntriesIndex): void => {
         for (const first of firsts) {
           if (!segment.isLocal) this.#addBundle(remote, pinned, { ...index.bundle(first), name }, firsts);
@@ -226,11 +230,6 @@ export class EntryLoader {
     );
   }
 
-  async #remoteName({ first }: SealedSegment): Promise<string> {
-    const objects = await this.#parts.remote.objects(first);
-    return objects.find(({ descriptor }) => descriptor.kind === 'entries')!.name;
-  }
-
   /** Undefined if it would take a read of the object. */
   #knownIndex({ first, isLocal, entries }: SealedSegment): EntriesIndex | undefined {
     const known = this.#indexes.peek(entries.name);
@@ -245,7 +244,8 @@ export class EntryLoader {
   #localIndex(version: number): EntriesIndex {
     const { codec, files, sealed } = this.#parts;
     checkLocal(sealed, version);
-    const { entries } = sealed.at(version)!;
+    const { entries, lost } = sealed.at(version)!;
+    checkNotLost(lost, version);
     return this.#indexes.peekOrLoad(entries.name, () => readBlockSync(files, entriesFooter(codec, entries)));
   }
 }

@@ -1,8 +1,9 @@
 // Reads many blocks concurrently, from local files or the archive, merging adjacent ranges.
 import { QedError } from '../../base/errors.ts';
 import { DamageError } from '../sealed/damage.ts';
-import { decodeBlock, type Block, type ObjectSource } from '../sealed/object.ts';
+import { decodeBlock, type Block, type EntriesDescriptor, type ObjectSource } from '../sealed/object.ts';
 import { type SegmentFiles } from '../segments/types.ts';
+import { type Gaps } from '../sealed/gaps.ts';
 
 export interface RangeReader {
   /** The reads that one request may have in flight. */
@@ -24,6 +25,8 @@ export type NamedObject = Omit<ObjectSource, 'read'>;
 export interface RemoteSegments extends RangeReader {
   /** The objects of the sealed segment that starts with this version. */
   readonly objects: (first: number) => Promise<readonly NamedObject[]>;
+  /** The name of that segment's entries object, and the gaps of the archive. */
+  readonly entries: (segment: EntriesDescriptor) => Promise<{ readonly name: string; readonly lost: Gaps }>;
   /** Drops the cached list of objects, and after damage also the cached bytes. */
   readonly invalidate: (isDamaged?: boolean) => void;
 }
@@ -39,6 +42,7 @@ export const NO_REMOTE: RemoteSegments = {
   concurrency: 1,
   read: rejectEvicted,
   objects: rejectEvicted,
+  entries: rejectEvicted,
   invalidate: () => undefined,
 };
 

@@ -133,8 +133,8 @@ export function frameBundle(
 }
 
 /**
- * Stands in for a full bundle that has no copy, and reads as damage. It keeps the offsets of the
- * original index, which nodes retain after eviction.
+ * Keeps the place of a full bundle in a gap (gaps.ts). It has the offsets of the original index,
+ * which nodes retain after eviction.
  */
 export function lostBundle(summary: BundleSummary, original: EntriesIndex | undefined): EncodedBundle {
   const { first, end } = summary;

@@ -31,6 +31,10 @@ export const ROW = {
   nextSealedFile: 10,
   /** first version → the footer of an evicted segment's entries. */
   evictedFooter: 11,
+  /** first version → the gaps in the entries file of a sealed segment. */
+  lost: 12,
+  /** first version → the missing versions of a segment whose loss the operator has accepted. */
+  accepted: 13,
 } as const;
 
 export const EMPTY: Uint8Array = new Uint8Array(0);

@@ -11,8 +11,8 @@ import {
   type Descriptor,
   type ObjectSource,
 } from '../sealed/object.ts';
-import { type Store, put, putNumber, readNumber } from '../store.ts';
-import { fileName, keyOf, rangeOf, readerOf, ROW } from './layout.ts';
+import { type Store, type Write, del, put, putNumber, readNumber } from '../store.ts';
+import { EMPTY, fileName, keyOf, rangeOf, readerOf, ROW } from './layout.ts';
 import { type IndexChange } from './rewrites.ts';
 import { type SealedSegment, type SegmentFiles } from './types.ts';
 
@@ -41,7 +41,8 @@ export class SealedFiles {
   async load(store: Store, segmentLength = SEGMENT_LENGTH): Promise<void> {
     this.segmentLength = checkSegmentLength(readNumber(store, keyOf(ROW.segmentLength)) ?? segmentLength);
     this.#nextId = readNumber(store, keyOf(ROW.nextSealedFile)) ?? 0;
-    for await (const [, row] of store.range(rangeOf(ROW.sealed))) this.#segments.push(this.#decode(row));
+    for await (const [, row] of store.range(rangeOf(ROW.sealed)))
+      this.#segments.push(this.#decode(row, store));
     this.#findEvictedEnd();
   }
 
@@ -81,6 +82,7 @@ export class SealedFiles {
         putNumber(keyOf(ROW.segmentLength), length),
         putNumber(keyOf(ROW.nextSealedFile), this.#nextId),
         ...segments.map((segment) => put(keyOf(ROW.sealed, segment.first), encode(segment))),
+        ...segments.flatMap((segment) => this.#planGaps(segment)),
       ],
       obsolete: before.filter((file) => !kept.has(file)).map(({ name }) => name),
       commit: () => {
@@ -91,6 +93,12 @@ export class SealedFiles {
     };
   }
 
+  #planGaps({ first, lost }: SealedSegment): Write[] {
+    if (lost.length === 0) return this.at(first)?.lost.length ? [del(keyOf(ROW.lost, first))] : [];
+    const row = lost.reduce((out, gap) => out.varint(gap.first).varint(gap.end), new ByteWriter());
+    return [put(keyOf(ROW.lost, first), row.finish())];
+  }
+
   #findEvictedEnd(): void {
     this.evictedEnd = this.#segments.findLast(({ isLocal }) => !isLocal)?.end ?? 0;
   }
@@ -99,7 +107,7 @@ export class SealedFiles {
     return { name, descriptor, read: (offset, length) => this.#files.read(name, offset, length) };
   }
 
-  #decode(bytes: Uint8Array): SealedSegment {
+  #decode(bytes: Uint8Array, store: Store): SealedSegment {
     const row = readerOf(bytes);
     const isLocal = row.flag();
     const [head, ...rest] = row.repeat(() => ({
@@ -112,7 +120,9 @@ export class SealedFiles {
       descriptor.kind === 'payloads' ? this.#source(name, descriptor) : row.fail(`unexpected file ${name}`),
     );
     const { first, end } = head.descriptor;
-    return { first, end, isLocal, entries: this.#source(head.name, head.descriptor), payloads };
+    const gaps = readerOf(store.get(keyOf(ROW.lost, first)) ?? EMPTY);
+    const lost = gaps.repeat(() => ({ first: gaps.varint(), end: gaps.varint() }));
+    return { first, end, isLocal, entries: this.#source(head.name, head.descriptor), payloads, lost };
   }
 }
 

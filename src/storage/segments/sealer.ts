@@ -18,12 +18,14 @@ import {
 } from '../sealed/object.ts';
 import { encodePayloadsObjects, payloadsFooter } from '../sealed/payloads-object.ts';
 import { revisePayloads, type Revision } from '../sealed/revise.ts';
-import { groupBy, keyOf, ROW } from './layout.ts';
+import { groupBy, keyOf, readerOf, readVersions, ROW, writeVersions } from './layout.ts';
 import { type PayloadFile, type PayloadFiles, type PayloadFilesParts } from './payload-files.ts';
 import { createRenderer, type RendererParts } from './render.ts';
 import { checkSegmentLength } from './sealed-files.ts';
 import { type SealedSegment } from './types.ts';
 import { put } from '../store.ts';
+import { ByteWriter } from '../../base/bytes.ts';
+import { gapAt, gapsOf, mergeGaps, type Gaps } from '../sealed/gaps.ts';
 
 interface SealerParts extends RendererParts, PayloadFilesParts {
   readonly payloadFiles: PayloadFiles;
@@ -84,6 +86,22 @@ export class Sealer {
   /** According to the database, so also for evicted versions. */
   readonly absences = (range: VersionRange) => this.#parts.payloads.absences(range);
 
+  /** The gaps in local files. */
+  readonly lost = (): Gaps => mergeGaps(this.all().flatMap(({ lost }) => lost));
+
+  /** Durably replaces the missing versions of a segment that the operator has given up. */
+  acceptMissing(first: number, versions: readonly number[]): Promise<void> {
+    const { buffer } = this.#parts;
+    buffer.add([put(keyOf(ROW.accepted, first), writeVersions(new ByteWriter(), versions).finish())]);
+    return buffer.flush({ durable: true });
+  }
+
+  /** Only for reports: a copy of such a payload is still restored. */
+  acceptedMissing(first: number): readonly number[] {
+    const row = this.#parts.buffer.get(keyOf(ROW.accepted, first));
+    return row ? readVersions(readerOf(row)) : [];
+  }
+
   /** Seals every full segment and settles the others. Needs no I/O if there is nothing to do. */
   async seal(signal?: AbortSignal): Promise<void> {
     const { entries, changes } = this.#parts;
@@ -130,6 +148,9 @@ export class Sealer {
         // Only an erasure that this node applies counts. It then clears the mark.
         this.#parts.payloads.markLost([...missing, ...erased.keys()]);
       }
+      // Nothing could verify a copy of these.
+      const { missing } = await this.absences(segment);
+      this.#parts.payloads.clearMissing(missing.filter((version) => gapAt(segment.lost, version)));
       // Durable before the new files, so that a crash cannot leave erased payloads in them.
       changes.record(first);
       await rewrites.commit(() => [sealed.plan([segment])]);
@@ -149,7 +170,7 @@ export class Sealer {
       decodeBlock(footer, bytes);
       if (!this.isSettled(segment.first)) return false;
       this.#parts.buffer.add([put(keyOf(ROW.evictedFooter, segment.first), bytes)]);
-      await rewrites.commit(() => [sealed.plan([{ ...segment, isLocal: false, payloads: [] }])]);
+      await rewrites.commit(() => [sealed.plan([{ ...segment, isLocal: false, payloads: [], lost: [] }])]);
       return true;
     });
   }
@@ -167,7 +188,7 @@ export class Sealer {
           first === this.end + i * length && end === first + length,
           'adopted segments must be consecutive',
         );
-        return { first, end, isLocal: false, entries: sealed.newFile(descriptor), payloads: [] };
+        return { first, end, isLocal: false, entries: sealed.newFile(descriptor), payloads: [], lost: [] };
       });
       await rewrites.commit(() => [sealed.plan(segments), entries.planAdoption(segments.at(-1)!.end)]);
     });
@@ -217,7 +238,7 @@ export class Sealer {
   async #sealEntries(range: VersionRange): Promise<SealedSegment> {
     const entries = await this.#create(await this.#renderer.entriesObject(range));
     this.#renderer.clear();
-    return { ...range, isLocal: true, entries, payloads: [] };
+    return { ...range, isLocal: true, entries, payloads: [], lost: [] };
   }
 
   async #sealPayloads(unsealed: readonly PayloadFile[], absences: Absences): Promise<SealedPayloads> {
@@ -240,7 +261,7 @@ export class Sealer {
   }
 
   async #extended(before: SealedSegment, added: Objects): Promise<SealedSegment> {
-    let { entries, isLocal } = before;
+    let { entries, isLocal, lost } = before;
     const payloads = [...before.payloads];
     for await (const { descriptor, bytes } of added) {
       if (descriptor.kind === 'payloads') {
@@ -252,10 +273,11 @@ export class Sealer {
       } else {
         assert(equalBytes(descriptor.root, entries.descriptor.root), 'entries of another segment');
         [entries, isLocal] = [await this.#create({ descriptor, bytes }), true];
+        lost = gapsOf(this.codec, { descriptor, bytes });
       }
     }
     assert(isLocal, 'an evicted segment needs its entries');
-    return { ...before, isLocal, entries, payloads };
+    return { ...before, isLocal, entries, payloads, lost };
   }
 
   async #create<Described extends Descriptor>(

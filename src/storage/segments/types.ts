@@ -9,6 +9,7 @@ import {
   type VersionRange,
 } from '../sealed/object.ts';
 import { type BlockLocation } from './layout.ts';
+import { type Gaps } from '../sealed/gaps.ts';
 
 /** Immutable: every change replaces the value. Reading a file that was replaced finds nothing. */
 export interface SealedSegment extends VersionRange {
@@ -16,6 +17,8 @@ export interface SealedSegment extends VersionRange {
   readonly isLocal: boolean;
   readonly entries: ObjectSource<EntriesDescriptor>;
   readonly payloads: readonly ObjectSource<PayloadsDescriptor>[];
+  /** Of the local file. The manifest lists those of an evicted segment. */
+  readonly lost: Gaps;
 }
 
 /** A stored block, and the versions to take from it. */

@@ -1,4 +1,8 @@
 // Checks the objects of the archive, uploads damaged ones again, and rebuilds a lost manifest.
+//
+// A segment is always reassembled from all its copies, the archive's own objects included, and
+// replaced in one commit together with its gaps. So a repair never leaves less than it found, and
+// the manifest lists exactly the placeholders that its objects have.
 import {
   matchesRef,
   type ArchivedObject,
@@ -8,7 +12,6 @@ import {
 } from '../../../archive/manifest.ts';
 import { type ArchiveWriter, type Transaction } from '../../../archive/publish/archive-writer.ts';
 import { readManifest } from '../../../archive/read/layout.ts';
-import { entriesOf } from '../../../archive/read/object-reader.ts';
 import { objectCopies, type Candidate } from '../../../archive/repair/copies.ts';
 import { listObjects, type ListedObject } from '../../../archive/repair/discover.ts';
 import { type ObjectStore } from '../../../archive/store/object-store.ts';
@@ -20,11 +23,22 @@ import { split } from '../../../storage/segments/layout.ts';
 import { type SealedSegment } from '../../../storage/segments/types.ts';
 import { TILE_WIDTH } from '../../../trees/history/position.ts';
 import { copiesOf, salvageOf, within, type RepairContext } from './sources.ts';
+import { publishSnapshot } from '../../../archive/snapshots.ts';
+import { aroundGaps, gapsOf, gapsWithin, mergeGaps, type Gaps } from '../../../storage/sealed/gaps.ts';
 
 export interface ArchiveContext extends RepairContext {
   readonly store: ObjectStore;
   readonly writer: ArchiveWriter;
 }
+
+/** What a segment lacked before, and may lack again without consent. */
+interface KnownLoss {
+  readonly missing: number;
+  readonly gaps: Gaps;
+}
+
+const NO_LOSS: KnownLoss = { missing: 0, gaps: [] };
+const SNAPSHOT_POLL_MS = 100;
 
 function contentsOf({ writer, store }: ArchiveContext): Contents {
   if (writer.contents) return writer.contents;
@@ -48,35 +62,65 @@ async function firstDamaged<Ref extends ObjectRef>(
 }
 
 /** Reads a sealed segment from the archive, and returns the first damage. */
-export function checkObjects(context: ArchiveContext, range: VersionRange): Promise<Damage | undefined> {
-  return firstDamaged(context, within(contentsOf(context).segments, range)[0]?.objects ?? []);
+export async function checkObjects(
+  context: ArchiveContext,
+  range: VersionRange,
+): Promise<Damage | undefined> {
+  const { segments, lost } = contentsOf(context);
+  for (const descriptor of within(segments, range)[0]?.objects ?? []) {
+    context.signal.throwIfAborted();
+    const bytes = (await context.store.get(descriptor.name))?.bytes;
+    if (!bytes || !matchesRef(bytes, descriptor)) return descriptor;
+    const gaps = gapsOf(context.state.sealed.codec, { descriptor, bytes });
+    // Earlier releases did not list their placeholders.
+    if (gaps.some((gap) => aroundGaps(lost, gap).length > 0)) return descriptor;
+  }
+  return undefined;
 }
 
-export function hasGaps({ sealed }: RepairContext['state'], part: Part): boolean {
-  const own = sealed.at(part.first)?.entries.descriptor ?? entriesOf(part);
-  return totalOf(part.objects, 'withheld') > 0 || !equalBytes(entriesOf(part).sha256, own.sha256);
-}
+export const lacksPayloads = ({ objects }: Part): boolean => totalOf(objects, 'withheld') > 0;
 
-/** Uploads a segment again if it is damaged, or has gaps that a listed object may fill. */
+/** Uploads a segment again if it is damaged, or lacks events that a listed object may supply. */
 export async function repairObjects(context: ArchiveContext, range: VersionRange): Promise<boolean> {
-  const [part] = within(contentsOf(context).segments, range);
+  const { segments, lost } = contentsOf(context);
+  const [part] = within(segments, range);
   if (!part) return false;
-  // A requested repair reports old gaps too. It has already counted those of local segments.
-  const reportsGaps = context.listed && part.first < context.state.sealed.evictedEnd;
-  const knownMissing = reportsGaps ? 0 : totalOf(part.objects, 'withheld');
-  if (!context.state.sealed.at(part.first))
-    throw new QedError('busy', `this node has not sealed version ${part.first} yet`);
-  if (!(hasGaps(context.state, part) && context.listed) && !(await checkObjects(context, range)))
-    return false;
+  const local = context.state.sealed.at(part.first);
+  if (!local) throw new QedError('busy', `this node has not sealed version ${part.first} yet`);
+  const isIncomplete = lacksPayloads(part) || gapsWithin(lost, part).length > 0;
+  if (!(isIncomplete && context.listed) && !(await checkObjects(context, range))) return false;
+  // A requested repair reports old losses too. It has already counted those of local segments.
+  const known =
+    context.listed && !local.isLocal
+      ? NO_LOSS
+      : { missing: totalOf(part.objects, 'withheld'), gaps: mergeGaps([...lost, ...local.lost]) };
   await context.writer.update(async (transaction) => {
-    const repaired = await upload(context, transaction, part, knownMissing);
+    const repaired = await upload(context, transaction, part, known);
     return (latest) => {
       if (!latest.segments.includes(part))
         throw new QedError('busy', 'the segment was rewritten during its repair');
-      return { ...latest, segments: latest.segments.map((one) => (one === part ? repaired : one)) };
+      const others = latest.lost.flatMap((gap) => aroundGaps([part], gap));
+      return {
+        ...latest,
+        segments: latest.segments.map((one) => (one === part ? repaired.part : one)),
+        lost: mergeGaps([...others, ...repaired.lost]),
+      };
     };
   });
   return true;
+}
+
+/**
+ * No replay passes a gap, or an erasure that names lost versions. So joins and restores need a
+ * state snapshot from after the loss, and a repair that leaves a gap is not done without one.
+ */
+export async function snapshotAfterGaps(context: ArchiveContext): Promise<void> {
+  const { writer, state, signal } = context;
+  // After a rebuild, this takes over again.
+  await writer.publish();
+  const { lost, snapshots } = contentsOf(context);
+  if (lost.length === 0 || snapshots.some(({ size }) => size === state.balloon.size)) return;
+  await publishSnapshot(writer, state, { pollMs: SNAPSHOT_POLL_MS, signal });
 }
 
 /** Checks catalog pages, state snapshots and the tail. The leader can produce all of them again. */
@@ -119,12 +163,16 @@ export function rebuildManifest(
     if (!context.onLoss) await checkOwnHistory(context, current);
     const sources = { ...context, listed: [...listed, ...backup] };
     const segments: Part[] = [];
+    const lost: VersionRange[] = [];
     for (const segment of state.sealed.all()) {
       const intact = await intactPart(context, segment, within(current, segment));
-      segments.push(intact ?? (await upload(sources, transaction, segment, 0)));
+      const known = { missing: 0, gaps: segment.lost };
+      const found = intact ? { part: intact, lost: [] } : await upload(sources, transaction, segment, known);
+      segments.push(found.part);
+      lost.push(...found.lost);
       onSegment(!intact);
     }
-    return { segments, purged };
+    return { segments, lost: mergeGaps(lost), purged };
   });
 }
 
@@ -192,12 +240,17 @@ async function intactPart(
 async function upload(
   context: RepairContext,
   transaction: Transaction,
-  { first, end }: VersionRange,
-  knownMissing: number,
-): Promise<Part> {
+  { first, end, isLossAccepted }: Omit<Part, 'objects'>,
+  known: KnownLoss,
+): Promise<{ readonly part: Part; readonly lost: Gaps }> {
   const salvage = salvageOf(context, await copiesOf(context, { first, end }));
   const objects: ArchivedObject[] = [];
-  for await (const { descriptor, bytes } of salvage.segment({ first, end }, knownMissing))
-    objects.push({ ...descriptor, ...(await transaction.upload(descriptor, bytes)) });
-  return { first, end, objects };
+  const lost: VersionRange[] = [];
+  for await (const object of salvage.segment({ first, end }, known.missing, known.gaps)) {
+    lost.push(...gapsOf(context.state.sealed.codec, object));
+    objects.push({ ...object.descriptor, ...(await transaction.upload(object.descriptor, object.bytes)) });
+  }
+  const part = { first, end, objects };
+  const isAccepted = lacksPayloads(part) && (isLossAccepted ?? context.onLoss !== undefined);
+  return { part: isAccepted ? { ...part, isLossAccepted: true } : part, lost };
 }

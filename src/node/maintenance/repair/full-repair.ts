@@ -10,18 +10,31 @@ import { backoffMs } from '../../../base/retry.ts';
 import { sleep } from '../../../base/sleep.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
 import { split } from '../../../storage/segments/layout.ts';
-import { rebuildManifest, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
+import {
+  rebuildManifest,
+  repairDerived,
+  repairObjects,
+  snapshotAfterGaps,
+  type ArchiveContext,
+} from './archive-repair.ts';
 import { checkFiles, repairFiles, restoreFromAnywhere } from './local-repair.ts';
 import { type ScrubberOptions } from './scrubber.ts';
 import { within } from './sources.ts';
+import { type Damage } from '../../../storage/sealed/damage.ts';
+import { mergeGaps, type Gaps } from '../../../storage/sealed/gaps.ts';
+import { type SealedSegment } from '../../../storage/segments/types.ts';
 
 /** Counts segments on the disk and in the archive separately. */
 export interface RepairProgress {
   total: number;
   checked: number;
   repaired: number;
+  /** Corrupt objects of `checkpoints/` that were replaced. */
+  checkpoints: number;
   /** Events without an intact copy. The disk and the archive may each count one. */
   lost: number;
+  /** Those that remain, on the disk or in the archive. */
+  gaps: Gaps;
   isManifestRebuilt: boolean;
 }
 
@@ -52,25 +65,29 @@ export async function repairAll(
     options.signal.throwIfAborted();
     const known = within(health.status().damage, segment).filter(({ name }) => !parseObjectName(name));
     const damage = known[0] ?? (await checkFiles(state, segment));
-    if (damage) {
-      health.reportDamage(damage);
-      await retryBusy(context, () => repairFiles(context, damage));
-      for (const one of [damage, ...known]) health.clearDamage(one);
+    if (damage) health.reportDamage(damage);
+    const subject = damage ?? firstGap(sealed.at(segment.first));
+    if (subject) {
+      await retryBusy(context, () => repairFiles(context, subject));
+      for (const one of [subject, ...known]) health.clearDamage(one);
     }
-    const { restored, missing } = await restoreFromAnywhere(context, segment);
+    const { restored, missing, outage } = await restoreFromAnywhere(context, segment);
+    if (missing > 0 && options.onLoss && !outage)
+      await sealed.acceptMissing(segment.first, (await sealed.absences(segment)).missing);
     withheld += missing;
-    return damage !== undefined || restored > 0;
+    return subject !== undefined || restored > 0;
   });
   // Not the sum: a loss that was just accepted is withheld too.
   progress.lost = Math.max(progress.lost, withheld);
   if (archive && engine.status().isLeader)
     losses.push(...(await repairArchive({ ...context, ...archive }, spare, progress)));
   else if (archive) losses.push(notLeader(options));
+  progress.gaps = mergeGaps([...sealed.lost(), ...(archive?.writer.contents?.lost ?? [])]);
   if (losses.length > 0) throw losses[0];
   for (const damage of health.status().damage) if (parseObjectName(damage.name)) health.clearDamage(damage);
   if (withheld > 0 && !options.onLoss)
     throw new QedError('payload-withheld', `found no intact copy of ${withheld} of the payloads`, {
-      hint: 'Start the other nodes, or run qed archive repair --from BACKUP. Without any copy, erase them.',
+      hint: 'Start the other nodes, or run qed archive repair --from BACKUP. Without any copy, pass --accept-data-loss.',
     });
 }
 
@@ -92,14 +109,37 @@ async function repairArchive(
       throw emptyLocationError(store.name, 'block-damaged', 'pass --from BACKUP or --accept-data-loss');
     });
     progress.isManifestRebuilt = true;
-    return [];
+    return finishArchive(context, progress);
   }
   const losses = await repairEach(state.sealed.all(), progress, (segment) =>
     retryBusy(context, () => repairObjects(context, segment)),
   );
   await retryBusy(context, () => repairDerived(context));
   writer.requestSweep();
-  return losses;
+  return [...losses, ...(await finishArchive(context, progress))];
+}
+
+/** Renews what depends on the segments. Returns the errors for what stays corrupt. */
+async function finishArchive(
+  context: ArchiveContext & ScrubberOptions,
+  progress: RepairProgress,
+): Promise<unknown[]> {
+  const { writer, store, signal } = context;
+  await retryBusy(context, () => snapshotAfterGaps(context));
+  const { repaired, corrupt } = await writer.repairCheckpoints(signal);
+  progress.checkpoints = repaired;
+  return corrupt.map(
+    (name) =>
+      new QedError('archive-damaged', `${name} of ${store.name} is corrupt, and cannot be signed again`, {
+        hint: 'Put it back from a backup, or delete it. No event depends on it.',
+      }),
+  );
+}
+
+/** A backup may fill it. */
+function firstGap(segment: SealedSegment | undefined): Damage | undefined {
+  const gap = segment?.lost[0];
+  return gap && { name: segment.entries.name, kind: 'entries', ...gap };
 }
 
 /** Continues past segments without an intact copy, and returns their errors. */

@@ -16,6 +16,7 @@ import { TILE_WIDTH } from '../../../trees/history/position.ts';
 import { type Restored } from '../restore.ts';
 import { restoreRequired } from '../missing-payloads.ts';
 import { copiesOf, salvageOf, type RepairContext } from './sources.ts';
+import { checkGaps, type Gaps } from '../../../storage/sealed/gaps.ts';
 
 /** The segment of a version, as far as it exists. */
 export function segmentOf({ sealed, entries }: StateMachine, version: number): VersionRange {
@@ -32,7 +33,9 @@ export async function checkFiles(state: StateMachine, range: VersionRange): Prom
   const { sealed } = state;
   const segment = sealed.at(range.first);
   const damage = await damageOf(async () => {
-    if (segment) for (const file of filesOf(segment)) await readObject(sealed.codec, file);
+    if (segment)
+      for (const file of filesOf(segment))
+        checkGaps(sealed.codec, file.name, await readObject(sealed.codec, file), segment.lost);
     else for (const bundle of bundlesOf(range)) await sealed.checkUnsealed(bundle);
   });
   // A rewrite deletes the files that it replaces.
@@ -52,7 +55,8 @@ export async function repairFiles(context: RepairContext, damage: Damage): Promi
     !(filesOf(segment).some(({ name }) => name === damage.name) || (await checkFiles(state, range)))
   )
     return repairUnsealed(context, range, copies);
-  await replaceSealed(state, segment, salvageOf(context, copies));
+  // A requested repair reports old gaps too.
+  await replaceSealed(state, segment, salvageOf(context, copies), context.listed ? [] : segment.lost);
   return true;
 }
 
@@ -60,11 +64,12 @@ async function replaceSealed(
   { sealed }: StateMachine,
   segment: SealedSegment,
   salvage: Salvage,
+  knownGaps: Gaps,
 ): Promise<void> {
   async function* objects(): AsyncGenerator<EncodedObject> {
     if (sealed.at(segment.first) !== segment)
       throw new QedError('busy', 'the segment was rewritten during its repair');
-    yield* salvage.segment(segment, (await sealed.absences(segment)).missing.length);
+    yield* salvage.segment(segment, (await sealed.absences(segment)).missing.length, knownGaps);
   }
   await sealed.install(
     segment.first,

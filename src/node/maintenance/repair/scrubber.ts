@@ -67,7 +67,7 @@ export class Scrubber {
     const writer = this.#writer();
     if (!writer) return;
     await this.#scrub('archive', { first: 0, end: writer.size }, async (segment) => {
-      if (segment.first === 0 && (await repairDerived(writer))) this.#options.onRepaired();
+      if (segment.first === 0) await this.#scrubDerived(writer);
       return checkObjects(writer, segment);
     });
   }
@@ -129,6 +129,15 @@ export class Scrubber {
       if (damage) health.reportDamage(damage);
       progress[place] = { next: first + segmentLength, time: now() };
     });
+  }
+
+  /** Once in each pass. */
+  async #scrubDerived(context: ArchiveContext): Promise<void> {
+    const { logger, signal, onRepaired } = this.#options;
+    if (await repairDerived(context)) onRepaired();
+    const { repaired, corrupt } = await context.writer.repairCheckpoints(signal);
+    if (repaired > 0) logger.warn(`replaced corrupt objects in checkpoints/: ${repaired}`);
+    for (const name of corrupt) logger.error(`${name} is corrupt, and cannot be signed again`);
   }
 
   /** Backs off for each subject, so that one hopeless repair delays no other. */

@@ -87,7 +87,9 @@ export function createRepairService(
         total: 0,
         checked: 0,
         repaired: 0,
+        checkpoints: 0,
         lost: 0,
+        gaps: [],
         isManifestRebuilt: false,
       };
       latest = { job, done: turns.run(() => runJob(options, request, job)) };

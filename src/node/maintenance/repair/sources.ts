@@ -54,11 +54,13 @@ export function salvageOf(context: RepairContext, copies: readonly Copy[]): Salv
 export async function copiesOf(context: RepairContext, segment: VersionRange): Promise<Copy[]> {
   const { state, engine, store, identity, listed, signal } = context;
   const sealed = state.sealed.at(segment.first);
+  const index = sealed && (await unlessDamaged(() => state.sealed.entriesIndex(sealed.first)));
+  const kept = index && { first: sealed.first, end: sealed.end, index };
   return [
     ...fileCopies(sealed),
     ...(sealed?.isLocal === false ? [] : [storedPayloads(context)]),
     ...(listed
-      ? objectCopies(within(listed, segment))
+      ? objectCopies(within(listed, segment), kept)
       : await archivedCopies(store, identity.signer.verifier, segment)),
     ...engine.peers().map((peer) => peerCopy(peer, signal)),
   ];
