@@ -42,9 +42,10 @@ const TOOLS = {
   },
 };
 
-/** `chaos all` repeats these on the other engine. */
-const ON_ETCD = [
-  ['faults', '--etcd'],
+/** `chaos all` repeats these on the other engine, and with the other kind of archive. */
+const VARIANTS = [
+  ['faults', '--s3'],
+  ['faults', '--etcd', '--s3'],
   ['model', '--etcd'],
 ];
 
@@ -72,7 +73,7 @@ const toolArguments = (path, options) => ['--import', 'tsx', join('testutils', p
 
 /** Runs two tools at a time, because many mostly wait. A failure does not stop the others. */
 async function runAllChaos() {
-  const queue = [...ON_ETCD, ...Object.keys(TOOLS.chaos).map((tool) => [tool])];
+  const queue = [...VARIANTS, ...Object.keys(TOOLS.chaos).map((tool) => [tool])];
   const results = [];
   async function work() {
     while (queue.length > 0) {

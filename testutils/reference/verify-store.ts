@@ -4,6 +4,8 @@
 import { hash } from 'node:crypto';
 import { ReferenceHyper } from './hyper.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { tenantSecretEvent } from '../../src/protocol/system-events/tenant-secret.ts';
+import { createTenantCache } from '../../src/protocol/tenant-cache.ts';
 import { type RemoteSegments } from '../../src/storage/cold/fetch-blocks.ts';
 import { openSegments, type Segments } from '../../src/storage/segments/open.ts';
 import { type SegmentFiles } from '../../src/storage/segments/types.ts';
@@ -41,14 +43,24 @@ export async function verifyStore(
 ): Promise<StoreReport> {
   let segments: Segments | undefined;
   try {
-    segments = await openSegments({ store, files, remote, hash: nativeHash });
     const rows: Row[] = [];
     for await (const row of store.range({})) rows.push(row);
+    const secret = tenantSecretIn(rows);
+    const tenantOf = createTenantCache(nativeHash, () => secret);
+    segments = await openSegments({ store, files, remote, hash: nativeHash, tenantOf });
     return await verifyRows(rows, segments, hyperEvery);
   } finally {
     await segments?.close();
     await store.close();
   }
+}
+
+/** The segment reader needs it to verify a tenant's payloads from the archive. */
+function tenantSecretIn(rows: readonly Row[]): Uint8Array | undefined {
+  const row = rows.find(
+    ([key, value]) => key[0] === 'y'.charCodeAt(0) && value[0] === tenantSecretEvent.kind,
+  );
+  return row && tenantSecretEvent.decode(row[1].subarray(25))?.secret;
 }
 
 async function verifyRows(

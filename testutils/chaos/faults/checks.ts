@@ -2,18 +2,21 @@
 import { execFile } from 'node:child_process';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import { dataPath, type Cluster, type ClusterNode, type Program } from '../../../cmd/cluster/local/layout.ts';
 import { until } from '../../../cmd/cluster/local/node-status.ts';
 import { remoteSegments } from '../../../src/archive/remote-segments.ts';
-import { openDirectory } from '../../../src/archive/store/directory.ts';
+import { fieldOf } from '../../../src/base/json.ts';
 import { type LoggedEvent } from '../../../src/verify/logged-event.ts';
 import { openLevelStore } from '../../../src/storage/level.ts';
 import { nodeDisk } from '../../../src/storage/disk.ts';
 import { diskFiles } from '../../../src/storage/segments/disk-files.ts';
 import { filesContaining } from '../../fixtures/files-containing.ts';
 import { verifyStore } from '../../reference/verify-store.ts';
-import { archivePath, GATEWAY_RANGE } from './deployment.ts';
+import { objectsContaining } from './archive.ts';
+import { GATEWAY_RANGE } from './deployment.ts';
+import { type ExpiringEvents } from './expiry.ts';
 import { checkHistory, porcupineSkipReason, withStaleRead } from './linearizability.ts';
 import { RECOVERY } from './liveness.ts';
 import { clientOf } from './requests.ts';
@@ -43,59 +46,81 @@ export async function checkPayloads({ cluster, load }: FaultContext): Promise<st
 
 async function findAll(cluster: Cluster, node: ClusterNode, label: string): Promise<LoggedEvent[]> {
   const events: LoggedEvent[] = [];
-  for await (const event of clientOf(cluster, [node]).find(label)) events.push(event);
+  for await (const event of clientOf(cluster, [node]).find(label, { tenant: null })) events.push(event);
   return events.reverse();
 }
 
+/** The files of the nodes and the objects of the archive that still have one of the payloads. */
+async function awaitRemoval(
+  { cluster, archive }: FaultContext,
+  payloads: readonly Buffer[],
+): Promise<string[]> {
+  const paths = cluster.nodes.map((node) => dataPath(cluster, node));
+  let found: string[] = [];
+  await until({ what: 'payloads are removed', ...RECOVERY, everyMs: 2_000 }, async () => {
+    found = [
+      ...paths.flatMap((path) => payloads.flatMap((payload) => filesContaining(path, payload))),
+      ...(await objectsContaining(archive.store, payloads)),
+    ];
+    return found.length === 0 ? true : undefined;
+  }).catch((error: unknown) => {
+    if (found.length === 0) throw error;
+  });
+  return found;
+}
+
 /** No file of a node or of the archive contains an erased payload. */
-export async function checkErasure({ cluster, load }: FaultContext): Promise<string[]> {
-  const paths = [archivePath(cluster.directory), ...cluster.nodes.map((node) => dataPath(cluster, node))];
+export async function checkErasure(context: FaultContext): Promise<string[]> {
+  const { cluster, archive, load } = context;
   const payloads = (isErased: boolean): Buffer[] =>
     [...load.payloads]
       .filter(([version]) => load.erased.has(version) === isErased)
       .map(([, text]) => Buffer.from(text));
-  let files: string[] = [];
-  await until({ what: 'erased payloads are removed', ...RECOVERY, everyMs: 2_000 }, () => {
-    files = paths.flatMap((path) => payloads(true).flatMap((payload) => filesContaining(path, payload)));
-    return Promise.resolve(files.length === 0 ? true : undefined);
-  }).catch((error: unknown) => {
-    if (files.length === 0) throw error;
-  });
+  const files = await awaitRemoval(context, payloads(true));
   // Earlier payloads may be evicted.
   const controls = [
     ...payloads(false).slice(-10),
     ...load.spooled.slice(-1).map((text) => Buffer.from(text)),
   ];
   // A match in the uncompressed WAL would not show that the search can read segments.
-  const segments = cluster.nodes.map((node) => join(dataPath(cluster, node), 'segments'));
+  const blind = cluster.nodes
+    .map((node) => join(dataPath(cluster, node), 'segments'))
+    .filter((path) => !controls.some((payload) => filesContaining(path, payload).length > 0));
+  if ((await objectsContaining(archive.store, controls)).length === 0) blind.push(archive.location);
   return [
     ...files.map((file) => `${file} contains an erased payload`),
-    ...[archivePath(cluster.directory), ...segments]
-      .filter((path) => !controls.some((payload) => filesContaining(path, payload).length > 0))
-      .map((path) => `cannot verify erasure in ${path}: the search finds no retained payload either`),
+    ...blind.map((path) => `cannot verify erasure in ${path}: the search finds no retained payload either`),
   ];
 }
 
+/** Nor an expired one. A short run waits for the first to be due. */
+export async function checkExpiry(context: FaultContext, expiring: ExpiringEvents): Promise<string[]> {
+  while (Date.now() < expiring.firstDueAt) await sleep(expiring.firstDueAt - Date.now());
+  const due = expiring.due();
+  context.report(`periods with expired payloads: ${due.length}`);
+  return (await awaitRemoval(context, due)).map((file) => `${file} contains an expired payload`);
+}
+
 export async function auditArchive(
-  { directory, vkey }: Cluster,
+  { cluster: { directory, vkey }, archive }: FaultContext,
   [command, ...args]: Program,
 ): Promise<string[]> {
   try {
     // Also fails for an incomplete verdict, such as a withheld payload.
-    await promisify(execFile)(command, [...args, 'audit', archivePath(directory), '--vkey', vkey], {
+    await promisify(execFile)(command, [...args, 'audit', archive.location, '--vkey', vkey], {
       cwd: directory,
-      env: { ...process.env, XDG_CONFIG_HOME: directory },
+      env: { ...process.env, ...archive.env, XDG_CONFIG_HOME: directory, XDG_STATE_HOME: directory },
     });
     return [];
   } catch (error) {
-    return [`the audit of the archive failed: ${String(error)}`];
+    return [`the audit of the archive failed: ${String(error)}${String(fieldOf(error, 'stdout'))}`];
   }
 }
 
 /** Recomputes all trees from each database. The nodes must be stopped. */
-export async function checkDatabases(cluster: Cluster): Promise<string[]> {
+export async function checkDatabases({ cluster, archive }: FaultContext): Promise<string[]> {
   const problems: string[] = [];
-  const remote = remoteSegments(openDirectory(archivePath(cluster.directory)));
+  const remote = remoteSegments(archive.store);
   const digests = new Set<string>();
   for (const node of cluster.nodes) {
     const store = await openLevelStore(join(dataPath(cluster, node), 'db'));

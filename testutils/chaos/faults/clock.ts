@@ -26,15 +26,14 @@ setInterval(read, 100).unref();
 Date.now = () => realNow() + offset;
 `;
 
-/** Returns the environment variable for the nodes. */
+/** Returns the environment variable for the nodes. Call `setClocks` before they start. */
 export function installClock(directory: string): string {
   writeFileSync(join(directory, 'clock.cjs'), PRELOAD);
-  setClocks(directory, [], 0);
   return `NODE_OPTIONS=--require=${join(directory, 'clock.cjs')}`;
 }
 
-function setClocks(directory: string, nodes: readonly ClusterNode[], days: number): void {
-  const offsets = Object.fromEntries(nodes.map(({ nodeId }) => [nodeId, days * DAY_MS]));
+export function setClocks(directory: string, nodes: readonly ClusterNode[], offsetMs: number): void {
+  const offsets = Object.fromEntries(nodes.map(({ nodeId }) => [nodeId, offsetMs]));
   writeFileAtomicSync(join(directory, 'clocks.json'), JSON.stringify(offsets));
 }
 
@@ -47,7 +46,7 @@ export async function jumpClock({ cluster, leader, load, round }: Round): Promis
   ];
   const { what, nodes, days, restarts } = variants[round % variants.length]!;
   if (restarts) await killNode(cluster, leader);
-  setClocks(cluster.directory, nodes, days);
+  setClocks(cluster.directory, nodes, days * DAY_MS);
   if (restarts) await startNode(cluster, leader);
   for (const node of nodes) await untilAlert(node, 1);
   await load.expectAppend(cluster.nodes.find((node) => node !== leader)!);

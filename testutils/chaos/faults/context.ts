@@ -1,6 +1,7 @@
 // Context and helpers shared by the fault cases.
 import { type Cluster, type ClusterNode, type Runner } from '../../../cmd/cluster/local/layout.ts';
 import { type Random } from '../../fixtures/random.ts';
+import { type FaultArchive } from './archive.ts';
 import { type Gateway } from './deployment.ts';
 import { type FullDisk } from './disk.ts';
 import { type FaultNetwork } from './network.ts';
@@ -9,6 +10,7 @@ import { type Workload } from './workload.ts';
 export interface FaultContext {
   readonly cluster: Cluster;
   readonly network: FaultNetwork;
+  readonly archive: FaultArchive;
   readonly disk: FullDisk;
   readonly gateway: Gateway;
   readonly load: Workload;

@@ -1,14 +1,6 @@
 // The system under test: nodes with payload storage, an archive, a small memory limit and tiny
 // segments that they evict at once, and a gateway in front of them.
-import {
-  cpSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   addressOf,
@@ -20,6 +12,7 @@ import {
 } from '../../../cmd/cluster/local/layout.ts';
 import { isResponding, launch } from '../../../cmd/cluster/local/processes.ts';
 import { freePort } from '../../fixtures/temp.ts';
+import { type FaultArchive } from './archive.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const MEMORY_MINIMUM = /bytes\s*>=\s*64\s*\*\s*UNITS\s*\.\s*M/;
@@ -44,19 +37,14 @@ export function installProgram(directory: string): Program {
   return [process.execPath, join(dist, 'bin', 'qed.js')];
 }
 
-export function withAllFeatures(program: Program, directory: string): Program {
-  const archive = [`QED_ARCHIVE=${archivePath(directory)}`, 'QED_ARCHIVE_EVERY=1'];
+export function withAllFeatures(program: Program): Program {
   const eviction = ['TEST_SEGMENT_LENGTH=256', 'QED_CACHE_SIZE=0M'];
-  return ['env', 'QED_STORE_EVENTS=true', 'QED_MEMORY=1M', ...archive, ...eviction, ...program];
+  return ['env', 'QED_STORE_EVENTS=true', 'QED_MEMORY=1M', ...eviction, ...program];
 }
 
-export const archivePath = (directory: string): string => join(directory, 'mount', 'archive');
-
-/** The archive is behind a symbolic link, so that it can be detached atomically. */
-export function setArchiveAvailable(directory: string, isAvailable: boolean): void {
-  mkdirSync(join(directory, 'volume'), { recursive: true });
-  symlinkSync(isAvailable ? 'volume' : '/dev/null', join(directory, 'mount.new'));
-  renameSync(join(directory, 'mount.new'), join(directory, 'mount'));
+export function withArchive(program: Program, { location, env }: FaultArchive): Program {
+  const variables = Object.entries({ ...env, QED_ARCHIVE: location, QED_ARCHIVE_EVERY: '1' });
+  return ['env', ...variables.map(([name, value]) => `${name}=${value}`), ...program];
 }
 
 export const GATEWAY_RANGE = 1;

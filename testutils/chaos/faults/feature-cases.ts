@@ -6,7 +6,6 @@ import { dataPath, urlOf } from '../../../cmd/cluster/local/layout.ts';
 import { killNode, pauseNode, resumeNode, startNode } from '../../../cmd/cluster/local/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
 import { until } from '../../../cmd/cluster/local/node-status.ts';
-import { setArchiveAvailable } from './deployment.ts';
 import { APPEND_LIMIT_MS, isReady, RECOVERY } from './liveness.ts';
 import { tryRequest } from './requests.ts';
 import { between, namesOf, type Round } from './context.ts';
@@ -51,11 +50,11 @@ export async function killGateway({ cluster, gateway, leader, random }: Round): 
   return `killed the gateway while ${leader.nodeId}, the leader, was paused`;
 }
 
-export async function detachArchive({ cluster, load, random }: Round): Promise<string> {
+export async function detachArchive({ cluster, archive, load, random }: Round): Promise<string> {
   const downMs = between(random, 2_000, 4_000);
-  setArchiveAvailable(cluster.directory, false);
+  archive.setAvailable(false);
   await sleep(downMs);
   await Promise.all(cluster.nodes.map((node) => load.expectAppend(node)));
-  setArchiveAvailable(cluster.directory, true);
+  archive.setAvailable(true);
   return `detached the archive for ${seconds(downMs)}`;
 }

@@ -1,6 +1,4 @@
 // The liveness properties of the fault suite, and their time limits.
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { z } from 'zod';
 import { urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
 import {
@@ -12,7 +10,8 @@ import {
 } from '../../../cmd/cluster/local/node-status.ts';
 import { parseManifest } from '../../../src/archive/manifest.ts';
 import { MANIFEST } from '../../../src/archive/object-names.ts';
-import { archivePath, type Gateway } from './deployment.ts';
+import { type FaultArchive } from './archive.ts';
+import { type Gateway } from './deployment.ts';
 import { tryRequest } from './requests.ts';
 
 /** A node may report ready for this long without acknowledging an append. */
@@ -48,7 +47,11 @@ export class StallTimer {
 const gatewayStatus = z.looseObject({ next: z.int(), acknowledged: z.int() });
 
 /** Waits until the gateway, every node and the archive have caught up. Returns that version. */
-export async function waitForCatchUp(cluster: Cluster, gateway: Gateway): Promise<number> {
+export async function waitForCatchUp(
+  cluster: Cluster,
+  gateway: Gateway,
+  archive: FaultArchive,
+): Promise<number> {
   const { node: leader } = await untilSettled(cluster, RECOVERY.limitMs);
   const status = () => fetchJson(cluster, gateway, 'http', '/status', gatewayStatus, RECOVERY.limitMs);
   const { next } = await status();
@@ -57,13 +60,17 @@ export async function waitForCatchUp(cluster: Cluster, gateway: Gateway): Promis
   );
   const { version } = await fetchSnapshot(cluster, leader, 'latest');
   await untilAgree(cluster, version, RECOVERY);
-  await waitForArchive(cluster, version, RECOVERY.limitMs);
+  await waitForArchive(archive, version, RECOVERY.limitMs);
   return version;
 }
 
-export async function waitForArchive(cluster: Cluster, version: number, limitMs: number): Promise<void> {
+export async function waitForArchive(
+  { store }: FaultArchive,
+  version: number,
+  limitMs: number,
+): Promise<void> {
   await until({ what: `the archive reaches version ${version}`, ...RECOVERY, limitMs }, async () => {
-    const manifest = await readFile(join(archivePath(cluster.directory), MANIFEST)).catch(() => undefined);
-    return manifest && parseManifest(manifest).size > version ? true : undefined;
+    const manifest = await store.get(MANIFEST).catch(() => undefined);
+    return manifest && parseManifest(manifest.bytes).size > version ? true : undefined;
   });
 }

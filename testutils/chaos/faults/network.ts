@@ -19,6 +19,8 @@ export interface FaultNetwork {
   readonly name: string;
   /** Hosts of the nodes, followed by those of the etcd members; undefined for loopback. */
   readonly hosts: readonly string[] | undefined;
+  /** The address at which the nodes reach this process. */
+  readonly ownHost: string;
   readonly launcher: Launcher;
   readonly etcdLauncher?: EtcdLauncher;
   /** Drops all traffic from `from` to `to`. */
@@ -48,6 +50,7 @@ function transportNetwork(program: Program, name: string): FaultNetwork {
   return {
     name,
     hosts: undefined,
+    ownHost: '127.0.0.1',
     launcher: () => program,
     // Messages are dropped at the sender, so those in flight still arrive.
     async cut(cluster, from, to) {
@@ -96,6 +99,7 @@ function namespaces(program: Program, count: number): FaultNetwork {
   return {
     name: 'each node in a network namespace of its own',
     hosts,
+    ownHost: `${PREFIX}.1`,
     launcher: (node) => ['ip', 'netns', 'exec', nameOf(node), ...program],
     etcdLauncher: (member) => ['ip', 'netns', 'exec', nameOf(member)],
     cut(_cluster, from, to) {

@@ -1,5 +1,6 @@
-// `npm run chaos faults -- --faults 30 --seed 1 [--etcd]`: injects faults into three nodes, a
-// gateway and an archive under load. Checks liveness after each fault, and safety at the end. The
+// `npm run chaos faults -- --faults 30 --seed 1 [--etcd] [--s3]`: injects faults into three nodes,
+// a gateway and an archive under load, with tiny segments, eviction, erasure and expiry. `--s3`
+// puts the archive in SeaweedFS. Checks liveness after each fault, and safety at the end. The
 // properties are listed in docs/guides/cluster.md. The seed determines the faults, but not their
 // timing. `--only clock,disk` selects faults by their names in cases.ts.
 import { randomBytes } from 'node:crypto';
@@ -9,7 +10,13 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
 import { verifyLoad } from '../../../cmd/cluster/local/verify-load.ts';
-import { createCluster, dataPath, urlOf, type Program } from '../../../cmd/cluster/local/layout.ts';
+import {
+  createCluster,
+  dataPath,
+  urlOf,
+  type Launcher,
+  type Program,
+} from '../../../cmd/cluster/local/layout.ts';
 import { startAll, stopAll } from '../../../cmd/cluster/local/start-stop.ts';
 import { stopNode } from '../../../cmd/cluster/local/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
@@ -17,15 +24,24 @@ import { untilAgree, untilSettled } from '../../../cmd/cluster/local/node-status
 import { seededRandom } from '../../fixtures/random.ts';
 import { describeMachine } from '../../bench/machine.ts';
 import { CASES, type CaseName } from './cases.ts';
-import { auditArchive, checkDatabases, checkErasure, checkLinearizability, checkPayloads } from './checks.ts';
+import {
+  auditArchive,
+  checkDatabases,
+  checkErasure,
+  checkExpiry,
+  checkLinearizability,
+  checkPayloads,
+} from './checks.ts';
 import {
   createGateway,
   installProgram,
   PRELOADED_EVENTS,
-  setArchiveAvailable,
   withAllFeatures,
+  withArchive,
 } from './deployment.ts';
-import { installClock, LIFETIME_MS } from './clock.ts';
+import { bucketArchive, directoryArchive, objectsContaining } from './archive.ts';
+import { installClock, LIFETIME_MS, setClocks } from './clock.ts';
+import { BACKDATING_MS, EXPIRING_EVENTS, ExpiringEvents } from './expiry.ts';
 import { openFullDisk } from './disk.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
 import { APPEND_LIMIT_MS, RECOVERY, waitForArchive, waitForCatchUp } from './liveness.ts';
@@ -46,6 +62,7 @@ const { values } = parseArgs({
     rate: { type: 'string', default: '10' },
     plain: { type: 'boolean', default: false },
     etcd: { type: 'boolean', default: false },
+    s3: { type: 'boolean', default: false },
     'stale-reads': { type: 'boolean', default: false },
   },
 });
@@ -69,11 +86,14 @@ async function run(directory: string): Promise<string[]> {
   try {
     const program = installProgram(directory);
     const etcdMembers = values.etcd ? NODES : 0;
-    const nodeProgram = withAllFeatures(['env', installClock(directory), ...program], directory);
+    const nodeProgram = withAllFeatures(['env', installClock(directory), ...program]);
     const network = openNetwork(nodeProgram, NODES + etcdMembers, values.plain);
     cleanups.push(network.close);
     report(network.name);
-    const { hosts, launcher, etcdLauncher } = network;
+    const archive = values.s3 ? await bucketArchive(network.ownHost) : directoryArchive(directory);
+    cleanups.push(archive.close);
+    const { hosts, etcdLauncher } = network;
+    const launcher: Launcher = (node) => withArchive(network.launcher(node), archive);
     const etcd = { etcdMembers, etcdHosts: hosts?.slice(NODES), etcdLauncher };
     const created = await createCluster({ directory, count: NODES, hosts, launcher, ...etcd });
     const cluster = { ...created, isFounded: true };
@@ -84,21 +104,26 @@ async function run(directory: string): Promise<string[]> {
       () => stopAll(cluster),
       () => stopNode(cluster, gateway),
     );
-    setArchiveAvailable(directory, true);
+    setClocks(directory, cluster.nodes, -BACKDATING_MS);
     await startAll(created);
+    const expiring = new ExpiringEvents(cluster);
+    const firstExpiring = await expiring.preload();
+    await waitForArchive(archive, EXPIRING_EVENTS, RECOVERY.limitMs);
+    if ((await objectsContaining(archive.store, [firstExpiring])).length === 0)
+      throw new Error('cannot verify expiry: the search does not find the payloads before they expire');
     await gateway.start();
     const client = clientOf(cluster, cluster.nodes);
     for (let count = 0; count < PRELOADED_EVENTS; count += PRELOAD_BATCH)
       await client.addBulk(Array.from({ length: PRELOAD_BATCH }, () => randomBytes(8).toString('hex')));
-    await waitForArchive(cluster, PRELOADED_EVENTS - 1, PRELOAD_LIMIT_MS);
+    await waitForArchive(archive, PRELOADED_EVENTS - 1, PRELOAD_LIMIT_MS);
     await request(cluster, `${urlOf(cluster.nodes[0]!)}/retention`, { body: { lifetimeMs: LIFETIME_MS } });
-    const load = new Workload(cluster, gateway, { rate, staleReads: values['stale-reads'] });
+    const load = new Workload(cluster, gateway, { rate, expiring, staleReads: values['stale-reads'] });
     cleanups.push(() => load.stop());
-    const context = { cluster, gateway, network, disk, load, random: seededRandom(seed), report };
+    const context = { cluster, gateway, network, archive, disk, load, random: seededRandom(seed), report };
     await expectRecovery(context);
     await injectFaults(context);
     await load.stop();
-    return await verify(context, program);
+    return await verify(context, program, expiring);
   } finally {
     for (const cleanup of cleanups.reverse()) await cleanup();
   }
@@ -127,11 +152,11 @@ async function injectFaults(context: FaultContext): Promise<void> {
   }
 }
 
-async function expectRecovery({ cluster, gateway, load }: FaultContext): Promise<void> {
+async function expectRecovery({ cluster, gateway, archive, load }: FaultContext): Promise<void> {
   const start = performance.now();
   await untilSettled(cluster, RECOVERY.limitMs);
   await Promise.all(cluster.nodes.map((node) => load.expectAppend(node)));
-  const version = await waitForCatchUp(cluster, gateway);
+  const version = await waitForCatchUp(cluster, gateway, archive);
   for (const [{ nodeId }, { longestMs }] of load.stalls)
     if (longestMs > APPEND_LIMIT_MS)
       throw new Error(`${nodeId} reported ready for ${seconds(longestMs)} without acknowledging an append`);
@@ -139,16 +164,21 @@ async function expectRecovery({ cluster, gateway, load }: FaultContext): Promise
   report(`  nodes, gateway and archive reached version ${version} in ${seconds(performance.now() - start)}`);
 }
 
-async function verify(context: FaultContext, program: Program): Promise<string[]> {
-  const { cluster, gateway, load } = context;
-  await waitForCatchUp(cluster, gateway);
+async function verify(context: FaultContext, program: Program, expiring: ExpiringEvents): Promise<string[]> {
+  const { cluster, gateway, archive, load } = context;
+  await waitForCatchUp(cluster, gateway, archive);
   await untilAgree(cluster, 'latest', RECOVERY);
   const verdict = await verifyLoad(cluster, load, 0);
-  const problems = [...verdict.problems, ...(await checkPayloads(context)), ...(await checkErasure(context))];
+  const problems = [
+    ...verdict.problems,
+    ...(await checkPayloads(context)),
+    ...(await checkErasure(context)),
+    ...(await checkExpiry(context, expiring)),
+  ];
   await stopAll(cluster);
   problems.push(
-    ...(await auditArchive(cluster, program)),
-    ...(await checkDatabases(cluster)),
+    ...(await auditArchive(context, program)),
+    ...(await checkDatabases(context)),
     ...(await checkLinearizability(context)),
   );
   const stallMs = Math.max(...[...load.stalls.values()].map(({ longestMs }) => longestMs));
@@ -166,7 +196,9 @@ const problems = await run(directory).catch((error: unknown) => [error]);
 for (const problem of problems) console.error(problem);
 if (problems.length === 0) {
   rmSync(directory, { recursive: true });
-  report(`PASS: ${faults} faults on the ${values.etcd ? 'etcd' : 'embedded'} engine`);
+  report(
+    `PASS: ${faults} faults on the ${values.etcd ? 'etcd' : 'embedded'} engine${values.s3 ? ', with SeaweedFS' : ''}`,
+  );
 } else {
   report(`FAIL: logs and data are in ${directory}`);
   process.exitCode = 1;

@@ -9,6 +9,7 @@ import { type Client } from '../../../src/client/client.ts';
 import { encodeHex } from '../../../src/crypto/encoding.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { type Gateway } from './deployment.ts';
+import { type ExpiringEvents } from './expiry.ts';
 import { type Operation } from './linearizability.ts';
 import { APPEND_LIMIT_MS, isReady, RECOVERY, StallTimer } from './liveness.ts';
 import { clientOf, tryRequest } from './requests.ts';
@@ -21,6 +22,7 @@ export interface WorkloadOptions {
   readonly rate: number;
   /** A negative control: records reads that are not linearizable, so the run should fail. */
   readonly staleReads: boolean;
+  readonly expiring: ExpiringEvents;
 }
 
 const microseconds = (): number => Math.round(performance.now() * 1000);
@@ -43,13 +45,14 @@ export class Workload {
   readonly #loops: Promise<void>[] = [];
   #isStopped = false;
 
-  constructor(cluster: Cluster, gateway: Gateway, { rate, staleReads }: WorkloadOptions) {
+  constructor(cluster: Cluster, gateway: Gateway, { rate, staleReads, expiring }: WorkloadOptions) {
     this.#cluster = cluster;
     // One writer for each node, one that fails over between them, and one for the gateway.
     const intervalMs = ((cluster.nodes.length + 2) * 1000) / rate;
     const failover = clientOf(cluster, cluster.nodes, { attemptMs: 1_000 });
     this.#repeat(intervalMs, () => this.#append(failover));
     this.#repeat(intervalMs, () => this.#spool(gateway));
+    this.#repeat(intervalMs, () => expiring.append());
     for (const node of cluster.nodes) {
       const client = clientOf(cluster, [node], { deadlineMs: 5_000 });
       const stall = new StallTimer();
