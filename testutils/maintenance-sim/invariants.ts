@@ -38,7 +38,7 @@ export function findLoss({ members, bucket, events }: World): string | undefined
   const applied = Math.min(...members.map(({ durableSize }) => durableSize));
   const lost = events.find(
     (event) =>
-      event.version < applied && isRequired(event) && !places.some((place) => place.findIntact(event.serial)),
+      event.version < applied && isRequired(event) && !places.some((place) => place.hasIntact(event.serial)),
   );
   return lost && `version ${lost.version} has lost its last copy`;
 }

@@ -16,6 +16,8 @@ export class Place {
   readonly files = new Map<string, ReadonlySet<number>>();
   /** Those that a flipped bit has made unreadable. */
   readonly #damaged = new Map<string, ReadonlySet<number>>();
+  /** The number of readable copies by serial number, which every step checks. */
+  readonly #copies: number[] = [];
 
   constructor(name: string, onChange: () => void) {
     this.name = name;
@@ -26,9 +28,21 @@ export class Place {
   update(name: string, bytes: Uint8Array | undefined): void {
     if (!name.includes('payloads')) return;
     // A flipped bit hides a payload from the search, but does not remove it.
+    this.#count(name, -1);
     if (bytes) this.files.set(name, new Set([...serialsIn(bytes), ...(this.#damaged.get(name) ?? [])]));
     else for (const map of [this.files, this.#damaged]) map.delete(name);
+    this.#count(name, 1);
     this.#onChange();
+  }
+
+  hasIntact(serial: number): boolean {
+    return (this.#copies[serial] ?? 0) > 0;
+  }
+
+  #count(name: string, change: 1 | -1): void {
+    const damaged = this.#damaged.get(name);
+    for (const serial of this.files.get(name) ?? [])
+      if (!damaged?.has(serial)) this.#copies[serial] = (this.#copies[serial] ?? 0) + change;
   }
 
   isDamaged(name: string): boolean {
@@ -36,7 +50,9 @@ export class Place {
   }
 
   markDamaged(name: string, serials: ReadonlySet<number>): void {
+    this.#count(name, -1);
     this.#damaged.set(name, serials);
+    this.#count(name, 1);
     this.#onChange();
   }
 

@@ -35,5 +35,6 @@ for (let seed = first; seed < first + seeds; seed++) {
   failures += 1;
   print(`seed ${seed}: ${violation}`);
 }
-print(`${seeds - failures} of ${seeds} seeds passed`);
+const cpuSeconds = Math.round(process.cpuUsage().user / 1e6);
+print(`${seeds - failures} of ${seeds} seeds passed, in ${cpuSeconds} s of CPU time`);
 if (failures > 0) process.exitCode = 1;

@@ -2,7 +2,8 @@
 // tail. A sealed segment is uploaded once. Erasure and expiry later rewrite the archive's own
 // objects, because payload files differ between nodes.
 import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
-import { parseCheckpoint } from '../../crypto/checkpoint.ts';
+import { Lru } from '../../base/lru.ts';
+import { parseCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { parseNote } from '../../crypto/note.ts';
 import type { EncodedObject, VersionRange } from '../../storage/sealed/object.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
@@ -98,8 +99,11 @@ export function splitRange(
   return { segments, tail };
 }
 
+/** An idle leader asks for the size of the same checkpoint several times a second. */
+const parsed = new Lru<string, Checkpoint>(1);
+
 export function sizeOf(checkpoint: string): number {
-  return parseCheckpoint(parseNote(checkpoint).text).size;
+  return parsed.get(checkpoint, () => parseCheckpoint(parseNote(checkpoint).text)).size;
 }
 
 /** Adds its gaps to `lost`. A node has some if it accepted a loss before it had an archive. */
