@@ -2,7 +2,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pino } from 'pino';
-import { encodeManifest, parseManifest } from '../../src/archive/manifest.ts';
+import { encodeManifest, parseManifest, type Manifest } from '../../src/archive/manifest.ts';
 import { openDirectory } from '../../src/archive/store/directory.ts';
 import { createClient } from '../../src/client/client.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
@@ -145,6 +145,22 @@ it('loses nothing to a damaged footer that the node has kept', () =>
     const { entries, restart } = await openLog(cluster);
     flipBit(entries('archive'), 0.999);
     expect(await admin(await restart(), 'archive', 'repair')).toMatchObject({ exitCode: 0 });
+  }));
+
+it('asks again before it lists a placeholder of an earlier release', () =>
+  withTestCluster(async (cluster) => {
+    const { at, manifest, signer, entries, restart } = await openLog(cluster);
+    flipBit(entries('archive'));
+    let a = await restart();
+    await admin(a, 'archive', 'repair', '--accept-data-loss');
+    await cluster.stopGracefully(a);
+    const { lost: _, ...earlier } = manifest();
+    rmSync(at('archive/manifest'));
+    writeFileSync(at('archive/manifest'), encodeManifest(earlier as Manifest, signer));
+    a = await restart();
+    expect((await admin(a, 'archive', 'repair')).err).toContain('--accept-data-loss');
+    await admin(a, 'archive', 'repair', '--accept-data-loss');
+    expect(manifest().lost).toEqual(GAPS);
   }));
 
 it('lets a node join and archive a log whose only copy has a gap', () =>
