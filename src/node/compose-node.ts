@@ -206,7 +206,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     services.push(
       ...added,
       clockService,
-      missingPayloadService(node, context),
+      missingPayloadService(node, context, options.archive?.store),
       clusterVersionService(context),
       sealingService(context),
       snapshotService(context),

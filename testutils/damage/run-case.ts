@@ -130,8 +130,10 @@ async function resume(operator: Operator, one: Case): Promise<number[]> {
   return lost;
 }
 
-function mayLose({ file: { holds, first = 0 }, hasSecondCopy }: Case, version: number): boolean {
+function mayLose({ file: { holds, first = 0 }, hasSecondCopy, damage }: Case, version: number): boolean {
   if (hasSecondCopy) return false;
+  // Only sealed files have a footer, and their blocks can be read without it.
+  if (holds === 'payloads' && damage === 'footer' && first === SEGMENT_LENGTH) return false;
   if (holds === 'payloads') return version >= first && version < first + SEGMENT_LENGTH;
   return holds === 'entries' && version > first - BATCH_MAX;
 }

@@ -1,6 +1,12 @@
-// Asks the peers for the payloads that this node lacks, until one supplies them or they are erased
-// or expire. A hold suspends expiry, because peers then keep their copies.
+// Asks the peers and then the archive for the payloads that this node lacks, until one supplies
+// them or they are erased or expire. A hold suspends expiry, because peers then keep their copies.
+//
+// The peers are asked every ten seconds. Asking the archive means a listing and whole objects, so
+// that backs off until further payloads go missing.
+import { type ObjectStore } from '../../archive/store/object-store.ts';
+import { waitAtMost } from '../../base/clock.ts';
 import { logThrottled } from '../../base/logger.ts';
+import { backoffMs } from '../../base/retry.ts';
 import { repeat, sleep } from '../../base/sleep.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { isRequired } from '../../state/retention.ts';
@@ -18,21 +24,41 @@ import {
 } from './restore.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
+import { openArchiveCopies } from './repair/sources.ts';
 
 type RefillContext = Pick<NodeContext, 'state' | 'now'> & Pick<Node, 'expiryCutoff'>;
 
 const RETRY_MS = 10_000;
 const BACKOFF_MS_MAX = 3_600_000;
+const ARCHIVE_BACKOFF = { initialMs: RETRY_MS, maxMs: BACKOFF_MS_MAX };
+/** A request to a hung archive ends only when the store is closed, after the node. */
+const CLOSE_MS = 2_000;
 const FIND_BYTES = 16 * 1024 * 1024;
 
-export function missingPayloadService({ expiryCutoff }: Node, context: NodeContext): Service {
-  const { engine, health, metrics, logger } = context;
+export function missingPayloadService(
+  { expiryCutoff }: Node,
+  context: NodeContext,
+  store: ObjectStore | undefined,
+): Service {
+  const { engine, identity, health, metrics, logger } = context;
+  const refill = { ...context, expiryCutoff };
   const fetchPage = createPeerPayloads(engine);
+  let archive = { attempts: 0, dueAt: 0 };
+  let missing = 0;
+
+  async function askSources(signal: AbortSignal): Promise<number> {
+    const rest = await fetchMissing(refill, fetchPage, signal);
+    if (rest > missing) archive = { attempts: 0, dueAt: 0 };
+    if (rest === 0 || !store || performance.now() < archive.dueAt) return rest;
+    const { attempts } = archive;
+    archive = { attempts: attempts + 1, dueAt: performance.now() + backoffMs(attempts, ARCHIVE_BACKOFF) };
+    return restoreAll(refill, await openArchiveCopies(store, identity.signer.verifier), signal);
+  }
 
   async function retry(signal: AbortSignal): Promise<void> {
     if (!health.status().isStateUsable) return;
     try {
-      const missing = await fetchMissing({ ...context, expiryCutoff }, fetchPage, signal);
+      missing = await askSources(signal);
       metrics.withheldPayloads.set(missing);
       // A millisecond for each keeps the retries cheap after a large, permanent loss.
       await sleep(Math.min(missing, BACKOFF_MS_MAX), signal);
@@ -42,13 +68,26 @@ export function missingPayloadService({ expiryCutoff }: Node, context: NodeConte
     }
   }
 
-  return { start: () => ({ close: repeat(RETRY_MS, retry) }) };
+  return {
+    start() {
+      const stop = repeat(RETRY_MS, retry);
+      return { close: () => waitAtMost(CLOSE_MS, stop()) };
+    },
+  };
 }
 
-/** Tries each missing payload once, and returns how many are still missing. */
-export async function fetchMissing(
+/** Asks the peers once for each missing payload, and returns how many are still missing. */
+export function fetchMissing(
   context: RefillContext,
   fetchPage: PeerPayloads,
+  signal: AbortSignal,
+): Promise<number> {
+  return restoreAll(context, () => [sourceOf(fetchPage)], signal);
+}
+
+async function restoreAll(
+  context: RefillContext,
+  sourcesOf: (segment: VersionRange) => readonly PayloadSource[],
   signal: AbortSignal,
 ): Promise<number> {
   const { payloads, sealed } = context.state;
@@ -56,9 +95,11 @@ export async function fetchMissing(
   for (let from = 0; !signal.aborted;) {
     const [first] = await payloads.missing(from, 1);
     if (first === undefined) break;
-    from = first + sealed.segmentLength;
-    const range = { first, end: from };
-    missing += (await restoreRequired(context, range, () => [sourceOf(fetchPage)], signal)).missing;
+    // An object is found by its first version, which may precede the first missing one.
+    const start = first - (first % sealed.segmentLength);
+    const segment = { first: start, end: start + sealed.segmentLength };
+    missing += (await restoreRequired(context, segment, () => sourcesOf(segment), signal)).missing;
+    from = segment.end;
   }
   return missing;
 }

@@ -12,7 +12,7 @@ import { type NewPayload, type PlainBlock, type StoredPayload } from './types.ts
 
 export const BLOCK_BYTES = 8 * 1024;
 /** Above the largest event with its names. Bounds the memory that a forged block can claim. */
-const PLAIN_BYTES_MAX = 4 * EVENT_BYTES_MAX;
+export const PLAIN_BYTES_MAX = 4 * EVENT_BYTES_MAX;
 const [SECOND_MS, DAY_MS] = [1000, 86_400_000];
 
 export interface BlockContent {

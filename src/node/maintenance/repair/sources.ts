@@ -1,8 +1,12 @@
 // Where a node finds copies of a segment, and what it must retain of them.
-import { type ArchivedObject } from '../../../archive/manifest.ts';
+//
+// Every copy is verified before use, so a source needs no trust and no consistency: an object that
+// the manifest has dropped is as good as any. The order only reflects the cost of asking.
 import { openArchive } from '../../../archive/open-archive.ts';
 import { objectCopies, type Candidate, type Copy } from '../../../archive/repair/copies.ts';
+import { listObjects } from '../../../archive/repair/discover.ts';
 import { Salvage, type SalvageOptions } from '../../../archive/repair/salvage.ts';
+import { unindexedCopies } from '../../../archive/repair/unindexed.ts';
 import { type ObjectStore } from '../../../archive/store/object-store.ts';
 import { fieldOf } from '../../../base/json.ts';
 import { type Peer } from '../../../consensus/peers/peer.ts';
@@ -25,7 +29,7 @@ export interface RepairContext
     Pick<Node, 'expiryCutoff'>,
     Pick<SalvageOptions, 'signal' | 'onLoss'> {
   readonly store: ObjectStore | undefined;
-  /** The listings of the archive and a backup. Without them, the manifest names the objects. */
+  /** The listings of the archive and a backup. Without them, each repair lists the archive. */
   readonly listed?: readonly Candidate[];
 }
 
@@ -50,7 +54,7 @@ export function salvageOf(context: RepairContext, copies: readonly Copy[]): Salv
   return new Salvage({ ...context, retention }, copies);
 }
 
-/** This node, the archive and any backup, then the peers. */
+/** This node, the archive and any backup, the peers, and last the files that lack a footer. */
 export async function copiesOf(context: RepairContext, segment: VersionRange): Promise<Copy[]> {
   const { state, engine, store, identity, listed, signal } = context;
   const sealed = state.sealed.at(segment.first);
@@ -61,42 +65,56 @@ export async function copiesOf(context: RepairContext, segment: VersionRange): P
     ...(sealed?.isLocal === false ? [] : [storedPayloads(context)]),
     ...(listed
       ? objectCopies(within(listed, segment), kept)
-      : await archivedCopies(store, identity.signer.verifier, segment)),
+      : (await openArchiveCopies(store, identity.signer.verifier))(segment)),
     ...engine.peers().map((peer) => peerCopy(peer, signal)),
+    ...unindexedCopies(state, [...fileCandidates(sealed), ...within(listed ?? [], segment)]),
   ];
 }
 
 export function fileCopies(segment: SealedSegment | undefined): Copy[] {
-  const files = segment ? filesOf(segment) : [];
-  return objectCopies(
-    files.map(({ name, descriptor, read }) => ({
-      ...descriptor,
-      name,
-      read: () => read(0, descriptor.length),
-    })),
-  );
+  return objectCopies(fileCandidates(segment));
 }
 
-export async function archivedCopies(
+function fileCandidates(segment: SealedSegment | undefined): Candidate[] {
+  return (segment ? filesOf(segment) : []).map(({ name, descriptor, read }) => ({
+    ...descriptor,
+    name,
+    read: () => read(0, descriptor.length),
+  }));
+}
+
+/**
+ * The archive's copies of any segment: the objects of the manifest, then unreferenced objects and
+ * old versions. Either the manifest or the listing suffices to find them. Never rejects.
+ */
+export async function openArchiveCopies(
   store: ObjectStore | undefined,
   key: Verifier,
-  segment: VersionRange,
-): Promise<Copy[]> {
-  if (!store) return [];
-  const candidateOf = (object: ArchivedObject): Candidate => ({
-    ...object,
-    read: async () => (await store.get(object.name))?.bytes,
-  });
-  const contents = openArchive(store, key);
-  try {
-    const { segments, tail } = await contents;
-    return objectCopies(
-      within([...segments, ...tail], segment).flatMap(({ objects }) => objects.map(candidateOf)),
-    );
-  } catch {
-    // The outage matters only if no other copy has the data.
-    return [{ bundle: () => contents.then(() => undefined), payloads: () => contents.then(() => []) }];
+): Promise<(segment: VersionRange) => Copy[]> {
+  if (!store) return () => [];
+  const outages: Copy[] = [];
+  function orOutage<Item>(finding: Promise<Item[]>): Promise<Item[]> {
+    return finding.catch(() => {
+      // It matters only if no other copy has the data.
+      outages.push({ bundle: () => finding.then(() => undefined), payloads: () => finding.then(() => []) });
+      return [];
+    });
   }
+  const [referenced, listed] = await Promise.all([
+    orOutage(referencedObjects(store, key)),
+    orOutage(listObjects(store)),
+  ]);
+  const names = new Set(referenced.map(({ name }) => name));
+  const others = listed.filter(({ name, version }) => version !== undefined || !names.has(name));
+  const candidates = [...referenced, ...others];
+  return (segment) => [...objectCopies(within(candidates, segment)), ...outages];
+}
+
+async function referencedObjects(store: ObjectStore, key: Verifier): Promise<Candidate[]> {
+  const { segments, tail } = await openArchive(store, key);
+  return [...segments, ...tail]
+    .flatMap(({ objects }) => objects)
+    .map((object) => ({ ...object, read: async () => (await store.get(object.name))?.bytes }));
 }
 
 /** Halves the range to get past the corrupt blocks of unsealed files. */

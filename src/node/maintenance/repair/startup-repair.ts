@@ -30,7 +30,7 @@ import { leafHashesTo, perfectRoot } from '../../../trees/history/merkle.ts';
 import { TILE_WIDTH } from '../../../trees/history/position.ts';
 import { tileKey } from '../../../trees/history/store-layout.ts';
 import { hashAt } from '../../../trees/history/tile.ts';
-import { archivedCopies, fileCopies, peerCopy } from './sources.ts';
+import { fileCopies, openArchiveCopies, peerCopy } from './sources.ts';
 import { type JoinSources, openJoinedState } from '../../snapshot/join.ts';
 import { type StateMachine } from '../../../state/state-machine.ts';
 
@@ -67,7 +67,7 @@ async function repairEntries(
   if (damage.kind !== 'entries' || segment?.isLocal === false) return false;
   const copies = new Set([
     ...fileCopies(segment),
-    ...(await archivedCopies(archive, log, segment ?? { first: sealed.end, end: entries.size })),
+    ...(await openArchiveCopies(archive, log))(segment ?? { first: sealed.end, end: entries.size }),
     ...(await members()).map((peer) => peerCopy(peer, signal)),
   ]);
   if (segment) return repairSealed(segments, copies, segment);
