@@ -211,6 +211,18 @@ itHere('rebuilds a node without comparing it with etcd only if its database is m
   }),
 );
 
+itHere('rebuilds a node whose handshake counters are corrupt', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const [a, b] = [await cluster.start('a', on), await cluster.start('b', on)];
+    await untilAdded(a, 'one');
+    await until('b has the event', () => has(b, 'one'));
+    await cluster.stop(a);
+    writeFileSync(join(cluster.path, 'a', 'etcd', 'handshakes.json'), '{');
+    expect(await codeOfPromise(cluster.start('a', on))).toBe('store-corrupt');
+    await untilAdded(await cluster.start('a', { ...on, isRebuilt: true }), 'two');
+  }),
+);
+
 itHere('removes a member that has registered since the last poll', () =>
   withEtcd(async (cluster, _etcd, on) => {
     const a = await cluster.start('a', on);
