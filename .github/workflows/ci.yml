@@ -48,6 +48,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - name: Fetch etcd's Raft scripts
+        run: |
+          .ci/fetch-raft-scripts /opt/etcd-raft
+          echo ETCD_RAFT_TESTDATA=/opt/etcd-raft >> "$GITHUB_ENV"
       - name: Run all checks
         run: |
           git config --global --add safe.directory "$PWD"

@@ -14,6 +14,7 @@ import { QedError } from '../base/errors.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { type Transport, type TransportResponse } from './transport/transport.ts';
 import { type ListJson } from '../protocol/proofs/list-proof.ts';
+import { seedList } from '../../testutils/fixtures/seeds.ts';
 
 const networkError = (code: string): Error => Object.assign(new Error(code), { code });
 const rejection = (status: number, code: string): TransportResponse =>
@@ -190,7 +191,7 @@ describe('every acknowledged add is logged once', () => {
     expect(found.length).toBeLessThanOrEqual(1);
   }
 
-  it.each(Array.from({ length: 3 }, (_, at) => at + 1))('under random faults, seed %i', async (seed) => {
+  it.each(seedList(3))('under random faults, seed %i', async (seed) => {
     const random = seededRandom(seed);
     const cluster = stubCluster();
     const share = 0.1 + 0.8 * (random.below(100) / 100);

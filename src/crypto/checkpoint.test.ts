@@ -10,6 +10,7 @@ import { concat, decodeBase64, encodeBase64, encodeU64, encodeUtf8 } from './enc
 import { addSignatures, cosignedMessage, formatNote, formatSignature, openNote } from './note.ts';
 import { createCosigner, createLogSigner } from './signer.ts';
 import { COSIGNER_KEY, createVerifier, LOG_KEY, parseVkey, type Verifier } from './vkey.ts';
+import { seedCount } from '../../testutils/fixtures/seeds.ts';
 
 const seededKey = (seed: number) => privateKeyFromSeed(new Uint8Array(32).fill(seed));
 
@@ -304,7 +305,7 @@ describe('mutations', () => {
           expect(error.kind).toBe('verification');
         }
       }),
-      { numRuns: 300 },
+      { numRuns: seedCount(300) },
     );
   });
 });

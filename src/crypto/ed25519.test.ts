@@ -5,6 +5,7 @@ import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { concat, decodeHex, encodeHex, encodeUtf8 } from './encoding.ts';
 import { checkPublicKey, portableVerify } from './ed25519.ts';
 import { nativeVerify, privateKeyFromSeed, publicKeyOf, sign } from './ed25519-node.ts';
+import { seedList } from '../../testutils/fixtures/seeds.ts';
 
 noble.hashes.sha512 = sha512;
 const { Point } = noble;
@@ -195,7 +196,7 @@ describe('acceptance rules', () => {
   });
 
   it('rejects s >= L and modified signatures', () => {
-    for (let seed = 0; seed < 3; seed++) {
+    for (const seed of seedList(3, 0)) {
       const privateKey = privateKeyFromSeed(new Uint8Array(32).fill(seed));
       const publicKey = publicKeyOf(privateKey);
       const message = encodeUtf8(`message ${seed}`);
@@ -247,7 +248,7 @@ describe('public keys', () => {
   });
 
   it('accepts generated keys', () => {
-    for (let seed = 0; seed < 5; seed++) {
+    for (const seed of seedList(5, 0)) {
       expect(keyCode(publicKeyOf(privateKeyFromSeed(new Uint8Array(32).fill(seed))))).toBe('accepted');
     }
   });

@@ -22,6 +22,7 @@ import { concat, decodeBase64, encodeBase64, encodeHex, encodeUtf8 } from './enc
 import { createKeyFiles, formatPrivateKey, isShared, KEY_FILE_BYTES_MAX, readPrivateKey } from './keys.ts';
 import { parsePrivateKey } from './private-key.ts';
 import { COSIGNER_KEY, LOG_KEY, parseVkey } from './vkey.ts';
+import { seedCount } from '../../testutils/fixtures/seeds.ts';
 
 // Written by ssh-keygen 9.2 and openssl 3.0; the encrypted ones with the passphrase "open sesame".
 const testdata = join(import.meta.dirname, 'testdata');
@@ -234,7 +235,7 @@ describe('OpenSSH keys', () => {
           expect(['accepted', 'key-malformed', 'key-encrypted']).toContain(result);
         },
       ),
-      { numRuns: 80 },
+      { numRuns: seedCount(80) },
     );
   });
 });

@@ -14,6 +14,7 @@ import {
   parseVkey,
   type Verifier,
 } from './vkey.ts';
+import { seedCount } from '../../testutils/fixtures/seeds.ts';
 
 function testKey(name: string, seed: number) {
   const privateKey = privateKeyFromSeed(new Uint8Array(32).fill(seed));
@@ -297,7 +298,7 @@ describe('malformed notes', () => {
           expect(error.kind).toBe('verification');
         }
       }),
-      { numRuns: 100 },
+      { numRuns: seedCount(100) },
     );
   });
 
@@ -306,7 +307,7 @@ describe('malformed notes', () => {
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         expect(['note-malformed', 'note-unsigned']).toContain(code(bytes));
       }),
-      { numRuns: 100 },
+      { numRuns: seedCount(100) },
     );
   });
 });

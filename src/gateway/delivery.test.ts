@@ -5,6 +5,7 @@ import { seededRandom, type Random } from '../../testutils/fixtures/random.ts';
 import { createDelivery, POLL_MS, type Delivery, type DeliveryEvent } from './delivery.ts';
 import { openSpool, type Spool } from './spool.ts';
 import { FakeLog, type Faults } from './fake-log.suite.ts';
+import { seedList } from '../../testutils/fixtures/seeds.ts';
 
 const noFaults: Faults = { losesRequest: () => false, losesResponse: () => false };
 const digestOf = (text: string): string => encodeHex(nativeHash.digest(encodeUtf8(text)));
@@ -88,7 +89,7 @@ function placesOf(log: FakeLog, texts: readonly string[]): number[] {
   });
 }
 
-it.each(Array.from({ length: 10 }, (_, seed) => seed))(
+it.each(seedList(10, 0))(
   'logs each event once and in order despite losses, crashes and delays: seed %i',
   async (seed) => {
     const random = seededRandom(seed);
@@ -274,7 +275,7 @@ it('does not trust an unproven delivery position', async () => {
 });
 
 it('logs each event once and in order across restores, crashes and competing gateways', async () => {
-  for (let seed = 0; seed < 8; seed++) {
+  for (const seed of seedList(8, 0)) {
     const random = seededRandom(seed);
     const faults = { losesRequest: () => random.chance(0.1), losesResponse: () => random.chance(0.2) };
     const log = Object.assign(new FakeLog(), { archivedSize: 0 });

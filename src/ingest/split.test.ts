@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { QedError } from '../base/errors.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
 import { splitRecords, type RecordFormat } from './split.ts';
+import { seedCount } from '../../testutils/fixtures/seeds.ts';
 
 const split = (text: string, format: RecordFormat = 'auto', max?: number): string[] =>
   splitRecords(Buffer.from(text, 'latin1'), format, max).map((bytes) =>
@@ -52,7 +53,7 @@ it('bounds size and count, but not depth', () => {
 });
 
 describe('fuzzing', () => {
-  const runs = { numRuns: 250 };
+  const runs = { numRuns: seedCount(250) };
   const space = fc.constantFrom('', '', '', ' ', '\t', '\r\n');
   const string = fc.constantFrom(
     '"a"',

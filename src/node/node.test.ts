@@ -26,6 +26,7 @@ import { openNode, type OpenNodeOptions } from './startup/open-node.ts';
 import { TABLES } from '../features/tables.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
+import { seedList } from '../../testutils/fixtures/seeds.ts';
 
 const trustIn = (node: Node) => ({ log: parseVkey(node.identity.signer.vkey) });
 
@@ -85,7 +86,7 @@ it('has the same state after a restart', async () => {
 });
 
 it('loses no acknowledged event in a power failure', async () => {
-  for (let seed = 1; seed <= 2; seed++) {
+  for (const seed of seedList(2)) {
     const random = seededRandom(seed);
     let disks: TestDisks = testDisks();
     const receipts: Receipt[] = [];

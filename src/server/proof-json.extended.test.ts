@@ -5,6 +5,7 @@ import { formatMembership, formatSignedSnapshot, type MembershipProof } from '..
 import { parseChain, type ChainJson } from '../protocol/proofs/chain-proof.ts';
 import { parseMemberships } from '../protocol/proofs/multiproof.ts';
 import { chainJson, membershipJson, prunedJson } from './proof-json.ts';
+import { seedCount } from '../../testutils/fixtures/seeds.ts';
 
 const hash = fc.uint8Array({ minLength: 32, maxLength: 32 });
 const number = fc.maxSafeNat();
@@ -116,6 +117,6 @@ it('writes a page of a chain that parses back, in both encodings', () => {
       expect(textOf(chainJson(proof, { json }))).toBe(JSON.stringify(expected));
       expect(textOf(chainJson(proof, { json }, 'compact'))).toBe(JSON.stringify(compact(expected)));
     }),
-    { numRuns: 30 },
+    { numRuns: seedCount(30) },
   );
 });

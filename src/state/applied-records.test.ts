@@ -4,6 +4,7 @@ import { encodeHex, encodeU64 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { AppliedRecords, recordId, tableWrites } from './applied-records.ts';
 import { type Snapshot } from '../protocol/proofs/proof.ts';
+import { seedList } from '../../testutils/fixtures/seeds.ts';
 
 const digest = (byte: number): Uint8Array => new Uint8Array(32).fill(byte);
 const snapshot: Snapshot = {
@@ -26,7 +27,7 @@ const hashOf = (parts: readonly Uint8Array[]): string => encodeHex(nativeHash.di
 
 it('applies each record in the window exactly once, regardless of duplicates', () => {
   const window = 4;
-  for (let seed = 1; seed <= 10; seed++) {
+  for (const seed of seedList(10)) {
     const random = seededRandom(seed);
     const records = new AppliedRecords(nativeHash, window);
     const made: { readonly id: string; readonly since: number; effects: number }[] = [];

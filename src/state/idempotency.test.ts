@@ -6,6 +6,7 @@ import { nativeHash } from '../crypto/hash-node.ts';
 import { IdempotencyIndex } from './idempotency-index.ts';
 import { requestOf, type TestRequest } from '../../testutils/fixtures/records.ts';
 import { IdempotencyTable, requestsFrom } from './idempotency.ts';
+import { seedList } from '../../testutils/fixtures/seeds.ts';
 
 const MINUTE = 60_000;
 const START = Date.UTC(2026, 11);
@@ -104,7 +105,7 @@ it('enforces the key limit when the clock stalls', () => {
   ]);
 });
 
-it.each([1, 2])('matches the reference across restarts, seed %i', (seed) => {
+it.each(seedList(2))('matches the reference across restarts, seed %i', (seed) => {
   const random = seededRandom(seed);
   const log = new Log();
   const reference = new Map<string, { versionFirst: number; content: string }>();

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describeStore } from './store.suite.ts';
 import { openLevelStore } from './level.ts';
+import { seedList } from '../../testutils/fixtures/seeds.ts';
 
 describeStore('LevelDB', async () => {
   const path = await mkdtemp(join(tmpdir(), 'qed-test-'));
@@ -15,7 +16,7 @@ describeStore('LevelDB', async () => {
   };
 });
 
-it.each([1])('leaves no byte of what it erases in any file, seed %i', async (seed) => {
+it.each(seedList(1))('leaves no byte of what it erases in any file, seed %i', async (seed) => {
   const random = seededRandom(seed);
   await withTempDir(async (path) => {
     // A small write buffer spreads the values over all levels.

@@ -3,6 +3,7 @@
 import fc from 'fast-check';
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX, type Range, type Store, type Write } from './store.ts';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
+import { seedCount } from '../../testutils/fixtures/seeds.ts';
 
 export interface StorePlace {
   /** Opens the store. After it was closed, opens the same one again. */
@@ -350,7 +351,7 @@ export function describeStore(name: string, location: () => Promise<StorePlace>)
           }
           expect(await rowsOf(store, {})).toEqual(referenceRows(reference, {}));
         }),
-        { numRuns: 6 },
+        { numRuns: seedCount(6) },
       );
     });
   });

@@ -3,6 +3,7 @@ import { type Steps } from '../../src/archive/publish/effects.ts';
 import { ManifestWriter } from '../../src/archive/publish/manifest-writer.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import { simulate, type Mutation } from './simulate.ts';
+import { seedList } from '../fixtures/seeds.ts';
 
 class ContentAddressed extends ManifestWriter {
   override newName(of: ObjectClass, _epoch: number, content: Uint8Array): string {
@@ -19,7 +20,7 @@ class SweepsWithoutFence extends ManifestWriter {
 }
 
 it('loses and resurrects nothing under crashes, delays and rollbacks', () => {
-  for (let seed = 0; seed < 15; seed++) expect([seed, simulate(seed)]).toEqual([seed, undefined]);
+  for (const seed of seedList(15, 0)) expect([seed, simulate(seed)]).toEqual([seed, undefined]);
 });
 
 // If a change makes a seed stale, the search only takes longer.

@@ -1,15 +1,13 @@
 // Runs tests in the process's own global object, so that test files can share loaded modules, and
-// reports each test file that leaks a handle.
+// fails each test file that leaks a handle.
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import process from 'node:process';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { measureCpuTime } from './cpu-time.js';
+import { watchHandles } from './leaks.js';
 
-/** Handles close asynchronously, and libp2p leaves a one-second debounce timer after it stops. */
-const CLOSE_TIMEOUT_MS = 2000;
-const POLL_MS = 10;
 const REPORTER_FLUSH_MS = 110;
 
 /**
@@ -33,7 +31,7 @@ export default class ProcessEnvironment {
   /** Jest replaces these two for each test file. */
   #console = globalThis.console;
   #exit = process.exit;
-  #initialHandles;
+  #findLeaks;
   #testPath;
   #recordCpuTime;
 
@@ -51,36 +49,28 @@ export default class ProcessEnvironment {
     for (const stream of [process.stdout, process.stderr]) stream.write('');
     // Without workers, the reporter's flush timer is in this process and would mask a leaked timer.
     if (!process.send) await sleep(REPORTER_FLUSH_MS).then(nextTurn);
-    this.#initialHandles = process.getActiveResourcesInfo();
+    this.#findLeaks = watchHandles();
   }
 
-  handleTestEvent({ name }) {
+  handleTestEvent({ name }, state) {
+    if (name === 'run_finish') return this.#failOnLeak(state);
     if (name === 'test_start') isolatePins();
     if (name !== 'run_start' || hasTester) return;
     globalThis.expect.addEqualityTesters([equalBytes]);
     hasTester = true;
   }
 
-  async teardown() {
+  /** Runs after the last `afterAll`. */
+  async #failOnLeak({ unhandledErrors }) {
+    const report = await this.#findLeaks();
+    if (report) unhandledErrors.push(Object.assign(new Error(report), { stack: report }));
+  }
+
+  teardown() {
     process.emit('testFileEnd');
     this.#recordCpuTime();
     globalThis.console = this.#console;
     process.exit = this.#exit;
-    for (let waited = 0; waited < CLOSE_TIMEOUT_MS; waited += POLL_MS) {
-      if (this.#newHandles().length === 0) return;
-      await sleep(POLL_MS);
-      // The timer of `sleep` is listed until its callback has returned.
-      await nextTurn();
-    }
-    process.stderr.write(`LEAK ${this.#testPath} left open: ${this.#newHandles().join(', ')}\n`);
-  }
-
-  /** The timers, sockets and child processes that keep the process alive and did not at setup. */
-  #newHandles() {
-    const handles = process.getActiveResourcesInfo().filter((type) => type !== 'Immediate');
-    for (const type of this.#initialHandles)
-      if (handles.includes(type)) handles.splice(handles.indexOf(type), 1);
-    return handles;
   }
 
   getVmContext() {

@@ -2,9 +2,10 @@
 import { changeMembers } from './membership.ts';
 import { find, isDetectedBy, mutants } from './mutants.ts';
 import { describeFailure, simulate, sumUp, type Outcome } from './simulate.ts';
+import { seedCount } from '../fixtures/seeds.ts';
 
 const BATCH = 10;
-const BATCHES = 2;
+const BATCHES = seedCount(2);
 /** Every mutant is detected within this many seeds. `npm run chaos sim` runs thousands. */
 const MUTANT_SEEDS = 600;
 

@@ -11,6 +11,7 @@ import { type AlertInput } from '../alerts/alerts.ts';
 import { type LogClient } from '../log/log-client.ts';
 import { HeadTracker } from './head-tracker.ts';
 import { trustKey } from '../../../src/verify/trust.ts';
+import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
 const SIZE = 12;
 const logs = [logOf(SIZE), logOf(SIZE, 7)];
@@ -71,7 +72,7 @@ async function untilSaved(action: () => Promise<unknown>): Promise<void> {
 const seed = testSeed();
 it(`proves every fork that it saw once, and accuses no honest log (seed ${seed})`, async () => {
   const random = seededRandom(seed);
-  for (let run = 0; run < 40; run++) {
+  for (let run = 0; run < seedCount(40); run++) {
     const { faults, restart, forks } = createWorld(random);
     const forkAt = run % 4 === 0 ? -1 : random.below(4);
     let tracker = await restart();

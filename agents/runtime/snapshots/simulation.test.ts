@@ -14,6 +14,7 @@ import {
   type Step,
 } from '../../../src/verify/tracker.ts';
 import { declareHeadChecks, trackReadiness } from '../readiness.ts';
+import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
 interface Head extends Checkpoint {
   readonly branch: number;
@@ -165,7 +166,7 @@ class Simulation {
 
 const seed = testSeed();
 it(`misses no fork, accuses no honest log and is never healthy while overdue (seed ${seed})`, () => {
-  for (let run = 0; run < 60; run++) new Simulation(real, seed + run).run();
+  for (let run = 0; run < seedCount(60); run++) new Simulation(real, seed + run).run();
 });
 
 /** Replaces the steps that have one outcome. */

@@ -17,6 +17,7 @@ import {
 } from '../../../testutils/fixtures/engine-cluster.ts';
 import { seededRandom, type Random } from '../../../testutils/fixtures/random.ts';
 import { type EmbeddedEngineOptions } from './cluster.ts';
+import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 describe('three-node cluster', () => {
   it('preserves acknowledged records after a cluster-wide power failure', async () => {
@@ -49,7 +50,7 @@ describe('a record', () => {
 describe('under faults', () => {
   // Each client waits for its previous record to commit, so the log must preserve that order.
   // Retries go to any node.
-  it.each([1, 2])('preserves committed records and their order (seed %i)', async (seed) => {
+  it.each(seedList(2))('preserves committed records and their order (seed %i)', async (seed) => {
     const random = seededRandom(seed);
     const more = { tail: { records: 20, bytes: 1e6 }, segmentBytes: 4000 };
     const nodes = await startCluster(['a', 'b', 'c'], more);

@@ -16,6 +16,7 @@ import { RaftStorage } from './raft-storage.ts';
 import { crashDisk, memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import { openStoreBackedWal } from '../wal/store-backed-wal.ts';
 import { openWal, type WriteAheadLog } from '../wal/wal.ts';
+import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 const START: MembershipSnapshot = {
   id: 1,
@@ -205,7 +206,7 @@ describe('RaftStorage', () => {
     },
   );
 
-  it.each([1, 2, 3])('behaves the same on a store-backed WAL (seed %i)', async (seed) => {
+  it.each(seedList(3))('behaves the same on a store-backed WAL (seed %i)', async (seed) => {
     const random = seededRandom(seed);
     const disk = memoryDisk();
     let reference = emptyReference;

@@ -9,6 +9,7 @@ import { openExport, readEvents } from './events.ts';
 import { readJson } from './json.ts';
 import { isMessage, MESSAGES, VALUES_MAX, type Fields, type MessageName } from './messages.ts';
 import { readProtobuf, writeProtobuf } from './protobuf.ts';
+import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
 const WIRE_TYPES: Readonly<Record<string, number>> = { bool: 0, integer: 0, time: 1, double: 1, flags: 5 };
 const LAZY_KINDS: Readonly<Record<string, string>> = {
@@ -278,7 +279,7 @@ describe('the readers', () => {
         expect(events).toEqual([{ event: expect.any(String) as string }]);
         expect(eventsOf(readJson, all)).toEqual(events);
       }),
-      { numRuns: 80 },
+      { numRuns: seedCount(80) },
     );
   });
 
@@ -294,7 +295,7 @@ describe('the readers', () => {
           expect(error).toBeInstanceOf(QedError);
         }
       }),
-      { numRuns: 400 },
+      { numRuns: seedCount(400) },
     );
   });
 

@@ -8,8 +8,9 @@ import { virtualClock } from '../../../testutils/fakes/virtual-clock.ts';
 import { QedError, type ErrorCode } from '../../base/errors.ts';
 import { createProposer, type Added, type Proposer, type AddRequest } from './proposer.ts';
 import { openApplier, type Applier } from './applier.ts';
+import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
-const RUNS = 40;
+const RUNS = seedCount(40);
 const TROUBLE_MS = 30_000;
 const WAIT_MS = 10_000;
 

@@ -9,6 +9,7 @@ import { openStateMachine } from '../open-state-machine.ts';
 import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import { TABLES } from '../../features/tables.ts';
 import { add, leafFiles, MEMORY, open, progress, rootOf } from './open-hyper.suite.ts';
+import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 it('loads the image, and rebuilds if it is corrupt or from another log', async () => {
   await withTempDir(async (dir) => {
@@ -94,7 +95,7 @@ describe('with little memory', () => {
     path = mkdtempSync(join(tmpdir(), 'qed-test-'));
     const { log } = await open(disk, path, MEMORY);
     const inMemory = await openStateMachine({ tables: TABLES, store: openMemoryStore(), hash: nativeHash });
-    for (let seed = 0; seed < 2; seed++) {
+    for (const seed of seedList(2, 0)) {
       last.push(...(await add(log, 5, seed)));
       await add(inMemory, 5, seed);
       expect(rootOf(log)).toBe(rootOf(inMemory));

@@ -15,6 +15,7 @@ import { crashDisk, memoryDisk, openMemoryStore } from '../memory.ts';
 import { diskFiles, OPEN_FILES_MAX } from './disk-files.ts';
 import { openSegments } from './open.ts';
 import { deadlineOf } from './payload-block.ts';
+import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 const HOUR = 3_600_000;
 
@@ -187,7 +188,7 @@ it('closes a file that a read opens during its removal', async () => {
   expect(open).toBe(0);
 });
 
-it.each([1, 2])('matches a model while flushes, purges and reads overlap, seed %d', async (seed) => {
+it.each(seedList(2))('matches a model while flushes, purges and reads overlap, seed %d', async (seed) => {
   const random = seededRandom(seed);
   const { payloads, flush, disk } = await openOnFakeDisk();
   const [added, erased] = [new Set<number>(), new Set<number>()];

@@ -26,6 +26,7 @@ import {
   TILES,
   totalsOf,
 } from './sealing.suite.ts';
+import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 const DAMAGED = { code: 'block-damaged' };
 const reopen = ({ disk, db }: Log) => openOnFakeDisk({ disk, db: crashedCopy(db, db.undo.length) });
@@ -209,7 +210,7 @@ it('adopts segments, and treats a tombstone as missing until it applies the eras
   expect(await payloads.missing(0, SIZE)).toEqual([1, 50]);
 });
 
-it.each([1, 2, 3])('matches a model while sealing overlaps other changes, seed %d', async (seed) => {
+it.each(seedList(3))('matches a model while sealing overlaps other changes, seed %d', async (seed) => {
   const [random, log] = [seededRandom(seed), await fullLog()];
   const { payloads, sealed } = log;
   const [added, erased] = [new Set(STORED), new Set<number>()];

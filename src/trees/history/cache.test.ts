@@ -6,6 +6,7 @@ import { referenceHistory, testEntries, testEntry } from '../../../testutils/ref
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { appendEntries, emptyHistory } from './append.ts';
 import { entryAt, inclusionProof, rootAt, type HistoryView, historyCache } from './reader.ts';
+import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
 const reference = referenceHistory(testEntry);
 
@@ -43,6 +44,6 @@ it('never returns stale data', () => {
         }
       }
     }),
-    { numRuns: 8 },
+    { numRuns: seedCount(8) },
   );
 });

@@ -34,6 +34,7 @@ import {
   rootAt,
   historyCache,
 } from './reader.ts';
+import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
 const hash = nativeHash;
 const reference = referenceHistory(testEntry);
@@ -235,7 +236,7 @@ describe('appending', () => {
           if (!isLastBundle && !isPartial) expect(hexOf(value)).toBe(hexOf(oneByOne.values.get(key)!));
         }
       }),
-      { numRuns: 6 },
+      { numRuns: seedCount(6) },
     );
   });
 
@@ -255,7 +256,7 @@ describe('appending', () => {
           history = next.history;
         }
       }),
-      { numRuns: 4 },
+      { numRuns: seedCount(4) },
     );
   });
 

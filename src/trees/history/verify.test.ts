@@ -14,6 +14,7 @@ import { nativeHash } from '../../crypto/hash-node.ts';
 import { portableHash } from '../../crypto/hash.ts';
 import { checkConsistency, checkInclusion, checkInclusions, type IndexedLeaf } from './verify.ts';
 import { inclusionsProof } from './reader.ts';
+import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
 const reference = referenceHistory(testEntry);
 const root = (size: number): Uint8Array => reference.mth(0n, BigInt(size));
@@ -262,7 +263,7 @@ describe('on any input', () => {
         const grown = { ...consistency((at % size) + 1, size), start: version, end: other };
         expect(isConsistent(grown)).toBe(rfcConsistency(grown));
       }),
-      { numRuns: 400 },
+      { numRuns: seedCount(400) },
     );
   });
 
@@ -278,7 +279,7 @@ describe('on any input', () => {
           isConsistent({ start: a!, startRoot: left, end: b!, endRoot: right, proof });
         },
       ),
-      { numRuns: 400 },
+      { numRuns: seedCount(400) },
     );
     for (const odd of [NaN, -1, -0, 0.5, 2 ** 53, Infinity]) {
       expect(isIncluded({ ...inclusion(0, 1), size: odd })).toBe(false);

@@ -4,6 +4,7 @@ import { ReferenceHyper } from '../../../testutils/reference/hyper.ts';
 import { seededRandom, type Random } from '../../../testutils/fixtures/random.ts';
 import { checkAbsent, checkMember, type HyperPath } from './verify.ts';
 import { HyperTree } from './tree.ts';
+import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const unhex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
@@ -50,7 +51,7 @@ describe('hyper tree', () => {
     expect(tree.size).toBe(0);
   });
 
-  it.each([1, 2])('matches the reference after every batch, seed %i', (seed) => {
+  it.each(seedList(2))('matches the reference after every batch, seed %i', (seed) => {
     const random = seededRandom(seed);
     const tree = new HyperTree(seed % 4 === 0 ? portableHash : nativeHash);
     const reference = new ReferenceHyper();

@@ -9,6 +9,7 @@ import { addPage, hasOlder, pageRequest, readPage, type Results, type Step } fro
 import { summarize } from './summary.ts';
 import { type Match, type SearchStatus } from '../../client/search/api.ts';
 import { countTimes } from './histogram/buckets.ts';
+import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 const ALL_EVENTS = parseView(new URLSearchParams()).query;
 
@@ -56,7 +57,7 @@ function load(
   return addPage(before, { events: limit === undefined ? [] : found, times, status }, step, 5_000, LIMITS);
 }
 
-it.each([1, 2])('holds a bounded window without gaps while the log grows (seed %i)', (seed) => {
+it.each(seedList(2))('holds a bounded window without gaps while the log grows (seed %i)', (seed) => {
   const random = seededRandom(seed);
   const log = logOf(100);
   let results = load(log, undefined, 'scan');
