@@ -34,6 +34,8 @@ export interface HeadsFile extends StoredHeads {
   readonly check: CheckHistory;
   /** What the last `check` could not compare. */
   readonly notChecked: () => readonly string[];
+  /** The stored checkpoints of the current origin. */
+  readonly checkpoints: readonly string[];
 }
 
 /** `location` is the source that the command reads. Throws if the file cannot be used. */
@@ -111,6 +113,7 @@ export function openStoredHeads(
     compare: (signed) => compare(signed),
     check: async (signed) => void (notChecked = await check(signed)),
     notChecked: () => notChecked,
+    checkpoints: initial.filter((head) => !pastOf(trust, head)).map(({ signed }) => signed.checkpoint),
     advance,
   };
 }

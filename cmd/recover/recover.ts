@@ -23,6 +23,11 @@ const options = {
   origin: { ...startOptions.origin, describe: 'The new origin' },
   trust: { ...trustOption, demandOption: true },
   from: { type: 'string', describe: 'Archive to restore into an empty data directory; it is only read' },
+  to: {
+    type: 'string',
+    describe:
+      'Copy what is intact in a damaged data directory to this one (default if it does not open: PATH-recovered)',
+  },
   revoke: { type: 'boolean', default: false, describe: 'Mark the old key as stolen' },
   head: { type: 'string', describe: 'File with a checkpoint from your own auditor; --from stops there' },
   ...headOptions,
@@ -39,7 +44,7 @@ export const recoverCommand: Command<typeof options> = {
   describe: 'Continue the log under a new key and origin',
   options,
   epilogue:
-    'Use it to change the key or engine, or after losing quorum, etcd or all disks. Stop all nodes, and run it on one. ' +
+    'Use it to change the key or engine, or after losing quorum, etcd or all disks, or after damage without a second copy. Stop all nodes, and run it on one. ' +
     'It prints the new trust file; repeat it if it is interrupted. It accepts all flags of qed start, and compares ' +
     'the data with --etcd-endpoints, --archive and --mirror-url. The new key takes over --archive. See docs/guides/recovery.md.',
   examples: [
@@ -68,12 +73,18 @@ export const recoverCommand: Command<typeof options> = {
       await heads.check(signed);
       for (const limit of heads.notChecked()) context.err(`Not checked: ${limit}.`);
     }
+    async function storedHeads(): Promise<readonly string[]> {
+      const { openStoredHeads } = await import('../archive/stored-heads.ts');
+      return openStoredHeads(flags.path, readTrust(flags.trust), flags, context).checkpoints;
+    }
     const report = await recover({
       ...node,
       archive: node.archive?.store,
       trust: readTrustText(flags.trust),
       signer,
       from,
+      to: flags.to,
+      storedHeads,
       head,
       checkHistory: head === undefined ? checkHistory : undefined,
       isRevoked: flags.revoke,
@@ -88,7 +99,8 @@ export const recoverCommand: Command<typeof options> = {
     context.err(formatFindings(report));
     if (flags['dry-run']) {
       const consent = report.warnings.length > 0 ? ' A recovery requires --accept-data-loss.' : '';
-      context.err(`Dry run: nothing was changed.${consent}`);
+      const place = report.to === undefined ? '' : ` The log would continue in ${report.to}.`;
+      context.err(`Dry run: nothing was changed.${place}${consent}`);
       return;
     }
     context.out(report.trust.trimEnd());
@@ -98,16 +110,23 @@ export const recoverCommand: Command<typeof options> = {
   },
 };
 
-function formatFindings({ cut, time, term, warnings }: RecoveryReport): string {
+function formatFindings({ cut, time, term, warnings, notes = [] }: RecoveryReport): string {
   const facts = [`Cut: size ${cut}`];
   if (term !== undefined) facts.push(`Raft term ${term}`);
   if (time !== undefined) facts.push(`last entry at ${new Date(time).toISOString()}`);
-  return [facts.join(', '), ...warnings.map((warning) => `Warning: ${warning}`)].join('\n');
+  return [...notes, facts.join(', '), ...warnings.map((warning) => `Warning: ${warning}`)].join('\n');
 }
 
-function remainingSteps({ acceptsDataLoss, isRevoked }: RecoveryReport, path: string, key: string): string[] {
+function remainingSteps(
+  { acceptsDataLoss, isRevoked, to }: RecoveryReport,
+  source: string,
+  key: string,
+): string[] {
+  const path = to ?? source;
   return [
-    `Keep the old cluster stopped, and start this node with its usual flags: qed start -p ${path} -y ${key}`,
+    to === undefined
+      ? `Keep the old cluster stopped, and start this node with its usual flags: qed start -p ${path} -y ${key}`
+      : `Start this node on its new data directory, and an empty --raftpath if it has one: qed start -p ${path} -y ${key}`,
     'Run qed rebuild on the other nodes, and start them with the new key.',
     `Give the trust file (also in ${join(path, 'trust.txt')}) to clients, gateways and agents.`,
     'Configure witnesses, stores and mirrors for the new origin only.',
@@ -115,6 +134,8 @@ function remainingSteps({ acceptsDataLoss, isRevoked }: RecoveryReport, path: st
     acceptsDataLoss && 'Logged API keys are suspended. Review qed key list, then run qed key confirm.',
     isRevoked && 'Replace the node keys and API keys that were exposed.',
     'Run qed audit on the archive.',
+    to !== undefined &&
+      `The old directory, ${source}, is unchanged. Never start it again, and delete it once you no longer need it: erasures do not reach it.`,
     'Delete the old key. Delete old etcd records and any archive that is no longer used: later erasures do not reach them.',
   ].filter((step) => step !== false);
 }

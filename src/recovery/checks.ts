@@ -6,6 +6,7 @@ import { readNote } from '../archive/signed-notes.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { type EtcdConfig, type Registration } from '../consensus/etcd/etcd-engine.ts';
 import { inspectEpoch } from '../consensus/etcd/registration.ts';
+import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { lastPublishedHead } from '../node/publish/outbox.ts';
 import { type Mirror } from '../node/publish/publishing.ts';
 import { payloadMatches } from '../node/read/payload-matches.ts';
@@ -18,12 +19,26 @@ import { isRequired } from '../state/retention.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { openLevelStore } from '../storage/level.ts';
+import { DamageError } from '../storage/sealed/damage.ts';
+import { split } from '../storage/segments/layout.ts';
+import { emptyRoot } from '../trees/history/merkle.ts';
+import { TILE_WIDTH } from '../trees/history/position.ts';
 import { listedKey, openHead, pastOf } from '../verify/head.ts';
 import { type PastKey, type TrustRoot } from '../verify/trust.ts';
-import { aroundGaps, describeGaps, unlessLost } from '../storage/sealed/gaps.ts';
+import { describeGaps, gapAt, unlessLost } from '../storage/sealed/gaps.ts';
 
 const TIMEOUT_MS = 30_000;
 const SCAN_BYTES = 4 * 1024 * 1024;
+
+export function treeOf({ balloon, entries }: StateMachine): LocalTree {
+  return {
+    size: balloon.size,
+    rootAt: async (size) =>
+      size === 0
+        ? emptyRoot(hash)
+        : entries.load([size - 1], () => balloon.snapshotAt(size - 1).snapshot.historyDigest),
+  };
+}
 
 /** The `past` line of the key that the data belongs to, or undefined for the `log` line. */
 export function lineOf(trust: TrustRoot, vkey: string): PastKey | undefined {
@@ -62,12 +77,14 @@ export interface HeadSources {
   readonly isRevoked?: boolean | undefined;
 }
 
-interface KnownHead {
+export interface KnownHead {
   readonly source: string;
   readonly head?: TreeHead | undefined;
   readonly error?: string;
   /** A thief could have signed it, so it must not be able to prevent the recovery. */
   readonly isForgeable?: boolean | undefined;
+  readonly isUnsigned?: boolean;
+  readonly isArchive?: boolean;
 }
 
 export async function fetchHeads(trust: TrustRoot, sources: HeadSources): Promise<readonly KnownHead[]> {
@@ -82,15 +99,18 @@ export async function fetchHeads(trust: TrustRoot, sources: HeadSources): Promis
   const reads = [read('the outbox', readOutbox(join(path, 'outbox')))];
   for (const { name, checkpoint } of mirrors)
     reads.push(read(name, checkpoint(AbortSignal.timeout(TIMEOUT_MS)).then(open)));
-  if (archive) reads.push(read(`the archive ${archive.name}`, readNote(archive).then(open)));
+  if (archive) {
+    const archived = read(`the archive ${archive.name}`, readNote(archive).then(open));
+    reads.push(archived.then((known) => ({ ...known, isArchive: true })));
+  }
   return [own, ...(await Promise.all(reads))];
 }
 
 /** Publications are durable before the database is, so after a crash on etcd they can be ahead. */
-async function readOutbox(directory: string): Promise<TreeHead | undefined> {
+export async function readOutbox(directory: string, sizeMax?: number): Promise<TreeHead | undefined> {
   if (!existsSync(directory)) return undefined;
   const store = await openLevelStore(directory);
-  return lastPublishedHead(store).finally(() => store.close());
+  return lastPublishedHead(store, sizeMax).finally(() => store.close());
 }
 
 export async function checkHeads(heads: readonly KnownHead[], tree: LocalTree): Promise<string[]> {
@@ -131,36 +151,54 @@ export async function checkEtcd(
   }
 }
 
-/** Reads all local data, because the other nodes will copy it from this one. */
-export async function scanData(state: StateMachine, now: number): Promise<string[]> {
-  const { balloon, entries, payloads } = state;
-  // The list of withheld payloads would miss those that were deleted while the clock was ahead.
+/**
+ * Reads all local data, because the other nodes will copy it from this one. Damage does not end the
+ * recovery: the log opens, so it can continue around the lost blocks.
+ */
+export async function scanData(
+  state: StateMachine,
+  now: number,
+  erased?: ReadonlySet<number>,
+): Promise<string[]> {
+  let missing = 0;
+  const damage: DamageError[] = [];
+  const lost = state.sealed.lost();
+  for (const [first, end] of split(state.sealed.evictedEnd, state.balloon.size, TILE_WIDTH)) {
+    if (gapAt(lost, first)) continue;
+    try {
+      missing += (await missingIn(state, first, end, now)).filter((version) => !erased?.has(version)).length;
+    } catch (error) {
+      if (!(error instanceof DamageError)) throw error;
+      damage.push(error);
+    }
+  }
+  return [
+    lost.length > 0 && describeGaps(lost),
+    missing > 0 && `missing payloads that are neither erased nor expired: ${missing}`,
+    damage.length > 0 &&
+      `damaged bundles of ${TILE_WIDTH} events: ${damage.length}, such as "${damage[0]!.message}". After the start, run qed archive repair`,
+  ].filter((warning) => warning !== false);
+}
+
+async function missingIn(state: StateMachine, first: number, end: number, now: number): Promise<number[]> {
+  const { entries, payloads } = state;
+  // The list of missing payloads would lack those that were deleted while the clock was ahead.
   const mustExist = (version: number): boolean =>
     entries.kind(version) === KIND.client &&
     decodeHeader(entries.header(version))!.stored &&
     isRequired(state, version, now - SKEW_MS);
-  let missing = 0;
-  const lost = state.sealed.lost();
-  for (let from = state.sealed.evictedEnd; from < balloon.size;) {
-    const [intact] = aroundGaps(lost, { first: from, end: balloon.size });
-    if (!intact) break;
-    from = intact.first;
-    const { rows, next } = await payloads.page(from, intact.end, SCAN_BYTES);
+  const missing: number[] = [];
+  for (let from = first; from < end;) {
+    const { rows, next } = await payloads.page(from, end, SCAN_BYTES);
     entries.headerBytes(from, next);
     const wrong = rows.find((row) => !payloadMatches(state, row));
     if (wrong)
       throw new QedError(
         'store-corrupt',
         `the payload of version ${wrong.version} does not match its digest`,
-        {
-          hint: 'Recover another node, or use --from with an archive.',
-        },
       );
     const present = new Set(rows.map(({ version }) => version));
-    for (; from < next; from++) if (!present.has(from) && mustExist(from)) missing += 1;
+    for (; from < next; from++) if (!present.has(from) && mustExist(from)) missing.push(from);
   }
-  return [
-    ...(lost.length > 0 ? [describeGaps(lost)] : []),
-    ...(missing > 0 ? [`missing payloads that are neither erased nor expired: ${missing}`] : []),
-  ];
+  return missing;
 }

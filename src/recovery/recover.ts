@@ -2,9 +2,12 @@
 //
 // It first determines the cut and saves a plan. Every later step is idempotent, so an interrupted
 // run resumes from that plan. The result belongs to no engine, and bootstraps a new cluster.
+//
+// A node that does not open is left as it is, and recovered into a new directory: see
+// damaged/copy-intact.ts.
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { MANIFEST } from '../archive/object-names.ts';
 import { archiveFiles, isArchiveFiles } from '../archive/open-archive.ts';
 import { checkEvicted, handOverArchive } from '../archive/publish/hand-over.ts';
@@ -20,7 +23,6 @@ import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { type LogSigner } from '../crypto/signer.ts';
 import { formatVkey, parseVkey, type Verifier } from '../crypto/vkey.ts';
 import { TABLES } from '../features/tables.ts';
-import { type LocalTree } from '../node/safety/fork-guard.ts';
 import {
   checkArchiveGiven,
   checkOwner,
@@ -42,13 +44,12 @@ import { changeLogKey, readIdentity } from '../node/startup/identity.ts';
 import { credentialEvent, suspensionOf } from '../protocol/system-events/credential.ts';
 import { recoveryEvent } from '../protocol/system-events/recovery.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
-import { encodeRecord, type AppendRequest } from '../state/record.ts';
+import { type AppendRequest } from '../state/record.ts';
 import { randomSeed, systemRequest } from '../state/request.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { nodeDisk, type Disk } from '../storage/disk.ts';
 import { openLevelStore } from '../storage/level.ts';
-import { emptyRoot } from '../trees/history/merkle.ts';
 import { openHead } from '../verify/head.ts';
 import { continueTrust, keysOf, parseTrust, type TrustRoot } from '../verify/trust.ts';
 import {
@@ -59,10 +60,21 @@ import {
   fetchHeads,
   lineOf,
   scanData,
+  treeOf,
   type HeadSources,
 } from './checks.ts';
+import {
+  copyIntact,
+  discardCopy,
+  findDamage,
+  isDamage,
+  type Copied,
+  type DamagedSource,
+} from './damaged/copy-intact.ts';
+import { repeatErasures } from './damaged/dropped-changes.ts';
+import { applyRecord } from './damaged/wal-tail.ts';
 import { readCheckpoint, restore, type RestoreOptions } from './restore.ts';
-import { withScratchCopy } from './scratch-copy.ts';
+import { withScratchCopy, type ScratchCopy } from './scratch-copy.ts';
 import { type Gaps } from '../storage/sealed/gaps.ts';
 
 export interface RecoverOptions
@@ -78,6 +90,13 @@ export interface RecoverOptions
   readonly archive?: ObjectStore | undefined;
   /** An archive to restore into `path` first. */
   readonly from?: Files | undefined;
+  /**
+   * Copies what is intact in `path` to this new directory, and recovers that. If the data in `path`
+   * does not open, it defaults to `path` with the suffix `-recovered`.
+   */
+  readonly to?: string | undefined;
+  /** The checkpoints that commands on this machine have verified. Such a copy must match them. */
+  readonly storedHeads?: (() => Promise<readonly string[]>) | undefined;
   /** The etcd that the node was on. */
   readonly etcd?: EtcdConfig | undefined;
   readonly acceptsDataLoss?: boolean | undefined;
@@ -94,6 +113,8 @@ export interface RecoverOptions
 }
 
 export interface RecoveryReport extends RecoveryPlan {
+  /** The new data directory, unless the log continues in `path`. */
+  readonly to?: string | undefined;
   /** The time of the last entry before the cut. */
   readonly time: number | undefined;
   /** The last Raft term, if this run has read a WAL. It ranks survivors before their size does. */
@@ -105,6 +126,8 @@ interface Context extends RecoverOptions {
   readonly raftPath: string;
   readonly disk: Disk;
   readonly trustRoot: TrustRoot;
+  /** To be copied into `path` first. */
+  readonly source?: DamagedSource;
 }
 
 const FROM_ARCHIVE = 'the data is from an archive, which may lag behind its log';
@@ -119,17 +142,78 @@ export async function recover(options: RecoverOptions): Promise<RecoveryReport> 
     disk: nodeDisk,
     trustRoot: parseTrust(options.trust),
   };
-  return options.isDryRun ? withScratchCopy(context, (copy) => run({ ...context, ...copy })) : run(context);
+  if (options.from && options.to !== undefined)
+    throw usage('--to cannot be combined with --from', { hint: 'Pass the new directory as --path.' });
+  const copied = options.from || savedPlan(context) ? undefined : await recoverIfDamaged(context);
+  if (copied) return copied;
+  try {
+    return await (options.isDryRun
+      ? withScratchCopy(context, (copy) => run({ ...context, ...copy }))
+      : run(context));
+  } catch (cause) {
+    if (options.from || !(cause instanceof QedError) || !isDamage(cause)) throw cause;
+    throw new QedError(cause.code, cause.message, {
+      hint: 'Recover another node, or use --from with an archive. Without either, add --to NEW_DIRECTORY to copy what is intact.',
+      cause,
+    });
+  }
+}
+
+/** Undefined if the data opens, so that it can be recovered in place. */
+async function recoverIfDamaged(context: Context): Promise<RecoveryReport | undefined> {
+  const { path, isDryRun } = context;
+  checkRestoreFinished(path);
+  if (stateOf(path) === 'read-only' && isRevokedKey(vkeyOf(path), context)) throw headRequired();
+  // Only a data directory may be copied.
+  vkeyOf(path);
+  let isCopying = context.to !== undefined;
+  async function inspect(scratch: ScratchCopy): Promise<RecoveryReport | undefined> {
+    const damage = await findDamage(scratch, context);
+    isCopying ||= damage !== undefined;
+    if (!isCopying) return undefined;
+    const to = context.to ?? `${resolve(path)}-recovered`;
+    const target = isDryRun ? join(scratch.path, 'recovered') : to;
+    const source = { path, scratch, damage };
+    return { ...(await run({ ...context, source, path: target, raftPath: join(target, 'raft') })), to };
+  }
+  return withScratchCopy(context, inspect).catch((error: unknown) => {
+    // Such as a full TMPDIR, which must not prevent a recovery in place. That reports other causes.
+    if (isCopying) throw error;
+    return undefined;
+  });
 }
 
 async function run(context: Context): Promise<RecoveryReport> {
-  const { path, from } = context;
-  if (!savedPlan(context)) {
-    checkUnused(context);
-    if (from) await restoreArchive(from, context);
-    else if (stateOf(path) === 'read-only' && isRevokedKey(vkeyOf(path), context)) throw headRequired();
+  const { path, from, source } = context;
+  if (savedPlan(context)) return continueLog(context);
+  checkUnused(context);
+  if (from) await restoreArchive(from, context);
+  if (!source) return continueLog(context);
+  try {
+    return await continueLog(context, await copyDamaged(source, context));
+  } finally {
+    // Without a plan it cannot be resumed, and erasures would not reach it.
+    await discardCopy(path);
   }
-  checkRestoreFinished(path);
+}
+
+async function copyDamaged(source: DamagedSource, context: Context): Promise<Copied> {
+  const { trustRoot, archive } = context;
+  if (resolve(source.path) === resolve(context.path))
+    throw usage('--to must differ from --path', { hint: 'Pass an empty directory as --to.' });
+  const vkey = vkeyOf(source.path);
+  // Before the long copy.
+  lineOf(trustRoot, vkey);
+  const sources = { ...context, path: source.scratch.path, archive: archive && archiveFiles(archive) };
+  const stored = ((await context.storedHeads?.()) ?? []).map((note) => {
+    return { name: 'the heads file', checkpoint: () => Promise.resolve(note) };
+  });
+  const heads = await fetchHeads(trustRoot, { ...sources, mirrors: [...(context.mirrors ?? []), ...stored] });
+  return copyIntact({ ...context, source, vkey, heads });
+}
+
+async function continueLog(context: Context, copied?: Copied): Promise<RecoveryReport> {
+  const { path } = context;
   const vkey = vkeyOf(path);
   const store = await openLevelStore(join(path, 'db'));
   let state: StateMachine | undefined;
@@ -142,11 +226,11 @@ async function run(context: Context): Promise<RecoveryReport> {
     const saved = savedPlan(context);
     const { plan, term } = saved
       ? { plan: saved, term: undefined }
-      : await planRecovery(state, vkey, context);
+      : await planRecovery(state, vkey, context, copied);
     const warnings = [...plan.warnings];
     if (!context.isDryRun) {
       if (evictedTo) await takeOverArchive(state, { ...context, isDryRun: true });
-      await carryOut(plan, state, context);
+      warnings.push(...(await carryOut(plan, state, context)));
       warnings.push(...(await takeOverArchive(state, context)));
     }
     const [{ entries }, last] = [state, plan.cut - 1];
@@ -185,10 +269,12 @@ function checkUnused({ trustRoot: { log, past }, key }: Context): void {
   }
 }
 
-function requireConsent(risks: readonly string[], { acceptsDataLoss, isDryRun }: Context): void {
+function requireConsent(risks: readonly string[], { acceptsDataLoss, isDryRun, source }: Context): void {
   if (risks.length === 0 || acceptsDataLoss || isDryRun) return;
   throw usage(`--accept-data-loss is required: ${risks.join('; ')}`, {
-    hint: 'Compare your sources with --dry-run. For a planned change, remove the other members first.',
+    hint: source
+      ? `${source.path} is damaged. See what can be kept with --dry-run. Without a better copy, add --accept-data-loss.`
+      : 'Compare your sources with --dry-run. For a planned change, remove the other members first.',
   });
 }
 
@@ -226,15 +312,23 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
   if (lost.length > 0) context.onGaps?.(lost);
 }
 
-async function planRecovery(state: StateMachine, vkey: string, context: Context) {
-  const { path, trustRoot, key, acceptsDataLoss = false, isRevoked = false } = context;
+async function planRecovery(state: StateMachine, vkey: string, context: Context, copied: Copied | undefined) {
+  const { path, source, trustRoot, key, acceptsDataLoss = false, isRevoked = false } = context;
   if (state.divergence) throw state.divergence;
   if (state.isImporting)
     throw new QedError('node-mismatch', `cannot recover ${path}: the node stopped during a catch-up`, {
       hint: 'Recover another node, or use --from with an archive.',
     });
   const archive = context.from ?? (context.archive && archiveFiles(context.archive));
-  const heads = await fetchHeads(trustRoot, { ...context, archive });
+  const heads = copied?.heads ?? (await fetchHeads(trustRoot, { ...context, archive }));
+  const archived = heads.find(({ isArchive }) => isArchive)?.head?.size ?? 0;
+  if (source && archived > state.balloon.size)
+    throw usage(
+      `cannot recover ${source.path}: ${state.balloon.size} entries are intact, but the archive has ${archived}`,
+      {
+        hint: 'Use --from with an archive, and an empty --path. To drop the other entries instead, pass a new location as --archive.',
+      },
+    );
   const checkTree = async (): Promise<string[]> => [
     ...(await checkLineage(trustRoot, vkey, treeOf(state))),
     ...(await checkHeads(heads, treeOf(state))),
@@ -242,11 +336,16 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context)
   // Also before the WAL is applied, so that a wrong trust file leaves the node unchanged.
   await checkTree();
   await checkEarlierKeys(trustRoot, state);
-  const { risks, term } = await drainEngine(state, vkey, context);
-  if (stateOf(path) === 'read-only') risks.push(FROM_ARCHIVE);
-  const warnings = [...new Set([...risks, ...(await checkTree())])];
+  const { risks, term } = copied
+    ? { risks: [...copied.risks, ...(await scanData(state, context.now(), copied.erased))], term: undefined }
+    : await drainEngine(state, vkey, context);
+  if (stateOf(source?.path ?? path) === 'read-only') risks.push(FROM_ARCHIVE);
+  const warnings = [...new Set([...risks, ...(await checkTree())])].map(
+    source?.scratch.withOriginalPaths ?? String,
+  );
   requireConsent(warnings, context);
-  if (acceptsDataLoss || warnings.length > 0) warnings.push(...(await scanData(state, context.now())));
+  if (!copied && (acceptsDataLoss || warnings.length > 0))
+    warnings.push(...(await scanData(state, context.now())));
   const { size, rootAt } = treeOf(state);
   const plan: RecoveryPlan = {
     previousVkey: formatVkey(trustRoot.log),
@@ -256,18 +355,9 @@ async function planRecovery(state: StateMachine, vkey: string, context: Context)
     isRevoked,
     trust: continueTrust(context.trust, key, { size, root: await rootAt(size) }, isRevoked),
     warnings,
+    ...(copied && { notes: copied.notes, erasures: copied.erasures }),
   };
   return { plan, term };
-}
-
-function treeOf({ balloon, entries }: StateMachine): LocalTree {
-  return {
-    size: balloon.size,
-    rootAt: async (size) =>
-      size === 0
-        ? emptyRoot(hash)
-        : entries.load([size - 1], () => balloon.snapshotAt(size - 1).snapshot.historyDigest),
-  };
 }
 
 /** Applies the node's remaining records. Returns the reasons why its cluster may have had more. */
@@ -306,9 +396,10 @@ async function applyWal(wal: StoppedWal, state: StateMachine): Promise<void> {
   await state.flush({ durable: true });
 }
 
-async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Context): Promise<void> {
+/** Returns warnings. */
+async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Context): Promise<string[]> {
   const { path, raftPath, key, now } = context;
-  const { trust, warnings: _, ...event } = plan;
+  const { trust, warnings: _, notes: __, erasures = [], ...event } = plan;
   await writeState(path, { state: 'recovering', vkey: plan.vkey, plan });
   await writeFileAtomic(join(path, 'trust.txt'), trust);
   if (state.balloon.size === plan.cut)
@@ -317,12 +408,14 @@ async function carryOut(plan: RecoveryPlan, state: StateMachine, context: Contex
   const suspension = plan.acceptsDataLoss && suspensionOf(state.view);
   if (suspension)
     await append(state, systemRequest(hash, credentialEvent, { ...suspension, salt: randomSeed() }), now());
+  const warnings = await repeatErasures(state, erasures, now());
   // Durable, and a new cluster starts with an empty table of records.
   await state.finishImport(state.position, []);
   await removeWal(raftPath);
   await rm(etcdFolder(path), { recursive: true, force: true });
   await changeLogKey(path, key);
   await writeState(path, { state: 'recovered', vkey: plan.vkey, plan });
+  return warnings;
 }
 
 /** A failure is only a warning if the node has all events, and so can fill a new location. */
@@ -353,11 +446,6 @@ async function takeOverArchive(
 }
 
 async function append(state: StateMachine, request: AppendRequest, time: number): Promise<void> {
-  const { size } = state.balloon;
-  const { payload } = encodeRecord(
-    { time, requests: [request] },
-    { since: state.count, nonce: randomSeed() },
-  );
-  await state.applyAll([{ index: state.position + 1, payload }]);
-  assert(state.balloon.size > size, 'cannot recover: a system event was not appended');
+  const isAppended = await applyRecord(state, { time, requests: [request] });
+  assert(isAppended, 'cannot recover: a system event was not appended');
 }

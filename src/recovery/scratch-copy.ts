@@ -1,5 +1,5 @@
-// A temporary copy of a stopped node for dry runs, because even opening its data writes to it.
-// The bulk of the data is linked instead of copied.
+// A temporary copy of a stopped node for dry runs and damaged data, because even opening its data
+// writes to it. The bulk of the data is linked instead of copied.
 import { constants, existsSync, lstatSync, statSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, readdir, realpath, rm, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -38,12 +38,20 @@ const copyOnWrite: Disk = {
   }),
 };
 
-/** `work` must write segments and the WAL only through `disk`. */
+export interface ScratchCopy extends NodeData {
+  /** Segments and the WAL must be written only through it. */
+  readonly disk: Disk;
+  /** For messages, which must not name the copy. */
+  readonly withOriginalPaths: (text: string) => string;
+}
+
 export async function withScratchCopy<Result>(
   { path, raftPath }: NodeData,
-  work: (copy: NodeData & { readonly disk: Disk }) => Promise<Result>,
+  work: (copy: ScratchCopy) => Promise<Result>,
 ): Promise<Result> {
   const scratch = await mkdtemp(join(tmpdir(), 'qed-dry-run-'));
+  const withOriginalPaths = (text: string): string =>
+    text.replaceAll(join(scratch, 'raft'), raftPath).replaceAll(scratch, path);
   let unlock: (() => Promise<void>) | undefined;
   try {
     unlock = await lockThroughLink(path, join(scratch, 'lock'));
@@ -52,9 +60,14 @@ export async function withScratchCopy<Result>(
       await copyTree(join(path, name), join(scratch, name), (file) => file.endsWith('.ldb'));
     await copyTree(join(path, 'segments'), join(scratch, 'segments'), () => true);
     await copyTree(raftPath, join(scratch, 'raft'), (file) => file.endsWith('.wal'));
-    return await work({ path: scratch, raftPath: join(scratch, 'raft'), disk: copyOnWrite });
+    return await work({
+      path: scratch,
+      raftPath: join(scratch, 'raft'),
+      disk: copyOnWrite,
+      withOriginalPaths,
+    });
   } catch (error) {
-    if (error instanceof QedError) error.message = error.message.replaceAll(scratch, path);
+    if (error instanceof QedError) error.message = withOriginalPaths(error.message);
     throw error;
   } finally {
     await unlock?.();

@@ -16,7 +16,7 @@ import { hyperInMemory } from './hyper-disk/in-memory.ts';
 import { headerRunOf } from './chains/label-index.ts';
 import { openPayloadStore } from './payloads.ts';
 import { type StateMachineOptions } from './state-machine.ts';
-import { loadView, readSystemEvent, type SystemRow } from './system-rows.ts';
+import { loadView, openSystemCopy, readSystemEvent, type SystemCopy, type SystemRow } from './system-rows.ts';
 import { openTables } from './table.ts';
 import { createTenantCache } from '../protocol/tenant-cache.ts';
 
@@ -28,10 +28,14 @@ const BUFFER_BYTES_MAX = 8 * FLUSH_BYTES;
 export async function openStorage(options: StateMachineOptions) {
   const { store } = options;
   let torn: { readonly cause: unknown } | undefined;
+  let systemCopy: SystemCopy | undefined;
   /** Segments also flush on their own, so a partial change must be stopped at the store. */
   const guarded: Store = {
     ...store,
-    write: (...args) => (torn ? Promise.reject(writeFailed(torn.cause)) : store.write(...args)),
+    write(...args) {
+      const write = () => (torn ? Promise.reject(writeFailed(torn.cause)) : store.write(...args));
+      return systemCopy?.append(args[0])?.then(write) ?? write();
+    },
   };
   const systemPayload = (version: number) => readSystemEvent(segments.writeBuffer, version)?.payload;
   let content: Awaited<ReturnType<typeof openContent>> | undefined;
@@ -56,6 +60,8 @@ export async function openStorage(options: StateMachineOptions) {
 
   try {
     content = await openContent(options, segments, flusher);
+    // Only now, when the rows of the database have proved to be intact.
+    if (options.files) systemCopy = await openSystemCopy(options.files, store, segments.sealed.end);
     return { ...flusher, ...content, atomically };
   } catch (error) {
     await segments.close();

@@ -2,7 +2,13 @@
 //
 //   'y' u64 version → u8 kind ‖ u64 time ‖ tenantId[16] ‖ payload
 //   'Y' u64 version → empty: the event changed the view
+//
+// Until its segment is sealed, only the database would have the payload of a system event. A log
+// cannot be replayed without it, so a damaged database would cost every later event. Hence a second
+// copy beside the segments, with one payload per line. Only `qed recover` reads it, and finds a
+// payload by the digest in its entry, so torn and surplus lines are harmless.
 import { ByteReader, ByteWriter } from '../base/bytes.ts';
+import { concatAll, equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import {
   applySystemEvent,
@@ -13,11 +19,14 @@ import {
 } from '../protocol/system-events/index.ts';
 import { TENANT_ID_BYTES } from '../protocol/tenant.ts';
 import { rowKey, rowsOf } from '../storage/numbered-rows.ts';
+import { type SegmentFiles } from '../storage/segments/types.ts';
 import { type Store, type Write, corrupt, put } from '../storage/store.ts';
 import { type SystemPayload, type TableRows } from './table.ts';
 
 const EVENT = 0x79;
 const CONFIGURATION = 0x59;
+export const SYSTEM_COPY = 'system.jsonl';
+const NEWLINE = Uint8Array.of(0x0a);
 
 export interface SystemRow extends SystemPayload {
   readonly time: number;
@@ -57,6 +66,11 @@ export function readSystemEvent(rows: Pick<Store, 'get'>, version: number): Syst
   return value && decodeSystemRow(version, value);
 }
 
+/** The payload of the system event that this write stores, if any. */
+function systemPayloadIn(write: Write): Uint8Array | undefined {
+  return write.type === 'put' && write.key[0] === EVENT ? decodeSystemRow(0, write.value).payload : undefined;
+}
+
 export async function* readSystemEvents(
   rows: TableRows,
   from: number,
@@ -88,4 +102,39 @@ export function decodeSystemRow(version: number, value: Uint8Array): SystemRow {
   const reader = new ByteReader(value, (reason) => corrupt(`system event ${version}: ${reason}`));
   const [kind, time] = [reader.u8(), reader.u64()];
   return { version, kind, time, tenantId: reader.bytes(TENANT_ID_BYTES), payload: reader.rest() };
+}
+
+export interface SystemCopy {
+  /** Must resolve before the Store gets the writes. Undefined if they log no system event. */
+  readonly append: (writes: readonly Write[]) => Promise<void> | undefined;
+}
+
+const linesOf = (payloads: readonly Uint8Array[]) => concatAll(payloads.flatMap((one) => [one, NEWLINE]));
+
+/**
+ * Writes the copy again if it differs from the database, which also drops what was sealed since.
+ * Flushes run one at a time, and so do the calls of `append`.
+ */
+export async function openSystemCopy(
+  files: SegmentFiles,
+  store: Store,
+  sealedEnd: number,
+): Promise<SystemCopy> {
+  const unsealed: Uint8Array[] = [];
+  for await (const { payload } of readSystemEvents(store, sealedEnd, Number.MAX_SAFE_INTEGER))
+    unsealed.push(payload);
+  const expected = linesOf(unsealed);
+  let { length } = expected;
+  const found = await files.read(SYSTEM_COPY, 0, length + 1);
+  if (found ? !equalBytes(found, expected) : length > 0) {
+    await files.write(SYSTEM_COPY, 0, expected);
+    await files.truncate(SYSTEM_COPY, length);
+  }
+  return {
+    append(writes) {
+      const lines = linesOf(writes.flatMap((write) => systemPayloadIn(write) ?? []));
+      if (lines.length === 0) return undefined;
+      return files.write(SYSTEM_COPY, length, lines).then(() => void (length += lines.length));
+    },
+  };
 }

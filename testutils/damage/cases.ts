@@ -37,6 +37,7 @@ const NODE_FILES: Readonly<Record<string, FileKind>> = {
   tombstones: { folder: 'segments', pattern: /^0+300-\d+\.payloads$/, holds: 'derived', ...LOCAL },
   'open entries': { folder: 'segments', pattern: /^\d+\.entries$/, holds: 'entries', ...OPEN },
   'open payloads': { folder: 'segments', pattern: /^\d+\.payloads$/, holds: 'payloads', ...OPEN },
+  'system events': { folder: 'segments', pattern: /^system\.jsonl$/, holds: 'derived' },
   'db table': { folder: 'db', pattern: /\.ldb$/, holds: 'state' },
   'db log': { folder: 'db', pattern: /^\d+\.log$/, holds: 'state' },
   'db MANIFEST': { folder: 'db', pattern: /^MANIFEST-/, holds: 'state' },

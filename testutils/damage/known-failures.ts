@@ -10,30 +10,7 @@ export interface KnownFailure {
   readonly symptom: RegExp;
 }
 
-const DEAD_END = /^cannot resume: (no usable hint|the hints form a circle) after \[recover\]/;
-
-export const KNOWN_FAILURES: readonly KnownFailure[] = [
-  {
-    cause: 'nothing accepts the loss of a short or missing entries file of the open segment',
-    cases: /^lone node \/ open entries \/ (truncated|deleted)$/,
-    symptom: DEAD_END,
-  },
-  {
-    cause: 'qed recover does not cut the log before lost entries',
-    cases: /^lone node \/ (sealed entries \/|open entries \/ (body|footer))/,
-    symptom: /^cannot resume: no usable hint after \[recover\]: cannot read versions/,
-  },
-  {
-    cause: 'nothing rebuilds the database from the segments',
-    cases: /^lone node \/ db (?!FLOOR \/ deleted)/,
-    symptom: DEAD_END,
-  },
-  {
-    cause: 'the hints for a damaged WAL need a peer or an archive',
-    cases: /^lone node \/ WAL \/ (body|truncated|deleted)$/,
-    symptom: DEAD_END,
-  },
-];
+export const KNOWN_FAILURES: readonly KnownFailure[] = [];
 
 export function knownFailureOf({ name }: Case): KnownFailure | undefined {
   return KNOWN_FAILURES.find(({ cases }) => cases.test(name));

@@ -1,6 +1,6 @@
 // An operator who knows only what qed prints: runs the next command, and follows its hints.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { archiveFiles } from '../../src/archive/open-archive.ts';
 import { openDirectory } from '../../src/archive/store/directory.ts';
 import { hasCode, QedError } from '../../src/base/errors.ts';
@@ -79,6 +79,7 @@ export class Operator {
   /** The remedies so far. */
   readonly followed: string[] = [];
   hasAcceptedLoss = false;
+  #nodeId = NODE;
   #generation = 1;
   #keys = 1;
   readonly #peers: Server[] = [];
@@ -112,7 +113,7 @@ export class Operator {
       this.#peers.push(...(await Promise.all(site.peers.map((name) => startNode(site, name, 1)))));
     const isRebuilt = await takeRebuildRequest(join(site.path, this.directory), site.peers.length > 0);
     if (isRebuilt) await until('the peers have a leader', () => this.#peers.every(isReady));
-    const more = isRebuilt ? { isRebuilt, ...joining(...this.#peers) } : {};
+    const more = { nodeId: this.#nodeId, ...(isRebuilt && { isRebuilt, ...joining(...this.#peers) }) };
     const server = (this.server ??= await startNode(site, this.directory, this.#generation, more));
     await until('the node is ready or has failed', () => {
       const { error } = server.node.health.status();
@@ -172,7 +173,7 @@ export class Operator {
     const directory = from === undefined ? this.directory : `recovered${generation}`;
     const archive = hasArchive ? openDirectory(join(path, 'archive')) : undefined;
     const files = from === undefined ? undefined : archiveFiles(openDirectory(join(path, from)));
-    const { trust } = await recover({
+    const { trust, to = directory } = await recover({
       path: join(path, directory),
       trust: readFileSync(join(path, 'trust.txt'), 'utf8'),
       signer: writeLogKey(path, generation),
@@ -182,8 +183,9 @@ export class Operator {
       now: Date.now,
     }).finally(() => Promise.all([archive?.close(), files?.close()]));
     writeFileSync(join(path, 'trust.txt'), trust);
+    if (from !== undefined) this.#nodeId = directory;
     this.site = { ...this.site, peers: [], ports: new Map() };
-    [this.directory, this.#generation, this.hasAcceptedLoss] = [directory, generation, true];
+    [this.directory, this.#generation, this.hasAcceptedLoss] = [basename(to), generation, true];
   }
 }
 

@@ -14,6 +14,11 @@ export interface StoppedWal {
   /** True if nothing can have been committed without this node. */
   readonly isOnlyVoter: boolean;
   readonly last: { readonly term: number; readonly index: number };
+  /** True if it has lost records that the database has applied. */
+  readonly isShort: boolean;
+  /** It has the records after `start` and up to `end`. */
+  readonly start: number;
+  readonly end: number;
   /** Records up to this index are known to be committed. Later ones may have been. */
   readonly commitIndex: number;
   /** The records after `from` and up to `to`, in groups of bounded size. */
@@ -50,6 +55,9 @@ export function readStoppedWal(wal: WriteAheadLog, nodeId: string, appliedIndex:
     isOnlyVoter: voters.size === 1 && voters.has(memberState.id) && !hasUnappliedVoter(memberState.index),
     // After a catch-up from peers, the database can be ahead of the WAL.
     last: { term: wal.last.term, index: Math.max(wal.last.index, appliedIndex) },
+    isShort: !memberState.isCatchingUp && appliedIndex > Math.max(wal.last.index, floor.database),
+    start: Math.max(wal.firstIndex - 1, floor.log),
+    end: wal.last.index,
     commitIndex: storage.initialState().hardState.commit,
     *records(from: number, to: number): Iterable<readonly CommittedRecord[]> {
       for (const entries of read(from >= floor.database ? Math.max(from, floor.log) : from, to))

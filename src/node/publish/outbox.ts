@@ -331,14 +331,15 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
 }
 
 /** The size and root of the last publication in the store of an outbox that is not open. */
-export async function lastPublishedHead(store: Store): Promise<TreeHead | undefined> {
-  const version = await lastPublished(store);
+export async function lastPublishedHead(store: Store, sizeMax?: number): Promise<TreeHead | undefined> {
+  const version = await lastPublished(store, sizeMax);
   if (version === undefined) return undefined;
   return { size: version + 1, root: store.get(encodeU64(version))?.slice(0, DIGEST_BYTES) };
 }
 
-async function lastPublished(store: Store): Promise<number | undefined> {
-  for await (const [key] of store.range({ reverse: true, limit: 1 })) return versionOf(key);
+async function lastPublished(store: Store, before?: number): Promise<number | undefined> {
+  const bound = before === undefined ? {} : { to: encodeU64(before) };
+  for await (const [key] of store.range({ ...bound, reverse: true, limit: 1 })) return versionOf(key);
   return undefined;
 }
 

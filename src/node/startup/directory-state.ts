@@ -17,6 +17,17 @@ const recoveryPlan = z.strictObject({
   /** The new trust file. */
   trust: z.string(),
   warnings: z.array(z.string()),
+  /** For a copy of a damaged directory: what was found there, and the erasures to log again. */
+  notes: z.array(z.string()).optional(),
+  erasures: z
+    .array(
+      z.strictObject({
+        ranges: z.array(z.tuple([z.int(), z.int()])),
+        reason: z.string(),
+        tenant: z.string().optional(),
+      }),
+    )
+    .optional(),
 });
 export type RecoveryPlan = z.output<typeof recoveryPlan>;
 

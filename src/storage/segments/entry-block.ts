@@ -228,6 +228,33 @@ function skipLink(bytes: Uint8Array, start: number): number {
   return at;
 }
 
+/** Consumes one packed event, and returns the offset after it. Throws if the bytes end first. */
+export function skipEvent(reader: ByteReader, bytes: Uint8Array): number {
+  const flags = reader.u8();
+  for (let field = 0; field < FIELDS; field++)
+    if (flags & (1 << field)) reader.skip(fieldBytes(field, bytes, reader.offset));
+  reader.skip(DIGEST_BYTES);
+  reader.skip(flags & VERBATIM ? reader.u32() : SALT_BYTES);
+  if (flags & VERBATIM) return reader.offset;
+  let at = skipLink(bytes, reader.offset);
+  for (let list = 0; list < 2; list++)
+    for (let left = bytes[at++] ?? 0; left > 0; left--) at = skipLink(bytes, at + LABEL_DIGEST_BYTES);
+  reader.skip(at - reader.offset);
+  return at;
+}
+
+/**
+ * The next offset at which a block of valid events can begin, or -1. Its first event has all
+ * shared fields, and the first two bytes of its time are zero until the year 10889.
+ */
+export function findBlockStart(bytes: Uint8Array, from: number): number {
+  const [flags, timeAt] = [VERBATIM - 1, 1 + FIELD_BYTES[0]!];
+  let at = bytes.indexOf(flags, from);
+  while (at >= 0 && (bytes[at + timeAt] !== 0 || bytes[at + timeAt + 1] !== 0))
+    at = bytes.indexOf(flags, at + 1);
+  return at;
+}
+
 // For each event, a block's table has the offsets of the shared fields, the offset of the event
 // digest, and the size of the header (0 if verbatim).
 const [DIGEST, HEADER_BYTES, COLUMNS] = [FIELDS, FIELDS + 1, FIELDS + 2];
