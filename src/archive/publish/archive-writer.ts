@@ -20,6 +20,8 @@ export interface PublishedLog extends LocalSegments, LogEffects {
   readonly checkpoint: () => string | undefined;
   /** Whether the object has a payload that one of the archive's sealed segments is missing. */
   readonly isNeeded: (name: string, segments: readonly Part[]) => Promise<boolean>;
+  /** Reads the local files of the object's segment, and tells if their payloads are damaged. */
+  readonly isDamagedLocally: (name: string) => Promise<boolean>;
 }
 
 export interface Transaction {
@@ -194,7 +196,9 @@ export class ArchiveWriter {
 
   /** Returns false if an object remains for another reason than Object Lock. */
   async #sweep(isSelected = (_name: string) => true): Promise<boolean> {
-    const kept = new Set(await this.#run(this.#manifest.sweep(isSelected)));
+    // A corrupt block is not listed as missing yet, and its payloads may never have been committed.
+    const remove = async (name: string) => !(await this.#log.isDamagedLocally(name)) && this.#remove(name);
+    const kept = new Set(await runSteps(this.#manifest.sweep(isSelected), { ...this.#effects, remove }));
     for (const name of this.#locked.keys())
       if (isSelected(name) && !kept.has(name)) this.#locked.delete(name);
     return [...kept].every((name) => !isPayloads(name) || this.#locked.has(name));

@@ -17,7 +17,7 @@ import {
 import { restore } from '../maintenance/restore.ts';
 import { hasMissing, salvageFor } from '../maintenance/unreferenced-objects.ts';
 import { type Node } from '../node.ts';
-import { segmentOf } from '../maintenance/repair/local-repair.ts';
+import { checkFiles, segmentOf } from '../maintenance/repair/local-repair.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { unlessLost } from '../../storage/sealed/gaps.ts';
 
@@ -46,6 +46,11 @@ export function publishedLog(
     revision: (range) => sealed.revision(range),
     restoreFrom: (name) => restoreFrom(state, store, name),
     isNeeded: (name, segments) => isNeeded(state, store, name, segments),
+    async isDamagedLocally(name) {
+      const object = parseObjectName(name);
+      if (object?.kind !== 'payloads' || object.first < sealed.evictedEnd) return false;
+      return (await checkFiles(state, segmentOf(state, object.first)))?.kind === 'payloads';
+    },
     async hasErasure({ first, end }) {
       for await (const { kind } of state.systemEvents(first, end)) if (kind === KIND.erasure) return true;
       return false;
