@@ -58,11 +58,16 @@ const at = ({ path }: TestCluster, name: string): string => join(path, 'a', name
 const remove = (cluster: TestCluster, name: string) => rmSync(at(cluster, name), { recursive: true });
 
 /** Returns the number of events in the block, which a flush may have ended early. */
-function damageBlock(cluster: TestCluster, version: number, edit: (block: Uint8Array) => void): number {
-  const bytes = new Uint8Array(readFileSync(at(cluster, ENTRIES)));
+function damageBlock(
+  cluster: TestCluster,
+  version: number,
+  edit: (block: Uint8Array) => void,
+  name = ENTRIES,
+): number {
+  const bytes = new Uint8Array(readFileSync(at(cluster, name)));
   const run = scanEntries(bytes, 0).runs.find(({ first }) => first === version)!;
   edit(run.bytes);
-  writeFileSync(at(cluster, ENTRIES), bytes);
+  writeFileSync(at(cluster, name), bytes);
   return run.end - run.first;
 }
 
@@ -164,4 +169,17 @@ it('never drops what the archive has, and never overwrites a node', () =>
     expect(existsSync(join(to, ENTRIES))).toBe(true);
     expect(await recoverIn(cluster, 'a', consent)).toMatchObject({ cut: 0 });
     expect(await servedBy(cluster)).toEqual([]);
+  }));
+
+it('reads past the tiles of a sealed file, and corrects a bit next to them', () =>
+  withTestCluster(async (cluster) => {
+    const server = await cluster.start('a', { segmentLength: 512 });
+    await append(server, 1, 600);
+    const sealed = () => readdirSync(at(cluster, 'segments')).find((name) => /-\d+\.entries$/.test(name));
+    await until('it is sealed', () => sealed() !== undefined && !existsSync(at(cluster, ENTRIES)));
+    await cluster.stop(server);
+    damageBlock(cluster, 256, (block) => (block[0]! ^= 1), `segments/${sealed()!}`);
+    remove(cluster, 'raft');
+    expect(await recoverIn(cluster, 'a', consent)).toMatchObject({ cut: 601 });
+    expect(await servedBy(cluster)).toEqual(versionsFrom(1, 600));
   }));
