@@ -1,5 +1,9 @@
 // Tracks where payloads have changed: durably for full segments, whose sealed files must follow,
 // and in memory for the tail, which an archive must upload again.
+//
+// Sealing and uploading take long, and do not block erasures. So each change gets a revision, which
+// such a task reads before it starts. If a higher one exists when it ends, its result may lack that
+// change, and the work is repeated. Revisions need not survive a restart, because no task does.
 import { type VersionRange } from '../sealed/object.ts';
 import { type Store, del, put } from '../store.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
@@ -10,7 +14,7 @@ export class Changes {
   readonly #buffer: WriteBuffer;
   readonly #sealed: SealedFiles;
   readonly #size: () => number;
-  /** The latest revision, by the first version of a segment. */
+  /** The latest revision, by a segment's first version. `record` adds, and `settle` removes. */
   readonly #unsettled = new Map<number, number>();
   /** The latest revision, by unsealed bundle. All sealed versions share one. */
   readonly #bundles = new Map<number, number>();

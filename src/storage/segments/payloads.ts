@@ -1,5 +1,9 @@
 // Payload segments: buffering, erasure, expiry and the list of missing payloads. Removing payloads
 // from a file also drops the cache, so no copy of an erased payload outlives its file.
+//
+// A new payload is pending, then flushing, then in an unsealed file, and finally in a sealed one.
+// Reads look in that order, so it is visible throughout. Apply must not wait for files, so an
+// erasure only writes rows: a mark that every read checks, and a job for `purge`.
 import { ByteWriter } from '../../base/bytes.ts';
 import { Lru } from '../../base/lru.ts';
 import { despiteDamage } from '../sealed/damage.ts';
@@ -69,14 +73,20 @@ export class Payloads {
   readonly #held = new WeakMap<object, number>();
   /** Rows of sparse reads, which decompress a block for each. Scans bypass it. */
   #cache = createCache();
+  /** Filled by `add`, until `cut` moves them to `#flushing`. */
   #pending = new Map<number, NewPayload>();
+  /** Owned by the flush in progress, whose commit empties it. An erasure leaves it alone. */
   #flushing = new Map<number, NewPayload>();
   /** No later version is in an unsealed file, so appends need no lookup. */
   #lastStored = -1;
+  /** The same for the files that existed at the start. Only `load` sets it. */
   #lastStoredBundle = -1;
+  /** Upper bounds that save lookups. They never decrease. */
   #lastErased = -1;
   #lastMissingBundle = -1;
+  /** The number of job rows. `erase` adds them, and `purge` removes them. */
   #purgeJobs = 0;
+  /** Counts erasures, so that a read notices one that was applied while it waited. */
   #erasures = 0;
   /** Added since the last cut. */
   pendingBytes = 0;

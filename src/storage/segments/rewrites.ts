@@ -1,6 +1,11 @@
 // Replaces files without blocking flushes: create the new ones, switch the Store's index in one
 // durable write, then delete the old ones. After a crash, opening deletes whichever files the index
 // does not name.
+//
+// Files are never edited in place, because a crash would leave blocks that match neither version.
+// Tasks run one at a time, because each computes its new files from the current ones: of two
+// overlapping tasks, the later commit would bring back what the earlier one has removed.
+import { assert } from '../../base/errors.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { type Store } from '../store.ts';
 import { type WriteBuffer } from '../write-buffer.ts';
@@ -19,8 +24,9 @@ export class Rewrites {
   readonly #store: Store;
   readonly #buffer: WriteBuffer;
   readonly #files: SegmentFiles;
-  /** Files outside the index that may exist. */
+  /** Files outside the index that may exist. Only the running task changes them. */
   readonly #unreferenced = new Set<string>();
+  #isRunning = false;
   /** True if a deletion has failed. The next task repeats it. */
   hasLeftovers = false;
 
@@ -35,24 +41,29 @@ export class Rewrites {
     return this.#tasks.run(async () => {
       await this.#buffer.flush({ durable: true });
       await this.#deleteUnreferenced();
+      this.#isRunning = true;
       try {
         return await task();
       } catch (error) {
         // Frees the space of unfinished files. If that fails too, the next task repeats it.
         await this.#deleteUnreferenced().catch(() => undefined);
         throw error;
+      } finally {
+        this.#isRunning = false;
       }
     });
   }
 
   /** Only within `run`. The next `commit` must add the file to the index. */
   create(name: string, bytes: Uint8Array): Promise<void> {
+    assert(this.#isRunning, 'a file was created outside a rewrite');
     this.#unreferenced.add(name);
     return this.#files.write(name, 0, bytes);
   }
 
   /** Only within `run`. Buffered rows become durable before the changes. */
   async commit(plan: () => readonly IndexChange[]): Promise<void> {
+    assert(this.#isRunning, 'the index was changed outside a rewrite');
     await this.#buffer.flush({ durable: false });
     await this.indexLock.run(async () => {
       const changes = plan();
