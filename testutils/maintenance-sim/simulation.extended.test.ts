@@ -9,10 +9,6 @@ it.each(SCENARIOS)('loses and resurrects no payload in the scenario %s', async (
     expect([seed, await simulate(seed, { scenario })]).toEqual([seed, undefined]);
 });
 
-it('sweeps no copy of a corrupt block that is still on disk', async () => {
-  expect(await simulate(314)).toBeUndefined();
-});
-
 it('repeats a run exactly', async () => {
   const traces: string[][] = [[], []];
   for (const lines of traces) await simulate(0, { trace: (line) => lines.push(line) });

@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto';
 import { urlOf, type Cluster } from '../../../cmd/cluster/local/layout.ts';
 import { SKEW_MS } from '../../../src/protocol/limits.ts';
-import { setClocks } from './clock.ts';
 import { request, tryRequest } from './requests.ts';
 
 const TENANT = 'expiring';
@@ -33,7 +32,7 @@ export class ExpiringEvents {
     this.#cluster = cluster;
   }
 
-  /** The nodes' clocks must be `BACKDATING_MS` behind. Corrects them; returns the payload. */
+  /** The nodes' clocks must be `BACKDATING_MS` behind. Returns the payload. */
   async preload(): Promise<Buffer> {
     const cluster = this.#cluster;
     const url = urlOf(cluster.nodes[0]!);
@@ -42,7 +41,6 @@ export class ExpiringEvents {
     const events = Array.from({ length: EXPIRING_EVENTS }, () => ({ event, tenant: TENANT }));
     await request(cluster, `${url}/events/bulk`, { body: { events } });
     this.#periods.push({ event, dueAt: Date.now() - BACKDATING_MS + LIFETIME_MS + SKEW_MS });
-    setClocks(cluster.directory, [], 0);
     return Buffer.from(event);
   }
 

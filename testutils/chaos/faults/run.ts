@@ -108,6 +108,7 @@ async function run(directory: string): Promise<string[]> {
     await startAll(created);
     const expiring = new ExpiringEvents(cluster);
     const firstExpiring = await expiring.preload();
+    setClocks(directory, [], 0);
     await waitForArchive(archive, EXPIRING_EVENTS, RECOVERY.limitMs);
     if ((await objectsContaining(archive.store, [firstExpiring])).length === 0)
       throw new Error('cannot verify expiry: the search does not find the payloads before they expire');
