@@ -185,7 +185,7 @@ function runFaults(world: World, random: Random, hasRollbacks: boolean, { Writer
 function settle(world: World, random: Random): void {
   const leader = new Leader(world, random);
   leader.applied = world.size;
-  function complete(steps: Steps<void>): void {
+  function complete(steps: Steps<unknown>): void {
     for (let step = steps.next(); !step.done;) step = steps.next(world.execute(step.value, world.size));
   }
   if (world.manifest && world.manifest.sequence < world.floor) {

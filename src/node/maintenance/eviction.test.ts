@@ -64,6 +64,8 @@ async function openPair(path: string, alter: Alter) {
     raiseFloor: (sequence) => Promise.resolve(void (floor.sequence = sequence)),
     hasEvicted: () => Promise.resolve(false),
     isPrefix: () => Promise.resolve(true),
+    isDamagedLocally: () => Promise.resolve(false),
+    isNeeded: () => Promise.resolve(false),
     hasErasure: () => Promise.resolve(false),
     restoreFrom: () => Promise.resolve(),
     lastCheckpoint: () => Promise.resolve(undefined),
