@@ -21,7 +21,13 @@ import { ReplicatedLog } from './replicated-log.ts';
 import { virtualProcess, type VirtualProcess } from './virtual-process.ts';
 
 /** Sequences of faults that chance alone would rarely produce. Every run may include them. */
-export const SCENARIOS = ['failed-commit', 'slow-purge', 'late-upload', 'evicted-gap'] as const;
+export const SCENARIOS = [
+  'failed-commit',
+  'slow-purge',
+  'late-upload',
+  'evicted-gap',
+  'corrupt-block',
+] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
 export interface SimulationOptions {
@@ -144,6 +150,7 @@ class Simulation implements World {
     await this.#append(3);
     await sleep(2_000);
     if (scenario === 'evicted-gap') return this.#evictGap(member);
+    if (scenario === 'corrupt-block') return this.#sweepBesideCorruption(member);
     if (scenario === 'failed-commit') this.#disturbBucket('failing commits', 5_000);
     if (scenario === 'late-upload') this.#disturbBucket('late uploads', 2_000);
     await this.#append(3);
@@ -172,6 +179,20 @@ class Simulation implements World {
     if (this.#random.chance(0.5)) await this.#erase(this.events.at(-SEGMENT_EVENTS - 4));
     else this.#log.elect();
     await sleep(3_000);
+  }
+
+  /** An erasure sweeps the only copy of a corrupt block that no rewrite has dropped yet. */
+  async #sweepBesideCorruption(member: Member): Promise<void> {
+    this.bucket.failsSweeps = true;
+    await this.#erase(this.events.at(-1));
+    await sleep(2_000);
+    this.#disturbBucket('failing commits', 3_000);
+    await this.#append(3);
+    await sleep(2_000);
+    const event = this.events.at(-1);
+    if (event) await this.#flipBit(event, member);
+    this.bucket.failsSweeps = false;
+    await sleep(20_000);
   }
 
   #markExpired(): void {
