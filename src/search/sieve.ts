@@ -1,0 +1,92 @@
+// A sieve shows from raw bytes that a query is false for an event. It never shows that an event
+// matches: whatever passes is verified and evaluated. It is plain data, so a node can run it
+// without knowing the query language.
+//
+// It rests on one fact. Unless a text is doubtful, each run of needle characters in any of its
+// readings is also in its bytes: parsing, unescaping and normalizing can only cut such runs.
+import { type Query, type Term } from './parse.ts';
+
+/**
+ * An AND of ORs of needles, none of them empty. A needle may be in the payload or in the name of a
+ * label, in any case. The near misses of a query have its needles, so they pass too.
+ */
+export type Sieve = readonly (readonly string[])[];
+
+export const SIEVE_CLAUSES_MAX = 8;
+export const CLAUSE_NEEDLES_MAX = 128;
+const NEEDLE_CHARS_MAX = 64;
+/** The unreserved characters of URLs, which encoders have no reason to escape. */
+export const NEEDLE: RegExp = new RegExp(`^[a-z0-9._-]{1,${NEEDLE_CHARS_MAX}}$`);
+/** A letter before a mark may be written as one character with it. */
+const RUNS = /[\w.-]+(?!\p{M})/gu;
+const DATE_PART = /^[\d-]*$/;
+
+/** The needle characters, and the two that start an escape in the next reading. */
+const HIDDEN = '(?:2[de]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|25|5c)';
+const JSON_ESCAPE = new RegExp(String.raw`\\u(?:00${HIDDEN}|212a|017f)`, 'i');
+const URL_ESCAPE = new RegExp(`%(?:${HIDDEN}|e2%84%aa|c5%bf)`, 'i');
+/** The Kelvin sign and the long s, which equal k and s if case is ignored. */
+const FOLDED = ['\u212a', '\xe2\x84\xaa', '\u017f', '\xc5\xbf'];
+const PARTIAL = /qed:(?:truncated|invalid)/;
+
+/**
+ * Undefined if every event must be evaluated. `mayBeDate` is false only of a field that has never
+ * had a date rule, whose values are UTC days that a payload need not contain.
+ */
+export function sieveOf(query: Query, mayBeDate: (field: string) => boolean = () => true): Sieve | undefined {
+  const clauses = clausesOf(query, mayBeDate);
+  return clauses.length > 0 ? clauses : undefined;
+}
+
+/** The most selective clause comes first. */
+function clausesOf(query: Query, mayBeDate: (field: string) => boolean): Sieve {
+  if (query.type === 'not') return [];
+  if (!('operands' in query)) return best(needlesOf(query, mayBeDate).map((needle) => [needle]));
+  const operands = query.operands.map((operand) => clausesOf(operand, mayBeDate));
+  if (query.type === 'and') return best(operands.flat());
+  if (operands.some(({ length }) => length === 0)) return [];
+  const union = [...new Set(operands.flatMap(([first]) => first!))];
+  return union.length > 0 && union.length <= CLAUSE_NEEDLES_MAX ? [union] : [];
+}
+
+function best(clauses: Sieve): Sieve {
+  const shortest = (clause: readonly string[]) => Math.min(...clause.map(({ length }) => length));
+  return clauses.toSorted((a, b) => shortest(b) - shortest(a)).slice(0, SIEVE_CLAUSES_MAX);
+}
+
+/** The name of a field is no needle: it may be a rule's, or misspelled, which a note reports. */
+function needlesOf(term: Term, mayBeDate: (field: string) => boolean): readonly string[] {
+  const literals = literalsOf(term);
+  if ('field' in term && DATE_PART.test(literals.join('')) && mayBeDate(term.field)) return [];
+  const runs = literals.flatMap((literal) => literal.match(RUNS) ?? []);
+  return runs.map((run) => run.slice(0, NEEDLE_CHARS_MAX).toLowerCase());
+}
+
+/** Numbers and addresses have none, because they can be written in many ways. */
+function literalsOf(term: Term): readonly string[] {
+  if ('literals' in term) return term.literals;
+  if ('value' in term) return [term.value];
+  return term.type === 'label' ? [term.label] : [];
+}
+
+/** True if the text may hide a needle, or is only a part of a record. It passes every sieve. */
+export function isDoubtful(text: string): boolean {
+  return (
+    (text.includes('\\u') && JSON_ESCAPE.test(text)) ||
+    (text.includes('%') && URL_ESCAPE.test(text)) ||
+    FOLDED.some((letter) => text.includes(letter)) ||
+    PARTIAL.test(text)
+  );
+}
+
+/**
+ * Returns a test for the payload of a client event together with the names of all its labels, plain
+ * or as JSON. False means that the query is false. The bytes may be decoded as Latin-1 or as UTF-8.
+ * A text passes if any part of it does, so one call can exclude a whole block.
+ *
+ * The caller must let system events pass, and events whose payload or label names it lacks.
+ */
+export function compileSieve(sieve: Sieve): (text: string) => boolean {
+  const clauses = sieve.map((needles) => new RegExp(needles.join('|').replaceAll('.', '\\.'), 'i'));
+  return (text) => clauses.every((clause) => clause.test(text)) || isDoubtful(text);
+}
