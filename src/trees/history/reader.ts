@@ -23,7 +23,7 @@ import {
   TILE_WIDTH,
   tilePosition,
 } from './position.ts';
-import { fullTileNode, openStoredTile, STORED_TILE_BYTES, tileNode } from './tile.ts';
+import { fullTileNode, openStoredTile, STORED_TILE_BYTES, storedTileNode, tileNode } from './tile.ts';
 
 export interface HistoryView {
   readonly hash: Hash;
@@ -139,22 +139,30 @@ export function bundleEntries({ history, reader }: HistoryView, bundle: number):
 
 type Nodes = (subtree: Subtree) => Uint8Array;
 
+/**
+ * Only the newest tiles of each level are expanded and cached, which saves hashing when they are
+ * read again. Older ones would be evicted first, and expanding one costs more than its few hashes.
+ */
+const EXPANDED_TILES = 1536;
+
 /** Returns a function that reads nodes of the tree. */
 function nodesOf(view: HistoryView): Nodes {
   const { hash, history, reader } = view;
   /** The last full tile of each level. Consecutive nodes of a proof mostly share it. */
-  const last: { readonly tile: number; readonly rows: Uint8Array }[] = [];
-  const open = (level: number, tile: number): Uint8Array =>
-    cached(view, level, tile, () =>
-      openStoredTile(readStored(reader, tileKey(level, tile), STORED_TILE_BYTES)),
-    );
+  const last: { readonly tile: number; readonly bytes: Uint8Array }[] = [];
+  function open(level: number, tile: number, isExpanded: boolean): Uint8Array {
+    const read = (): Uint8Array => readStored(reader, tileKey(level, tile), STORED_TILE_BYTES);
+    return isExpanded ? cached(view, level, tile, () => openStoredTile(read())) : read();
+  }
   return (subtree) => {
     const { level, tile, row, position } = tilePosition(subtree);
     const growing = history.edge[level];
     assert(growing !== undefined, 'a node is above the root');
-    if (tile === edgeTile(history.size, level)) return tileNode(growing, row, position);
-    if (last[level]?.tile !== tile) last[level] = { tile, rows: open(level, tile) };
-    return fullTileNode(hash, last[level].rows, row, position);
+    const age = edgeTile(history.size, level) - tile;
+    if (age === 0) return tileNode(growing, row, position);
+    const isExpanded = view.cache !== undefined && age <= EXPANDED_TILES;
+    if (last[level]?.tile !== tile) last[level] = { tile, bytes: open(level, tile, isExpanded) };
+    return (isExpanded ? fullTileNode : storedTileNode)(hash, last[level].bytes, row, position);
   };
 }
 

@@ -29,6 +29,7 @@ export interface GrowingTile extends Tile {
 
 export const ROWS_BYTES = (2 * TILE_WIDTH - 2) * DIGEST_BYTES;
 
+const STORED_ROW_STEP = 3;
 /** The first slot of each row that a stored tile keeps. */
 const storedRows: ReadonlyMap<number, number> = new Map([
   [0, 0],
@@ -125,6 +126,18 @@ export function storedTile(tile: Tile): Uint8Array {
     value.set(tile.rows.bytes.subarray(from * DIGEST_BYTES, to * DIGEST_BYTES), slot * DIGEST_BYTES);
   }
   return value;
+}
+
+const scratch = new Uint8Array(4 * DIGEST_BYTES);
+
+/** A node of a full tile, straight from the bytes that the store keeps of it. */
+export function storedTileNode(hash: Hash, stored: Uint8Array, row: number, position: number): Uint8Array {
+  const above = row % STORED_ROW_STEP;
+  const slot = storedRows.get(row - above)! + (position << above);
+  if (above === 0) return hashAt(stored, slot);
+  for (let i = 0; i < DIGEST_BYTES << above; i++) scratch[i] = stored[slot * DIGEST_BYTES + i]!;
+  for (let pairs = 1 << (above - 1); pairs > 0; pairs >>= 1) pairHashesTo(hash, scratch, 0, pairs, 0);
+  return hashAt(scratch, 0);
 }
 
 /**
