@@ -9,7 +9,7 @@ import { DamageError } from '../sealed/damage.ts';
 import { type Block } from '../sealed/object.ts';
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { groupBy } from '../segments/layout.ts';
-import { decodePayloads, sizeOf, type PayloadBlock } from '../segments/payload-block.ts';
+import { decodePayloads, encodeReads, sizeOf, type PayloadBlock } from '../segments/payload-block.ts';
 import { type StoredPayload } from '../segments/types.ts';
 import { type LoaderParts } from './entry-loader.ts';
 import { BlockFetch, localReader, readBlockSync, relocating, type NamedObject } from './fetch-blocks.ts';
@@ -95,11 +95,9 @@ export class PayloadLoader {
   /** Undefined if this thread must read the blocks, which also reports any damage. */
   async #readInThread(groups: ReturnType<typeof groupByBlock>, requested: readonly number[]) {
     if (groups.length < THREAD_BLOCKS_MIN) return undefined;
-    const reads = groups.map(({ block: { name, offset, length, plainBytes, versions }, slots }) => {
-      return { name, offset, length, plainBytes, versions, wanted: slots.map((i) => requested[i]!) };
-    });
-    const bytes = reads.reduce((sum, { plainBytes }) => sum + plainBytes, 0);
-    const block = await this.#parts.files.pools?.read(reads, bytes);
+    const reads = groups.map(({ block, slots }) => ({ block, wanted: slots.map((i) => requested[i]!) }));
+    const bytes = reads.reduce((sum, { block }) => sum + block.plainBytes, 0);
+    const block = await this.#parts.files.pools?.read(encodeReads(reads), bytes);
     return (
       block &&
       decodePayloads(

@@ -4,10 +4,9 @@ import { fieldOf } from '../../base/json.ts';
 import { Lru } from '../../base/lru.ts';
 import { createPool, poolSize, startWorker } from '../../base/workers.ts';
 import { diskError, type Disk, type DiskFile, type DiskReader } from '../disk.ts';
+import { OPEN_FILES_MAX } from '../open-files.ts';
 import { nodeCodec } from '../sealed/codec-node.ts';
-import { type SegmentFiles } from './types.ts';
-
-export const OPEN_FILES_MAX = 64;
+import { type PayloadJob, type SegmentFiles } from './types.ts';
 
 /** Separate, so that a flush never waits for a seal. Each thread outpaces the appends of a node. */
 const pools: Omit<NonNullable<SegmentFiles['pools']>, 'read'> = {
@@ -15,9 +14,12 @@ const pools: Omit<NonNullable<SegmentFiles['pools']>, 'read'> = {
   hash: createPool(poolSize(1), () => startWorker('hashing-thread', import.meta.url)),
 };
 
-const readPayloads = createPool<object, Uint8Array>(poolSize(2), () =>
+const readPayloads = createPool<PayloadJob, Uint8Array>(poolSize(2), () =>
   startWorker('payload-thread', import.meta.url),
 );
+
+/** See `PayloadJob`. The threads serve all directories of this process. */
+let generation = 0;
 
 /** Lets tests with real processes seal small logs. */
 function segmentLengthForTests(): number | undefined {
@@ -56,8 +58,9 @@ async function readRange(disk: Disk, path: string, position: number, length: num
 }
 
 /** The caller must have exclusive use of the directory, normally through the lock of the Store. */
-export function diskFiles(disk: Disk, directory: string): SegmentFiles {
-  const readers = new Lru<string, DiskReader>(OPEN_FILES_MAX, { dispose: (reader) => reader.close() });
+export function diskFiles(disk: Disk, directory: string, openFilesMax = OPEN_FILES_MAX): SegmentFiles {
+  generation += 1;
+  const readers = new Lru<string, DiskReader>(openFilesMax, { dispose: (reader) => reader.close() });
   const pathOf = (name: string): string => `${directory}/${name}`;
   let isClosed = false;
 
@@ -86,7 +89,7 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
 
   return {
     ...nodeCodec,
-    pools: { ...pools, read: (reads, bytes) => readPayloads({ directory, reads }, bytes) },
+    pools: { ...pools, read: (reads, bytes) => readPayloads({ directory, generation, ...reads }, bytes) },
     segmentLength: segmentLengthForTests(),
     list: () =>
       attempt('list', '', async () => {
@@ -129,6 +132,7 @@ export function diskFiles(disk: Disk, directory: string): SegmentFiles {
         });
         // Until now a read could open it, and a descriptor keeps erased payloads on the disk.
         readers.delete(name);
+        generation += 1;
         await disk.syncDirectory(directory);
       }),
     close() {

@@ -8,7 +8,7 @@ import { frame, unframe, type BlockCodec } from '../sealed/codec.ts';
 import { decoding } from '../sealed/damage.ts';
 import { decodeBlock, parserOf, type Block } from '../sealed/object.ts';
 import { bundleOf, type BlockLocation } from './layout.ts';
-import { type NewPayload, type PlainBlock, type StoredPayload } from './types.ts';
+import { type NewPayload, type PayloadReads, type PlainBlock, type StoredPayload } from './types.ts';
 
 export const BLOCK_BYTES = 8 * 1024;
 /** Above the largest event with its names. Bounds the memory that a forged block can claim. */
@@ -119,6 +119,46 @@ export function payloadBlock(
     return (version) => decoding(block, () => rowOf(version));
   }
   return block;
+}
+
+export interface BlockRead {
+  readonly block: PayloadBlock;
+  /** Versions of the block. */
+  readonly wanted: readonly number[];
+}
+
+/** Varints for each block: name, offset, length, plain bytes, first version, rows, wanted rows. */
+export function encodeReads(reads: readonly BlockRead[]): PayloadReads {
+  const names: string[] = [];
+  const out = new ByteWriter(24 * reads.length);
+  for (const { block, wanted } of reads) {
+    if (names.at(-1) !== block.name) names.push(block.name);
+    out
+      .varint(names.length - 1)
+      .varint(block.offset)
+      .varint(block.length)
+      .varint(block.plainBytes);
+    out.varint(block.first).varint(block.versions.length).varint(wanted.length);
+    for (const version of wanted) out.varint(block.versions.indexOf(version));
+  }
+  return { names, blocks: out.finish() };
+}
+
+/** Numbers the rows of each block from its first version on, as the result has no versions. */
+export function decodeReads(codec: BlockCodec, { names, blocks }: PayloadReads): BlockRead[] {
+  const reader = parserOf(blocks);
+  function list(item: (index: number) => number): number[] {
+    const items: number[] = [];
+    const count = reader.varint();
+    while (items.length < count) items.push(item(items.length));
+    return items;
+  }
+  return reader.repeat(() => {
+    const [name, offset, length] = [names[reader.varint()]!, reader.varint(), reader.varint()];
+    const [plainBytes, first] = [reader.varint(), reader.varint()];
+    const block = payloadBlock(codec, name, { offset, length, plainBytes, versions: list((i) => first + i) });
+    return { block, wanted: list(() => first + reader.varint()) };
+  });
 }
 
 /** Copies some of a block's versions. If they are all, it only checks the checksum. */

@@ -1,14 +1,17 @@
-import { readdirSync, truncateSync } from 'node:fs';
+import { existsSync, readdirSync, readlinkSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import { payloadsAt, storedAt } from '../../../testutils/fixtures/segments.ts';
 import { withThread } from '../../../testutils/fixtures/thread.ts';
 import { type Pool } from '../../base/workers.ts';
 import { type BundleHashes, type PackedBundle } from '../sealed/entries-object.ts';
 import { nodeDisk } from '../disk.ts';
+import { nodeCodec } from '../sealed/codec-node.ts';
+import { compressBlock, decodePayloads, encodeReads, payloadBlock } from './payload-block.ts';
 import { diskFiles } from './disk-files.ts';
 import { filesOf } from './sealed-files.ts';
 import { fullLog, STORED } from './sealing.suite.ts';
-import { type PayloadRead, type PlainBlock, type SegmentFiles } from './types.ts';
+import { type PayloadJob, type PayloadReads, type PlainBlock, type SegmentFiles } from './types.ts';
 
 const noThread = () => Promise.resolve(undefined);
 
@@ -47,10 +50,10 @@ it('seals the same objects with and without threads', async () => {
 
 it.each(['intact', 'erased', 'truncated'])('reads %s payloads in a thread', (state) =>
   withTempDir((directory) =>
-    withThread<object, Uint8Array>('src/storage/segments/payload-thread', async (thread) => {
+    withThread<PayloadJob, Uint8Array>('src/storage/segments/payload-thread', async (thread) => {
       const succeeded: boolean[] = [];
-      async function read(reads: readonly PayloadRead[], bytes: number) {
-        const block = await thread({ directory, reads }, bytes);
+      async function read(reads: PayloadReads, bytes: number) {
+        const block = await thread({ directory, generation: 0, ...reads }, bytes);
         succeeded.push(block !== undefined);
         if (state === 'erased') log.payloads.erase([25], 599);
         return block;
@@ -68,6 +71,36 @@ it.each(['intact', 'erased', 'truncated'])('reads %s payloads in a thread', (sta
       );
       if (state === 'truncated') expect(rows).toMatchObject({ code: 'block-damaged' });
       else expect(JSON.stringify(rows)).toBe(JSON.stringify(expected));
+    }),
+  ),
+);
+
+function isOpen(path: string): boolean {
+  return readdirSync('/proc/self/fd').some((fd) => {
+    try {
+      return readlinkSync(`/proc/self/fd/${fd}`).includes(path);
+    } catch {
+      return false;
+    }
+  });
+}
+
+(existsSync('/proc/self/fd') ? it : it.skip)('neither reads nor keeps a file that was removed', () =>
+  withTempDir((directory) =>
+    withThread<PayloadJob, Uint8Array>('src/storage/segments/payload-thread', async (thread) => {
+      const path = `${directory}/file`;
+      async function replaceAndRead(generation: number) {
+        const row = { version: 7, payload: Uint8Array.of(generation), labels: [] };
+        const { bytes, ...content } = compressBlock(nodeCodec, [row]);
+        rmSync(path, { force: true });
+        writeFileSync(path, bytes);
+        const block = payloadBlock(nodeCodec, 'file', { ...content, offset: 0, length: bytes.length });
+        const rows = await thread({ directory, generation, ...encodeReads([{ block, wanted: [7] }]) }, 1);
+        return decodePayloads(rows!, [7])(7).payload[0];
+      }
+      expect([await replaceAndRead(1), await replaceAndRead(2)]).toEqual([1, 2]);
+      rmSync(path);
+      await until('the thread closes the file', () => !isOpen(path));
     }),
   ),
 );

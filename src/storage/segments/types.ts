@@ -8,7 +8,6 @@ import {
   type PayloadsDescriptor,
   type VersionRange,
 } from '../sealed/object.ts';
-import { type BlockLocation } from './layout.ts';
 import { type Gaps } from '../sealed/gaps.ts';
 
 /** Immutable: every change replaces the value. Reading a file that was replaced finds nothing. */
@@ -21,12 +20,17 @@ export interface SealedSegment extends VersionRange {
   readonly lost: Gaps;
 }
 
-/** A stored block, and the versions to take from it. */
-export interface PayloadRead extends BlockLocation {
-  readonly name: string;
-  readonly plainBytes: number;
-  readonly versions: readonly number[];
-  readonly wanted: readonly number[];
+/** Stored blocks, and the rows to take from each. Objects would be slow to send to a thread. */
+export interface PayloadReads {
+  readonly names: readonly string[];
+  /** See `encodeReads`. */
+  readonly blocks: Uint8Array;
+}
+
+export interface PayloadJob extends PayloadReads {
+  readonly directory: string;
+  /** Changes whenever a path may have lost its file, so that a thread closes what it kept open. */
+  readonly generation: number;
 }
 
 export interface StoredPayload {
@@ -56,7 +60,7 @@ export interface SegmentFiles extends BlockCodec {
   /** Threads for reads, `storedBlock` and `hashBundle`. */
   readonly pools?: {
     /** Returns the wanted rows as one uncompressed block. */
-    readonly read: Pool<readonly PayloadRead[], Uint8Array>;
+    readonly read: Pool<PayloadReads, Uint8Array>;
     readonly compress: Pool<readonly PlainBlock[], Uint8Array[]>;
     readonly hash: Pool<PackedBundle, BundleHashes>;
   };
