@@ -7,7 +7,7 @@ import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.
 import { queryPages, wantsPayloads, type QueryOptions, type QueryPage } from './query-pages.ts';
 import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';
 import { type Range } from '../verify/queries/range.ts';
-import { requireScope } from './read-scope.ts';
+import { requireScopeAt } from './read-scope.ts';
 import { saveProof } from './save.ts';
 import { type Session } from './session.ts';
 
@@ -82,8 +82,10 @@ async function* readEvents(
     progress.proven = from > to ? undefined : { from, to };
     progress.count = run.count;
   }
-  if (hasTenant(clausesOf(labels))) await requireScope(session, 'find', options);
+  let needsScope = hasTenant(clausesOf(labels));
   for await (const page of queryPages(session, labels, options)) {
+    if (needsScope) await requireScopeAt(session, 'find', options, page.pinned);
+    needsScope = false;
     if (options.keepProof === true) pages.push(page);
     // Before the events, because the caller may act on them, or leave the loop early.
     requireComplete(session, [countsCheck(countPayloads(page.events))]);

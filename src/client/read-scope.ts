@@ -1,8 +1,9 @@
 // Decides whose events a read covers. On a log with tenants, either guess would be a verified wrong
 // answer: all tenants disclose other customers' events, and the default tenant finds nothing.
 import { hasCode, QedError } from '../base/errors.ts';
+import { equalBytes } from '../crypto/encoding.ts';
 import { queryPages } from './query-pages.ts';
-import { type ReadScope, type Session, type TenantOption } from './session.ts';
+import { type AcceptedSnapshot, type ReadScope, type Session, type TenantOption } from './session.ts';
 
 export interface WideScope extends ReadScope {
   /** Reads every tenant. A client that has a tenant still reads only that one. */
@@ -32,6 +33,9 @@ export function tenantRequired(call: string, canReadAll: boolean): QedError {
   });
 }
 
+/** The root of the latest index in which each client has proven that there are no tenants. */
+const indexWithoutTenants = new WeakMap<Session, Uint8Array>();
+
 /** An unscoped read costs one more request, because a log can get its first tenant at any time. */
 export async function requireScope(
   session: Session,
@@ -40,8 +44,21 @@ export async function requireScope(
   canReadAll = false,
 ): Promise<void> {
   if (!isUnscoped(session, scope)) return;
-  for await (const { run } of queryPages(session, 'qed:tenant-secret', { limit: 0 }))
+  for await (const { run, pinned } of queryPages(session, 'qed:tenant-secret', { limit: 0 })) {
     if (run.count !== 0) throw tenantRequired(call, canReadAll);
+    indexWithoutTenants.set(session, pinned.signedSnapshot.snapshot.indexDigest);
+  }
+}
+
+/** For a read that has its snapshot. It costs no request while the log is unchanged. */
+export async function requireScopeAt(
+  session: Session,
+  call: string,
+  scope: ReadScope,
+  { signedSnapshot: { snapshot } }: AcceptedSnapshot,
+): Promise<void> {
+  const known = indexWithoutTenants.get(session);
+  if (!known || !equalBytes(known, snapshot.indexDigest)) await requireScope(session, call, scope);
 }
 
 /**

@@ -264,3 +264,16 @@ it('requires the scope of a read once the log has tenants', async () => {
   expect(await texts(own.search('of', { allTenants: true }))).toEqual(['of acme']);
   await expect(texts(own.find('a', { tenant: null }))).rejects.toThrow('the client has a named tenant');
 });
+
+it('finds without a scope in one request while the log is unchanged', async () => {
+  const inner = injectTransport(api.app);
+  let requests = 0;
+  const client = clientOf({ transport: (...request) => (requests++, inner(...request)) });
+  await client.add('of nobody', { labels: ['a'] });
+  await collect(client.find('a'));
+  requests = 0;
+  expect(await collect(client.find('a'))).toHaveLength(1);
+  expect(requests).toBe(1);
+  await clientOf().add('of acme', { labels: ['a'], tenant: 'acme' });
+  expect(await codeOfPromise(collect(client.find('a')))).toBe('tenant-required');
+});
