@@ -14,6 +14,7 @@ const TOOLS = {
     growth: 'bench/growth.ts',
     ingest: 'bench/ingest.ts',
     join: 'bench/join.ts',
+    pages: 'bench/pages.ts',
     reads: 'bench/reads.ts',
     storage: 'bench/storage.ts',
     tenants: 'bench/tenants.ts',

@@ -1,6 +1,8 @@
 // `npm run bench growth -- [--to N] [--every N] [--memory SIZE] [--archive]`: appends the audit
 // workload to one log, and prints a row after each interval. Ratios are to the first interval. Ends
 // with the time to restart after SIGKILL. Exits with 1 if a target is missed.
+//
+// Every row times pages alike: after sealing has ended, and after a pass that warms the caches.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -16,6 +18,7 @@ import {
   peakBytesOf,
   report,
   residentBytesOf,
+  untilIdle,
 } from './machine.ts';
 import { assertFullPage, BULK_CONNECTIONS, bulkRequests, startQed, type Qed } from './servers.ts';
 import { busyTenant } from './workload.ts';
@@ -56,8 +59,8 @@ await withProcesses(async (processes, directory) => {
     const rate = events / (await sendAll(qed, BULK_CONNECTIONS, bulkRequests(qed, events)));
     size += events;
     await assertFullPage(qed);
-    // Cold code would inflate the latency that the later ones are compared with.
-    if (!first) await pageLatency(qed, size);
+    await untilIdle(qed.pid());
+    await pageLatency(qed, size);
     const pageMs = await pageLatency(qed, size);
     first ??= { rate, pageMs };
     [rateRatio, pageRatio] = [rate / first.rate, pageMs / first.pageMs];

@@ -4,6 +4,7 @@ import { type RunningProcess } from '../e2e/harness/processes.ts';
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Linux clock ticks per second. */
 const TICKS_PER_SECOND = 100;
@@ -43,6 +44,15 @@ export function cpuSecondsOf(pid: number): number | undefined {
     return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
   } catch {
     return undefined;
+  }
+}
+
+/** Waits for a second in which the process uses little CPU, such as after sealing. Needs /proc. */
+export async function untilIdle(pid: number): Promise<void> {
+  for (let used = Infinity; used > 0.05;) {
+    const before = cpuSecondsOf(pid) ?? 0;
+    await sleep(1_000);
+    used = (cpuSecondsOf(pid) ?? 0) - before;
   }
 }
 

@@ -97,3 +97,19 @@ export const smallEvent = (): string => hex64().repeat(7).slice(0, 100);
 /** A tenant that fills a page of 50 in a log of this size. */
 export const busyTenant = (size: number): string =>
   `org_${1 + random.below(Math.min(TENANTS, Math.ceil(size / 600)))}`;
+
+/**
+ * Distinct labels in random order, each of which fills a page of 50 in a log of this size. They are
+ * the rarest such labels, so their events are spread over most of the log.
+ */
+export function rareLabels(size: number): string[] {
+  const labels = Object.entries({ 'actor:user': 20_000, 'target:res': 200_000 }).flatMap(([name, count]) => {
+    // This rank has about 100 events.
+    const last = Math.min(count, Math.ceil(size / Math.log(count) / 100));
+    return Array.from({ length: Math.ceil(last * 0.75) }, (_, at) => `${name}_${last - at}`);
+  });
+  return labels
+    .map((label) => ({ label, order: random.below(2 ** 30) }))
+    .sort((a, b) => a.order - b.order)
+    .map(({ label }) => label);
+}
