@@ -158,6 +158,7 @@ it.each([
   ['user=test', 'user=test_1 ruser=test', 'none'],
   ['user:*adm*', 'user=bo role=admin', 'none'],
   ['status>=400', 'path=/ status=404 ms=3', 'strict'],
+  ['a>1', 'a="b=x;a=7"', 'none'],
   ['s3:GetObject', '{"Action":["s3:GetObject"]}', 'strict'],
   ['error: failed', 'error: failed', 'strict'],
   ['pam_unix(sshd:auth) sshd[24200]', 'sshd[24200]: pam_unix(sshd:auth): check', 'strict'],

@@ -98,13 +98,15 @@ function splitsIdentifier(text: string, at: number): boolean {
 function hasPair(term: Extract<Term, { field: string }>, text: string): boolean {
   const splits = term.type === 'equals' ? splitsIdentifier : splitsWord;
   const name = fold(term.field);
+  let valueEnd = 0;
   return positions(text).some((start) => {
-    if (splits(text, start) || !text.startsWith(name, start)) return false;
+    if (start < valueEnd || splits(text, start) || !text.startsWith(name, start)) return false;
     const separator = /^(?:=| = |"?:[ \t]{0,8})/.exec(text.slice(start + name.length));
     if (!separator) return false;
     const at = start + name.length + separator[0].length;
     if (!('value' in term)) {
-      const [, ...forms] = /^(?:"([^"]*)|'([^']*)|([^\s"',;&)\]}]+))/.exec(text.slice(at)) ?? [];
+      const [whole = '', ...forms] = /^(?:"([^"]*)|'([^']*)|([^\s"',;&)\]}]+))/.exec(text.slice(at)) ?? [];
+      valueEnd = at + whole.length;
       return forms.some((value?: string) => value !== undefined && accepts(term, value));
     }
     const value = fold(term.value);
