@@ -101,6 +101,20 @@ describe('an OTLP record', () => {
     (text) => expect(decode(matchOf(text))['body']).toBe(text),
   );
 
+  const named = (bytes: number) => ({ a: { [`${'é'.repeat(60)}${'k'.repeat(bytes - 122)}`]: 1 } });
+  it.each([
+    named(129),
+    Object.fromEntries(Array.from({ length: 901 }, (_, i) => [`k${i}`, []])),
+    { a: ['\x7f'.repeat(200_000)] },
+    { '': { 'qed.tenant': 'other' } },
+  ])('has an object that a receiver would drop or misread as a string (%#)', (object) => {
+    expect(typeof decode(matchOf(JSON.stringify(object)))['body']).toBe('string');
+  });
+
+  it('has a field with the longest name', () => {
+    expect(decode(matchOf(JSON.stringify(named(128))))['body']).toEqual(named(128));
+  });
+
   it('has bytes, or the reason for a missing payload', () => {
     expect(decode(matchOf(Uint8Array.of(0xff)))['body']).toBe('/w==');
     expect(decode(matchOf(undefined))['body']).toEqual({ 'qed:payload': 'erased' });

@@ -66,6 +66,15 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
           outcome: n % 600 ? 'success' : 'denied',
         }));
         const { versions } = await client.addBulk([...events, 'plain text', '', Uint8Array.of(0xff), 'null']);
+        const large: number[] = [];
+        // At and beyond the limits at which VictoriaLogs acknowledges and drops a record.
+        for (const event of [
+          ...[126, 127].map((length) => ({ a: { ['k'.repeat(length)]: 1 } })),
+          ...[900, 1_001].map((length) => Object.fromEntries(Array.from({ length }, (_, i) => [i, []]))),
+          ...[190_000, 1_000_000].map((length) => ({ a: [`"${'\x7f'.repeat(length)}`] })),
+          new Uint8Array(2 ** 20).fill(0xff),
+        ])
+          large.push((await client.add(event)).version);
         const erase = ['erase', '--query', 'bob', '--reason', 'request', '--yes'];
         expect(await runQed([...erase, ...log])).toMatchObject({ exitCode: 0 });
 
@@ -98,7 +107,7 @@ itWith('victoria-logs', 'go install github.com/VictoriaMetrics/VictoriaLogs/app/
           expect((await delivered()).length).toBeLessThan(EVENTS);
 
           expect(await once(feed(receiver), 'exit')).toEqual([0, null]);
-          const all = [payment.version, secret.version, ...versions];
+          const all = [payment.version, secret.version, ...versions, ...large];
           await until('all events are searchable', async () => (await delivered()).length >= all.length);
           expect(await delivered()).toEqual(all);
           expect(await query('qed.tenant:=acme qed.labels:"account:42" user.name:=zoë')).toMatchObject([

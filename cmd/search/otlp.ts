@@ -13,8 +13,11 @@ import { parseStructured, type JsonValue } from './structured-payload.ts';
 const { Request, ResourceLogs, Resource, ScopeLogs, LogRecord, KeyValue, AnyValue } = MESSAGES;
 const { ArrayValue, KeyValueList } = MESSAGES;
 
-/** VictoriaLogs acknowledges, and then drops, a record with more than 1,000 fields. */
-const SCALARS_MAX = 900;
+// VictoriaLogs acknowledges, and then drops, a record with more than 1,000 fields, a field name of
+// more than 128 bytes, or more than 2 MiB. It encodes arrays again, at up to six times their size.
+const LEAVES_MAX = 900;
+const NAME_BYTES_MAX = 128;
+const MAP_BYTES_MAX = 200_000;
 /** A double preserves every decimal of this many digits. */
 const DOUBLE_DIGITS = 15;
 const [VARINT, FIXED64, SIZED] = [0, 1, 2];
@@ -64,10 +67,23 @@ function logRecord(match: Match): readonly Uint8Array[] {
 function body({ event, text, payload }: Match): Uint8Array {
   if (!event) return anyValue(new Map([['qed:payload', payload]]));
   if (text === undefined) return sized(AnyValue.bytesValue, event);
-  const { root, scalars = 0 } = parseStructured(text) ?? {};
-  // Receivers merge the members of a body with the attributes, which a writer must not forge.
-  const isMap = root instanceof Map && ![...root.keys()].some((name) => /^qed(?:$|[._])/.test(name));
-  return anyValue(isMap && scalars <= SCALARS_MAX ? root : text);
+  const root = event.length <= MAP_BYTES_MAX ? parseStructured(text) : undefined;
+  return anyValue(root instanceof Map && leavesOf(root) <= LEAVES_MAX && hasSafeNames(root) ? root : text);
+}
+
+/** Counts scalars and empty containers, each of which can become a field. */
+function leavesOf(value: JsonValue): number {
+  if (!(value instanceof Map || Array.isArray(value))) return 1;
+  return [...value.values()].reduce<number>((sum, member) => sum + leavesOf(member), 0) || 1;
+}
+
+/** Receivers join nested names with dots, and a writer must not forge an attribute with them. */
+function hasSafeNames(map: ReadonlyMap<string, JsonValue>, prefix = ''): boolean {
+  return [...map].every(([key, member]) => {
+    const name = prefix === '' ? key : `${prefix}.${key}`;
+    if (/^qed(?:$|[._])/.test(name) || Buffer.byteLength(name) > NAME_BYTES_MAX) return false;
+    return !(member instanceof Map) || hasSafeNames(member, name);
+  });
 }
 
 /** The fields of an AnyValue. Null has none. */

@@ -8,11 +8,6 @@ import { decodeJson, isUnicode } from '../../src/crypto/encoding.ts';
 export type JsonValue = null | boolean | string | { readonly number: string } | JsonContainer;
 export type JsonContainer = JsonValue[] | Map<string, JsonValue>;
 
-export interface Structured {
-  readonly root: JsonContainer;
-  readonly scalars: number;
-}
-
 /** Protobuf libraries stop at 100 nested messages, and OTLP needs three for each level. */
 const DEPTH_MAX = 30;
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]|[\w.+-]+/g;
@@ -22,12 +17,11 @@ const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]|[\w.+-]+/g;
  * member names, lone surrogates or numbers beyond the range of a double. Splunk refuses some
  * scalars as an event, and Vector an empty object.
  */
-export function parseStructured(text: string): Structured | undefined {
+export function parseStructured(text: string): JsonContainer | undefined {
   if (!/^\s*[[{]\s*[^\s\]}]/.test(text) || decodeJson(text) === undefined) return undefined;
   const top: JsonValue[] = [];
   const open: JsonContainer[] = [top];
   let name: string | undefined;
-  let scalars = 0;
   for (const token of text.match(TOKENS)!) {
     if (token === ']' || token === '}') {
       open.pop();
@@ -42,10 +36,9 @@ export function parseStructured(text: string): Structured | undefined {
       continue;
     } else parent.set(name, value);
     name = undefined;
-    if (!isContainer(value)) scalars++;
-    else if (open.push(value) > DEPTH_MAX + 1) return undefined;
+    if (isContainer(value) && open.push(value) > DEPTH_MAX + 1) return undefined;
   }
-  return isContainer(top[0]) ? { root: top[0], scalars } : undefined;
+  return isContainer(top[0]) ? top[0] : undefined;
 }
 
 function isContainer(value: JsonValue | undefined): value is JsonContainer {
