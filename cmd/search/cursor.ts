@@ -25,10 +25,6 @@ const selectionSchema = z.strictObject({
 const schema = selectionSchema.extend({
   format: z.literal(FORMAT),
   vkey: z.string(),
-  since: z.iso
-    .datetime()
-    .transform((text) => new Date(text))
-    .optional(),
   next: z.int().min(0),
   head: z.unknown().optional(),
 });
@@ -54,14 +50,13 @@ export function openCursor(path: string) {
       },
     }),
     /** Rejects a different log or selection. */
-    bind: (trust: TrustRoot | undefined, selection: Selection, givenSince: Date | undefined) => {
+    bind: (trust: TrustRoot | undefined, selection: Selection) => {
       if (!trust) throw usage('a cursor requires verification');
       const cut = saved && cutOf(trust, saved.vkey, `the cursor ${path}`);
       if (saved) checkSelection(path, saved, selection);
-      const since = saved ? saved.since : givenSince;
       const writeAt = async (next: number): Promise<void> => {
         const vkey = formatVkey(liveKey(trust, head));
-        const text = JSON.stringify({ format: FORMAT, vkey, ...selection, since, next, head });
+        const text = JSON.stringify({ format: FORMAT, vkey, ...selection, next, head });
         await writeFileAtomic(path, `${text}\n`).catch((cause: unknown) => {
           throw new QedError('store-failed', `cannot write the cursor ${path}: ${reasonOf(cause)}`, {
             cause,
@@ -69,8 +64,6 @@ export function openCursor(path: string) {
         });
       };
       return {
-        /** The time bound of the first run. It still applies, because events can be backdated. */
-        since,
         /** Where delivery resumes. Undefined for a new cursor. */
         next: cut ? Math.min(saved.next, cut.size) : saved?.next,
         save: (next: number) => {

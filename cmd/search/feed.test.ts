@@ -9,12 +9,13 @@ import { fetchTransport, type Transport } from '../../src/client/transport/trans
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { API_KEY, withMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
 
 function commandOf({ url }: MemoryServer) {
   return async (line: string, transport = fetchTransport()) => {
     const args = [...line.split(' '), '-e', url, '-k', API_KEY];
     const { out, err, exitCode } = await runQed(args, { network: { transport } });
-    return { events: (out.match(/(?<=event-)\d/g) ?? []).join(''), err, exitCode };
+    return { events: (out.match(/(?<=event-)\d/g) ?? []).join(''), out, err, exitCode };
   };
 }
 
@@ -93,13 +94,43 @@ it.each(['search', 'search label:none'])('%s detects a fork that happened while 
   }),
 );
 
-it('moves the cursor past events that do not match, and keeps its time bound', () =>
+it('moves the cursor past events that do not match', () =>
   withLog(async (qed, cursor) => {
     expect(await qed(`search event-1 --cursor ${cursor}`)).toMatchObject({ events: '1', exitCode: 0 });
     expect(JSON.parse(readFileSync(cursor, 'utf8'))).toMatchObject({ next: 4 });
-    await qed(`search --since 2999-01-01 --cursor ${cursor}2`);
-    await qed('add --event event-4');
-    expect(await qed(`search --cursor ${cursor}2`)).toMatchObject({ events: '', exitCode: 0 });
+  }));
+
+it('uses --since only to start, so that no backdated event escapes', () =>
+  withLog(async (qed, cursor) => {
+    const backdate = (i: number) =>
+      qed(`add --tenant acme --event {"time":"2001-01-01T00:00:00Z","id":"event-${i}"}`);
+    const run = async (name: string, flags: string) =>
+      (await qed(`search --cursor ${cursor}${name} ${flags}`)).events;
+    const now = `--since ${new Date(Date.now() + 1).toISOString()}`;
+    await until('the clock has advanced', () => Date.now() > Date.parse(now.slice(8)));
+    expect(await run('a', now)).toBe('');
+    await backdate(4);
+    expect([await run('a', now), await run('b', now), await run('c', '--since 1h -n 2')]).toEqual([
+      '4',
+      '4',
+      '34',
+    ]);
+    await backdate(5);
+    expect([await run('b', now), await run('d', `${now} --tenant acme`)]).toEqual(['5', '45']);
+    expect((await qed(`search --since 1h --cursor ${cursor} --format ndjson`)).out).toContain(
+      '"eventTime":978307200000',
+    );
+    expect(await qed(`search --since 2999-01-01 --cursor ${cursor}e`)).toMatchObject({ exitCode: 64 });
+  }));
+
+it('names the tenant of an erased event', () =>
+  withLog(async (qed, cursor) => {
+    await qed('add --tenant acme --label a --event event-4');
+    await qed('erase --tenant acme --query event-4 --reason request --yes');
+    for (const [i, query] of ['', ' label:a'].entries()) {
+      const { out } = await qed(`search${query} --tenant acme --cursor ${cursor}${i} --format ndjson`);
+      expect(JSON.parse(out)).toMatchObject({ payload: 'erased', tenant: 'acme' });
+    }
   }));
 
 const withholding: Transport = async (...request) => {

@@ -38,7 +38,7 @@ async function feedTo<Item>(
   const { client, trust, cursor, query, scope } = feed;
   const { time, system, strict } = flags;
   const tenant = scope.tenant === null ? null : client.tenant;
-  const position = cursor?.bind(trust, { query, tenant, time, system, strict }, scope.since);
+  const position = cursor?.bind(trust, { query, tenant, time, system, strict });
   const from = position?.next ?? (await firstVersion(feed, flags));
   // Otherwise a restart before the first delivery would move a relative start.
   await position?.save(from);
@@ -58,11 +58,11 @@ async function feedTo<Item>(
     context.err(`Following; ${note}.`);
     hasNotedIndex = true;
   }
-  const { since } = position ?? scope;
   const search = client.search(query, {
     ...scope,
     from,
-    since,
+    // As a filter, it would let a writer keep an event from the feed by backdating it.
+    since: undefined,
     order: 'asc',
     notes: false,
     onProgress,
@@ -79,19 +79,23 @@ async function feedTo<Item>(
   printStatus({ ...search.status, hints: [] }, flags, context);
 }
 
-/** Where a feed starts if it is not resumed. */
+/** Where a feed starts if it is not resumed. Only log time decides, which no writer chooses. */
 async function firstVersion({ client, query, scope }: Feed, flags: Flags): Promise<number> {
   await checkVersions(client, scope);
-  const { from = 0 } = scope;
+  const { from = 0, since } = scope;
+  const { limit } = flags;
   const wantsHistory = (flags.since ?? flags.cursor ?? flags.post) !== undefined;
-  if (wantsHistory && flags.limit === undefined) return from;
-  const { limit = 0 } = flags;
+  if (wantsHistory && (limit ?? since) === undefined) return from;
   try {
     const { version: to } = (await client.snapshot()).snapshot;
     let first = Math.max(from, to + 1);
-    if (limit > 0 && from <= to)
-      for await (const { version } of client.search(query, { ...scope, to, limit, notes: false }))
-        first = version;
+    if (from > to) return first;
+    const history = { ...scope, to, time: 'log', notes: false } as const;
+    if (limit === undefined && since !== undefined)
+      for await (const { version } of client.search('', { ...history, system: true, order: 'asc' }))
+        return version;
+    if (limit !== undefined && limit > 0)
+      for await (const { version } of client.search(query, { ...history, limit })) first = version;
     return first;
   } catch (error) {
     // This response is unsigned, but starting early skips nothing.

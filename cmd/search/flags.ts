@@ -111,7 +111,6 @@ export const isFeed = (flags: Flags): boolean => givenOf(flags, FEED_FLAGS) !== 
 
 export interface SearchRequest {
   readonly query: string;
-  /** Ages are resolved, so that a cursor can store them. */
   readonly scope: SearchOptions & { readonly since: Date | undefined };
 }
 
@@ -131,6 +130,8 @@ export function readRequest(flags: Flags, now: number): SearchRequest {
     (first.time && last.time && first.time > last.time)
   )
     throw usage('--since is after --until');
+  if (isFeed(flags) && first.time && first.time.getTime() > now)
+    throw usage('--since is in the future, where a feed cannot start', { hint: 'To start now, use -n 0.' });
   return {
     query: readQuery(flags.query.map((word) => word.trim()).join(' ')),
     scope: {

@@ -32,7 +32,7 @@ export interface LoggedEvent {
   readonly labels: readonly string[] | undefined;
   /** How many of the labels the writer gave; the rest are derived. Undefined without a header. */
   readonly givenLabelCount: number | undefined;
-  /** Undefined for the default tenant, and without a payload. */
+  /** Undefined for the default tenant, and without a payload unless a search names the tenant. */
   readonly tenant: string | undefined;
   /** The credential name, according to the log. Undefined without a header. */
   readonly writer: string | undefined;

@@ -113,6 +113,7 @@ export interface Search extends AsyncIterable<Match> {
   readonly save: () => AsyncGenerator<string, void>;
   /**
    * Streams matches in log order until aborted, starting at `from`, `since` or the next event.
+   * `since` and `until` are log times here, so that a backdated event is not skipped.
    * Calls `onError` and retries while the log is unreachable.
    */
   readonly follow: (onError?: (error: QedError) => void) => AsyncGenerator<Match, void>;

@@ -12,6 +12,7 @@ import { type Owner, type Source, type SourcePage } from './source.ts';
 export interface Hit {
   readonly event: VerifiedEvent;
   readonly searched: SearchedEvent;
+  readonly owner: Owner;
 }
 
 export interface HitPage extends Pick<SourcePage, 'proofs'> {
@@ -42,7 +43,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       }
       if (!searched || result !== true) continue;
       progress.matches++;
-      yield { event, searched };
+      yield { event, searched, owner };
     }
   }
 

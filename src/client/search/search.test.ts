@@ -158,6 +158,16 @@ it('follows new matches until it is cancelled', async () => {
   expect(search.status).toMatchObject({ verified: true, matches: 2, searched: { from: 0, to: 3 } });
 });
 
+it('follows from `since`, whatever time an event states', async () => {
+  const time = '2001-01-01T00:00:00Z';
+  await client.add('first');
+  const stream = client.search('', { since: '1h' }).follow();
+  await stream.next();
+  await client.addBulk([{ time }, 'last']);
+  expect((await stream.next()).value).toMatchObject({ version: 1, eventTime: Date.parse(time) });
+  await stream.return();
+});
+
 it('saves completeness only for a search that equals a label query', async () => {
   await setRule('/user');
   await client.addBulk([{ user: 'ann' }, { user: 'not shown' }, { user: 'ann' }]);

@@ -1,6 +1,7 @@
 // Searches a live log: pins a snapshot, reads a proven superset of the matches and evaluates it.
 import { hasCode, QedError } from '../../base/errors.ts';
-import { isSize } from '../../crypto/encoding.ts';
+import { equalBytes, isSize } from '../../crypto/encoding.ts';
+import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { Histogram, ValueCounter } from '../../search/folds.ts';
 import { TopByTime } from '../../search/time-order.ts';
 import { IncompleteError, requireComplete } from '../../verify/checks.ts';
@@ -10,7 +11,7 @@ import { proofLines } from '../save.ts';
 import { deadline, get, selectTenant, type Session } from '../session.ts';
 import { type Match, type Search, type SearchOptions } from './api.ts';
 import { isWholeLog, openSource } from './chain-source.ts';
-import { evaluatePages } from './evaluate-pages.ts';
+import { evaluatePages, type Hit } from './evaluate-pages.ts';
 import { countMatches, fillHistogram, forEachHit, timeOfHit } from './folds.ts';
 import { Progress } from './progress.ts';
 import { selectsRange } from './range-source.ts';
@@ -75,7 +76,8 @@ export function search(session: Session, text: string, options: SearchOptions): 
     },
     follow(onError) {
       requireLogOrder(request, 'follow');
-      return follow(start({ order: 'asc', notes: false }), onError);
+      // By event time, `since` would let a writer hide an event by backdating it.
+      return follow(start({ order: 'asc', notes: false, time: 'log' }), request, onError);
     },
   };
 }
@@ -129,16 +131,29 @@ async function* sortMatches(progress: Progress, limit: number): AsyncGenerator<M
   if (!signal?.aborted) yield* top.result();
 }
 
-async function* matchesOf(source: Source, progress: Progress): AsyncGenerator<Match, void> {
+/** `shown` selects the kind of time that a match has. */
+async function* matchesOf(
+  source: Source,
+  progress: Progress,
+  shown = progress.request,
+): AsyncGenerator<Match, void> {
   for await (const { hits } of evaluatePages(source, progress))
     for (const hit of hits)
       yield Object.assign(asLogged(hit.event, progress.session.trust !== undefined), {
-        eventTime: timeOfHit(hit, progress.request),
+        eventTime: timeOfHit(hit, shown),
+        tenant: tenantOf(hit),
       });
+}
+
+/** An erasure removes the name, but the header keeps the ID of a tenant that the caller named. */
+function tenantOf({ event, owner: { tenant } }: Hit): string | undefined {
+  if (event.tenant) return event.tenant.name;
+  return tenant && equalBytes(headerOf(event).tenantId, tenant.id) ? tenant.name : undefined;
 }
 
 async function* follow(
   progress: Progress,
+  shown: SearchRequest,
   onError: ((error: QedError) => void) | undefined,
 ): AsyncGenerator<Match, void> {
   const { session, request } = progress;
@@ -155,7 +170,7 @@ async function* follow(
       const source = await openSource(session, rest, true);
       progress.begin(source);
       // Without a confirmed tenant key, nothing counts as searched.
-      if (source.checks.length === 0) yield* matchesOf(source, progress);
+      if (source.checks.length === 0) yield* matchesOf(source, progress, shown);
       if (!isOver()) await waitForEvents(progress);
     } catch (error) {
       reportRetryable(error, signal?.aborted ? undefined : onError);
