@@ -48,6 +48,8 @@ export interface Credential {
   readonly digest?: Uint8Array;
   /** Why the presented key is unusable. Thrown only if the request needs a key. */
   readonly rejection?: () => QedError;
+  /** For the access log: the person whose token is authentic, but rejected. */
+  readonly rejectedName?: string;
 }
 
 /** Resolves anything but a local key. With `isLinearizable`, it reflects every revocation. */
@@ -56,8 +58,13 @@ export type Resolver = (presented: string, isLinearizable: boolean) => Credentia
 /**
  * Checks a token of the OpenID Connect issuer. Never rejects. A valid token has only the scope
  * `read`, and a name that no key can have and that is the same on all nodes with this log key.
+ * `isDenied` is asked about that name and about `oidc:SUBJECT`.
  */
-export type OidcAuthenticator = (token: string, logKey: KeyObject) => Promise<Credential>;
+export type OidcAuthenticator = (
+  token: string,
+  logKey: KeyObject,
+  isDenied?: (name: string) => boolean,
+) => Promise<Credential>;
 
 /** Both methods reject if this node cannot confirm its state with the leader. */
 export interface ReadBarrier {
@@ -140,23 +147,23 @@ export function isGuessable(key: string): boolean {
  * of the key in hex. Empty lines and lines that begin with # are skipped.
  */
 export function readApiKeys(path: string): readonly ApiKey[] {
-  const keys = readLines(path).map(({ words, where }) => parseKeyLine(words, where));
+  const keys = readLines(path).map(({ line, where }) => parseKeyLine(line.split(/\s+/), where));
   const names = new Set(keys.map(({ name }) => name));
   if (names.size < keys.length) throw badLine(path, 'two keys have the same name');
   return keys;
 }
 
-/** Reads a file with one key name per line. */
+/** Reads a file with one key name, person's logged name or `oidc:SUBJECT` per line. */
 export function readDeniedKeys(path: string): ReadonlySet<string> {
-  const names = readLines(path).map(({ words, where }) => {
-    const name = words.join(' ');
-    if (isName(name) || isOidcName(name)) return name;
-    throw usage(`${where}: expected the name of a logged key, or oidc:SUBJECT`);
+  const names = readLines(path).map(({ line, where }) => {
+    // A trailing comment would pass for part of the subject, and nobody would be denied.
+    if (isName(line) || /^oidc:(?!.*\s#)\S/.test(line)) return line;
+    throw usage(`${where}: expected the name of a logged key, or oidc:SUBJECT, and nothing else`);
   });
   return new Set(names);
 }
 
-function readLines(path: string): { readonly words: readonly string[]; readonly where: string }[] {
+function readLines(path: string): { readonly line: string; readonly where: string }[] {
   let text: string;
   try {
     text = readFileSync(path, 'utf8');
@@ -167,8 +174,8 @@ function readLines(path: string): { readonly words: readonly string[]; readonly 
   }
   return text
     .split('\n')
-    .map((line, at) => ({ words: line.trim().split(/\s+/), where: `${path}, line ${at + 1}` }))
-    .filter(({ words }) => words[0] !== '' && !words[0]!.startsWith('#'));
+    .map((line, at) => ({ line: line.trim(), where: `${path}, line ${at + 1}` }))
+    .filter(({ line }) => line !== '' && !line.startsWith('#'));
 }
 
 function parseKeyLine([name, scopeList, hex, ...rest]: readonly string[], where: string): ApiKey {

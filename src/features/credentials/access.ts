@@ -27,7 +27,6 @@ const TOKEN_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]*$/;
 
 const REVOKED = rejected(() => new QedError('unauthorized', 'the API key was revoked or rotated'));
 const INVALID_TOKEN = rejected(() => new QedError('unauthorized', 'the token is invalid or has expired'));
-const DENIED = rejected(() => new QedError('forbidden', 'your account is denied on this node'));
 const SUSPENDED = rejected(
   () =>
     new QedError('key-unconfirmed', 'the API key is suspended because the log was restored or recovered', {
@@ -98,9 +97,7 @@ function createResolver(node: Node, local: () => Access, barrier: ReadBarrier): 
     if (!isKey && !TOKEN_PATTERN.test(presented)) return INVALID;
     const { oidc } = local();
     if (oidc && !isKey && !isViewerToken(presented))
-      return oidc(presented, node.identity.logKey).then((found) =>
-        local().deniedKeys?.has(found.name) ? DENIED : found,
-      );
+      return oidc(presented, node.identity.logKey, (name) => local().deniedKeys?.has(name) === true);
     const retry = (): Promise<Credential> =>
       barrier.current().then(
         () => (isKey ? findKey : findToken)(presented),

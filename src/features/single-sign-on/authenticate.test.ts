@@ -1,9 +1,15 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { SignJWT } from 'jose/jwt/sign';
 import { fakeIssuer, ISSUER, newIssuerKey, SUBJECT } from '../../../testutils/fakes/fake-issuer.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { keyOfSeed } from '../../../testutils/fixtures/signed-log.ts';
 import { silent } from '../../../testutils/fixtures/silent-logger.ts';
 import { startLongPoll } from '../../../testutils/fixtures/long-poll.ts';
+import { readDeniedKeys } from '../../http/auth.ts';
+import { startAccessLog } from '../usage/access-log.ts';
 import { isOidcName } from '../../protocol/writer-identity.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { FRESH_MS, PAUSE_MS, USABLE_MS } from './issuer-keys.ts';
@@ -64,12 +70,22 @@ describe('claims', () => {
 });
 
 describe('names', () => {
-  it.each(['00u1a2b3c4D5e6F7g8h9', 'auth0|5f7c8ec7c33c6c004bbafe82', '110169484474386276334'])(
-    'keeps the opaque subject %s',
-    async (sub) => expect(await check(issuer.sign({ sub }))).toBe(`oidc:${sub}`),
-  );
+  it('are those that the script of the guide computes', async () => {
+    const guide = readFileSync('docs/guides/single-sign-on.md', 'utf8');
+    const script = /^node -e '([^']+)'/m.exec(guide)![1]!;
+    const LOG_KEY = String(keyOfSeed(1).export({ format: 'pem', type: 'pkcs8' }));
+    const options = { env: { LOG_KEY, ISSUER }, input: 'ann\nCN=Zoë B\n', encoding: 'utf8' } as const;
+    expect(execFileSync(process.execPath, ['-e', script], options)).toBe(
+      `${await check(issuer.sign({ sub: 'ann' }))} ann\n${await check(issuer.sign({ sub: 'CN=Zoë B' }))} CN=Zoë B\n`,
+    );
+  });
 
   it.each([
+    'maria-gonzalez-lopez-1984',
+    'ad|corp-ldap|john_smith123',
+    '00u1a2b3c4D5e6F7g8h9',
+    // Version 5 is the hash of a name.
+    SUBJECT.replace('-4a9b', '-5a9b'),
     'ann1984@mail.example.org',
     'annabelle.hollingsworth1984',
     'annabelle-hollingsworth',
@@ -167,6 +183,49 @@ describe('on a node', () => {
       expect((await api.app.inject('/info')).json()).not.toHaveProperty('singleSignOn');
       deniedKeys.add(NAME);
       expect((await get(api, '/events', apiKey)).statusCode).toBe(403);
+    }));
+
+  function deny(line: string): void {
+    const directory = mkdtempSync(join(tmpdir(), 'qed-denied-'));
+    try {
+      writeFileSync(join(directory, 'denied'), `${line}\r\n`);
+      deniedKeys.clear();
+      for (const name of readDeniedKeys(join(directory, 'denied'))) deniedKeys.add(name);
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
+  }
+
+  it('denies a person by subject or by logged name', () =>
+    withNode(async (api) => {
+      for (const sub of ['jsmith', 'al@corp.example', 'CN=Zoë  B,O=a#1']) {
+        const token = await issuer.sign({ sub });
+        const { name } = (await get(api, '/whoami', token)).json<{ name: string }>();
+        for (const line of [`oidc:${sub}`, name]) {
+          deny(line);
+          expect((await get(api, '/whoami', token)).body).toContain('denied on this node');
+        }
+      }
+      for (const line of ['oidc:', 'oidc: ann', 'oidc:ann # left'])
+        expect(() => deny(line)).toThrow('line 1');
+    }));
+
+  it('logs the name of a refused person, but none from a forged token', () =>
+    withNode(async (api) => {
+      const accessLog = startAccessLog(api.node, () => 0, silent);
+      accessLog.watch(api.app);
+      await get(api, '/events', await issuer.sign({ groups: [] }));
+      await get(api, '/events', await issuer.sign({}, newIssuerKey()));
+      deniedKeys.add(NAME);
+      await get(api, '/events', await issuer.sign());
+      await accessLog.close();
+      const { text } = await clientOf(api, { apiKey: 'root' }).event(0);
+      expect(JSON.parse(text!)).toMatchObject({
+        counts: [
+          { credential: NAME, denied: 2 },
+          { credential: '', denied: 1 },
+        ],
+      });
     }));
 
   it('refuses unsigned and HMAC tokens without asking the issuer', () =>

@@ -23,11 +23,8 @@ const ALGORITHMS = 'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA 
 const SKEW_SECONDS = 60;
 /** The limit of OpenID Connect Core, section 2. */
 const SUBJECT_CHARS_MAX = 255;
-/**
- * UUIDs and the random identifiers of common issuers. It excludes addresses, and names and phone
- * numbers as far as their form allows. Without a dot, it cannot equal a pseudonym.
- */
-const OPAQUE = /^(?=(?:\D*\d){3})[\w|-]{20,64}$/;
+/** A random UUID (version 4) has no room for a name, and outlasts the log key. */
+const RANDOM_UUID = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/i;
 const PSEUDONYMS_MAX = 10_000;
 
 const CLAIM_PROBLEMS: Readonly<Record<string, string>> = {
@@ -42,11 +39,11 @@ export function createOidcAuthenticator(options: OidcOptions): OidcAuthenticator
   const pseudonyms = new Lru<string, { readonly name: string }>(PSEUDONYMS_MAX);
 
   /**
-   * The access log cannot be erased, so it gets a pseudonym for a subject that may name a person.
-   * That is keyed, because a plain hash would confirm a guessed address.
+   * The access log cannot be erased, so it gets a pseudonym. That is keyed, because a plain hash
+   * would confirm a guessed address. The tenant secret would not do: every reader has it.
    */
   function nameOf(subject: string, logKey: KeyObject): string {
-    if (OPAQUE.test(subject)) return OIDC_PREFIX + subject;
+    if (RANDOM_UUID.test(subject)) return OIDC_PREFIX + subject;
     return pseudonyms.get(subject, () => {
       const mac = createHmac('sha256', logKey.export({ format: 'der', type: 'pkcs8' }))
         .update(`qed subject pseudonym v1\n${JSON.stringify([issuer, subject])}`)
@@ -57,7 +54,9 @@ export function createOidcAuthenticator(options: OidcOptions): OidcAuthenticator
     }).name;
   }
 
-  async function authenticate(token: string, logKey: KeyObject): Promise<Credential> {
+  async function authenticate(
+    ...[token, logKey, isDenied]: Parameters<OidcAuthenticator>
+  ): Promise<Credential> {
     // Checked first, so that foreign tokens cause no request. The signature covers the same bytes.
     if (decodeJwt(token).iss !== issuer) throw refusal('has an issuer other than --oidc-issuer');
     const { payload } = await jwtVerify(token, findKey, {
@@ -70,19 +69,24 @@ export function createOidcAuthenticator(options: OidcOptions): OidcAuthenticator
     const { sub } = payload;
     if (typeof sub !== 'string' || sub === '' || sub.length > SUBJECT_CHARS_MAX)
       throw refusal(`has no subject of 1 to ${SUBJECT_CHARS_MAX} characters`);
-    const memberships = [payload[groupsClaim]].flat();
-    if (groups.some((group) => memberships.includes(group)))
-      return { name: nameOf(sub, logKey), scopes: ['read'] };
-    const hasClaim = payload[groupsClaim] !== undefined;
-    throw new QedError('forbidden', 'your account is not in a group that may read this log', {
-      hint: hasClaim
-        ? 'Ask the operator of the log for access (--oidc-group).'
-        : `The token has no claim "${groupsClaim}". Check the scopes of the login, and --oidc-groups-claim.`,
+    const name = nameOf(sub, logKey);
+    const forbidden = (message: string, hint?: string): Credential => ({
+      ...rejected(() => new QedError('forbidden', message, { hint })),
+      rejectedName: name,
     });
+    if (isDenied?.(name) || isDenied?.(OIDC_PREFIX + sub))
+      return forbidden('your account is denied on this node');
+    const memberships = [payload[groupsClaim]].flat();
+    if (groups.some((group) => memberships.includes(group))) return { name, scopes: ['read'] };
+    return forbidden(
+      'your account is not in a group that may read this log',
+      payload[groupsClaim] === undefined
+        ? `The token has no claim "${groupsClaim}". Check the scopes of the login, and --oidc-groups-claim.`
+        : 'Ask the operator of the log for access (--oidc-group).',
+    );
   }
 
-  return (token, logKey) =>
-    authenticate(token, logKey).catch((error: unknown) => rejected(() => explain(error)));
+  return (...request) => authenticate(...request).catch((error: unknown) => rejected(() => explain(error)));
 }
 
 function explain(error: unknown): QedError {

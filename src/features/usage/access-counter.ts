@@ -1,5 +1,5 @@
-// Aggregates requests per credential and minute. Only valid credentials have a name, so callers
-// cannot add rows at will.
+// Aggregates requests per credential and minute. Only authentic credentials have a name, so
+// callers cannot add rows at will.
 //
 // An access event wakes every follower of the log, and their reads must not cause the next one. So
 // a read that returns nothing new to its credential is counted, but does not make the counts due.

@@ -95,7 +95,7 @@ export function startAccessLog(node: Node, now: () => number, logger: Pick<Fasti
 
 /** A request can be rejected before it has a credential. */
 function nameOf({ credential }: Partial<Pick<FastifyRequest, 'credential'>>): string {
-  return credential?.name ?? '';
+  return credential?.rejectedName ?? credential?.name ?? '';
 }
 
 function identify(result: Result): string {
