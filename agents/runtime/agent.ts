@@ -19,6 +19,7 @@ import { joinSnapshots, subscribeHeads, type Heads, type Received } from '../../
 import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { registerProcessMetrics } from '../../src/http/metrics.ts';
+import { checkProxyFor } from '../../src/http/proxy-settings.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { openMemoryStore } from '../../src/storage/memory.ts';
@@ -124,6 +125,7 @@ export async function openAgent(options: AgentOptions): Promise<Agent> {
 
 async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
   const { name, role, logger } = options;
+  checkProxyFor([...options.qedUrls, ...options.alertsUrls]);
   let onWriteFailed: ((error: unknown) => void) | undefined;
   const state = watchWrites(await openState(options), (error) => onWriteFailed?.(error));
   defer(() => state.close());

@@ -8,6 +8,7 @@ import { sleep as defaultSleep } from '../../src/base/sleep.ts';
 import { type Match } from '../../src/client/search/api.ts';
 import { concatAll, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { createOutbound, type OutboundResponse } from '../../src/http/outbound.ts';
+import { checkProxyFor } from '../../src/http/proxy-settings.ts';
 import { type Receiver } from './batches.ts';
 import { ndjsonLine } from './ndjson.ts';
 
@@ -71,6 +72,7 @@ export interface Poster extends Receiver<Encoded> {
 export function createPoster(options: PostOptions): Poster {
   const { url, protocol, timeoutMs, onError, onWarning, sleep = defaultSleep } = options;
   if (!/^https?:\/\//.test(url) || !URL.canParse(url)) throw usage('the receiver is not an HTTP URL');
+  checkProxyFor([url]);
   const { origin } = new URL(url);
   const given = Object.fromEntries(options.headers.map(parseHeader));
   const headers = { 'content-type': protocol.contentType, ...given };

@@ -20,6 +20,7 @@ import {
 } from '../../src/http/auth.ts';
 import type { Tls } from '../../src/http/create-server.ts';
 import { formatAddress, parseAddress, urlOf } from '../../src/http/listen.ts';
+import { checkProxyFor } from '../../src/http/proxy-settings.ts';
 import type { ServerOptions } from '../../src/server/server.ts';
 import { openStoreAt } from '../archive/locations.ts';
 import { logOption, readListenAddress } from '../cli/daemon.ts';
@@ -284,6 +285,7 @@ export function readHost(host: string | undefined): string | undefined {
 async function readWitnesses(flags: StartFlags): Promise<ServerOptions['witnesses']> {
   const policy = readPolicy(flags['witness-policy'], '--witness-policy');
   if (policy === undefined) return undefined;
+  checkProxyFor(policy.witnesses.map(({ url }) => url));
   const { createOutbound } = await import('../../src/http/outbound.ts');
   const { transport } = createOutbound({ connections: 2 });
   const headers = { 'content-type': 'text/plain' };
@@ -298,6 +300,7 @@ async function readWitnesses(flags: StartFlags): Promise<ServerOptions['witnesse
 async function readMirrors(flags: StartFlags): Promise<ServerOptions['mirrors']> {
   const urls = readUrls(flags['mirror-url'], '--mirror-url');
   if (urls.length === 0) return undefined;
+  checkProxyFor(urls);
   const { createOutbound } = await import('../../src/http/outbound.ts');
   const { transport } = createOutbound({ connections: 2 });
   async function read(url: string, signal: AbortSignal): Promise<string | undefined> {

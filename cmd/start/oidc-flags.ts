@@ -2,6 +2,7 @@
 import type { Logger } from 'pino';
 import { type InferredOptionTypes } from 'yargs';
 import { hasKeys, type Access } from '../../src/http/auth.ts';
+import { checkProxyFor } from '../../src/http/proxy-settings.ts';
 import { inGroup, listOption, usage } from '../cli/flags.ts';
 
 export const oidcOptions = inGroup('Single sign-on:', {
@@ -37,6 +38,7 @@ export async function readOidc(flags: OidcFlags, local: Access, logger: Logger):
     throw usage('--oidc-issuer: not an https:// URL without credentials, query or fragment', {
       hint: 'Use the "iss" claim of its tokens. Only loopback addresses may use http://.',
     });
+  checkProxyFor([issuer]);
   const { createOidcAuthenticator } = await import('../../src/features/single-sign-on/authenticate.ts');
   const { createOutbound } = await import('../../src/http/outbound.ts');
   const { transport } = createOutbound({ connections: 1 });

@@ -18,6 +18,7 @@ import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../base/options.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
+import { checkProxyFor } from '../http/proxy-settings.ts';
 import { keyOf } from '../ingest/http/append-request.ts';
 import { readAll } from '../ingest/http/append-bodies.ts';
 import { openGuarded } from '../storage/disk.ts';
@@ -166,6 +167,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       hint: 'Use URLs such as http://127.0.0.1:8800, without credentials or a query.',
     });
   }
+  if (!options.transport) checkProxyFor(to);
   const selectTenant = tenantSelector(options.apiKey);
   const defaultTenant = selectTenant(options.tenant);
   if (defaultTenant !== undefined) {

@@ -33,6 +33,12 @@ export function createProxySelector(env: Environment = process.env): ProxySelect
   };
 }
 
+/** For a process that retries forever: throws now what a request to one of the URLs would. */
+export function checkProxyFor(urls: readonly (string | undefined)[]): void {
+  const selectProxy = createProxySelector();
+  for (const url of urls) if (url !== undefined && URL.canParse(url)) selectProxy(new URL(url));
+}
+
 /** An exception is `*`, a CIDR block, or an address or domain with an optional port. */
 function matches(exception: string, url: URL): boolean {
   if (exception === '*') return true;

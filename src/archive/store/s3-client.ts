@@ -7,6 +7,7 @@ import { readLimited } from '../../base/read-limited.ts';
 import { backoffMs, isTransientStatus } from '../../base/retry.ts';
 import { decodeUtf8, encodeHex } from '../../crypto/encoding.ts';
 import { createOutbound } from '../../http/outbound.ts';
+import { checkProxyFor } from '../../http/proxy-settings.ts';
 import { OBJECT_BYTES_MAX } from './object-store.ts';
 import { type Bucket } from './s3-credentials.ts';
 
@@ -60,6 +61,7 @@ const HINTS = new Map<string | number | undefined, string>([
 export function createS3Client({ bucket, prefix, region, endpoint, credentials }: Bucket): S3Client {
   const name = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`;
   const base = endpoint === undefined ? awsUrl(bucket, region) : `${endpoint}/${bucket}`;
+  checkProxyFor([base]);
   const tooLarge = (url: string) =>
     new QedError(
       'archive-damaged',

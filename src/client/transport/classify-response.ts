@@ -157,8 +157,11 @@ const NEVER_SENT = new Set([
   PROXY_FAILED,
 ]);
 
-/** Classifies a transport error. A QedError means an unusable response, any other means none. */
+/** Classifies a transport error. Any error but a QedError means that no response arrived. */
 export function classifyFailure(cause: unknown, url: string, timedOut: boolean): Failure {
+  // A transport checks its settings before it sends anything.
+  if (cause instanceof QedError && cause.code === 'option-malformed')
+    return { kind: 'invalid', error: cause, maybeDone: false };
   if (cause instanceof QedError) return { kind: 'broken', error: cause, maybeDone: true };
   const code = timedOut ? 'timed out' : (codeOf(cause) ?? codeOf(fieldOf(cause, 'cause')));
   const { origin } = new URL(url);

@@ -51,6 +51,15 @@ it.each([createClient, createNodeClient])('sends requests with the given fetch',
   await expect(create({ endpoints: ['http://a.test'], trust: 'none', fetch }).info()).rejects.toThrow('mine');
 });
 
+it('reports a malformed proxy URL as a mistake, not as an unknown outcome', async () => {
+  const { transport, close } = proxyAwareTransport({ env: { HTTPS_PROXY: 'http://me:pa#ss@p:9' } });
+  const client = createClient({ endpoints: ['https://a.test'], trust: 'none', transport });
+  await expect(client.add('event').finally(close)).rejects.toMatchObject({
+    message: 'HTTPS_PROXY is not the URL of an HTTP proxy',
+    hint: expect.stringContaining('percent-encode') as string,
+  });
+});
+
 it('uses the proxy, and knows that a request that it refused had no effect', async () => {
   const proxy = await startForwardProxy('me:secret');
   const env = { HTTP_PROXY: proxy.url.replace('//', '//me:secret@'), HTTPS_PROXY: proxy.url };
