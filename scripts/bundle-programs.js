@@ -24,6 +24,7 @@ const THREADS = [
   'src/storage/segments/compressing-thread.ts',
   'src/storage/segments/hashing-thread.ts',
   'src/storage/segments/payload-thread.ts',
+  'src/storage/segments/sieve-thread.ts',
 ];
 /** CommonJS dependencies need `require`. */
 const REQUIRE =

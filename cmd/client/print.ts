@@ -32,6 +32,8 @@ export interface VerdictFlags {
   readonly trust?: string | undefined;
 }
 
+export const OWN_KEY_NOTE = " (no --trust: used the node's own key)";
+
 /** One line on standard error, after the checks that did not pass. */
 export function reportVerdict(
   verdict: ScopedVerdict,
@@ -42,8 +44,7 @@ export function reportVerdict(
   const checks = verdict.checks.filter(({ status }) => status !== 'verified');
   for (const { text } of describeVerdict(verbose ? verdict : { ...verdict, checks, notChecked: [] }))
     context.err(text);
-  const key =
-    trust === undefined && verdict.status === 'verified' ? " (no --trust: used the node's own key)" : '';
+  const key = trust === undefined && verdict.status === 'verified' ? OWN_KEY_NOTE : '';
   context.err(`Verify: ${STATUS_WORDS[verdict.status]}: ${summary}${key}`);
 }
 

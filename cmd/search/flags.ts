@@ -41,6 +41,10 @@ export const options = {
       type: 'boolean',
       describe: 'Select what qed erase would: only whole identifiers and whole values',
     },
+    quick: {
+      type: 'boolean',
+      describe: 'Let the node select the matches: each is verified, but completeness is not checked',
+    },
     tenant: { ...tenantOptions.tenant, defaultDescription: 'all readable tenants' },
     'tenant-key': tenantOptions['tenant-key'],
     'default-tenant': { type: 'boolean', describe: 'Search only the default tenant' },
@@ -98,6 +102,7 @@ const FEED_FLAGS = ['follow', 'cursor', 'post'] as const;
 const CONFLICTS: readonly (readonly [readonly Name[], readonly Name[]])[] = [
   [FEED_FLAGS, ['from', 'count', 'count-by', 'save', 'until', 'order', 'json']],
   [['sort'], [...FEED_FLAGS, 'count', 'count-by', 'save']],
+  [['quick'], [...FEED_FLAGS, 'save']],
   [['count'], ['count-by', 'save']],
   [['count-by'], ['save']],
   [['format'], ['count', 'save', 'json']],

@@ -4,7 +4,10 @@ import { verifyFile, createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
 import { API_KEY, useMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
+import { editPages } from '../../testutils/reference/compact.ts';
 import { parseCsvRow } from '../../testutils/reference/csv.ts';
+import { type Flags } from './flags.ts';
+import { scanNotice } from './quick.ts';
 
 const withLog = useMemoryServer();
 
@@ -133,4 +136,42 @@ describe('control characters', () => {
     expect([JSON.parse(row[5]!), Buffer.from(row[9]!, 'base64').toString()]).toEqual([[label], text]);
     expect(await print('--count-by user --format csv')).toContain('\\u009b2J');
   });
+});
+
+it('exits with 0 after --quick, but never reports OK or a count in JSON', () =>
+  withLog(async (log) => {
+    expect(await search(log, ['alice', '--quick', '--count'])).toEqual({
+      out: '2\n',
+      err: expect.stringMatching(
+        /^Verify: INCOMPLETE: at least 2 matches, each verified; completeness not checked; in all tenants .*\n$/,
+      ) as string,
+      exitCode: 0,
+    });
+    const { out, exitCode } = await search(log, ['alice', '--quick', '--json']);
+    const json = JSON.parse(out) as object;
+    const verdict = { status: 'incomplete' };
+    expect(json).toMatchObject({ verified: false, verdict, isEachMatchVerified: true, atLeast: 2 });
+    expect(['count' in json, exitCode]).toEqual([false, 0]);
+    for (const flag of ['--follow', '--save=file', '--cursor=file', '--post=http://127.0.0.1:1'])
+      expect((await search(log, ['alice', '--quick', flag])).err).toContain('--quick cannot be combined');
+  }));
+
+it('exits with 2 after --quick if a selected payload is withheld', () =>
+  withLog(async (log) => {
+    const transport: Transport = async (...request) => {
+      const response = await fetchTransport()(...request);
+      if (!request[1].endsWith('/sieve')) return response;
+      const withhold = (text: string) => text.replace(/,"event":"(?:[^"\\]|\\.)*"|,"labels":\[\]/g, '');
+      return { ...response, bytes: Buffer.from(editPages(Buffer.from(response.bytes).toString(), withhold)) };
+    };
+    const { err, exitCode } = await search(log, ['alice', '--quick'], transport);
+    expect([err.includes('each verified'), exitCode]).toEqual([false, 2]);
+  }));
+
+it('estimates a long scan, and mentions --quick where it helps', () => {
+  const status = { notice: 'Scanning up to 10000000 events.', total: 10_000_000 };
+  const notice = (query: string, flags = {}) => scanNotice(status, query, flags as Flags);
+  expect(notice('denied')).toMatch(/^Scanning .* about 2 to 11 minutes\. --quick is much faster/);
+  expect(notice('NOT denied') + notice('denied', { save: 'file' })).not.toContain('--quick');
+  expect(notice('NOT denied', { quick: true })).toContain('--quick cannot shorten it');
 });

@@ -1,6 +1,12 @@
 // qed search: lists, counts, saves or follows the events that match a query.
 import { type Client } from '../../src/client/client.ts';
-import { type FieldCounts, type Search, type SearchStatus } from '../../src/client/search/api.ts';
+import {
+  type FieldCounts,
+  type QuickSearch,
+  type QuickStatus,
+  type Search,
+  type SearchStatus,
+} from '../../src/client/search/api.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
@@ -13,9 +19,12 @@ import { Batches } from './batches.ts';
 import { runFeed } from './feed.ts';
 import { checkVersions, isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
 import { countLines, matchHeader, matchLine, printer, printNotes, printStatus } from './output.ts';
+import { concludeQuick, scanNotice } from './quick.ts';
 
 /** One JSON document is built in memory. The other formats stream. */
 const JSON_BYTES_MAX = 64 * 2 ** 20;
+
+type AnySearch = Search | QuickSearch;
 
 export const searchCommand: Command<typeof options> = {
   command: 'search [query..]',
@@ -25,6 +34,7 @@ export const searchCommand: Command<typeof options> = {
     [`$0 search '"failed password" -root' --since 1h`, 'a phrase without a word, in the last hour'],
     [`$0 search 'errorCode:*' --count-by eventName`, 'the most frequent values of a field'],
     ['$0 search denied --sort time --order asc -n 10', 'the ten earliest, by their own timestamps'],
+    [`$0 search '"not authorized"' --quick`, 'verified matches at once, without a proof that they are all'],
     ['$0 search user:alice --format csv', 'for a spreadsheet'],
     ['$0 search --tenant acme --save acme.ndjson', 'for offline verification'],
     ['$0 search payment --from s3://audit/log --trust log.pub', 'in an archive, without a node'],
@@ -66,45 +76,52 @@ async function searchOnce(
   await checkVersions(client, scope);
   const output = new Batches(printer(context));
   let isLong = false;
-  function onProgress({ notice, read, total }: SearchStatus): void {
+  function onProgress({ notice, read, total }: SearchStatus | QuickStatus): void {
     output.flush();
-    if (notice !== undefined && !isLong && !flags.json) context.err(notice);
+    if (notice !== undefined && !isLong && !flags.json)
+      context.err(scanNotice({ notice, total }, query, flags));
     isLong ||= notice !== undefined;
     if (isLong) context.progress(read, total);
   }
   const limit = flags['count-by'] === undefined ? flags.limit : undefined;
   const { order = flags.save === undefined ? 'desc' : 'asc' } = flags;
-  const search = client.search(query, {
-    ...scope,
-    limit,
-    sort: flags.sort,
-    order,
-    onProgress,
-    signal: output.failed,
-  });
+  const settings = { ...scope, limit, sort: flags.sort, order, onProgress, signal: output.failed };
+  const search = flags.quick ? client.quickSearch(query, settings) : client.search(query, settings);
   try {
-    if (flags.save !== undefined) await writeOutputParts(flags.save, '--save', search.save());
+    if (flags.save !== undefined && 'save' in search)
+      await writeOutputParts(flags.save, '--save', search.save());
     if (flags.json) await output.add(await resultDocument(search, flags, uncompared));
     else if (flags.save === undefined)
       for await (const line of resultLines(search, flags, context)) await output.add(line);
   } finally {
     await output.drain();
   }
-  exitWith(search.status.verdict, flags, context);
-  if (flags.json) printNotes(search.status.notes, context);
-  else printStatus(statusOf(search, uncompared), flags, context);
+  const status = statusOf(search, uncompared);
+  if ('atLeast' in status) concludeQuick(status, flags, context);
+  else {
+    exitWith(status.verdict, flags, context);
+    if (flags.json) printNotes(status.notes, context);
+    else printStatus(status, flags, context);
+  }
 }
 
 /** The summary repeats these limits, because the verdict's list is printed only with --verbose. */
-function statusOf({ status }: Search, uncompared: readonly string[]): SearchStatus {
+function statusOf({ status }: AnySearch, uncompared: readonly string[]): SearchStatus | QuickStatus {
   const verdict = { ...status.verdict, notChecked: [...uncompared, ...status.verdict.notChecked] };
-  return { ...status, verdict, summary: [status.summary, ...uncompared].join('; not checked: ') };
+  const summary = [status.summary, ...uncompared].join('; not checked: ');
+  return Object.assign({}, status, { verdict, summary });
 }
 
-async function* resultLines(search: Search, flags: Flags, context: ProcessContext): AsyncGenerator<string> {
+async function* resultLines(
+  search: AnySearch,
+  flags: Flags,
+  context: ProcessContext,
+): AsyncGenerator<string> {
   const { format = 'text', 'count-by': field } = flags;
-  if (flags.count === true) yield String(await search.count());
-  else if (field === undefined) {
+  if (flags.count === true) {
+    const count = await search.count();
+    yield String(typeof count === 'number' ? count : count.atLeast);
+  } else if (field === undefined) {
     yield* matchHeader(format);
     for await (const match of search) yield matchLine(match, format);
   } else {
@@ -120,21 +137,33 @@ async function* resultLines(search: Search, flags: Flags, context: ProcessContex
   }
 }
 
-async function topValues(search: Search, field: string, { limit }: Flags): Promise<FieldCounts> {
-  const counts = await search.countBy(field);
+async function topValues(search: AnySearch, field: string, { limit }: Flags): Promise<FieldCounts> {
+  const result = await search.countBy(field);
+  const counts = 'atLeast' in result ? result.atLeast : result;
   return { ...counts, values: counts.values.slice(0, limit) };
 }
 
-async function resultDocument(search: Search, flags: Flags, uncompared: readonly string[]): Promise<string> {
+async function resultDocument(
+  search: AnySearch,
+  flags: Flags,
+  uncompared: readonly string[],
+): Promise<string> {
   let result = {};
   if (flags.count === true) await search.count();
   else if (flags['count-by'] !== undefined) result = await topValues(search, flags['count-by'], flags);
   else if (flags.save === undefined) result = { events: await collect(search) };
-  const { verdict, matches: count, unknown, searched, next = null, notes } = statusOf(search, uncompared);
+  const status = statusOf(search, uncompared);
+  const { verdict, searched, next = null } = status;
+  if ('atLeast' in status) {
+    // It has no `count`, so that a script cannot read a lower bound as one.
+    const { atLeast, isEachMatchVerified } = status;
+    return formatJson({ ...verdictJson(verdict), isEachMatchVerified, atLeast, searched, next, ...result });
+  }
+  const { matches: count, unknown, notes } = status;
   return formatJson({ ...verdictJson(verdict), count, unknown, searched, next, notes, ...result });
 }
 
-async function collect(search: Search): Promise<object[]> {
+async function collect(search: AnySearch): Promise<object[]> {
   const events: object[] = [];
   let bytes = 0;
   for await (const match of search) {

@@ -34,7 +34,8 @@ import { type Evidence } from '../verify/evidence/evidence.ts';
 import { tokenScope } from './bound-credential.ts';
 import { type ProofFile } from '../verify/saved/format.ts';
 import { refresh, type FileRequest } from './verify-file.ts';
-import { type Search, type SearchOptions } from './search/api.ts';
+import { type QuickSearch, type QuickSearchOptions, type Search, type SearchOptions } from './search/api.ts';
+import { quickSearch } from './search/quick.ts';
 import { search } from './search/search.ts';
 import { find, type FindOptions, type Found } from './find.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
@@ -128,6 +129,11 @@ export interface Client {
   readonly memberships: (events: EventsQuery, options?: ReadScope) => Promise<Memberships>;
   /** All events that match a query such as `actor:alice "not authorized"`, indexed or not. */
   readonly search: (query: string, options?: SearchOptions) => Search;
+  /**
+   * Many times faster than a `search` that must scan, because the node selects the events. Each
+   * match is verified, but not that there are no others.
+   */
+  readonly quickSearch: (query: string, options?: QuickSearchOptions) => QuickSearch;
   /** All events that carry the labels. It reads labels only: use `search` for payloads. */
   readonly find: (query: LabelQuery, options?: FindOptions) => Found;
   /** The events in a range, in log order. */
@@ -207,9 +213,8 @@ const FIND: OptionNames<FindOptions> = {
   digestsOnly: SWITCH,
   keepProof: SWITCH,
 };
-const SEARCH: OptionNames<SearchOptions> = {
+const QUICK_SEARCH: OptionNames<QuickSearchOptions> = {
   strict: SWITCH,
-  notes: SWITCH,
   tenant: SCOPE,
   allTenants: SWITCH,
   system: SWITCH,
@@ -225,6 +230,7 @@ const SEARCH: OptionNames<SearchOptions> = {
   signal: true,
   onProgress: true,
 };
+const SEARCH: OptionNames<SearchOptions> = { ...QUICK_SEARCH, notes: SWITCH };
 const LIST: OptionNames<ListOptions> = {
   ...EVENT,
   allTenants: SWITCH,
@@ -270,6 +276,8 @@ export function createClient(options: ClientOptions): Client {
     memberships: async (events, given) =>
       memberships(session, events, known('memberships', given, TENANT_READ)).then(complete),
     search: (query, given = {}) => search(session, query, known('search', given, SEARCH)),
+    quickSearch: (query, given = {}) =>
+      quickSearch(session, query, known('quickSearch', given, QUICK_SEARCH)),
     find: (query, given) => find(session, copyArgument(query), known('find', given, FIND)),
     list: (given) => list(session, known('list', given, LIST)),
     refresh: (file, request) => refresh(session, file, request),

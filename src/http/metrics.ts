@@ -78,7 +78,7 @@ export function createMetrics(): Metrics {
     proofs: counter(
       registry,
       'qed_proofs_total',
-      'Proofs generated, by kind: presence, absence, incremental, memberships, label or list.',
+      'Proofs generated, by kind: presence, absence, incremental, memberships, label, list or selection.',
       'kind',
     ),
     cosignatures: new Histogram({

@@ -17,6 +17,7 @@ import { signedOf, type Signed } from '../node/read/snapshot-signer.ts';
 import { labelRoutes } from '../server/label-routes.ts';
 import { listRoutes } from '../server/list-routes.ts';
 import { proofRoutes } from '../server/proof-routes.ts';
+import { sieveRoute } from '../server/sieve-route.ts';
 import { scheduledReads } from '../server/scheduled-reads.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -86,6 +87,7 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
       proofRoutes(app, { reader }, schedule);
       labelRoutes(app, { reader }, access, schedule);
       listRoutes(app, { reader }, access, schedule);
+      sieveRoute(app, { reader }, access, schedule);
       directoryRoutes(app, { reader });
     },
     close: () => state.close(),

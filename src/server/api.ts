@@ -23,6 +23,7 @@ import { traceRoute } from './trace-route.ts';
 import { hasImplicitPublicProofs } from '../http/auth.ts';
 import { createAccess } from '../features/credentials/access.ts';
 import { privateRoutes } from './private-file-routes.ts';
+import { sieveRoute } from './sieve-route.ts';
 import { scheduledReads } from './scheduled-reads.ts';
 import { checkOriginHeader, ORIGIN_HEADER } from '../protocol/origin-header.ts';
 import { directoryRoutes } from '../features/directory/routes.ts';
@@ -59,6 +60,7 @@ export async function buildApi(node: Node, given: ApiOptions): Promise<App> {
   proofRoutes(app, node, schedule);
   labelRoutes(app, node, access, schedule);
   listRoutes(app, node, access, schedule, options.readersMax);
+  sieveRoute(app, node, access, schedule);
   outboxRoutes(app, outbox);
   gatewayRoutes(app, node, options);
   tokenRoute(app, node);

@@ -49,7 +49,7 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
   },
   { allowed: VALID, group: 'offsets', get: '/gateways /gateways/:range' },
   { allowed: VALID, get: '/whoami' },
-  { allowed: READERS, post: '/tokens /suggestions/labels' },
+  { allowed: READERS, post: '/tokens /suggestions/labels /events/sieve' },
   { allowed: AUDITORS, get: '/events/:version /private/*', post: '/suggestions/tenants' },
   {
     allowed: [...ADMINS, 'append', 'acme', 'globex'],
@@ -269,6 +269,17 @@ describe.each<[string, Partial<Access>, Group[]]>([
     await expectQuery([...AUDITORS, 'append', 'erase'], { kind: KIND['tenant-secret'] });
     for (const kind of Object.values(KIND).filter((one) => one >= KIND['tenant-secret']))
       await expectQuery(AUDITORS, { chains: [{ label: 'a' }, { kind }] });
+  });
+
+  it('authorizes the scope of a quick search', async () => {
+    const expectScan = (allowed: readonly string[], body: object) =>
+      expectPost(allowed, '/events/sieve', { sieve: [['a']], ...body }, isDefault ? EVERYONE : sample());
+    const acme = [...AUDITORS, 'acme', 'acme-token'];
+    await expectScan(acme, { tenant: 'acme' });
+    await expectScan(acme, { tenant: 'acme', label: 'b' });
+    await expectScan([...acme, 'label-token'], { tenant: 'acme', label: 'a' });
+    await expectScan([...acme, 'globex', 'default-token'], {});
+    await expectScan(AUDITORS, { allTenants: true });
   });
 
   it('lists headers and payloads only for unbound readers', async () => {

@@ -127,6 +127,10 @@ function probesUpTo(last: number): Probe[] {
     ]),
     ['/proofs/label', { chains: Array.from({ length: 64 }, (_, i) => ({ label: `neighbour${i}` })) }],
     ['/proofs/label', { label: 'gateway:1' }],
+    ...[{}, { label: 'common' }, { allTenants: true }].map((scope): Probe => [
+      '/events/sieve',
+      { sieve: [['of']], labels: ['common'], ...scope },
+    ]),
     [
       '/proofs/membership/bulk',
       { eventDigests: versions.map((i) => Buffer.from(nativeDigest(`${i}`)).toString('hex')) },
@@ -200,6 +204,8 @@ async function guess(call: Caller, { tenant, label, event, writer }: Texts): Pro
       '/proofs/label',
       { tenant, kind },
     ]),
+    ['/events/sieve', { sieve: [[event.toLowerCase(), label.toLowerCase()]], labels: [label], limit: 1 }],
+    ['/events/sieve', { sieve: [['of']], tenant, label: 'common' }],
     ['/suggestions/labels', { text: label }],
     ['/suggestions/labels', { tenant }],
     ['/suggestions/tenants', { text: tenant }],
@@ -213,9 +219,18 @@ async function guess(call: Caller, { tenant, label, event, writer }: Texts): Pro
   for (const probe of probes) {
     const { status, text } = await call(...probe);
     const json: unknown = JSON.parse(text);
-    const fields = ['code', 'message', 'error', 'detail', 'hint', 'exists', 'heads', 'names'].map((name) =>
-      fieldOf(json, name),
-    );
+    const fields = [
+      'code',
+      'message',
+      'error',
+      'detail',
+      'hint',
+      'exists',
+      'heads',
+      'names',
+      'entries',
+      'next',
+    ].map((name) => fieldOf(json, name));
     // Any proof under a guessed name links that name to a leaf of the index.
     const isLinked = status < 300 && fieldOf(probe[1], 'tenant') !== undefined;
     results.push(JSON.stringify([status, isLinked && tenant, fields]));

@@ -397,6 +397,7 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     maintenance: payloads,
     tenantOf,
     sealed: storage.sealed,
+    signatures: storage.signatures,
     systemPayload: storage.systemPayload,
     systemEvents: (from, to) =>
       readSystemEvents({ get: writeBuffer.get, range }, from, Math.min(to, balloon.size)),

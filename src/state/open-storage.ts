@@ -123,7 +123,8 @@ async function openContent(
   }
 
   const parts = { writeBuffer, entries, sealed: segments.sealed, balloon, hyperStore, tables, payloads };
-  return { ...parts, tenantOf, range, systemPayload, close, setView, view: () => view };
+  const { signatures } = segments;
+  return { ...parts, signatures, tenantOf, range, systemPayload, close, setView, view: () => view };
 }
 
 function createFlusher(writeBuffer: WriteBuffer) {

@@ -5,9 +5,12 @@ import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
 import {
   listsPayload,
   resolveListQuery,
+  type ListDetail,
   type ListProof,
   type ListRequest,
 } from '../protocol/proofs/list-proof.ts';
+import { type PageEncoding } from '../protocol/proofs/page-events.ts';
+import { type Snapshot } from '../protocol/proofs/proof.ts';
 import { encodeReceiptHeaders, type Receipt } from '../protocol/proofs/receipt.ts';
 import { inclusionsProof } from '../trees/history/reader.ts';
 import { readEntry } from './balloon.ts';
@@ -42,6 +45,8 @@ export function createProver(source: ProofSource & Pick<StateMachine, 'entries'>
   }
   return {
     list: (query: ListRequest, at?: number) => prove(at, draftList(source, query, at)),
+    select: (versions: readonly number[], at: number, encoding?: PageEncoding) =>
+      prove(at, draftSelection(source, versions, at, encoding)),
     chain: (request: ChainRequest) => prove(request.at, draftChain(source, request)),
   };
 }
@@ -78,6 +83,26 @@ export function* draftList(source: ProofSource, query: ListRequest, at?: number)
   const [step, available] = query.order === 'desc' ? [-1, from + 1] : [1, snapshot.version + 1 - from];
   const length = from > snapshot.version ? 0 : Math.min(limit, available);
   const versions = Array.from({ length }, (_, i) => from + step * i);
+  return yield* draftVersions(source, snapshot, versions, detail, query.encoding);
+}
+
+/** Proves a prefix of any versions of the snapshot, with their payloads. */
+function* draftSelection(
+  source: ProofSource,
+  versions: readonly number[],
+  at: number,
+  encoding?: PageEncoding,
+) {
+  return yield* draftVersions(source, pinSnapshot(source, at), versions, 'payloads', encoding);
+}
+
+function* draftVersions(
+  source: ProofSource,
+  snapshot: Snapshot,
+  versions: readonly number[],
+  detail: ListDetail,
+  encoding: PageEncoding | undefined,
+): Reads<Draft<ListProof>> {
   yield versions;
   const candidates = versions.map((version) => eventAt(source, version, detail !== 'entries'));
   const { wanted, fill, prove } = draftPage(
@@ -85,7 +110,7 @@ export function* draftList(source: ProofSource, query: ListRequest, at?: number)
     snapshot,
     candidates,
     (event) => detail === 'payloads' && listsPayload(event.kind),
-    query.encoding,
+    encoding,
   );
   return {
     wanted,

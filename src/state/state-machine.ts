@@ -26,6 +26,7 @@ import { type SystemRow } from './system-rows.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
 import { type Entries } from '../storage/segments/entries.ts';
 import { type Sealer } from '../storage/segments/sealer.ts';
+import { type SignatureCache } from '../storage/sieve/signature-files.ts';
 
 export type { BalloonEvent } from './hyper-disk/open-hyper.ts';
 
@@ -123,6 +124,7 @@ export interface StateReader {
 export interface MaintainedState
   extends StateReader, Pick<OpenedHyper, 'imagedSize' | 'imageTrees' | 'pinTreeFiles' | 'keysPerGib'> {
   readonly maintenance: PayloadMaintenance;
+  readonly signatures: SignatureCache;
   /**
    * Flushes the write buffer. With `durable`, everything applied so far survives a power failure.
    */

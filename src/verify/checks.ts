@@ -16,6 +16,7 @@ export type CheckName =
   | 'event'
   | 'label'
   | 'search'
+  | 'completeness'
   | 'inclusion'
   | 'tenant'
   | 'payloads'

@@ -1,4 +1,5 @@
 // Scenarios for the methods of Client.
+import { isDeepStrictEqual } from 'node:util';
 import {
   createClient,
   parsePolicy,
@@ -120,7 +121,37 @@ const search = (query: string, isMatch: (event: TrueEvent) => boolean, apiKey?: 
   truth: (state) => ({ events: eventsOf(state, isMatch).toReversed() }),
 });
 
+/** It may omit matches. Its claim is what it has returned falsely or twice, even if it fails. */
+const quickSearch = (query: string, isMatch: (event: TrueEvent) => boolean, scope = {}): Scenario => ({
+  operation: 'client.quickSearch',
+  variant: query,
+  profiles: ['key'],
+  async run(c) {
+    const apiKey = 'tenant' in scope ? TENANTS_API_KEY : undefined;
+    const found = clientOf(c, { apiKey, allowIncomplete: false }).quickSearch(query, scope);
+    const truths = c.log.states.flatMap((state) => eventsOf(state, isMatch));
+    const [seen, forged] = [new Set<number>(), [] as unknown[]];
+    try {
+      for await (const match of found) {
+        const claim = eventClaim(match);
+        if (seen.has(match.version) || !truths.some((one) => isDeepStrictEqual(one, claim)))
+          forged.push(claim);
+        seen.add(match.version);
+      }
+    } catch (error) {
+      if (forged.length === 0) throw error;
+    }
+    return seen.size > 0 ? { forged, verified: found.status.verified } : undefined;
+  },
+  truth: () => ({ forged: [], verified: false }),
+});
+
 export const SDK_SCENARIOS: readonly Scenario[] = [
+  quickSearch('login OR theft', ({ payload }) => payload === 'login' || payload === 'theft'),
+  {
+    ...quickSearch('acme*', ({ payload }) => payload?.startsWith('acme') === true, { tenant: 'acme' }),
+    log: 'tenants',
+  },
   search('login OR theft', ({ payload }) => payload === 'login' || payload === 'theft'),
   search(`label:${LABEL}`, ({ hasLabel }) => hasLabel),
   {

@@ -1,8 +1,8 @@
-// The options and results of `client.search`.
+// The options and results of `client.search` and `client.quickSearch`.
 import { type QedError } from '../../base/errors.ts';
 import { type TimeCounts, type ValueCounts } from '../../search/folds.ts';
 import { type Note, type NoteKind, type Tally } from '../../search/notes/note.ts';
-import { type Checked } from '../../verify/checks.ts';
+import { type Checked, type ClientVerdict } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { type WideScope } from '../read-scope.ts';
 
@@ -117,4 +117,35 @@ export interface Search extends AsyncIterable<Match> {
    * Calls `onError` and retries while the log is unreachable.
    */
   readonly follow: (onError?: (error: QedError) => void) => AsyncGenerator<Match, void>;
+}
+
+export interface QuickSearchOptions extends Omit<SearchOptions, 'notes' | 'onProgress'> {
+  /** Called once the search is planned, and after the matches of each page are consumed. */
+  readonly onProgress?: ((status: QuickStatus) => void) | undefined;
+}
+
+/** The node may have omitted matches, so the verdict is never `verified`. */
+export interface QuickStatus extends Pick<
+  SearchStatus,
+  'read' | 'total' | 'next' | 'summary' | 'notice' | 'rules' | 'hints'
+> {
+  readonly verified: false;
+  readonly verdict: ClientVerdict & { readonly status: 'incomplete' | 'failed' };
+  /** True if completeness is the only check that did not pass. */
+  readonly isEachMatchVerified: boolean;
+  /** The matches so far. */
+  readonly atLeast: number;
+  /** The versions that the node claims to have searched. Empty if `from` exceeds `to`. */
+  readonly searched: SearchStatus['searched'];
+}
+
+/**
+ * Lazy, like `Search`. Each match is in the log, satisfies the query and is returned once. There
+ * may be others, so every count is a lower bound, and it can neither be saved nor followed.
+ */
+export interface QuickSearch extends AsyncIterable<Match> {
+  readonly status: QuickStatus;
+  readonly count: () => Promise<{ readonly atLeast: number }>;
+  readonly countBy: (field: string) => Promise<{ readonly atLeast: FieldCounts }>;
+  readonly histogram: (bucketsMax?: number) => Promise<{ readonly atLeast: TimeCounts }>;
 }

@@ -30,6 +30,7 @@ import { isUnscoped, tenantRequired } from '../read-scope.ts';
 import { type Session } from '../session.ts';
 import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, type ChainPage } from './heads.ts';
 import { mapConcurrently, mergePages } from './merge.ts';
+import { quickSource } from './quick-source.ts';
 import { rangeSource } from './range-source.ts';
 import { type SearchRequest, type Source } from './source.ts';
 
@@ -78,9 +79,10 @@ export async function openSource(
   }
   const heads = await Heads.prove(session, firstQuery(request, scope, wantsEvents), request.signal);
   if (isUnscoped(session, request) && heads.length(SECRET) !== 0) throw tenantRequired('search', true);
-  return scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
+  const source = await (scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
     ? rangeSource(session, request, heads)
-    : chainSource(session, request, scope, heads);
+    : chainSource(session, request, scope, heads));
+  return request.isQuick ? quickSource(session, request, heads, source) : source;
 }
 
 export function isWholeLog(session: Session, { tenant }: Pick<SearchRequest, 'tenant'>): boolean {

@@ -28,7 +28,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   const matches = matcher(progress.request, (event) => progress.countTime(event));
   const open = createOpener(progress.session.primitives.hash);
 
-  function* hitsOf({ events, ownerOf }: SourcePage, unknown: VerifiedEvent[]): Generator<Hit, void> {
+  function* hitsOf({ events, ownerOf, reached }: SourcePage, unknown: VerifiedEvent[]): Generator<Hit, void> {
     for (const event of events) {
       if (progress.mustStop()) return;
       const owner = ownerOf(event);
@@ -45,6 +45,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       progress.matches++;
       yield { event, searched, owner };
     }
+    if (reached !== undefined) progress.reached = reached;
   }
 
   if (progress.mustStop()) return;

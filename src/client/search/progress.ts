@@ -19,6 +19,13 @@ const LONG_SCAN_EVENTS = 100_000;
 /** Each tenant can have its own rules. */
 const RULES_NAMED_MAX = 8;
 
+const COMPLETENESS_UNCHECKED: Check = {
+  name: 'completeness',
+  status: 'incomplete',
+  code: 'result-incomplete',
+  message: 'a quick search does not check that the node has returned every match',
+};
+
 /** Why an event is unknown, by the status of its payload. */
 const UNKNOWN_CAUSES = [
   ['erased', 'erased'],
@@ -139,6 +146,7 @@ export class Progress {
           countsCheck(this.payloads),
         ]
       : [];
+    if (this.request.isQuick) checks.push(COMPLETENESS_UNCHECKED);
     const savedHints = this.saved === 'inclusion' ? [this.inclusionHint] : [];
     const tally = this.#nearMisses?.tally() ?? EMPTY_TALLY;
     const isBounded = Object.values(this.request.bounds).some((bound) => bound !== undefined);
@@ -172,7 +180,7 @@ export class Progress {
   /** A scan checks the chain of rules only against the versions that it reads. */
   #indexClaim(source: Source): IndexClaim | undefined {
     const relies = this.hasUsedChains || (!this.#hasReadAll(source) && dependsOnRules(this.request));
-    return relies && this.session.trust ? 'completeness' : undefined;
+    return relies && this.session.trust && !this.request.isQuick ? 'completeness' : undefined;
   }
 
   #hasReadAll({ isByVersion, pinned }: Source): boolean {
@@ -201,12 +209,16 @@ export class Progress {
   #summarize(source: Source): string {
     const { scope } = source;
     const { matches, request } = this;
-    const found = `${this.#next ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
+    const found = `${this.#next || request.isQuick ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
     const system = request.system ? ' with system events' : '';
-    const parts = [
-      `${found} in ${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`,
-      ...this.#rules,
-    ];
+    const where = `${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`;
+    // Any further count would cover only what the node has selected.
+    if (request.isQuick)
+      return [
+        `${found}${this.#describeEach(source)}; completeness not checked; in ${where}`,
+        ...this.#rules,
+      ].join('; ');
+    const parts = [`${found} in ${where}`, ...this.#rules];
     const placed = this.placedAtLogTime;
     if (placed > 0)
       parts.push(
@@ -227,8 +239,14 @@ export class Progress {
     return parts.join('; ');
   }
 
-  #notice({ total, owner, equivalent }: Source): string | undefined {
-    if (total < LONG_SCAN_EVENTS || equivalent) return undefined;
+  #describeEach({ pinned, checks }: Source): string {
+    const all = [...pinned.checks, ...checks, countsCheck(this.payloads)];
+    const isVerified = conclude(this.session, [], all).verified && !this.#failure;
+    return isVerified && this.matches > 0 ? ', each verified' : '';
+  }
+
+  #notice({ total, owner, equivalent, isSelected }: Source): string | undefined {
+    if (total < LONG_SCAN_EVENTS || equivalent || isSelected) return undefined;
     const forms = fasterForms(this.request, owner?.history);
     const advice = forms.length > 0 ? ` To read fewer, ${forms.join(', or ')}.` : '';
     return `Scanning up to ${total} events.${advice}`;

@@ -117,7 +117,7 @@ function ofOneTenant(hash: Hash, { owner, inherited, isKeySupplied }: OneTenant)
   };
 }
 
-function ofAllTenants(session: Session, heads: Heads, signal: AbortSignal | undefined): OpenPage {
+export function ofAllTenants(session: Session, heads: Heads, signal: AbortSignal | undefined): OpenPage {
   const ownersOf = createOwnerLookup(session, heads, signal);
   return async (events) => {
     const owners = await ownersOf(events);

@@ -13,7 +13,12 @@ import { type SearchRequest } from './source.ts';
 
 const SYSTEM_KINDS = Object.values(KIND).filter((kind) => kind !== KIND.client);
 
-export function readRequest(text: string, options: SearchOptions, now: number): SearchRequest {
+export function readRequest(
+  text: string,
+  options: SearchOptions,
+  now: number,
+  isQuick = false,
+): SearchRequest {
   const { tenant, system, time = 'event', sort = 'version', order = 'desc', signal, onProgress } = options;
   // JavaScript callers are not type-checked.
   if (typeof text !== 'string') throw new QedError('bad-request', 'search: the query must be a string');
@@ -38,6 +43,7 @@ export function readRequest(text: string, options: SearchOptions, now: number): 
     limit: readMaximum('limit', options.limit),
     budget: readMaximum('budget', options.budget),
     notes: (options.notes ?? true) && !options.strict,
+    isQuick,
     signal,
     onProgress,
   };

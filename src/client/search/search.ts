@@ -26,15 +26,15 @@ const POLL_MS = 1_000;
 /** The long-poll timeout. */
 const WAIT_S = 20;
 
-export function search(session: Session, text: string, options: SearchOptions): Search {
-  const request = readRequest(text, options, session.now());
+export function search(session: Session, text: string, options: SearchOptions, isQuick = false): Search {
+  const request = readRequest(text, options, session.now(), isQuick);
   // Throws now if the client cannot read that tenant.
   selectTenant(session, options.tenant);
   let latest = new Progress(session, request);
   const start = (changed?: SearchOptions) =>
     (latest = new Progress(
       session,
-      changed ? readRequest(text, { ...options, ...changed }, session.now()) : request,
+      changed ? readRequest(text, { ...options, ...changed }, session.now(), isQuick) : request,
     ));
   return {
     [Symbol.asyncIterator]: () =>

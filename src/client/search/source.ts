@@ -1,4 +1,5 @@
-// Where a search gets its events. A source proves that it omits no match, and never evaluates.
+// Where a search gets its events. A source never evaluates, and proves that it omits no match,
+// except in a quick search.
 // A proof by chains relies on the log's index; one by contiguous versions does not.
 import { type Interval } from '../../protocol/proofs/chain-query.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
@@ -22,6 +23,8 @@ export interface SearchRequest
   readonly limit: number;
   readonly budget: number;
   readonly notes: boolean;
+  /** Lets the node select the events, which gives up completeness. */
+  readonly isQuick: boolean;
   /** Whether all system events are in the scope, not only those that the query names. */
   readonly system: boolean;
   /** The kinds of system events in the scope. */
@@ -39,6 +42,8 @@ export interface Owner {
 export interface SourcePage extends EventPage {
   /** Undefined for an event outside the scope. */
   readonly ownerOf: (event: VerifiedEvent) => Owner | undefined;
+  /** The version up to which the page covers the search, if it is beyond the last event. */
+  readonly reached?: number;
   /** Together they contain the events. */
   readonly proofs: () => readonly PageProof[];
 }
@@ -53,6 +58,8 @@ export interface Source {
   readonly isByVersion: boolean;
   /** True if `pages` skips events of the scope by their labels. */
   readonly isNarrowed?: boolean;
+  /** True if `pages` has only what the node has selected, which may lack matches. */
+  readonly isSelected?: boolean;
   /** Further checks for the verdict. */
   readonly checks: readonly Check[];
   /** Undefined across tenants. */

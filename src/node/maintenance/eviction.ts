@@ -38,21 +38,28 @@ const IMAGE_PAUSE = 9;
 export async function evictExcess(options: EvictionOptions, signal: AbortSignal): Promise<void> {
   const { state, cacheBytes } = options;
   const local = state.sealed.all().filter(({ isLocal }) => isLocal);
-  let bytes = local.reduce((sum, segment) => sum + bytesOf(segment), state.sealed.unsealedPayloadBytes);
+  let bytes = local.reduce(
+    (sum, segment) => sum + bytesOf(state, segment),
+    state.sealed.unsealedPayloadBytes,
+  );
   let imagingMs = 0;
   for (const segment of local) {
     // Opening reads the last entry of each image and all later ones.
     if (bytes <= cacheBytes || segment.end >= state.balloon.size) break;
     if (!(await isArchived(options, segment)) || signal.aborted) break;
     if (segment.end >= state.imagedSize()) imagingMs += await writeImages(state, segment.end);
+    const freed = bytesOf(state, segment);
     if (!(await state.sealed.evict(segment))) break;
-    bytes -= bytesOf(segment);
+    bytes -= freed;
   }
   if (imagingMs > 0) await sleep(IMAGE_PAUSE * imagingMs, signal);
 }
 
-function bytesOf(segment: SealedSegment): number {
-  return filesOf(segment).reduce((sum, { descriptor }) => sum + descriptor.length, 0);
+function bytesOf({ signatures }: StateMachine, segment: SealedSegment): number {
+  return filesOf(segment).reduce(
+    (sum, { descriptor }) => sum + descriptor.length,
+    signatures.bytesOf(segment),
+  );
 }
 
 /** Returns the milliseconds that it took. */

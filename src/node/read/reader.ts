@@ -3,6 +3,8 @@ import { type Snapshot, type IncrementalProof, type MembershipProof } from '../.
 import { QedError } from '../../base/errors.ts';
 import { type TileName, tileBytes } from '../../trees/history/tlog-tiles.ts';
 import { proveReceipt, type AppendedRange, createProver } from '../../state/prover.ts';
+import { findCandidates, type CandidateRequest, type Candidates } from './candidates.ts';
+import { type PageEncoding } from '../../protocol/proofs/page-events.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { payloadMatches } from './payload-matches.ts';
@@ -85,6 +87,14 @@ export interface Reader {
   readonly chain: (request: ChainRequest) => Promise<Proven<ChainProof>>;
   /** Entries in order, proven against the latest snapshot or that of the batch ending at `at`. */
   readonly list: (query: ListRequest, at?: number) => Promise<Proven<ListProof>>;
+  /** A prefix of these versions, with payloads, proven in the snapshot that ends at `at`. */
+  readonly select: (
+    versions: readonly number[],
+    at: number,
+    encoding?: PageEncoding,
+  ) => Promise<Proven<ListProof>>;
+  /** The events of one window that may pass a sieve. Rejects soon after the signal aborts. */
+  readonly candidates: (request: CandidateRequest, signal?: AbortSignal) => Promise<Candidates>;
   readonly incremental: (start: number, end: number) => IncrementalProof;
   readonly entry: (version: number) => Entry;
   readonly header: (version: number) => Uint8Array;
@@ -217,6 +227,12 @@ export function createReader(
     chain: guardedAsync(async (request: ChainRequest) => provenPage('label', await prover.chain(request))),
     list: guardedAsync(async (query: ListRequest, at?: number) =>
       provenPage('list', await prover.list(query, at)),
+    ),
+    select: guardedAsync(async (versions: readonly number[], at: number, encoding?: PageEncoding) =>
+      provenPage('selection', await prover.select(versions, at, encoding)),
+    ),
+    candidates: guardedAsync((request: CandidateRequest, signal?: AbortSignal) =>
+      findCandidates(state, request, signal),
     ),
     incremental: guarded((start: number, end: number) => {
       const proof = balloon.incremental(start, end);

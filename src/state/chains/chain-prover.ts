@@ -90,7 +90,7 @@ function* openPinned(
 }
 
 /** The first version of the snapshot that has at least this time, or its size. */
-function* versionAtTime({ entries }: ProofSource, time: number, snapshot: Snapshot): Reads<number> {
+export function* versionAtTime({ entries }: ProofSource, time: number, snapshot: Snapshot): Reads<number> {
   if (time === 0) return 0;
   if (time > snapshot.time) return snapshot.version + 1;
   let [low, high] = entries.versionsAround(time);

@@ -6,7 +6,7 @@ import { payloadProblem } from '../../protocol/named-payload.ts';
 import { type TenantOf } from '../../protocol/tenant-cache.ts';
 import { isTenantName } from '../../protocol/tenant.ts';
 import { DamageError } from '../sealed/damage.ts';
-import { type Block } from '../sealed/object.ts';
+import { readBlock, type Block, type ObjectSource } from '../sealed/object.ts';
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { groupBy } from '../segments/layout.ts';
 import { decodePayloads, encodeReads, sizeOf, type PayloadBlock } from '../segments/payload-block.ts';
@@ -54,6 +54,12 @@ export class PayloadLoader {
       if (block) return block;
     }
     return undefined;
+  }
+
+  /** The footer of a local file. */
+  async localIndex(file: ObjectSource): Promise<PayloadsIndex> {
+    const index = this.#indexes.peek(file.name) ?? (await readBlock(file, this.#footerOf(file)));
+    return this.#indexes.peekOrLoad(file.name, () => index);
   }
 
   /** Reads a prefix of the versions, of at least one and about `bytesMax`. */

@@ -9,13 +9,18 @@ import { nodeCodec } from '../sealed/codec-node.ts';
 import { type PayloadJob, type SegmentFiles } from './types.ts';
 
 /** Separate, so that a flush never waits for a seal. Each thread outpaces the appends of a node. */
-const pools: Omit<NonNullable<SegmentFiles['pools']>, 'read'> = {
+const pools: Omit<NonNullable<SegmentFiles['pools']>, 'read' | 'sieve'> = {
   compress: createPool(poolSize(1), () => startWorker('compressing-thread', import.meta.url)),
   hash: createPool(poolSize(1), () => startWorker('hashing-thread', import.meta.url)),
 };
 
 const readPayloads = createPool<PayloadJob, Uint8Array>(poolSize(2), () =>
   startWorker('payload-thread', import.meta.url),
+);
+
+/** Apart from reads, so that a page never waits for a scan. */
+const sieveBlocks = createPool<object, number[] | Uint8Array>(poolSize(2), () =>
+  startWorker('sieve-thread', import.meta.url),
 );
 
 /** See `PayloadJob`. The threads serve all directories of this process. */
@@ -89,7 +94,11 @@ export function diskFiles(disk: Disk, directory: string, openFilesMax = OPEN_FIL
 
   return {
     ...nodeCodec,
-    pools: { ...pools, read: (reads, bytes) => readPayloads({ directory, generation, ...reads }, bytes) },
+    pools: {
+      ...pools,
+      sieve: (job, bytes) => sieveBlocks({ directory, ...job }, bytes),
+      read: (reads, bytes) => readPayloads({ directory, generation, ...reads }, bytes),
+    },
     segmentLength: segmentLengthForTests(),
     list: () =>
       attempt('list', '', async () => {

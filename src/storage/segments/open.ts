@@ -12,6 +12,8 @@ import { leafTileOf } from '../../trees/history/store-layout.ts';
 import { type TenantOf } from '../../protocol/tenant-cache.ts';
 import { NO_REMOTE, type RemoteSegments } from '../cold/fetch-blocks.ts';
 import { PayloadLoader } from '../cold/payload-loader.ts';
+import { createScanner, type ScanPayloads } from '../sieve/scan.ts';
+import { SignatureFiles, type SignatureCache } from '../sieve/signature-files.ts';
 import { type Store, corrupt, putNumber } from '../store.ts';
 import { createWriteBuffer, type WriteBuffer } from '../write-buffer.ts';
 import { Changes } from './changes.ts';
@@ -51,6 +53,8 @@ export interface Segments {
   /** Can erase, so only src/state may hold it in a running node. */
   readonly payloads: Payloads;
   readonly sealed: Sealer;
+  readonly scan: ScanPayloads;
+  readonly signatures: SignatureCache;
   /** The rows of the history tree, including the level-0 tiles that sealing has moved. */
   readonly history: {
     readonly get: (key: Uint8Array) => Uint8Array | undefined;
@@ -60,7 +64,7 @@ export interface Segments {
   readonly close: () => Promise<void>;
 }
 
-export const SEGMENT_NAME = /^\d+(-\d+)?\.(entries|payloads)$/;
+export const SEGMENT_NAME = /^\d+(-\d+)?\.(entries|payloads|signatures)$/;
 
 export async function openSegments({
   store,
@@ -80,10 +84,12 @@ export async function openSegments({
   const parts = { store, codec, files, buffer, sealed, rewrites, changes, remote };
   const entries = new Entries(parts);
   const payloadFiles = new PayloadFiles(parts);
+  const loader = new PayloadLoader({ ...parts, entries, tenantOf });
+  const signatures = new SignatureFiles(parts);
   const payloads: Payloads = new Payloads({
     ...parts,
     payloadFiles,
-    loader: new PayloadLoader({ ...parts, entries, tenantOf }),
+    loader,
     revise: (...args) => sealer.revise(...args),
   });
   const sealer = new Sealer({ ...parts, entries, payloads, payloadFiles, systemPayload });
@@ -91,7 +97,7 @@ export async function openSegments({
   await changes.load(store);
   await payloadFiles.load();
   await payloads.load();
-  await recover(parts, new Map([...entries.lengths(), ...payloadFiles.lengths()]));
+  await recover(parts, signatures, new Map([...entries.lengths(), ...payloadFiles.lengths()]));
 
   function write(...[writes, options]: Parameters<Store['write']>): Promise<void> {
     if (pendingBytes() === 0) return store.write(writes, options);
@@ -123,6 +129,8 @@ export async function openSegments({
     entries,
     payloads,
     sealed: sealer,
+    scan: createScanner({ ...parts, payloads, payloadFiles, loader, signatures }),
+    signatures,
     history,
     close,
   };
@@ -135,11 +143,13 @@ function ownsFiles(store: Store): boolean {
 /** Gives the files their recorded lengths. Changes nothing if the Store is not theirs. */
 async function recover(
   { store, files, sealed }: LoaderParts,
+  signatures: SignatureFiles,
   lengths: ReadonlyMap<string, number>,
 ): Promise<void> {
   const sizes = await files.list();
   // Damage to a sealed file affects only the reads of that file, and can be repaired.
   for (const { name } of sealed.all().flatMap(filesOf)) sizes.delete(name);
+  signatures.adopt(sizes);
   const sizeOf = (name: string): number => sizes.get(name) ?? 0;
   const short = [...lengths].filter(([name, length]) => sizeOf(name) < length);
   const excess = [...sizes].filter(

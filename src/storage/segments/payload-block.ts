@@ -87,10 +87,15 @@ export function compressRows(codec: BlockCodec, rows: readonly StoredPayload[]):
   return splitIntoBlocks(ascending).map((block) => compressBlock(codec, block));
 }
 
-function decompress(codec: BlockCodec, { bytes, plainBytes, versions }: CompressedRows): RowOf {
+/** Checks the checksum, and returns the block before compression. */
+export function plainOf(codec: BlockCodec, { bytes, plainBytes, versions }: CompressedRows): Uint8Array {
   const body = parserOf(unframe(codec, bytes, versions[0]!));
   if (plainBytes > PLAIN_BYTES_MAX) throw new Error('a block is too large');
-  return decodePayloads(body.flag() ? codec.decompress(body.rest(), plainBytes) : body.rest(), versions);
+  return body.flag() ? codec.decompress(body.rest(), plainBytes) : body.rest();
+}
+
+function decompress(codec: BlockCodec, block: CompressedRows): RowOf {
+  return decodePayloads(plainOf(codec, block), block.versions);
 }
 
 export function expandRows(codec: BlockCodec, block: CompressedRows): StoredPayload[] {

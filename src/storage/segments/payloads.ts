@@ -303,6 +303,12 @@ export class Payloads {
     };
   }
 
+  /** The payloads that no file has yet. They may have been erased meanwhile. */
+  unflushed({ first, end }: VersionRange): StoredPayload[] {
+    const rows = [...this.#flushing.values(), ...this.#pending.values()];
+    return rows.filter(({ version }) => version >= first && version < end);
+  }
+
   /** The block of a flushed, local payload. */
   blockOf(version: number): PayloadBlock | undefined {
     return this.#unsealedBlock(version) ?? this.#parts.loader.findLocal(version);

@@ -20,6 +20,14 @@ export function filesOf({ isLocal, entries, payloads }: SealedSegment): ObjectSo
   return isLocal ? [entries, ...payloads] : [];
 }
 
+export const signaturesNameOf = (payloadsName: string): string =>
+  payloadsName.replace(/\.payloads$/, '.signatures');
+
+/** Signatures come first, so that they never outlive their payloads. */
+function namesOf({ name, descriptor }: ObjectSource): string[] {
+  return descriptor.kind === 'payloads' ? [signaturesNameOf(name), name] : [name];
+}
+
 export function checkSegmentLength(length: number): number {
   const isValid = length >= TILE_WIDTH && Number.isInteger(length) && SEGMENT_LENGTH % length === 0;
   assert(isValid, `a segment length of ${length}`);
@@ -84,7 +92,7 @@ export class SealedFiles {
         ...segments.map((segment) => put(keyOf(ROW.sealed, segment.first), encode(segment))),
         ...segments.flatMap((segment) => this.#planGaps(segment)),
       ],
-      obsolete: before.filter((file) => !kept.has(file)).map(({ name }) => name),
+      obsolete: before.filter((file) => !kept.has(file)).flatMap(namesOf),
       commit: () => {
         this.segmentLength = length;
         for (const segment of segments) this.#segments[segment.first / length] = segment;

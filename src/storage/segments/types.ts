@@ -8,6 +8,7 @@ import {
   type PayloadsDescriptor,
   type VersionRange,
 } from '../sealed/object.ts';
+import type { BlocksJob } from '../sieve/block-batches.ts';
 import { type Gaps } from '../sealed/gaps.ts';
 
 /** Immutable: every change replaces the value. Reading a file that was replaced finds nothing. */
@@ -57,10 +58,11 @@ export interface Holds {
 
 /** The platform below segments: disk-files.ts on a node, store-files.ts in memory and browsers. */
 export interface SegmentFiles extends BlockCodec {
-  /** Threads for reads, `storedBlock` and `hashBundle`. */
+  /** Threads for reads, searches, `storedBlock` and `hashBundle`. */
   readonly pools?: {
     /** Returns the wanted rows as one uncompressed block. */
     readonly read: Pool<PayloadReads, Uint8Array>;
+    readonly sieve: Pool<BlocksJob, number[] | Uint8Array>;
     readonly compress: Pool<readonly PlainBlock[], Uint8Array[]>;
     readonly hash: Pool<PackedBundle, BundleHashes>;
   };

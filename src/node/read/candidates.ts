@@ -1,0 +1,125 @@
+// Selects the candidates of a quick search. The caller authorizes the request.
+//
+// A request covers one window of versions, and ends earlier only if its page is full. Where it ends
+// therefore never depends on what other tenants have logged, as a budget of time or bytes would.
+import { QedError } from '../../base/errors.ts';
+import { indexKey, type ChainId } from '../../protocol/labels.ts';
+import { chainIdOf } from '../../protocol/proofs/chain-query.ts';
+import { type Sieve } from '../../search/sieve.ts';
+import { SEGMENT_LENGTH, type VersionRange } from '../../storage/sealed/object.ts';
+import { split } from '../../storage/segments/layout.ts';
+import { type RowFilter } from '../../storage/sieve/row-filter.ts';
+import { versionAtTime } from '../../state/chains/chain-prover.ts';
+import { linkAt } from '../../state/chains/chain.ts';
+import { both, runReads } from '../../state/chains/reads.ts';
+import { pinSnapshot } from '../../state/event-page.ts';
+import { versionsFrom } from '../../state/payloads.ts';
+import { type StateReader } from '../../state/state-machine.ts';
+
+export interface CandidateRequest {
+  readonly sieve: Sieve;
+  /** Undefined for all tenants. */
+  readonly owner?: RowFilter['owner'];
+  /** An event without a payload can still match by one of these labels. */
+  readonly labels: readonly string[];
+  /** Inclusive versions and log times. */
+  readonly from: number;
+  readonly to: number;
+  readonly since?: number | undefined;
+  readonly until?: number | undefined;
+  readonly order: 'asc' | 'desc';
+  readonly limit: number;
+  /** The last version of the snapshot. */
+  readonly at: number;
+}
+
+export interface Candidates {
+  /** Client events of the owner, in the requested order. At most `limit`. */
+  readonly versions: readonly number[];
+  /** Where the next request starts, after a page with the first `count` of them. */
+  readonly nextAfter: (count: number) => number | null;
+}
+
+/** Evicted payloads are fetched and verified, which takes ten times as long. */
+const EVICTED_WINDOW = SEGMENT_LENGTH / 8;
+const HEADERS_PER_STEP = 512;
+
+export async function findCandidates(
+  state: StateReader,
+  request: CandidateRequest,
+  signal?: AbortSignal,
+): Promise<Candidates> {
+  const { sieve, owner, order, limit } = request;
+  const tenant = state.tenantOf(owner?.tenant);
+  if (owner?.tenant !== undefined && !tenant) throw new QedError('not-found', 'the log has no named tenants');
+  const chainOf = (label: string | undefined) => chainIdOf(state.balloon.view.hash, { label }, tenant);
+  const interval = await intervalOf(state, request);
+  const window = windowOf(state, interval, order);
+  const sign = order === 'asc' ? 1 : -1;
+
+  const stored = await state.payloads.scan({ ...window, sieve, owner, order, limit, signal });
+  const absent = await absentWithLabel(state, window, request.labels.map(chainOf), signal);
+  const found = [...new Set([...stored, ...absent])].sort((a, b) => sign * (a - b)).slice(0, limit);
+  // The names beside a payload are unverified. Only the header decides who may see an event.
+  const scope = owner && chainOf(owner.label);
+  const versions = scope ? await inChains(state, found, [scope]) : found;
+
+  function nextAfter(count: number): number | null {
+    const edge = order === 'asc' ? window.end - 1 : window.first;
+    const last =
+      count < versions.length ? versions[count - 1]! : found.length === limit ? found.at(-1)! : edge;
+    return last + sign >= interval.first && last + sign < interval.end ? last + sign : null;
+  }
+  return { versions, nextAfter };
+}
+
+async function intervalOf(state: StateReader, request: CandidateRequest): Promise<VersionRange> {
+  const { from, to, since = 0, until = Infinity, at } = request;
+  const snapshot = await state.entries.load([at, at + 1], () => pinSnapshot(state, at));
+  const times = both(versionAtTime(state, since, snapshot), versionAtTime(state, until + 1, snapshot));
+  const [earliest, after] = await runReads(state.entries, [], times);
+  const first = Math.max(from, earliest);
+  return { first, end: Math.max(first, Math.min(to + 1, after)) };
+}
+
+function windowOf(
+  { entries }: StateReader,
+  { first, end }: VersionRange,
+  order: 'asc' | 'desc',
+): VersionRange {
+  if (first === end) return { first, end };
+  const start = order === 'asc' ? first : end - 1;
+  const around = (width: number) => ({
+    first: Math.max(first, start - (start % width)),
+    end: Math.min(end, start - (start % width) + width),
+  });
+  const wide = around(SEGMENT_LENGTH);
+  return entries.isEvicted(wide.first) ? around(EVICTED_WINDOW) : wide;
+}
+
+/** Most terms name no label that an event has, and then cost nothing here. */
+async function absentWithLabel(
+  state: StateReader,
+  window: VersionRange,
+  chains: readonly ChainId[],
+  signal: AbortSignal | undefined,
+): Promise<number[]> {
+  const { balloon, payloads, sealed } = state;
+  const headOf = (chain: ChainId) => balloon.index.latest(indexKey(balloon.view.hash, chain))?.version ?? -1;
+  const used = chains.filter((chain) => headOf(chain) >= window.first);
+  const found: number[] = [];
+  if (used.length === 0) return found;
+  for (const [from, to] of split(window.first, window.end, HEADERS_PER_STEP)) {
+    await sealed.codec.pause();
+    signal?.throwIfAborted();
+    const absent = versionsFrom(from, to - from).filter((version) => !payloads.has(version));
+    found.push(...(await inChains(state, absent, used)));
+  }
+  return found;
+}
+
+function inChains(state: StateReader, versions: readonly number[], chains: readonly ChainId[]) {
+  return state.entries.loadHeaders(versions, () =>
+    versions.filter((version) => chains.some((chain) => linkAt(state, chain, version))),
+  );
+}
