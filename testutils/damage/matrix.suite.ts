@@ -5,7 +5,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Case } from './cases.ts';
-import { knownFailureOf } from './known-failures.ts';
 import { buildSite, LAYOUTS, type Layout, type Site } from './places.ts';
 import { runCase, type Outcome } from './run-case.ts';
 
@@ -16,15 +15,12 @@ export function matrixSuite(cases: readonly Case[], onOutcome?: (one: Case, outc
   afterAll(() => rmSync(root, { recursive: true }));
 
   for (const one of cases) {
-    const known = knownFailureOf(one);
-    it(known ? `${one.name}: still fails, because ${known.cause}` : one.name, async () => {
+    it(one.name, async () => {
       const layout = LAYOUTS[one.place];
       if (!sites.has(layout)) sites.set(layout, buildSite(join(root, String(sites.size)), layout));
       const outcome = await runCase(await sites.get(layout)!, one);
       onOutcome?.(one, outcome);
-      const { violation = 'passes' } = outcome;
-      // Remove a case that passes from the known failures.
-      expect(violation).toMatch(known?.symptom ?? /^passes$/);
+      expect(outcome.violation).toBeUndefined();
     });
   }
 }
