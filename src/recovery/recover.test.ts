@@ -18,6 +18,7 @@ import {
 } from '../../testutils/fixtures/servers.ts';
 import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
+import { readRegistration } from '../node/startup/data-directory.ts';
 import { restore } from './restore.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { nodeDisk } from '../storage/disk.ts';
@@ -169,6 +170,20 @@ describe('from a node', () => {
       expect(await filesIn(join(cluster.path, 'a'))).toEqual(before);
       expect(await recoverIn(cluster, 'a', sources)).toEqual(report);
       expect(has(await cluster.start('a', newKey(cluster)), 'two')).toBe(true);
+    }));
+
+  it('says what to do about a corrupt state.json or place.json', () =>
+    withTestCluster(async (cluster) => {
+      await oneEvent(cluster);
+      const at = (name: string) => join(cluster.path, 'a', name);
+      const hinting = (text: string) => ({ hint: expect.stringContaining(text) as unknown });
+      await writeFile(at('state.json'), '{');
+      await expect(cluster.start('a')).rejects.toMatchObject(hinting('docs/guides/recovery.md'));
+      await rm(at('state.json'));
+      await mkdir(at('etcd'));
+      await writeFile(at('etcd/place.json'), '{');
+      await expect(readRegistration(at('.'))).rejects.toMatchObject(hinting('qed recover --to'));
+      expect(await recoverIn(cluster, 'a', { ...consent, to: at('../new') })).toMatchObject({ cut: 1 });
     }));
 
   it('rejects data that contradicts a checkpoint, unless a thief could have signed that', () =>

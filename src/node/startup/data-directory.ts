@@ -126,11 +126,14 @@ export function checkEngine(path: string, wanted: EngineName): void {
   );
 }
 
+const CORRUPT_REGISTRATION_HINT =
+  'In a cluster, replace the node: see "Replace a machine" in docs/guides/operations.md. On a single node, run qed recover --to NEW_DIRECTORY.';
+
 /** An id of 0 means that the node must re-register. */
 export async function readRegistration(path: string): Promise<Registration | undefined> {
   const file = registrationPath(path);
   if (!existsSync(file)) return undefined;
-  const { life, id } = parseStored(file, await readFile(file), registrationFile);
+  const { life, id } = parseStored(file, await readFile(file), registrationFile, CORRUPT_REGISTRATION_HINT);
   return { life, id };
 }
 

@@ -51,11 +51,14 @@ const directoryState = z.strictObject({
 });
 export type DirectoryState = z.output<typeof directoryState>;
 
+const CORRUPT_HINT =
+  'Do not start the node without it. Repeat the join, restore or recovery with an empty --path, or see "Lost keys and identity" in docs/guides/recovery.md.';
+
 const fileIn = (path: string): string => join(path, 'state.json');
 
 export function readState(path: string): DirectoryState | undefined {
   const file = fileIn(path);
-  return existsSync(file) ? parseStored(file, readFileSync(file), directoryState) : undefined;
+  return existsSync(file) ? parseStored(file, readFileSync(file), directoryState, CORRUPT_HINT) : undefined;
 }
 
 export const stateOf = (path: string): DirectoryState['state'] | undefined => readState(path)?.state;
