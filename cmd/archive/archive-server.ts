@@ -47,7 +47,7 @@ export async function openServedFiles(
 /** Runs until the command ends. Events are served only with a key. */
 export async function startArchiveServer(options: Options, context: ProcessContext): Promise<ArchiveServer> {
   const { files, trust, listener, eventKeys, checkHistory } = options;
-  const scratch = temporaryDirectory('qed-archive-', context);
+  const scratch = await temporaryDirectory(context);
   const app = await buildMirror(options);
   let archived: ArchivedLog | undefined;
   context.defer(() => app.close().finally(() => archived?.close()));

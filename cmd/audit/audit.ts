@@ -124,7 +124,7 @@ export const auditCommand: Command<typeof options> = {
       sleep: context.network?.sleep,
       isArchive: !isUrl(target),
       statePath: flags['state-dir'],
-      temporaryPath: (size) => (size > IN_MEMORY_MAX ? temporaryDirectory('qed-audit-', context) : undefined),
+      temporaryPath: (size) => (size > IN_MEMORY_MAX ? temporaryDirectory(context) : undefined),
       now: context.now,
       onProgress: context.progress,
     });

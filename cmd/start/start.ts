@@ -94,6 +94,9 @@ async function runServer(flags: StartFlags): Promise<void> {
   const { startServer } = await import('../../src/server/server.ts');
   const { takeRebuildRequest } = await import('../../src/node/startup/rebuild.ts');
   const { readConsole } = await import('../../src/server/console-routes.ts');
+  const { removeAbandonedDirectories } = await import('../../src/storage/temporary-directory.ts');
+  // A killed recovery leaves payloads there, which this node's erasures would miss.
+  await removeAbandonedDirectories();
   const pages = flags.console ? readConsole() : undefined;
   if (flags.console && !pages) logger.info('the console is not built: run npm run build');
   const stopping = new AbortController();

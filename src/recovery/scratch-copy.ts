@@ -1,12 +1,12 @@
 // A temporary copy of a stopped node for dry runs and damaged data, because even opening its data
 // writes to it. The bulk of the data is linked instead of copied.
 import { constants, existsSync, lstatSync, statSync } from 'node:fs';
-import { copyFile, mkdir, mkdtemp, readdir, realpath, rm, stat, symlink } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { copyFile, mkdir, readdir, realpath, rm, stat, symlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { QedError } from '../base/errors.ts';
 import { type NodeData } from '../node/startup/rebuild.ts';
 import { nodeDisk, type Disk } from '../storage/disk.ts';
+import { createTemporaryDirectory } from '../storage/temporary-directory.ts';
 
 /** Replaces a link with a copy before the first write. */
 const copyOnWrite: Disk = {
@@ -49,7 +49,7 @@ export async function withScratchCopy<Result>(
   { path, raftPath }: NodeData,
   work: (copy: ScratchCopy) => Promise<Result>,
 ): Promise<Result> {
-  const scratch = await mkdtemp(join(tmpdir(), 'qed-dry-run-'));
+  const { path: scratch, remove } = await createTemporaryDirectory();
   const withOriginalPaths = (text: string): string =>
     text.replaceAll(join(scratch, 'raft'), raftPath).replaceAll(scratch, path);
   let unlock: (() => Promise<void>) | undefined;
@@ -71,7 +71,7 @@ export async function withScratchCopy<Result>(
     throw error;
   } finally {
     await unlock?.();
-    await rm(scratch, { recursive: true, force: true });
+    await remove();
   }
 }
 

@@ -205,7 +205,9 @@ describe('an audit', () => {
 
   it('keeps its trees in a temporary directory without recording the audit', () =>
     withTempDir(async (path) => {
-      expect(await auditLog(log, { temporaryPath: () => path })).toMatchObject({ status: 'verified' });
+      expect(await auditLog(log, { temporaryPath: () => Promise.resolve(path) })).toMatchObject({
+        status: 'verified',
+      });
       expect(readdirSync(path)).toEqual(['replica']);
     }));
 

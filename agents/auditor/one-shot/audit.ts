@@ -80,7 +80,7 @@ export interface AuditOptions extends AuditScope {
   /** State directory for incremental audits. */
   readonly statePath?: string | undefined;
   /** Without `statePath`: a directory for the trees of a log of this size. Default: memory. */
-  readonly temporaryPath?: ((size: number) => string | undefined) | undefined;
+  readonly temporaryPath?: ((size: number) => Promise<string> | undefined) | undefined;
   /** True for an archive, which may be of an earlier origin and must not serve erased payloads. */
   readonly isArchive?: boolean | undefined;
   readonly sleep?: ((ms: number) => Promise<void>) | undefined;
@@ -288,7 +288,7 @@ async function replayPrivate(context: ReplayContext, found: Findings): Promise<b
 async function replayWith(scope: AuditScope, context: ReplayContext, found: Findings): Promise<void> {
   const options = { ...context, ...scope };
   const { files, tree, publicOnly, skipsPayloads } = options;
-  const statePath = options.statePath ?? options.temporaryPath?.(tree.size);
+  const statePath = options.statePath ?? (await options.temporaryPath?.(tree.size));
   const replayer = await openReplayer({ ...options, statePath });
   const { replica } = replayer;
   const scan = new AbortController();

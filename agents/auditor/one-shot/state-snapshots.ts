@@ -27,7 +27,7 @@ export interface StateSnapshotOptions {
   readonly first: number;
   readonly memory?: number | undefined;
   /** Called only if there is a snapshot to check. */
-  readonly temporaryPath: () => string | undefined;
+  readonly temporaryPath: () => Promise<string> | undefined;
 }
 
 /** One check for each snapshot. */
@@ -61,7 +61,7 @@ async function checkSnapshot(
   segments: ArchivedSnapshots['segments'],
   { archive, replica, memory, temporaryPath }: StateSnapshotOptions,
 ): Promise<void> {
-  const parent = temporaryPath() ?? tmpdir();
+  const parent = (await temporaryPath()) ?? tmpdir();
   const path = await mkdtemp(join(parent, 'qed-state-')).catch((error: unknown) =>
     Promise.reject(storeError(parent, error)),
   );
