@@ -211,7 +211,8 @@ it('reports the payloads that a purge has dropped, until a backup restores them'
 it('reports the payloads that an evicted segment still lacks', () =>
   withLog({ cacheBytes: 0 }, async ({ content, named, repair }) => {
     content.delete(named('payloads/')[0]!);
-    expect([(await repair('--accept-data-loss')).exitCode, (await repair()).exitCode]).toEqual([0, 2]);
+    expect([(await repair('--accept-data-loss')).exitCode, (await repair()).exitCode]).toEqual([0, 0]);
+    expect((await repair()).out).toContain('some payloads of versions 0 to 511 are lost');
   }));
 
 it('restores deleted objects from their old versions', () =>
@@ -230,7 +231,7 @@ it.each([false, true])('restores an expired payload only under a hold: %s', (hol
       await setRetention(server.node, { hold });
       content.clear();
       clock.skipped += 2 * DAY_MS;
-      expect(await repair('--from', backup)).toMatchObject({ exitCode: 0 });
+      expect(await repair('--from', backup, '--accept-data-loss')).toMatchObject({ exitCode: 0 });
       expect(storeContains(store, EVENTS[7]!)).toBe(hold);
     },
     DAY_MS,
@@ -276,7 +277,9 @@ it('suspects --archive if the location of evicted events is empty', () =>
     await stop(server);
     const mistyped = await start('a', { ...options, archive: { store: memoryObjectStore(), everyMs: 20 } });
     await until('the node is ready', () => isReady(mistyped));
-    expect((await repair()).err).toMatch(/memory is empty.*\n\s*Check --archive/);
+    expect((await repair()).err).toMatch(
+      /memory is empty.*no intact copy of 1024 events.*\n\s*Check --archive/,
+    );
     expect((await repair('--accept-data-loss')).out).toContain('Check --archive');
     await stop(mistyped);
     const corrected = await start('a', options);

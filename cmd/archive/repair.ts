@@ -15,7 +15,7 @@ const options = {
   'accept-data-loss': {
     type: 'boolean',
     default: false,
-    describe: 'Give up the events that have no intact copy',
+    describe: 'Give up the events that have no intact copy, and the archive if its location is empty',
   },
   ...mgmtOptions,
   'mgmt-endpoint': { ...mgmtOptions['mgmt-endpoint'], describe: 'Management address of the leader' },
@@ -45,7 +45,17 @@ export const repair: Command<typeof options> = {
       context.progress(job.checked, job.total, 'segments');
       if (job.id !== id) throw new QedError('busy', 'another repair has started; see the log of the node');
     }
-    const { error, checked, repaired, checkpoints, lost, gaps, isManifestRebuilt } = job;
+    const {
+      error,
+      checked,
+      repaired,
+      checkpoints,
+      lost,
+      gaps,
+      incomplete,
+      isManifestRebuilt,
+      isArchiveCreated,
+    } = job;
     if (error)
       throw new QedError(
         isErrorCode(error.code) ? error.code : 'server-failed',
@@ -53,16 +63,22 @@ export const repair: Command<typeof options> = {
         error.hint === undefined ? {} : { hint: error.hint },
       );
     const lines = [`Segments checked: ${checked}. Repaired: ${repaired}.`];
-    if (isManifestRebuilt) lines.push('The manifest was rebuilt.');
+    if (isArchiveCreated)
+      lines.push(
+        'ATTENTION: the location was empty, so this is a new archive. Erasures no longer reach the old one: delete it once you no longer need it.',
+      );
+    else if (isManifestRebuilt) lines.push('The manifest was rebuilt.');
     if (checkpoints > 0) lines.push(`Corrupt checkpoints replaced: ${checkpoints}.`);
-    if (gaps.length > 0) lines.push(`ATTENTION: ${describeGaps(gaps)}.`);
+    if (gaps.length > 0) lines.push(`ATTENTION: ${describeGaps(gaps)}. The loss was accepted.`);
+    if (incomplete.length > 0)
+      lines.push(`ATTENTION: some payloads of ${describeGaps(incomplete)}. The loss was accepted.`);
     if (lost > 0) lines.push(`ATTENTION: events without an intact copy: ${lost}. Audits will be incomplete.`);
     if (lost > 0 && isManifestRebuilt)
       lines.push('Check --archive: if it is wrong, correct it and repair again to get them back.');
     printUnverified(
       context,
       flags.json,
-      { checked, repaired, checkpoints, lost, gaps, isManifestRebuilt },
+      { checked, repaired, checkpoints, lost, gaps, incomplete, isManifestRebuilt, isArchiveCreated },
       lines.join('\n'),
     );
   },

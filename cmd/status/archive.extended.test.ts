@@ -102,8 +102,10 @@ it('reports a leader whose archive is empty, which starts a second one only on r
     await until('b has tried to publish', async () => unmounted.content.size + (await failing()).length > 0);
     expect([...unmounted.content.keys()]).toEqual([]);
     expect((await failing())[0]!.next).toMatch(/volume is mounted.*qed archive repair/);
-    const repaired = await runCommand(archiveCommand, ['archive', 'repair', ...flagsOf(b)]);
-    expect(repaired.out).toContain('The manifest was rebuilt.');
+    const refused = await runCommand(archiveCommand, ['archive', 'repair', ...flagsOf(b)]);
+    expect([refused.exitCode, unmounted.content.size]).toEqual([2, 0]);
+    expect(refused.err).toMatch(/volume is mounted.*qed archive repair --accept-data-loss/);
+    expect((await repair(b)).out).toMatch(/ATTENTION: .*new archive.*Erasures no longer reach/);
     await add(b, 'more');
     await until('b archives', () => manifestIn(unmounted)?.size === b.node.reader.version! + 1);
   }));

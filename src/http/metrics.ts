@@ -55,7 +55,7 @@ export function createMetrics(): Metrics {
     malformed: counter(registry, 'qed_malformed_records_total', 'Malformed records that were skipped.'),
     withheldPayloads: new Gauge({
       name: 'qed_withheld_payloads',
-      help: 'Payloads that this node must store, but could not fetch from any peer.',
+      help: 'Payloads that this node must store, but could not fetch from any peer. Excludes accepted losses.',
       registers,
     }),
     purgeFailing: new Gauge({

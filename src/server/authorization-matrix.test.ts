@@ -73,7 +73,9 @@ const JOB = {
   checkpoints: 0,
   lost: 0,
   gaps: [],
+  incomplete: [],
   isManifestRebuilt: false,
+  isArchiveCreated: false,
 };
 
 const keys: Record<string, string> = { local: 'root', wrong: 'wrong', unknown: `qed_${'A'.repeat(43)}` };

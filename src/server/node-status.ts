@@ -37,7 +37,9 @@ export const repairStatus = z.object({
   checkpoints: z.int(),
   lost: z.int(),
   gaps: ranges.readonly(),
+  incomplete: ranges.readonly(),
   isManifestRebuilt: z.boolean(),
+  isArchiveCreated: z.boolean(),
   error: problem.optional(),
 });
 
@@ -73,7 +75,7 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
     warnings.push({
       code: 'payload-withheld',
       message: `payloads are missing, the first at version ${withheld}`,
-      hint: 'Start the other nodes, or run qed archive repair --from BACKUP. Without any copy, pass --accept-data-loss.',
+      hint: 'Start the other nodes, or run qed archive repair, with --from if you have a backup.',
     });
   return {
     software: options.software,

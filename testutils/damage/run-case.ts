@@ -102,8 +102,7 @@ async function resume(operator: Operator, one: Case): Promise<number[]> {
   // A repair does at once what scrubbing does within a week.
   const lost = await operator.persist('resume', async () => {
     const server = await operator.start();
-    if (!operator.hasAcceptedLoss || operator.followed.at(-1) !== 'repair --accept-data-loss')
-      await operator.repair();
+    await operator.repair();
     const missing = await lostVersions(server);
     await append(server, [NEW_EVENT]);
     return missing;

@@ -41,7 +41,7 @@ import { type LockClass } from '../store/object-store.ts';
 import { perform, type Steps } from './effects.ts';
 import {
   copyError,
-  emptyLocationError,
+  EmptyLocationError,
   emptyManifest,
   notPrefixError,
   openOwnManifest,
@@ -263,7 +263,7 @@ export class ManifestWriter {
   *#checkCreatable(floor: number): Steps<void> {
     if ((yield* perform('list')).some(isArchiveContent)) throw this.#damaged(MANIFEST, 'missing');
     if (floor > 0 || (yield* perform('hasEvicted')))
-      throw emptyLocationError(this.#options.location, 'archive-damaged', 'run qed archive repair');
+      throw new EmptyLocationError(this.#options.location, 'archive-damaged', 'run qed archive repair');
   }
 
   #checkFloor({ sequence }: Manifest, floor: number): void {

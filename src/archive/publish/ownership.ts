@@ -44,10 +44,13 @@ export function emptyManifest(signer: LogSigner, sequence: number): Manifest {
   };
 }
 
-export function emptyLocationError(location: string, code: ErrorCode, next: string): QedError {
-  return new QedError(code, `${location} is empty, but this log already has an archive`, {
-    hint: `Check --archive, and that its volume is mounted. Only if the archive is lost or given up, ${next}.`,
-  });
+/** Erasures would miss the real archive if a second one were started here. */
+export class EmptyLocationError extends QedError {
+  constructor(location: string, code: ErrorCode, next: string, detail = '') {
+    super(code, `${location} is empty, but this log already has an archive${detail}`, {
+      hint: `Check --archive, and that its volume is mounted. Only if the archive is lost or given up, ${next}.`,
+    });
+  }
 }
 
 export function copyError(location: string): QedError {

@@ -30,14 +30,15 @@ import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { type HistoryView } from '../../trees/history/reader.ts';
 import { tileBytes } from '../../trees/history/tlog-tiles.ts';
 import { type Copy } from './copies.ts';
+import { LossError, lossAmong, lossOf, type Loss } from './loss.ts';
 import { gapAt, type Gaps } from '../../storage/sealed/gaps.ts';
 
 export interface SalvageOptions {
   readonly state: Pick<StateMachine, 'balloon' | 'sealed' | 'payloads' | 'tenantOf'>;
   readonly retention: (event: RetainedEvent) => Promise<Retention>;
   readonly signal: AbortSignal;
-  /** Accepts the loss of this many events. Without it, a loss throws `block-damaged`. */
-  readonly onLoss?: ((events: number) => void) | undefined;
+  /** Accepts the loss of one segment. Without it, a loss throws `LossError`. */
+  readonly onLoss?: ((losses: readonly Loss[]) => void) | undefined;
 }
 
 interface Wanted extends Entry {
@@ -77,7 +78,7 @@ export class Salvage {
   async requireBundle(range: VersionRange): Promise<Bundle> {
     const bundle = await this.bundle(range);
     if (bundle) return bundle;
-    throw this.#outage ? this.#outage.error : noCopyError(range, 'their entries', 'see qed recover --help');
+    throw this.#outage ? this.#outage.error : noEntriesError(range);
   }
 
   /** The payloads of verified entries, and the versions that are required but in no copy. */
@@ -110,12 +111,14 @@ export class Salvage {
     const bundles: EncodedBundle[] = [];
     const groups = new Map<number, Group>();
     const allMissing: number[] = [];
+    const newGaps: VersionRange[] = [];
+    const losses = () => [...lossOf(newGaps), ...lossAmong(allMissing, allMissing.length - knownMissing)];
     let { time } = sealed.at(range.first)!.entries.descriptor;
     for (const [first, end] of split(range.first, range.end, TILE_WIDTH)) {
       await sealed.codec.pause();
       const bundle = await this.bundle({ first, end });
       if (!bundle) {
-        if (!gapAt(knownGaps, first)) this.lose({ first, end }, TILE_WIDTH);
+        if (!gapAt(knownGaps, first)) newGaps.push({ first, end });
         const index = await this.#originalIndex(first);
         bundles.push(lostBundle({ first, end, time, root: bundleRoot(balloon.view, first) }, index));
         continue;
@@ -124,21 +127,23 @@ export class Salvage {
       time = readU64(bundle.entries.subarray(-ENTRY_BYTES), ENTRY_TIME_AT)!;
       const { rows, missing } = await this.payloads(bundle);
       allMissing.push(...missing);
+      // It will be refused, so the rest is only counted.
+      if (!this.#options.onLoss && losses().length > 0) continue;
       this.#group(groups, rows);
       yield* this.#encode(groups, OBJECT_BYTES);
     }
-    this.lose(range, allMissing.length - knownMissing);
+    this.lose(losses());
     yield encodeEntriesObject(sealed.codec, bundles);
     yield* this.#encode(groups, 0);
     yield* encodePayloadsObjects(sealed.codec, [], 0, { erased, missing: allMissing });
   }
 
   /** Throws unless the loss is accepted. Nothing counts as lost while a copy is unreachable. */
-  lose(range: VersionRange, events: number): void {
-    if (events <= 0) return;
+  lose(losses: readonly Loss[]): void {
+    if (losses.length === 0) return;
     if (this.#outage) throw this.#outage.error;
-    if (!this.#options.onLoss) throw noCopyError(range, `${events} of them`, 'pass --accept-data-loss');
-    this.#options.onLoss(events);
+    if (!this.#options.onLoss) throw new LossError(losses);
+    this.#options.onLoss(losses);
   }
 
   /** A node that joined from a state snapshot may never have read the footer. */
@@ -202,12 +207,12 @@ export class Salvage {
   }
 }
 
-function noCopyError({ first, end }: VersionRange, what: string, lastResort: string): QedError {
+function noEntriesError({ first, end }: VersionRange): QedError {
   return new QedError(
     'block-damaged',
-    `cannot repair versions ${first} to ${end - 1}: found no intact copy of ${what}`,
+    `cannot repair versions ${first} to ${end - 1}: found no intact copy of their entries`,
     {
-      hint: `Run qed archive repair --from BACKUP. If there is no backup, ${lastResort}.`,
+      hint: 'Run qed archive repair --from BACKUP. If there is no backup, see qed recover --help.',
     },
   );
 }

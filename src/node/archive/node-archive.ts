@@ -7,7 +7,7 @@ import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
-import { lacksPayloads } from '../maintenance/repair/archive-repair.ts';
+import { acceptedParts, lacksPayloads } from '../maintenance/repair/archive-repair.ts';
 import { startSnapshots } from '../snapshot/publish.ts';
 import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.ts';
 import { publishedLog } from './published-log.ts';
@@ -104,7 +104,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
     warning: () => loop?.failure() ?? missingWarning(writer.contents, options),
     acceptedLoss: () => ({
       entries: writer.contents?.lost ?? [],
-      payloads: writer.contents?.segments.filter((part) => part.isLossAccepted && lacksPayloads(part)) ?? [],
+      payloads: acceptedParts(writer.contents),
     }),
     close: async () => {
       // The last acknowledged events may not be cosigned yet.
@@ -119,7 +119,7 @@ function missingWarning(contents: Contents | undefined, { store }: NodeArchiveOp
   const parts = contents?.segments.filter((part) => lacksPayloads(part) && !part.isLossAccepted) ?? [];
   if (parts.length === 0) return undefined;
   const message = `${store.name} lacks payloads between versions ${parts[0]!.first} and ${parts.at(-1)!.end - 1}`;
-  const hint = 'Run qed archive repair --from BACKUP. Without any copy, pass --accept-data-loss.';
+  const hint = 'Run qed archive repair, with --from if you have a backup.';
   return { code: 'archive-incomplete', message, hint };
 }
 

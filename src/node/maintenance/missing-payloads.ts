@@ -24,6 +24,7 @@ import {
 } from './restore.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
+import { lossesOf } from './repair/losses.ts';
 import { openArchiveCopies } from './repair/sources.ts';
 
 type RefillContext = Pick<NodeContext, 'state' | 'now'> & Pick<Node, 'expiryCutoff'>;
@@ -59,7 +60,7 @@ export function missingPayloadService(
     if (!health.status().isStateUsable) return;
     try {
       missing = await askSources(signal);
-      metrics.withheldPayloads.set(missing);
+      metrics.withheldPayloads.set((await lossesOf(context.state)).unaccepted);
       // A millisecond for each keeps the retries cheap after a large, permanent loss.
       await sleep(Math.min(missing, BACKOFF_MS_MAX), signal);
     } catch (error) {

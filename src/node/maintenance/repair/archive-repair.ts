@@ -14,6 +14,7 @@ import { type ArchiveWriter, type Transaction } from '../../../archive/publish/a
 import { readManifest } from '../../../archive/read/layout.ts';
 import { objectCopies, type Candidate } from '../../../archive/repair/copies.ts';
 import { listObjects, type ListedObject } from '../../../archive/repair/discover.ts';
+import { LossError, refusedBy, type Loss } from '../../../archive/repair/loss.ts';
 import { type ObjectStore } from '../../../archive/store/object-store.ts';
 import { QedError } from '../../../base/errors.ts';
 import { equalBytes } from '../../../crypto/encoding.ts';
@@ -22,9 +23,17 @@ import { describeObject, type VersionRange } from '../../../storage/sealed/objec
 import { split } from '../../../storage/segments/layout.ts';
 import { type SealedSegment } from '../../../storage/segments/types.ts';
 import { TILE_WIDTH } from '../../../trees/history/position.ts';
+import { missingIn } from './losses.ts';
 import { copiesOf, salvageOf, within, type RepairContext } from './sources.ts';
 import { publishSnapshot } from '../../../archive/snapshots.ts';
-import { aroundGaps, gapsOf, gapsWithin, mergeGaps, type Gaps } from '../../../storage/sealed/gaps.ts';
+import {
+  aroundGaps,
+  countLost,
+  gapsOf,
+  gapsWithin,
+  mergeGaps,
+  type Gaps,
+} from '../../../storage/sealed/gaps.ts';
 
 export interface ArchiveContext extends RepairContext {
   readonly store: ObjectStore;
@@ -34,10 +43,11 @@ export interface ArchiveContext extends RepairContext {
 /** What a segment lacked before, and may lack again without consent. */
 interface KnownLoss {
   readonly missing: number;
+  /** How many of the missing payloads an operator has given up. */
+  readonly accepted: number;
   readonly gaps: Gaps;
 }
 
-const NO_LOSS: KnownLoss = { missing: 0, gaps: [] };
 const SNAPSHOT_POLL_MS = 100;
 
 function contentsOf({ writer, store }: ArchiveContext): Contents {
@@ -61,6 +71,11 @@ async function firstDamaged<Ref extends ObjectRef>(
   return undefined;
 }
 
+/** The segments of the archive whose missing payloads an operator has given up. */
+export function acceptedParts(contents: Contents | undefined): Part[] {
+  return contents?.segments.filter((part) => part.isLossAccepted && lacksPayloads(part)) ?? [];
+}
+
 /** Reads a sealed segment from the archive, and returns the first damage. */
 export async function checkObjects(
   context: ArchiveContext,
@@ -80,22 +95,33 @@ export async function checkObjects(
 
 export const lacksPayloads = ({ objects }: Part): boolean => totalOf(objects, 'withheld') > 0;
 
-/** Uploads a segment again if it is damaged, or lacks events that a listed object may supply. */
+async function acceptedOnDisk({ state }: RepairContext, segment: SealedSegment): Promise<number> {
+  return segment.isLocal ? (await missingIn(state, segment)).acceptedCount : 0;
+}
+
+/**
+ * Uploads a segment again if it is damaged, or lacks events that a listed object may supply.
+ * Returns whether that has improved it.
+ */
 export async function repairObjects(context: ArchiveContext, range: VersionRange): Promise<boolean> {
   const { segments, lost } = contentsOf(context);
   const [part] = within(segments, range);
   if (!part) return false;
   const local = context.state.sealed.at(part.first);
   if (!local) throw new QedError('busy', `this node has not sealed version ${part.first} yet`);
-  const isIncomplete = lacksPayloads(part) || gapsWithin(lost, part).length > 0;
-  if (!(isIncomplete && context.listed) && !(await checkObjects(context, range))) return false;
-  // A requested repair reports old losses too. It has already counted those of local segments.
+  const missing = totalOf(part.objects, 'withheld');
+  const lacked = missing + countLost(gapsWithin(lost, part));
+  let isImproved = (await checkObjects(context, range)) !== undefined;
+  if (!isImproved && !(lacked > 0 && context.listed)) return false;
+  const accepted = Math.max(part.isLossAccepted ? missing : 0, await acceptedOnDisk(context, local));
+  // A requested repair reports every unaccepted loss. It has counted those of local segments.
   const known =
     context.listed && !local.isLocal
-      ? NO_LOSS
-      : { missing: totalOf(part.objects, 'withheld'), gaps: mergeGaps([...lost, ...local.lost]) };
+      ? { missing: accepted, accepted, gaps: lost }
+      : { missing: Math.max(missing, accepted), accepted, gaps: mergeGaps([...lost, ...local.lost]) };
   await context.writer.update(async (transaction) => {
     const repaired = await upload(context, transaction, part, known);
+    isImproved ||= totalOf(repaired.part.objects, 'withheld') + countLost(repaired.lost) < lacked;
     return (latest) => {
       if (!latest.segments.includes(part))
         throw new QedError('busy', 'the segment was rewritten during its repair');
@@ -107,7 +133,7 @@ export async function repairObjects(context: ArchiveContext, range: VersionRange
       };
     };
   });
-  return true;
+  return isImproved;
 }
 
 /**
@@ -164,16 +190,32 @@ export function rebuildManifest(
     const sources = { ...context, listed: [...listed, ...backup] };
     const segments: Part[] = [];
     const lost: VersionRange[] = [];
-    for (const segment of state.sealed.all()) {
+    const refused: Loss[] = [];
+    async function include(segment: SealedSegment): Promise<void> {
       const intact = await intactPart(context, segment, within(current, segment));
-      const known = { missing: 0, gaps: segment.lost };
+      const accepted = await acceptedOnDisk(context, segment);
+      const known = { missing: accepted, accepted, gaps: segment.lost };
       const found = intact ? { part: intact, lost: [] } : await upload(sources, transaction, segment, known);
       segments.push(found.part);
       lost.push(...found.lost);
       onSegment(!intact);
     }
+    for (const segment of state.sealed.all()) refused.push(...(await refusedBy(include(segment))));
+    if (refused.length > 0) throw new LossError(refused);
     return { segments, lost: mergeGaps(lost), purged };
   });
+}
+
+/** What a new archive would lack of the evicted segments. Writes nothing. */
+export async function findEvictedLosses(context: RepairContext): Promise<Loss[]> {
+  async function salvage(segment: SealedSegment): Promise<void> {
+    const objects = salvageOf(context, await copiesOf(context, segment)).segment(segment, 0, segment.lost);
+    while (!(await objects.next()).done);
+  }
+  const losses: Loss[] = [];
+  for (const segment of context.state.sealed.all())
+    if (!segment.isLocal) losses.push(...(await refusedBy(salvage(segment))));
+  return losses;
 }
 
 /** The next sweep deletes all other objects, so they must not be of a longer log or another one. */
@@ -240,7 +282,7 @@ async function intactPart(
 async function upload(
   context: RepairContext,
   transaction: Transaction,
-  { first, end, isLossAccepted }: Omit<Part, 'objects'>,
+  { first, end }: VersionRange,
   known: KnownLoss,
 ): Promise<{ readonly part: Part; readonly lost: Gaps }> {
   const salvage = salvageOf(context, await copiesOf(context, { first, end }));
@@ -251,6 +293,7 @@ async function upload(
     objects.push({ ...object.descriptor, ...(await transaction.upload(object.descriptor, object.bytes)) });
   }
   const part = { first, end, objects };
-  const isAccepted = lacksPayloads(part) && (isLossAccepted ?? context.onLoss !== undefined);
+  const isAccepted =
+    lacksPayloads(part) && (context.onLoss !== undefined || totalOf(objects, 'withheld') <= known.accepted);
   return { part: isAccepted ? { ...part, isLossAccepted: true } : part, lost };
 }

@@ -1,9 +1,19 @@
 // The repair that an operator requests. It checks everything at once, also uses unreferenced
 // objects, their old versions and a backup, and may replace the manifest.
 import { parseObjectName } from '../../../archive/object-names.ts';
-import { emptyLocationError } from '../../../archive/publish/ownership.ts';
+import { EmptyLocationError } from '../../../archive/publish/ownership.ts';
 import { type Candidate } from '../../../archive/repair/copies.ts';
 import { listObjects } from '../../../archive/repair/discover.ts';
+import {
+  countEvents,
+  describeLosses,
+  LossError,
+  lossAmong,
+  lossOf,
+  LossTally,
+  refusedBy,
+  type Loss,
+} from '../../../archive/repair/loss.ts';
 import { type ObjectStore } from '../../../archive/store/object-store.ts';
 import { QedError, hasCode } from '../../../base/errors.ts';
 import { backoffMs } from '../../../base/retry.ts';
@@ -11,6 +21,8 @@ import { sleep } from '../../../base/sleep.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
 import { split } from '../../../storage/segments/layout.ts';
 import {
+  acceptedParts,
+  findEvictedLosses,
   rebuildManifest,
   repairDerived,
   repairObjects,
@@ -18,10 +30,11 @@ import {
   type ArchiveContext,
 } from './archive-repair.ts';
 import { checkFiles, repairFiles, restoreFromAnywhere } from './local-repair.ts';
+import { lossesOf, missingIn } from './losses.ts';
 import { type ScrubberOptions } from './scrubber.ts';
-import { within } from './sources.ts';
-import { type Damage } from '../../../storage/sealed/damage.ts';
-import { mergeGaps, type Gaps } from '../../../storage/sealed/gaps.ts';
+import { within, type RepairContext } from './sources.ts';
+import { unlessDamaged, type Damage } from '../../../storage/sealed/damage.ts';
+import { aroundGaps, countLost, mergeGaps, type Gaps } from '../../../storage/sealed/gaps.ts';
 import { type SealedSegment } from '../../../storage/segments/types.ts';
 
 /** Counts segments on the disk and in the archive separately. */
@@ -31,11 +44,21 @@ export interface RepairProgress {
   repaired: number;
   /** Corrupt objects of `checkpoints/` that were replaced. */
   checkpoints: number;
-  /** Events without an intact copy. The disk and the archive may each count one. */
+  /** The events that this repair has given up. */
   lost: number;
   /** Those that remain, on the disk or in the archive. */
   gaps: Gaps;
+  /** Likewise, the segments with an accepted loss of payloads. */
+  incomplete: Gaps;
   isManifestRebuilt: boolean;
+  /** The location was empty, although the log had an archive. */
+  isArchiveCreated: boolean;
+}
+
+interface Run {
+  readonly progress: RepairProgress;
+  /** Every loss that was not accepted before. */
+  readonly tally: LossTally;
 }
 
 const ATTEMPTS_MAX = 10;
@@ -43,7 +66,10 @@ const BACKOFF = { initialMs: 100, maxMs: 10_000 };
 
 export async function repairAll(
   options: ScrubberOptions,
-  backup: ObjectStore | undefined,
+  {
+    backup,
+    acceptDataLoss,
+  }: { readonly backup: ObjectStore | undefined; readonly acceptDataLoss: boolean | undefined },
   progress: RepairProgress,
 ): Promise<void> {
   const { state, health, archive, engine } = options;
@@ -53,70 +79,123 @@ export async function repairAll(
     throw new QedError('not-found', `there is no archive at ${backup.name}`, {
       hint: 'The node reads --from, with its own file system and credentials.',
     });
-  const context = { ...options, listed: [...(archive ? await listObjects(archive.store) : []), ...spare] };
+  const tally = new LossTally(sealed.segmentLength);
+  const run = { progress, tally };
+  const onLoss = acceptDataLoss ? (losses: readonly Loss[]) => tally.add(losses) : undefined;
+  const listed = [...(archive ? await listObjects(archive.store) : []), ...spare];
+  const context = { ...options, onLoss, listed };
   const local = Array.from(split(sealed.evictedEnd, entries.size, sealed.segmentLength), ([first, end]) => ({
     first,
     end,
   }));
   progress.total = local.length + (archive ? sealed.all().length : 0);
 
-  let withheld = 0;
-  const losses = await repairEach(local, progress, async (segment) => {
-    options.signal.throwIfAborted();
-    const known = within(health.status().damage, segment).filter(({ name }) => !parseObjectName(name));
-    const damage = known[0] ?? (await checkFiles(state, segment));
-    if (damage) health.reportDamage(damage);
-    const subject = damage ?? firstGap(sealed.at(segment.first));
-    if (subject) {
-      await retryBusy(context, () => repairFiles(context, subject));
-      for (const one of [subject, ...known]) health.clearDamage(one);
-    }
-    const { restored, missing, outage } = await restoreFromAnywhere(context, segment);
-    if (missing > 0 && options.onLoss && !outage)
-      await sealed.acceptMissing(segment.first, (await sealed.absences(segment)).missing);
-    withheld += missing;
-    return subject !== undefined || restored > 0;
-  });
-  // Not the sum: a loss that was just accepted is withheld too.
-  progress.lost = Math.max(progress.lost, withheld);
-  if (archive && engine.status().isLeader)
-    losses.push(...(await repairArchive({ ...context, ...archive }, spare, progress)));
-  else if (archive) losses.push(notLeader(options));
-  progress.gaps = mergeGaps([...sealed.lost(), ...(archive?.writer.contents?.lost ?? [])]);
-  if (losses.length > 0) throw losses[0];
+  const errors = await repairEach(local, run, (segment) => repairSegment(context, segment, tally));
+  const archiveErrors = !archive
+    ? []
+    : engine.status().isLeader
+      ? await repairArchive({ ...context, ...archive }, spare, run)
+      : [notLeader(options)];
+  const { accepted, unaccepted } = await lossesOf(state);
+  // After a large loss, the loop that also sets it pauses for long.
+  options.metrics.withheldPayloads.set(unaccepted);
+  const contents = archive?.writer.contents;
+  progress.gaps = mergeGaps([...accepted.entries, ...(contents?.lost ?? [])]);
+  progress.incomplete = mergeGaps([...accepted.payloads, ...acceptedParts(contents)]);
+  const losses = tally.all();
+  if (acceptDataLoss) progress.lost = countEvents(losses);
+  else if (losses.length > 0)
+    errors.push(
+      new QedError('block-damaged', describeLosses(losses), {
+        hint: 'Start any other nodes, or run qed archive repair --from BACKUP. Without any copy, pass --accept-data-loss.',
+      }),
+    );
+  errors.push(...archiveErrors);
+  if (errors.length > 0) throw errors[0];
   for (const damage of health.status().damage) if (parseObjectName(damage.name)) health.clearDamage(damage);
-  if (withheld > 0 && !options.onLoss)
-    throw new QedError('payload-withheld', `found no intact copy of ${withheld} of the payloads`, {
-      hint: 'Start the other nodes, or run qed archive repair --from BACKUP. Without any copy, pass --accept-data-loss.',
-    });
+}
+
+/** Returns whether the files of the segment have improved. */
+async function repairSegment(
+  context: RepairContext & ScrubberOptions,
+  segment: VersionRange,
+  tally: LossTally,
+): Promise<boolean> {
+  const { state, health, signal, onLoss } = context;
+  const { sealed } = state;
+  signal.throwIfAborted();
+  const gaps = (): Gaps => sealed.at(segment.first)?.lost ?? [];
+  const oldGaps = gaps();
+  const known = within(health.status().damage, segment).filter(({ name }) => !parseObjectName(name));
+  const damage = known[0] ?? (await checkFiles(state, segment));
+  if (damage) health.reportDamage(damage);
+  const subject = damage ?? firstGap(sealed.at(segment.first));
+  const refused = subject ? await refusedBy(retryBusy(context, () => repairFiles(context, subject))) : [];
+  const isIntact = refused.length === 0;
+  if (subject && isIntact) for (const one of [subject, ...known]) health.clearDamage(one);
+  // Consent would also cover what was missing before, so that is sought and counted in any case.
+  const restore = () => restoreFromAnywhere(context, segment);
+  const { restored = 0, outage } = (await (isIntact ? restore() : unlessDamaged(restore))) ?? {};
+  const { unaccepted } = await missingIn(state, segment);
+  const newGaps = gaps().flatMap((gap) => aroundGaps(oldGaps, gap));
+  tally.add([...refused, ...lossOf(newGaps), ...lossAmong(unaccepted)]);
+  if (unaccepted.length > 0 && onLoss && !outage)
+    await sealed.acceptMissing(segment.first, (await sealed.absences(segment)).missing);
+  return isIntact && (damage !== undefined || restored > 0 || countLost(gaps()) < countLost(oldGaps));
 }
 
 async function repairArchive(
   context: ArchiveContext & ScrubberOptions,
   backup: readonly Candidate[],
-  progress: RepairProgress,
+  run: Run,
 ): Promise<unknown[]> {
-  const { writer, health, state, store, listed } = context;
+  const { writer, health, state, listed, onLoss } = context;
+  const { progress, tally } = run;
   health.checkWritable();
   try {
     await retryBusy(context, () => writer.takeOver());
   } catch (error) {
     if (!hasCode(error, 'archive-damaged')) throw error;
-    const onSegment = (isUploaded: boolean) => count(progress, isUploaded);
-    await rebuildManifest(context, backup, onSegment).catch((cause: unknown) => {
-      const isSuspect = listed?.length === 0 && state.sealed.evictedEnd > 0;
-      if (!isSuspect || !hasCode(cause, 'block-damaged')) throw cause;
-      throw emptyLocationError(store.name, 'block-damaged', 'pass --from BACKUP or --accept-data-loss');
+    // Old versions of its objects show that the location is the right one.
+    const isEmpty = error instanceof EmptyLocationError && listed?.length === backup.length;
+    if (isEmpty && !onLoss) throw await newArchiveError(context, tally);
+    const refused = await refusedBy(
+      rebuildManifest(context, backup, (isUploaded) => count(progress, isUploaded)),
+    ).catch(async (cause: unknown) => {
+      if (onLoss || !(cause instanceof QedError) || cause.code !== 'archive-foreign') throw cause;
+      // Its hint may suggest consent, which would cover these too.
+      const losses = await withEvicted(context, tally);
+      if (losses.length > 0) cause.message += `; ${describeLosses(losses)}`;
+      throw cause;
     });
+    tally.add(refused);
+    if (refused.length > 0) return [];
     progress.isManifestRebuilt = true;
+    progress.isArchiveCreated = isEmpty;
     return finishArchive(context, progress);
   }
-  const losses = await repairEach(state.sealed.all(), progress, (segment) =>
+  const errors = await repairEach(state.sealed.all(), run, (segment) =>
     retryBusy(context, () => repairObjects(context, segment)),
   );
   await retryBusy(context, () => repairDerived(context));
   writer.requestSweep();
-  return [...losses, ...(await finishArchive(context, progress))];
+  return [...errors, ...(await finishArchive(context, progress))];
+}
+
+async function withEvicted(context: ArchiveContext, tally: LossTally): Promise<Loss[]> {
+  tally.add(await findEvictedLosses(context));
+  return tally.all();
+}
+
+/** A new archive gives up the old one, so it needs the same consent as a loss of events. */
+async function newArchiveError(context: ArchiveContext, tally: LossTally): Promise<QedError> {
+  const losses = await withEvicted(context, tally);
+  return new EmptyLocationError(
+    context.store.name,
+    'block-damaged',
+    'run qed archive repair --accept-data-loss, with --from if you have a copy. That starts a new archive, and erasures no longer reach the old one',
+    losses.length > 0 ? `; ${describeLosses(losses)}` : '; a new one would lose no event',
+  );
 }
 
 /** Renews what depends on the segments. Returns the errors for what stays corrupt. */
@@ -142,22 +221,23 @@ function firstGap(segment: SealedSegment | undefined): Damage | undefined {
   return gap && { name: segment.entries.name, kind: 'entries', ...gap };
 }
 
-/** Continues past segments without an intact copy, and returns their errors. */
+/** Continues past segments without an intact copy. Returns the errors that consent cannot cure. */
 async function repairEach(
   segments: readonly VersionRange[],
-  progress: RepairProgress,
+  { progress, tally }: Run,
   repair: (segment: VersionRange) => Promise<boolean>,
 ): Promise<unknown[]> {
-  const losses: unknown[] = [];
+  const errors: unknown[] = [];
   for (const segment of segments) {
     try {
       count(progress, await repair(segment));
     } catch (error) {
       if (!hasCode(error, 'block-damaged')) throw error;
-      losses.push(error);
+      if (error instanceof LossError) tally.add(error.losses);
+      else errors.push(error);
     }
   }
-  return losses;
+  return errors;
 }
 
 /** A concurrent purge or takeover must not end a repair that has run for hours. */

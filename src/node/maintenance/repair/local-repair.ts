@@ -4,6 +4,7 @@
 // unsealed one, entries are overwritten in place, while corrupt payload blocks are dropped and then
 // restored. Each payload of such a block is first shown to exist elsewhere, or its loss accepted.
 import { type Copy } from '../../../archive/repair/copies.ts';
+import { lossAmong } from '../../../archive/repair/loss.ts';
 import { type Salvage } from '../../../archive/repair/salvage.ts';
 import { QedError } from '../../../base/errors.ts';
 import { type StateMachine } from '../../../state/state-machine.ts';
@@ -16,7 +17,7 @@ import { TILE_WIDTH } from '../../../trees/history/position.ts';
 import { type Restored } from '../restore.ts';
 import { restoreRequired } from '../missing-payloads.ts';
 import { copiesOf, salvageOf, type RepairContext } from './sources.ts';
-import { checkGaps, type Gaps } from '../../../storage/sealed/gaps.ts';
+import { checkGaps } from '../../../storage/sealed/gaps.ts';
 
 /** The segment of a version, as far as it exists. */
 export function segmentOf({ sealed, entries }: StateMachine, version: number): VersionRange {
@@ -55,8 +56,7 @@ export async function repairFiles(context: RepairContext, damage: Damage): Promi
     !(filesOf(segment).some(({ name }) => name === damage.name) || (await checkFiles(state, range)))
   )
     return repairUnsealed(context, range, copies);
-  // A requested repair reports old gaps too.
-  await replaceSealed(state, segment, salvageOf(context, copies), context.listed ? [] : segment.lost);
+  await replaceSealed(state, segment, salvageOf(context, copies));
   return true;
 }
 
@@ -64,12 +64,11 @@ async function replaceSealed(
   { sealed }: StateMachine,
   segment: SealedSegment,
   salvage: Salvage,
-  knownGaps: Gaps,
 ): Promise<void> {
   async function* objects(): AsyncGenerator<EncodedObject> {
     if (sealed.at(segment.first) !== segment)
       throw new QedError('busy', 'the segment was rewritten during its repair');
-    yield* salvage.segment(segment, (await sealed.absences(segment)).missing.length, knownGaps);
+    yield* salvage.segment(segment, (await sealed.absences(segment)).missing.length, segment.lost);
   }
   await sealed.install(
     segment.first,
@@ -88,6 +87,7 @@ async function repairUnsealed(
   const { sealed, maintenance } = state;
   const check = (bundle: VersionRange) => damageOf(() => sealed.checkUnsealed(bundle));
   const damaged: VersionRange[] = [];
+  const lost: number[] = [];
   for (const bundle of bundlesOf(range)) {
     let damage = await check(bundle);
     if (damage) damaged.push(bundle);
@@ -99,8 +99,9 @@ async function repairUnsealed(
     if (!damage) continue;
     const { missing } = await payloadsOf(state, bundle, salvage);
     const { missing: known } = await sealed.absences(bundle);
-    salvage.lose(bundle, missing.filter((version) => !known.includes(version)).length);
+    lost.push(...missing.filter((version) => !known.includes(version)));
   }
+  salvage.lose(lossAmong(lost));
   // Only now, because discarding a block also discards the other corrupt blocks of its file.
   for (const bundle of damaged) {
     const damage = await check(bundle);

@@ -13,22 +13,33 @@ export interface AcceptedLoss {
 export interface Losses {
   /** The first missing payload whose loss nobody has accepted. */
   readonly firstMissing: number | undefined;
+  /** The number of such payloads. */
+  readonly unaccepted: number;
   readonly accepted: AcceptedLoss;
 }
 
+/** The missing payloads of a local segment, by whether their loss is accepted. */
+export async function missingIn({ sealed }: StateMachine, segment: VersionRange) {
+  const given = new Set(sealed.acceptedMissing(segment.first));
+  const { missing } = await sealed.absences(segment);
+  const unaccepted = missing.filter((version) => !given.has(version));
+  return { unaccepted, acceptedCount: missing.length - unaccepted.length };
+}
+
 /** Of the local segments. */
-export async function lossesOf({ sealed, payloads, entries }: StateMachine): Promise<Losses> {
+export async function lossesOf(state: StateMachine): Promise<Losses> {
+  const { sealed, payloads, entries } = state;
   const incomplete: VersionRange[] = [];
   const accepted = { entries: sealed.lost(), payloads: incomplete };
-  for (let from = 0; ;) {
+  let firstMissing: number | undefined;
+  for (let from = 0, count = 0; ;) {
     const [version] = await payloads.missing(from, 1);
-    if (version === undefined) return { firstMissing: undefined, accepted };
+    if (version === undefined) return { firstMissing, unaccepted: count, accepted };
     const first = version - (version % sealed.segmentLength);
     from = first + sealed.segmentLength;
-    const given = new Set(sealed.acceptedMissing(first));
-    const { missing } = await sealed.absences({ first, end: from });
-    const firstMissing = missing.find((one) => !given.has(one));
-    if (firstMissing !== undefined) return { firstMissing, accepted };
-    incomplete.push({ first, end: Math.min(from, entries.size) });
+    const { unaccepted, acceptedCount } = await missingIn(state, { first, end: from });
+    firstMissing ??= unaccepted[0];
+    count += unaccepted.length;
+    if (acceptedCount > 0) incomplete.push({ first, end: Math.min(from, entries.size) });
   }
 }

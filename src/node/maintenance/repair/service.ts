@@ -90,7 +90,9 @@ export function createRepairService(
         checkpoints: 0,
         lost: 0,
         gaps: [],
+        incomplete: [],
         isManifestRebuilt: false,
+        isArchiveCreated: false,
       };
       latest = { job, done: turns.run(() => runJob(options, request, job)) };
       return job;
@@ -128,11 +130,10 @@ async function runJob(
   { from, acceptDataLoss }: RepairRequest,
   job: RepairJob,
 ): Promise<void> {
-  const onLoss = acceptDataLoss ? (events: number) => void (job.lost += events) : undefined;
   try {
     const backup = from === undefined ? undefined : await openStore(from);
     try {
-      await repairAll({ ...options, onLoss }, backup, job);
+      await repairAll(options, { backup, acceptDataLoss }, job);
     } finally {
       await backup?.close();
     }
