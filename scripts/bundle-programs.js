@@ -18,6 +18,7 @@ export const NOT_BUNDLED = [
 ];
 /** Worker thread entry points, loaded from next to the bundle. */
 const THREADS = [
+  'cmd/client/scan-thread.ts',
   'src/state/hyper-disk/leaf-thread.ts',
   'src/state/hyper-disk/reading-thread.ts',
   'src/ingest/http/parsing-thread.ts',

@@ -24,6 +24,7 @@ import { withRetryNotice } from './retry-notice.ts';
 import { readTime } from '../cli/query-flags.ts';
 import { decodeHex } from '../../src/crypto/encoding.ts';
 import { TENANT_KEY_BYTES } from '../../src/protocol/tenant.ts';
+import { scanInThreads } from './scan-pool.ts';
 
 const YEAR_S = 365 * 86_400;
 const CONNECTION = 'Connection:';
@@ -154,7 +155,7 @@ function readConnection(flags: ConnectionFlags, context: ProcessContext) {
     ...readScope(flags),
     endpoints,
     transport: isQuiet ? transport : withRetryNotice(transport, waiting),
-    primitives: { hash: nativeHash, verify: nativeVerify },
+    primitives: { hash: nativeHash, verify: nativeVerify, scanBlocks: scanInThreads },
     defer: setImmediate,
     now: context.now,
     random: context.random,

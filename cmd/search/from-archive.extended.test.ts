@@ -17,7 +17,7 @@ import { createProcessContext } from '../cli/process-context.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
 
 /** Several segments and a state snapshot, followed by an erasure. */
-function withArchive(work: (archive: string, trust: string) => Promise<void>) {
+function withArchive(work: (archive: string, trust: string) => Promise<void>, length = 600) {
   return withTestCluster(async ({ path, start, stopGracefully }) => {
     const archive = join(path, 'archive');
     const store = openDirectory(archive);
@@ -27,7 +27,7 @@ function withArchive(work: (archive: string, trust: string) => Promise<void>) {
     const client = createClient({ endpoints: [url], apiKey: OPERATOR_KEY, trust });
     await client.add('payment of alice', { tenant: 'acme' });
     await client.add('payment of bob', { tenant: 'acme', labels: ['user:bob'] });
-    await client.addBulk(Array.from({ length: 600 }, (_, i) => `payment ${i}`));
+    await client.addBulk(Array.from({ length }, (_, i) => `payment ${i}`));
     await until('it has a snapshot', async () => {
       const manifest = await store.get('manifest');
       return manifest !== undefined && parseManifest(manifest.bytes).snapshots.length > 0;
@@ -59,6 +59,15 @@ it('searches an archive with only the trust file', () =>
     expect([damaged.exitCode, damaged.err]).toEqual([2, expect.stringContaining('qed archive repair')]);
     expect(damaged.err).not.toContain('Retry');
   }));
+
+it('sieves the compressed blocks of an archive', () =>
+  withArchive(async (archive, trust) => {
+    const search = (text: string) =>
+      runQed(`search ${text} --count --json --from ${archive} --trust ${trust}`.split(' '));
+    const { out, exitCode } = await search('bob');
+    expect([JSON.parse(out), exitCode]).toMatchObject([{ count: 1, unknown: 1 }, 0]);
+    expect(out).toMatch(/"1\d{3} events were hashed and excluded/);
+  }, 2_200));
 
 const statusOf = async (url: string) => (await fetch(url)).status;
 

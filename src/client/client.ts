@@ -8,7 +8,7 @@
 // check makes a result incomplete. It is returned only with `allowIncomplete`.
 import { sleep as defaultSleep, startTimer } from '../base/sleep.ts';
 import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
-import { type Primitives, PORTABLE } from '../protocol/proofs/verify.ts';
+import { PORTABLE } from '../protocol/proofs/verify.ts';
 import { toTrustRoot, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 import { QedError } from '../base/errors.ts';
 import { isObject } from '../base/json.ts';
@@ -108,7 +108,7 @@ export interface ClientOptions {
   /** Runs a task after pending I/O. Default: `setImmediate` on Node, else a microtask. */
   readonly defer?: ((task: () => void) => void) | undefined;
   /** Hash and signature implementations. Default: OpenSSL on Node, else JavaScript. */
-  readonly primitives?: Primitives | undefined;
+  readonly primitives?: Session['primitives'] | undefined;
   /** Sends the requests, for example through a proxy. Ignored with `transport`. */
   readonly fetch?: typeof fetch | undefined;
   /** Default: `node:http` on Node, else `fetch`. */

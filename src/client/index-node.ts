@@ -9,11 +9,17 @@ import {
   type Client,
   type ClientOptions,
 } from './client.ts';
+import { scanOnNode } from './search/scan/scan-node.ts';
+import { type ClientPrimitives } from './session.ts';
 import { httpTransport } from './transport/transport-node.ts';
 
 export * from './index.ts';
 
-const PRIMITIVES = { hash: opensslHash, verify: rememberValid(nativeVerify) };
+const PRIMITIVES: ClientPrimitives = {
+  hash: opensslHash,
+  verify: rememberValid(nativeVerify),
+  scanBlocks: (job) => Promise.resolve(job).then(scanOnNode),
+};
 
 export function createClient(given: ClientOptions): Client {
   // Validated first, because the copy omits inherited options.

@@ -11,10 +11,16 @@ import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
 import { hasCode, QedError } from '../base/errors.ts';
 import { type ApiRequest, type Caller } from './transport/request-retry.ts';
 import { passed, QUORUM_CHECK, signatureCheck, type Check } from '../verify/checks.ts';
+import { type ScanBlocks } from './search/scan/block-scan.ts';
 import { toJsonValue } from './json-value.ts';
 import { rolledBack, type HeadSource, type VerifiedHead, isSameState, type Prefix } from './verified-head.ts';
 import { PUBLISHED_MAX, type Quorum, type QuorumTracker } from './witness-quorum.ts';
 import { type Tenant, type TenantKey } from '../protocol/tenant.ts';
+
+export interface ClientPrimitives extends Primitives {
+  /** Inflates and hashes the blocks of a search. Default: portable code, with `hash`. */
+  readonly scanBlocks?: ScanBlocks | undefined;
+}
 
 export interface Session {
   readonly caller: Caller;
@@ -25,7 +31,7 @@ export interface Session {
   readonly quorumTracker: QuorumTracker | undefined;
   /** Maximum age of the latest snapshot: by quorum time with a policy, else by the log's clock. */
   readonly maxAgeMs: number | undefined;
-  readonly primitives: Primitives;
+  readonly primitives: ClientPrimitives;
   readonly now: () => number;
   readonly random: (length: number) => Uint8Array;
   readonly sleep: (milliseconds: number, signal?: AbortSignal) => Promise<void>;

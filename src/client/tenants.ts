@@ -93,7 +93,7 @@ export function createTenantResolver(sessionOf: () => Session): Session['resolve
   };
 }
 
-async function fetchSecret(session: Session): Promise<Uint8Array> {
+export async function fetchSecret(session: Session): Promise<Uint8Array> {
   for await (const { events, run, pinned } of queryPages(session, 'qed:tenant-secret', { limit: 1 })) {
     if (run.count === 0) throw new NoTenantsError(pinned);
     return tenantSecretOf({ events, run });

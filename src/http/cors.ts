@@ -25,8 +25,9 @@ type Hooks = Pick<FastifyInstance, 'addHook'>;
 export function allowCrossOriginReads(app: Hooks, origins: readonly string[]): void {
   const readRoutes = new Set<string>();
   app.addHook('onRoute', ({ method, url, config }) => {
-    if (method === 'POST' && (config?.scope === 'membership' || config?.scope === 'verify'))
-      readRoutes.add(url);
+    const isProof =
+      config?.scope === 'membership' || config?.scope === 'verify' || url.startsWith('/proofs/');
+    if (method === 'POST' && isProof) readRoutes.add(url);
   });
   const isAll = origins.includes('*');
   app.addHook('onRequest', (request, reply, done) => {

@@ -18,6 +18,7 @@ import { labelRoutes } from '../server/label-routes.ts';
 import { listRoutes } from '../server/list-routes.ts';
 import { proofRoutes } from '../server/proof-routes.ts';
 import { sieveRoute } from '../server/sieve-route.ts';
+import { scanRoutes } from '../server/scan-routes.ts';
 import { scheduledReads } from '../server/scheduled-reads.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
@@ -88,6 +89,7 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
       labelRoutes(app, { reader }, access, schedule);
       listRoutes(app, { reader }, access, schedule);
       sieveRoute(app, { reader }, access, schedule);
+      scanRoutes(app, { reader }, schedule);
       directoryRoutes(app, { reader });
     },
     close: () => state.close(),

@@ -20,3 +20,9 @@ export function effectiveHistory(own: RuleHistory, inherited: RuleHistory): Rule
 export function rulesAt(history: RuleHistory, version: number): readonly LabelRule[] {
   return history.findLast((change) => change.version < version)?.rules ?? NO_RULES;
 }
+
+/** True if the field has ever had a date rule, or the history is unknown. */
+export function mayHaveDateRule(history: RuleHistory | undefined, field: string): boolean {
+  const isDateRule = ({ name, type }: LabelRule) => name === field && type === 'date';
+  return history?.some(({ rules }) => rules.some(isDateRule)) ?? true;
+}

@@ -1044,6 +1044,8 @@ describe('API documentation', () => {
       'POST /keys/confirm',
       'POST /keys/{name}/revoke',
       'POST /keys/{name}/rotate',
+      'POST /proofs/blocks',
+      'POST /proofs/events',
       'POST /proofs/incremental',
       'POST /proofs/label',
       'POST /proofs/membership',

@@ -50,7 +50,11 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
   { allowed: VALID, group: 'offsets', get: '/gateways /gateways/:range' },
   { allowed: VALID, get: '/whoami' },
   { allowed: READERS, post: '/tokens /suggestions/labels /events/sieve' },
-  { allowed: AUDITORS, get: '/events/:version /private/*', post: '/suggestions/tenants' },
+  {
+    allowed: AUDITORS,
+    get: '/events/:version /private/*',
+    post: '/suggestions/tenants /proofs/blocks /proofs/events',
+  },
   {
     allowed: [...ADMINS, 'append', 'acme', 'globex'],
     post: `/events /events/bulk /events/bulk/digests /events/multi /add /ingest /v1/logs

@@ -8,6 +8,7 @@ import { HEADER_EXPIRES_AT } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { blindAll } from '../protocol/tenant.ts';
 import { type Holds, type NewPayload, type StoredPayload } from '../storage/segments/types.ts';
+import { type BlockLimits, type RawBlocks } from '../storage/cold/payload-loader.ts';
 import { type Effect } from './applied-records.ts';
 import { type Balloon } from './balloon.ts';
 import { type AppendRequest } from './request.ts';
@@ -22,6 +23,8 @@ export interface PayloadReader {
   readonly has: (version: number) => boolean;
   /** One item per version, undefined if it is absent. Stops after reaching `bytesMax`. */
   readonly read: (versions: readonly number[], bytesMax?: number) => Promise<(StoredPayload | undefined)[]>;
+  /** Blocks as stored. One may have an erased payload: check `erasedBy` before disclosing it. */
+  readonly blocks: (versions: readonly number[], limits: BlockLimits) => Promise<RawBlocks>;
   /** Returns about `bytesMax` of the payloads in [from, to). The next page starts at `next`. */
   readonly page: (
     from: number,
@@ -131,6 +134,7 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     has: payloads.has.bind(payloads),
     read: payloads.read.bind(payloads),
     scan: segments.scan,
+    blocks: payloads.blocks.bind(payloads),
     erasedBy: payloads.erasedBy.bind(payloads),
     missing: payloads.missing.bind(payloads),
     markMissing: payloads.markMissing.bind(payloads),

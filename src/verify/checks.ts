@@ -17,6 +17,7 @@ export type CheckName =
   | 'label'
   | 'search'
   | 'completeness'
+  | 'sieve'
   | 'inclusion'
   | 'tenant'
   | 'payloads'

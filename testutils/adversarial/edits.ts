@@ -108,7 +108,7 @@ function arrayEdits(sample: readonly unknown[], path: string): Edit<unknown>[] {
 
 const BINARY_EDITS: Edit[] = [
   { name: 'truncate', apply: (bytes) => bytes.subarray(0, bytes.length >> 1) },
-  ...[0, 0.5, 1].map((position) => ({
+  ...[0, 0.25, 0.5, 0.75, 0.9, 1].map((position) => ({
     name: `flip a bit at ${position * 100}%`,
     apply: (bytes: Uint8Array) =>
       bytes.map((byte, i) => (i === Math.floor((bytes.length - 1) * position) ? byte ^ 1 : byte)),

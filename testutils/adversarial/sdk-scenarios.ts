@@ -154,6 +154,18 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
   },
   search('login OR theft', ({ payload }) => payload === 'login' || payload === 'theft'),
   search(`label:${LABEL}`, ({ hasLabel }) => hasLabel),
+  // The sieve takes over after the first page. Here it meets a label, an erasure and a match.
+  {
+    operation: 'client.search',
+    variant: 'sieved',
+    profiles: ['key'],
+    run: (c) => stream(c, clientOf(c, { allowIncomplete: false }).search('account', { order: 'asc' })),
+    truth: (state) => ({ events: eventsOf(state, ({ hasLabel, payload }) => hasLabel && payload !== null) }),
+  },
+  {
+    ...search('globex', ({ payload }) => payload?.startsWith('globex') === true, TENANTS_API_KEY),
+    log: 'tenants',
+  },
   {
     ...search('acme', ({ payload }) => payload?.startsWith('acme') === true, TENANTS_API_KEY),
     log: 'tenants',

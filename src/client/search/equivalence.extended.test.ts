@@ -28,6 +28,19 @@ const DAY_MS = 86_400_000;
 const START = Date.UTC(2026, 0, 28);
 const DAYS = 8;
 const MANY = Array.from({ length: 20 }, (_, i) => i);
+/** Spellings of two words, and their near misses. */
+const WORDS = [
+  'kiss',
+  'KISS',
+  '\u212ai\u017fs',
+  'k%69ss',
+  'ki%2573s',
+  '\\u006biss',
+  'kisses',
+  'caf\u00e9',
+  'cafe\u0301',
+];
+const WORD_TERMS = ['kiss', 'word:kiss', 'word=KISS', 'ki*s', 'caf\u00e9', '"cafe\u0301"', 'tag:kiss'];
 const RULES: readonly LabelRule[] = [
   { name: 'a', pointer: '/a', type: 'value' },
   { name: 'a', pointer: '/list/*', type: 'value' },
@@ -55,16 +68,19 @@ function randomPayload(random: Random, isTidy: boolean): string {
   const isOdd = () => !isTidy && random.chance(0.08);
   if (isOdd()) return `${unlabelledTime(random)} text`;
   if (isOdd()) return random.pick(['plain text', `a=${random.below(4)} b: ${random.below(4)}`]);
+  if (isOdd()) return `{"a":"\\u003${random.below(4)}","b":"%3${random.below(4)}"}`;
   // Only `name:text` without a rule finds the longer values.
   const [a, b, c] = [0, 1, 2].map(() => (random.chance(0.2) ? `x ${random.below(4)}` : random.below(4)));
   const deep: unknown = isOdd() ? JSON.parse('['.repeat(70) + ']'.repeat(70)) : undefined;
   const at = [...(isOdd() ? ['never'] : []), ...(random.chance(0.8) ? [randomTime(random)] : [])];
   if (isOdd()) at.unshift(unlabelledTime(random));
   const time = random.chance(0.7) ? unlabelledTime(random) : undefined;
-  return JSON.stringify({ a, b, c, at, time, deep, list: isOdd() ? MANY : [random.below(9)] });
+  const word = random.chance(0.4) ? random.pick(WORDS) : undefined;
+  return JSON.stringify({ a, b, c, word, at, time, deep, list: isOdd() ? MANY : [random.below(9)] });
 }
 
 function randomQuery(random: Random, depth = 2): string {
+  if (random.chance(0.25)) return random.pick(WORD_TERMS);
   if (depth === 0 || random.chance(0.4))
     return (
       random.pick(['a:', 'a:', 'a=', 'b:', 'b=', 'label:a:', '.a:', 'c:>', '']) + String(random.below(4))
@@ -102,7 +118,7 @@ async function randomLog(random: Random, isTidy: boolean) {
   const inject = injectTransport(api.app);
   const client = clientOf(api, {
     apiKey: 'k',
-    // Short pages exercise the merge.
+    // Short pages exercise the merge, and leave most of a scan to the sieve.
     transport: (method, url, headers, body, signal) => {
       const shortened = () =>
         Buffer.from(
@@ -110,7 +126,8 @@ async function randomLog(random: Random, isTidy: boolean) {
             .toString()
             .replace(/"limit":\d{3,}/, '"limit":9'),
         );
-      return inject(method, url, headers, url.includes('/label') ? shortened() : body, signal);
+      const page = url.replace(/limit=\d{2,}/, 'limit=9');
+      return inject(method, page, headers, /label|blocks/.test(url) ? shortened() : body, signal);
     },
   });
   const post = async (path: string, body: object) =>
@@ -128,7 +145,9 @@ async function randomLog(random: Random, isTidy: boolean) {
           history.push({ version: api.node.reader.version!, rules });
       }
       const payloads = Array.from({ length: 5 }, () => randomPayload(random, isTidy));
-      const labels = payloads.map(() => (random.chance(0.2) ? [`a:${random.below(4)}`] : []));
+      const labels = payloads.map(() =>
+        random.chance(0.3) ? [random.pick([`a:${random.below(4)}`, `tag:${random.pick(WORDS)}`])] : [],
+      );
       const erased = random.pick(
         (await client.addBulk(payloads, omitUndefined({ tenant, labels }))).versions,
       );
@@ -185,6 +204,7 @@ const seed = testSeed();
 it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})`, async (isTidy) => {
   const random = seededRandom(seed);
   const { client, tenants, close } = await randomLog(random, isTidy);
+  let sieved = 0;
   try {
     for (let round = 0; round < 24; round++) {
       const [text, bounds] = randomSearch(random);
@@ -207,6 +227,7 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
         });
         found.versions.push(...(await versionsOf(part)));
         found.unknown += part.status.unknown;
+        sieved += Number(part.status.verdict.checks.some(({ name }) => name === 'sieve'));
         next = part.status.next;
       }
       expect(found).toEqual({ text, options, versions, unknown });
@@ -242,6 +263,7 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
         next: undefined,
       });
     }
+    expect(sieved).toBeGreaterThan(0);
   } finally {
     await close();
   }

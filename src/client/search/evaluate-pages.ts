@@ -28,9 +28,16 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   const matches = matcher(progress.request, (event) => progress.countTime(event));
   const open = createOpener(progress.session.primitives.hash);
 
-  function* hitsOf({ events, ownerOf, reached }: SourcePage, unknown: VerifiedEvent[]): Generator<Hit, void> {
-    for (const event of events) {
+  function* hitsOf(
+    { events, steps = events, ownerOf, reached }: SourcePage,
+    unknown: VerifiedEvent[],
+  ): Generator<Hit, void> {
+    for (const event of steps) {
       if (progress.mustStop()) return;
+      if ('isInScope' in event) {
+        progress.exclude(event);
+        continue;
+      }
       const owner = ownerOf(event);
       if (owner) progress.countPayload(event);
       const searched = owner && open(event, owner);

@@ -13,7 +13,7 @@ import { countsCheck } from '../../verify/logged-event.ts';
 import { COMPLETENESS_HINT } from '../../verify/queries/matches.ts';
 import { type Session } from '../session.ts';
 import { type SearchBounds, type SearchStatus } from './api.ts';
-import { type Owner, type SearchRequest, type Source } from './source.ts';
+import { type Exclusion, type Owner, type SearchRequest, type Source } from './source.ts';
 
 const LONG_SCAN_EVENTS = 100_000;
 /** Each tenant can have its own rules. */
@@ -59,6 +59,8 @@ export class Progress {
   readonly #owners = new WeakSet<Owner>();
   #source: Source | undefined;
   #total = 0;
+  /** The events of the scope that the sieve has excluded. */
+  #excluded = 0;
   #failure: Check | undefined;
 
   constructor(session: Session, request: SearchRequest) {
@@ -105,6 +107,15 @@ export class Progress {
     if (isDecisive && event.isPlacedAtLogTime()) this.placedAtLogTime++;
   }
 
+  exclude({ version, isInScope }: Exclusion): void {
+    if (isInScope) {
+      this.#excluded++;
+      this.payloads.present++;
+      this.#nearMisses?.skip();
+    }
+    this.advance(version);
+  }
+
   advance(version: number): void {
     this.reached = version;
     if (++this.read === this.#total) this.finish();
@@ -143,6 +154,7 @@ export class Progress {
           ...source.pinned.checks,
           passed('search', summary, this.#indexClaim(source)),
           ...source.checks,
+          ...(this.#excluded > 0 ? [sieveCheck(this.#excluded)] : []),
           countsCheck(this.payloads),
         ]
       : [];
@@ -262,6 +274,14 @@ export class Progress {
     if (this.from > version) return [`The log ends at version ${version}, before version ${this.from}.`];
     return [];
   }
+}
+
+function sieveCheck(excluded: number): Check {
+  const events = excluded === 1 ? '1 event was' : `${excluded} events were`;
+  return passed(
+    'sieve',
+    `${events} hashed and excluded without parsing; derived labels were checked against the rules only on the other events`,
+  );
 }
 
 function describeTime({ bounds, time }: SearchRequest): string {

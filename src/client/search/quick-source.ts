@@ -11,13 +11,14 @@ import { accountPayloads, type VerifiedEvent } from '../../protocol/proofs/paylo
 import { parseSievePage, SIEVE_LABELS_MAX, SIEVE_PATH } from '../../protocol/proofs/sieve-page.ts';
 import { isPathOnly } from '../../search/event.ts';
 import { termsOf, type Query as SearchQuery } from '../../search/parse.ts';
+import { mayHaveDateRule } from '../../search/rule-history.ts';
 import { sieveOf } from '../../search/sieve.ts';
 import { type EventPage, type Query, type QueryContext } from '../../verify/queries/query.ts';
 import { queryContext, runPages } from '../run-query.ts';
 import { type Session } from '../session.ts';
 import { type Heads } from './heads.ts';
 import { checkEvent, ofAllTenants } from './range-source.ts';
-import { type Owner, type SearchRequest, type Source, type SourcePage } from './source.ts';
+import { type SearchRequest, type Source, type SourcePage } from './source.ts';
 
 /** A node sieves about this many versions in the time that a client needs to read one event. */
 const VERSIONS_PER_EVENT = 50;
@@ -40,7 +41,7 @@ export function quickSource(
   const { owner, pinned } = complete;
   const at = pinned.signedSnapshot.snapshot.version;
   const interval = { from: bounds.from ?? 0, to: Math.min(bounds.to ?? Infinity, at) };
-  const sieve = sieveOf(query, (field) => mayBeDate(field, owner));
+  const sieve = sieveOf(query, (field) => mayHaveDateRule(owner?.history, field));
   const labels = labelsOf(query);
   const isSparse = complete.total <= Math.max(FEW_EVENTS, (interval.to - interval.from) / VERSIONS_PER_EVENT);
   const isIndexed = complete.equivalent !== undefined || (complete.isNarrowed === true && isSparse);
@@ -80,11 +81,6 @@ export function quickSource(
   }
 
   return { ...complete, isSelected: true, count: undefined, pages };
-}
-
-function mayBeDate(field: string, owner: Owner | undefined): boolean {
-  const isDateRule = ({ name, type }: { name: string; type: string }) => name === field && type === 'date';
-  return owner?.history.some(({ rules }) => rules.some(isDateRule)) ?? true;
 }
 
 /** The labels by which an event without a payload can match. */

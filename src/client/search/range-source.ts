@@ -1,5 +1,5 @@
 // Reads contiguous versions, for a scan or a search across tenants. It checks the rule history
-// and the derived labels as it reads, so a scan of the whole log relies on no index.
+// and the derived labels of what it evaluates, so a scan of the whole log relies on no index.
 import { QedError } from '../../base/errors.ts';
 import { Lru } from '../../base/lru.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
@@ -12,12 +12,16 @@ import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { isDefaultTenant, tenantIdOf } from '../../protocol/tenant.ts';
 import { labelClauses } from '../../search/plan.ts';
-import { effectiveHistory, rulesAt, type RuleHistory } from '../../search/rule-history.ts';
-import { rangeQuery, timeQuery } from '../../verify/queries/range.ts';
+import { effectiveHistory, mayHaveDateRule, rulesAt, type RuleHistory } from '../../search/rule-history.ts';
+import { sieveOf } from '../../search/sieve.ts';
+import { rangeQuery, timeQuery, type Range } from '../../verify/queries/range.ts';
+import { NoTenantsError } from '../query-pages.ts';
 import { queryContext, runPages, runQuery } from '../run-query.ts';
 import { type Session } from '../session.ts';
+import { fetchSecret } from '../tenants.ts';
 import { decodeRules, Heads, OWN_RULES, responseOf } from './heads.ts';
 import { mapConcurrently } from './merge.ts';
+import { sievedPages, type Filter } from './scan/sieved-pages.ts';
 import { type Owner, type SearchRequest, type Source, type SourcePage } from './source.ts';
 
 const TENANTS_CACHED_MAX = 100_000;
@@ -55,23 +59,30 @@ export async function rangeSource(
   const end = until === undefined || time === 'event' ? snapshot.version + 1 : await versionAt(until + 1);
   const to = Math.min(bounds.to ?? Infinity, end - 1);
   const openPage = only ? ofOneTenant(context.hash, only) : ofAllTenants(session, heads, signal);
-  const read = (direction?: 'asc' | 'desc') =>
-    runPages(session, rangeQuery({ from, to, order: direction }, context), { pinned, signal });
+  const read = (range: Range, direction?: 'asc' | 'desc') =>
+    runPages(session, rangeQuery({ ...range, order: direction }, context), { pinned, signal });
+
+  async function* readAll(range: Range) {
+    for await (const page of read(range, order))
+      yield { events: page.events, proofs: () => [parseList(responseOf(page)).proof] };
+  }
 
   async function* pages() {
-    for await (const page of read(order)) {
+    const openFilter = () => filterOf(session, request, heads, only?.owner);
+    const scan = { session, pinned, order, signal, readAll, openFilter };
+    for await (const page of sievedPages(scan, { from, to })) {
       const ownerOf = await openPage(page.events);
       yield {
-        events: page.events,
+        ...page,
         ownerOf: (event: VerifiedEvent) =>
           event.kind === KIND.client || kinds.includes(event.kind) ? ownerOf(event) : undefined,
-        proofs: () => [parseList(responseOf(page)).proof],
       };
     }
   }
 
   async function* rangeProof() {
-    for await (const page of read()) yield { ...page, kind: 'range' as const, request: { from, to } };
+    for await (const page of read({ from, to }))
+      yield { ...page, kind: 'range' as const, request: { from, to } };
   }
 
   const total = Math.max(0, to - from + 1);
@@ -87,6 +98,33 @@ export async function rangeSource(
     pages,
     equivalent,
   };
+}
+
+/** Undefined if the query has no sieve. `owner` is undefined for the whole log. */
+async function filterOf(
+  session: Session,
+  { query }: SearchRequest,
+  heads: Heads,
+  owner: Owner | undefined,
+): Promise<Filter | undefined> {
+  if (!sieveOf(query, () => false)) return undefined;
+  const mayHaveTenants = heads.length({ kind: KIND['tenant-secret'] }) !== 0;
+  // Across tenants, the rules of each are known only once one of its events is read.
+  const history = owner?.history ?? (mayHaveTenants ? undefined : await heads.rules(OWN_RULES));
+  const sieve = sieveOf(query, (field) => mayHaveDateRule(history, field));
+  if (!sieve) return undefined;
+  const secret = mayHaveTenants ? await secretIfAny(session) : undefined;
+  return { sieve, secret, tenant: owner && (owner.tenant?.name ?? '') };
+}
+
+/** Nothing relies on it: with a wrong secret, the sieve excludes no event of a named tenant. */
+async function secretIfAny(session: Session): Promise<Uint8Array | undefined> {
+  try {
+    return await fetchSecret(session);
+  } catch (error) {
+    if (error instanceof NoTenantsError) return undefined;
+    throw error;
+  }
 }
 
 /** True if the request excludes no event between its first and last version. */

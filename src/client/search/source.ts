@@ -39,7 +39,15 @@ export interface Owner {
   readonly isUnknown?: boolean;
 }
 
+/** A verified client event that was not parsed, because the sieve proves that it does not match. */
+export interface Exclusion {
+  readonly version: number;
+  readonly isInScope: boolean;
+}
+
 export interface SourcePage extends EventPage {
+  /** The events with the exclusions between them, if there are any. */
+  readonly steps?: readonly (VerifiedEvent | Exclusion)[];
   /** Undefined for an event outside the scope. */
   readonly ownerOf: (event: VerifiedEvent) => Owner | undefined;
   /** The version up to which the page covers the search, if it is beyond the last event. */

@@ -5,6 +5,8 @@ import { type TileName, tileBytes } from '../../trees/history/tlog-tiles.ts';
 import { proveReceipt, type AppendedRange, createProver } from '../../state/prover.ts';
 import { findCandidates, type CandidateRequest, type Candidates } from './candidates.ts';
 import { type PageEncoding } from '../../protocol/proofs/page-events.ts';
+import { proveStoredRange, type StoredRangeRequest } from './prove-stored-range.ts';
+import { type StoredRange } from '../../storage/stored-range.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { payloadMatches } from './payload-matches.ts';
@@ -95,6 +97,8 @@ export interface Reader {
   ) => Promise<Proven<ListProof>>;
   /** The events of one window that may pass a sieve. Rejects soon after the signal aborts. */
   readonly candidates: (request: CandidateRequest, signal?: AbortSignal) => Promise<Candidates>;
+  /** Consecutive events of all tenants as they are stored. Send it without waiting again. */
+  readonly storedRange: (request: StoredRangeRequest) => Promise<StoredRange>;
   readonly incremental: (start: number, end: number) => IncrementalProof;
   readonly entry: (version: number) => Entry;
   readonly header: (version: number) => Uint8Array;
@@ -234,6 +238,10 @@ export function createReader(
     candidates: guardedAsync((request: CandidateRequest, signal?: AbortSignal) =>
       findCandidates(state, request, signal),
     ),
+    storedRange: guardedAsync((request: StoredRangeRequest) => {
+      metrics.proofs.inc({ kind: 'list' });
+      return proveStoredRange(state, request);
+    }),
     incremental: guarded((start: number, end: number) => {
       const proof = balloon.incremental(start, end);
       metrics.proofs.inc({ kind: 'incremental' });

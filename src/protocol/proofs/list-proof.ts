@@ -77,6 +77,13 @@ export const parseList: (json: unknown) => SignedList = signedProof({
   history: historyProof(2),
 });
 
+/** A page of events at any versions. */
+export const parseSelection: (json: unknown) => SignedList = signedProof({
+  entries: (json, what) => readPageEvents(json, what, LIST_ENTRIES_MAX),
+  erasures: readErasures,
+  history: historyProof(LIST_ENTRIES_MAX),
+});
+
 /** Well-formed, but not verified. */
 export interface ListProof {
   readonly entries: readonly ListedEntry[];

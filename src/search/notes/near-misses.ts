@@ -57,6 +57,7 @@ export class NearMisses {
   #unreadable = 0;
   #isNarrowed = false;
   #isCapped = false;
+  #isSampled = false;
 
   constructor(request: PlanRequest) {
     this.#request = request;
@@ -86,6 +87,11 @@ export class NearMisses {
     for (const field of indexed) this.#forget(field);
   }
 
+  /** The sieve has excluded an event. It is no near miss, but can have any field. */
+  skip(): void {
+    this.#isSampled = true;
+  }
+
   /** Takes each event of the scope that the search reads, with the result of its own matcher. */
   observe(event: SearchedEvent, isMatch: boolean): void {
     for (const watched of this.#terms)
@@ -105,6 +111,7 @@ export class NearMisses {
       unreadable: this.#unreadable,
       isNarrowed: this.#isNarrowed,
       isCapped: this.#isCapped,
+      isSampled: this.#isSampled,
       unknownFields: [...this.#unknown.keys()],
       alternatives: Array.from(
         this.#counters.values(),
@@ -113,7 +120,7 @@ export class NearMisses {
           added,
           removed,
           holders,
-          isPartial,
+          isPartial: isPartial || (this.#isSampled && alternative.kind === 'unknown-field'),
         }),
       ),
     };

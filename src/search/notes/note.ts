@@ -45,6 +45,8 @@ export interface Tally {
   readonly isNarrowed: boolean;
   /** True if some spellings or similar fields were not counted, because there were too many. */
   readonly isCapped: boolean;
+  /** True if the sieve has excluded events, whose fields are not known. */
+  readonly isSampled: boolean;
   /** The fields of the query that none of the events has. */
   readonly unknownFields: readonly string[];
   readonly alternatives: readonly CountedAlternative[];
@@ -63,6 +65,7 @@ export const EMPTY_TALLY: Tally = {
   unreadable: 0,
   isNarrowed: false,
   isCapped: false,
+  isSampled: false,
   unknownFields: [],
   alternatives: [],
 };
@@ -95,6 +98,7 @@ export function mergeTallies(one: Tally, other: Tally): Tally {
     unreadable: one.unreadable + other.unreadable,
     isNarrowed: one.isNarrowed || other.isNarrowed,
     isCapped: one.isCapped || other.isCapped || all.size > ALTERNATIVES_MAX,
+    isSampled: one.isSampled || other.isSampled,
     unknownFields: one.unknownFields.filter((field) => other.unknownFields.includes(field)),
     alternatives,
   };
@@ -103,10 +107,10 @@ export function mergeTallies(one: Tally, other: Tally): Tally {
 export function notesOf(tally: Tally, coverage: Coverage): readonly Note[] {
   const isPartial = tally.isNarrowed || !coverage.isFinished;
   const alternatives = tally.alternatives.map((one) => ({ ...one, isPartial: isPartial || one.isPartial }));
-  const nobody =
-    isPartial || coverage.isBounded || tally.unreadable > 0
-      ? `no event of the ${tally.readable} read`
-      : 'no event';
+  let nobody = 'no event';
+  if (tally.isSampled) nobody += ` in a sample of ${tally.readable}`;
+  else if (isPartial || coverage.isBounded || tally.unreadable > 0)
+    nobody += ` of the ${tally.readable} read`;
   const fields = tally.readable > 0 ? tally.unknownFields : [];
   return [
     ...fields.map((field) => fieldNote(nobody, field, alternatives, isPartial)),

@@ -9,7 +9,16 @@ import { DamageError } from '../sealed/damage.ts';
 import { readBlock, type Block, type ObjectSource } from '../sealed/object.ts';
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { groupBy } from '../segments/layout.ts';
-import { decodePayloads, encodeReads, sizeOf, type PayloadBlock } from '../segments/payload-block.ts';
+import {
+  decodePayloads,
+  encodePayloads,
+  encodeReads,
+  rawBlock,
+  sizeOf,
+  splitIntoBlocks,
+  type PayloadBlock,
+  type RawBlock,
+} from '../segments/payload-block.ts';
 import { type StoredPayload } from '../segments/types.ts';
 import { type LoaderParts } from './entry-loader.ts';
 import { BlockFetch, localReader, readBlockSync, relocating, type NamedObject } from './fetch-blocks.ts';
@@ -30,6 +39,18 @@ interface PayloadLoaderParts extends LoaderParts {
 export type Location = StoredPayload | PayloadBlock | undefined;
 /** `sealed` leaves the search to the footers of the segment. */
 type Locate = (version: number) => Location | 'sealed';
+
+/** Bounds the total size of blocks, as stored and decompressed. */
+export interface BlockLimits {
+  readonly stored: number;
+  readonly plain: number;
+}
+
+/** The blocks of the first `count` versions, at least one. They may have other versions too. */
+export interface RawBlocks {
+  readonly count: number;
+  readonly blocks: readonly RawBlock[];
+}
 
 /** A copy does not retain the rest of its block. */
 export function copyOf({ version, payload, labels, tenant }: StoredPayload): StoredPayload {
@@ -95,6 +116,32 @@ export class PayloadLoader {
         },
       );
       return rows;
+    });
+  }
+
+  /** Omits a block that alone exceeds a limit. Unlike `read`, it does not verify evicted blocks. */
+  blocks(versions: readonly number[], limits: BlockLimits, locate: Locate): Promise<RawBlocks> {
+    const { codec, files, remote, entries } = this.#parts;
+    return relocating(remote, async () => {
+      const isEvicted = versions.map((version) => entries.isEvicted(version));
+      const fetches = [new BlockFetch(localReader(files)), new BlockFetch(remote)] as const;
+      const locations = await this.#locateAll(versions, locate, fetches);
+      const starts = new Map(groupByBlock(locations).map(({ block, slots }) => [slots[0]!, block]));
+      const [blocks, rows]: [RawBlock[], StoredPayload[]] = [[], []];
+      let [count, { stored, plain }] = [0, limits];
+      for (; count < versions.length; count++) {
+        const [found, block] = [locations[count], starts.get(count)];
+        const row = isBlock(found) ? undefined : found;
+        // Names are UTF-8, and JSON can write a character in six bytes.
+        const rowBytes = row ? 6 * sizeOf(row) - 5 * row.payload.length + 3 * row.labels.length : 0;
+        stored -= block?.length ?? rowBytes;
+        plain -= block?.plainBytes ?? rowBytes;
+        if (stored < 0 || plain < 0) break;
+        if (block) fetches[isEvicted[count] ? 1 : 0].add(rawBlock(codec, block), (raw) => blocks.push(raw));
+        else if (row) rows.push(row);
+      }
+      await Promise.all(fetches.map((fetch) => fetch.run()));
+      return { count: Math.max(1, count), blocks: blocks.concat(splitIntoBlocks(rows).map(uncompressed)) };
     });
   }
 
@@ -169,6 +216,16 @@ export function storedPayloadProblem(
 
 const isBlock = (location: Location): location is PayloadBlock =>
   location !== undefined && 'parse' in location;
+
+function uncompressed(rows: readonly StoredPayload[]): RawBlock {
+  const bytes = encodePayloads(rows);
+  return {
+    versions: rows.map(({ version }) => version),
+    plainBytes: bytes.length,
+    isCompressed: false,
+    bytes,
+  };
+}
 
 function mayContain({ descriptor }: NamedObject, version: number): boolean {
   return (

@@ -27,6 +27,12 @@ export interface CompressedRows extends BlockContent {
   readonly bytes: Uint8Array;
 }
 
+/** A block without its frame. */
+export interface RawBlock extends BlockContent {
+  readonly isCompressed: boolean;
+  readonly bytes: Uint8Array;
+}
+
 export interface PayloadBlock extends Block<RowOf>, BlockContent {}
 
 /** Approximate for names outside ASCII. Never 0. */
@@ -96,6 +102,16 @@ export function plainOf(codec: BlockCodec, { bytes, plainBytes, versions }: Comp
 
 function decompress(codec: BlockCodec, block: CompressedRows): RowOf {
   return decodePayloads(plainOf(codec, block), block.versions);
+}
+
+/** Reads a block without decompressing it. Only its checksum is verified. */
+export function rawBlock(codec: BlockCodec, block: PayloadBlock): Block<RawBlock> {
+  const { name, kind, first, end, offset, length, versions, plainBytes } = block;
+  function parse(bytes: Uint8Array): RawBlock {
+    const body = parserOf(unframe(codec, bytes, first));
+    return { versions, plainBytes, isCompressed: body.flag(), bytes: body.rest() };
+  }
+  return { name, kind, first, end, offset, length, parse };
 }
 
 export function expandRows(codec: BlockCodec, block: CompressedRows): StoredPayload[] {

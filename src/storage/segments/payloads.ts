@@ -7,7 +7,13 @@
 import { ByteWriter } from '../../base/bytes.ts';
 import { Lru } from '../../base/lru.ts';
 import { despiteDamage } from '../sealed/damage.ts';
-import { copyOf, type Location, type PayloadLoader } from '../cold/payload-loader.ts';
+import {
+  copyOf,
+  type BlockLimits,
+  type Location,
+  type PayloadLoader,
+  type RawBlocks,
+} from '../cold/payload-loader.ts';
 import { type Absences, type VersionRange } from '../sealed/object.ts';
 import { NO_ABSENCES } from '../sealed/payloads-object.ts';
 import { isExpired, type Revision } from '../sealed/revise.ts';
@@ -158,6 +164,11 @@ export class Payloads {
         ? cache.peekOrLoad(row.version, () => row)
         : row;
     });
+  }
+
+  /** For ascending versions. Until the purge, a block can have erased payloads beside them. */
+  blocks(versions: readonly number[], limits: BlockLimits): Promise<RawBlocks> {
+    return this.#parts.loader.blocks(versions, limits, (version) => this.#locate(version, false));
   }
 
   /** Hides the payloads until `purge` removes them. The first erasure of a version counts. */
@@ -382,12 +393,13 @@ export class Payloads {
       );
   }
 
-  #locate(version: number): Location | 'sealed' {
+  #locate(version: number, usesCache = true): Location | 'sealed' {
     if (this.#isErased(version)) return undefined;
     // Expiry in the archive does not drop the cache.
     if (this.#parts.sealed.isEvicted(version)) return 'sealed';
     const buffered = this.#pending.get(version) ?? this.#flushing.get(version);
-    const found = buffered ? copyOf(buffered) : (this.#cache.peek(version) ?? this.#unsealedBlock(version));
+    const cached = usesCache ? this.#cache.peek(version) : undefined;
+    const found = buffered ? copyOf(buffered) : (cached ?? this.#unsealedBlock(version));
     return found ?? (version < this.#parts.sealed.end ? 'sealed' : undefined);
   }
 

@@ -4,10 +4,14 @@ import { equalBytes } from '../../crypto/encoding.ts';
 import {
   accountList,
   LIST_ENTRIES_MAX,
+  listsPayload,
   parseList,
+  parseSelection,
   type ListDetail,
+  type ListProof,
 } from '../../protocol/proofs/list-proof.ts';
-import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { checkListedEntries, headerOf } from '../../protocol/proofs/listed-entry.ts';
+import { accountPayloads, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { malformed, readNumber, type Snapshot, object } from '../../protocol/proofs/proof.ts';
 import { rangeCheck } from '../checks.ts';
 import { countsCheck } from '../logged-event.ts';
@@ -84,6 +88,23 @@ export function* rangeQuery(
     yield { page: { events } };
     done += events.length;
   }
+}
+
+/** The events at a non-empty prefix of these versions, with the status of each payload. */
+export function* selectionQuery(
+  versions: readonly number[],
+  { hash, clock, snapshot }: PinnedContext,
+): Query<EventPage & { readonly proof: ListProof }> {
+  const body = { versions, at: snapshot.version };
+  const { proof } = parseSelection(yield { request: { path: '/proofs/events', body } });
+  const { entries, erasures, history } = proof;
+  if (entries.length === 0 || entries.some(({ version }, i) => version !== versions[i]))
+    throw new QedError('query-mismatch', 'the response has other versions than were requested');
+  if (erasures) yield { further: erasures.signedSnapshot };
+  const events = checkListedEntries(hash, entries, history, snapshot);
+  events.forEach(headerOf);
+  const page = { events, erasures, snapshot, isRequested: ({ kind }: VerifiedEvent) => listsPayload(kind) };
+  return { events: accountPayloads(page, clock(), hash), proof };
 }
 
 /** The first version at or after a time, by binary search: entry times never decrease. */

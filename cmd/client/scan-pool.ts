@@ -1,0 +1,20 @@
+// Spreads the scan of a search over threads. The SDK starts none in its caller's process.
+import { createPool, poolSize, startWorker } from '../../src/base/workers.ts';
+import { type ScanJob } from '../../src/client/search/scan/block-scan.ts';
+import { scanOnNode } from '../../src/client/search/scan/scan-node.ts';
+
+/** Each takes about 35 MB. */
+const THREADS = poolSize(3);
+/** One to work on, and one so that the thread never waits. */
+const JOBS_PER_THREAD = 2;
+
+const pool = createPool<ScanJob, Uint8Array>(THREADS, () => startWorker('scan-thread', import.meta.url));
+let running = 0;
+
+export async function scanInThreads(job: ScanJob): Promise<Uint8Array> {
+  if (running >= JOBS_PER_THREAD * THREADS) return scanOnNode(job);
+  running++;
+  const marks = await pool(job, job.bytes.length);
+  running--;
+  return marks ?? scanOnNode(job);
+}

@@ -1,0 +1,28 @@
+// Scans blocks with zlib and OpenSSL, on the calling thread.
+import { constants, inflateRawSync } from 'node:zlib';
+import { opensslHash } from '../../../crypto/hash-openssl.ts';
+import { type RawBlock } from '../../../storage/segments/payload-block.ts';
+import { BlockScan, NameCache, type ScanJob } from './block-scan.ts';
+
+let names: NameCache | undefined;
+
+const latin1 = ({ buffer, byteOffset, length }: Uint8Array): string =>
+  Buffer.from(buffer, byteOffset, length).toString('latin1');
+
+export function scanOnNode(job: ScanJob): Uint8Array {
+  const scan = new BlockScan(job, (names ??= new NameCache(opensslHash)), latin1);
+  for (const block of scan.blocks) scan.add(block, block.isCompressed ? inflate(block) : block.bytes);
+  return scan.marks;
+}
+
+function inflate({ bytes, plainBytes }: RawBlock): Uint8Array | undefined {
+  try {
+    // A single chunk avoids a copy.
+    return inflateRawSync(bytes, {
+      chunkSize: plainBytes + constants.Z_MIN_CHUNK,
+      maxOutputLength: plainBytes,
+    });
+  } catch {
+    return undefined;
+  }
+}
