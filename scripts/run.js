@@ -16,6 +16,7 @@ const TOOLS = {
     join: 'bench/join.ts',
     pages: 'bench/pages.ts',
     reads: 'bench/reads.ts',
+    search: 'bench/search.ts',
     storage: 'bench/storage.ts',
     tenants: 'bench/tenants.ts',
   },

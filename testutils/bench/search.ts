@@ -31,6 +31,19 @@ const JQ_EVENTS = Math.min(events, 1_000_000);
 const [RUNS_MAX, SECONDS_MAX] = [5, 5];
 const WAIT_MS = 3_600_000;
 
+interface Question {
+  readonly name: string;
+  readonly query: string;
+  /** For a count by field. */
+  readonly field?: string;
+  /** One in so many events matches. */
+  readonly every: number;
+  /** The same question for grep, jq and VictoriaLogs. */
+  readonly text: string;
+  readonly jq: string;
+  readonly logsql: string;
+}
+
 const jqCount = (test: string) => `reduce (inputs | select(${test})) as $_ (0; . + 1)`;
 const DENIED = {
   query: 'errorCode:AccessDenied',
@@ -38,7 +51,7 @@ const DENIED = {
   text: '"errorCode":"AccessDenied"',
 };
 /** jq and VictoriaLogs are told the field of the phrase, which qed is not. */
-const QUESTIONS = [
+const QUESTIONS: readonly Question[] = [
   {
     name: 'phrase',
     query: '"Failed password"',
@@ -61,10 +74,10 @@ const QUESTIONS = [
     logsql: 'errorCode:=AccessDenied | stats by (target.type) count() n',
   },
 ];
-type Question = (typeof QUESTIONS)[number];
 
 function outcomeOf(number: number): string {
-  const failed = number % FAILED_EVERY === 0 ? `,"message":"Failed password for port ${number % 60_000}"` : '';
+  const failed =
+    number % FAILED_EVERY === 0 ? `,"message":"Failed password for port ${number % 60_000}"` : '';
   return number % DENIED_EVERY === 0 ? `"failure","errorCode":"AccessDenied"${failed}` : '"success"';
 }
 
@@ -149,7 +162,10 @@ async function startVictoriaLogs(processes: Processes, path: string, ndjson: str
     for await (const chunk of createReadStream(ndjson, { highWaterMark: 8 * 2 ** 20 })) {
       const bytes = Buffer.concat([rest, chunk as Buffer]);
       rest = bytes.subarray(bytes.lastIndexOf('\n') + 1);
-      await post('/insert/jsonline?_msg_field=message&_time_field=time', bytes.subarray(0, bytes.length - rest.length));
+      await post(
+        '/insert/jsonline?_msg_field=message&_time_field=time',
+        bytes.subarray(0, bytes.length - rest.length),
+      );
     }
     await post('/internal/force_flush');
   }
@@ -181,7 +197,11 @@ await withProcesses(async (processes, directory) => {
     console.log(`appended ${events} events in ${seconds.toFixed(1)} s`);
   }
   await untilIdle(qed.pid());
-  await until('the signatures are built', async () => !(await qed.metric('qed_signature_backlog_files')), WAIT_MS);
+  await until(
+    'the signatures are built',
+    async () => !(await qed.metric('qed_signature_backlog_files')),
+    WAIT_MS,
+  );
   const signatures = await qed.metric('qed_signature_bytes');
   console.log(`disk: ${megabytes(qed.diskBytes())}, of which signatures ${megabytes(signatures)}`);
   const victoria = await startVictoriaLogs(processes, join(root, 'victoria'), all);

@@ -104,6 +104,7 @@ async function resume(operator: Operator, one: Case): Promise<number[]> {
     const server = await operator.start();
     await operator.repair();
     const missing = await lostVersions(server);
+    if (missing.length === 0) await requireSearchable(server);
     await append(server, [NEW_EVENT]);
     return missing;
   });
@@ -135,6 +136,14 @@ function mayLose({ file: { holds, first = 0 }, hasSecondCopy, damage }: Case, ve
   if (holds === 'payloads' && damage === 'footer' && first === SEGMENT_LENGTH) return false;
   if (holds === 'payloads') return version >= first && version < first + SEGMENT_LENGTH;
   return holds === 'entries' && version > first - BATCH_MAX;
+}
+
+async function requireSearchable({ node: { reader } }: Server): Promise<void> {
+  const at = reader.version!;
+  const scan = { sieve: [['event']], labels: [], from: 0, to: at, order: 'asc', limit: 1_000, at } as const;
+  const { versions } = await reader.candidates(scan);
+  const omitted = VERSIONS.filter((version) => versions.includes(version) === (version === ERASED));
+  require(omitted.length === 0, `a quick search is wrong about version ${omitted[0]}`);
 }
 
 /** The events that the node does not serve, apart from the erased one. */

@@ -34,6 +34,7 @@ it.each<[string, () => unknown]>([
   ['find', () => client.find('label', extra)],
   ['list', () => client.list(extra)],
   ['search', () => client.search('', extra)],
+  ['quickSearch', () => client.quickSearch('', extra)],
   ['event', () => client.event(0, extra)],
   ['createViewerToken', () => client.createViewerToken(extra)],
   ['suggestLabels', () => client.suggestLabels('a', extra)],

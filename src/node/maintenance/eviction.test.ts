@@ -100,6 +100,17 @@ it('evicts down to the cache size, but never the last entry', () =>
     expect([await evict(bytes - 1), await evict(), state.imagedSize()]).toEqual([256, 512, 768]);
   }));
 
+it('counts signatures, and scans the archive once they are gone', () =>
+  withPair(async ({ state, evict }) => {
+    const files = state.sealed.all().flatMap(filesOf);
+    const bytes = files.reduce((sum, { descriptor }) => sum + descriptor.length, 0);
+    await state.signatures.build();
+    expect(await evict(bytes)).toBeGreaterThan(0);
+    const scan = { first: 0, end: 768, sieve: [['55']], limit: 3 };
+    expect(await state.payloads.scan({ ...scan, order: 'asc' })).toEqual([55, 155, 255]);
+    expect(await state.payloads.scan({ ...scan, end: 500, order: 'desc' })).toEqual([455, 355, 255]);
+  }));
+
 it('counts the payloads of the open segment', () =>
   withPair(async ({ state, evict }) => {
     expect(await evict(200_000)).toBe(0);

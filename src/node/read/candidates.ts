@@ -8,7 +8,7 @@ import { chainIdOf } from '../../protocol/proofs/chain-query.ts';
 import { type Sieve } from '../../search/sieve.ts';
 import { SEGMENT_LENGTH, type VersionRange } from '../../storage/sealed/object.ts';
 import { split } from '../../storage/segments/layout.ts';
-import { type RowFilter } from '../../storage/sieve/row-filter.ts';
+import { type RowFilter } from '../../storage/segments/types.ts';
 import { versionAtTime } from '../../state/chains/chain-prover.ts';
 import { linkAt } from '../../state/chains/chain.ts';
 import { both, runReads } from '../../state/chains/reads.ts';

@@ -2,10 +2,11 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 import { serve } from '../../base/workers.ts';
 import { nodeCodec } from '../sealed/codec-node.ts';
-import { allocateStripes, stripeOf, type BlocksJob } from '../sieve/block-batches.ts';
+import { allocateStripes, stripeOf } from '../sieve/block-batches.ts';
 import { compileFilter, type Decode } from '../sieve/row-filter.ts';
 import { markBlock, STRIPE_BLOCKS } from '../sieve/signatures.ts';
 import { plainOf } from './payload-block.ts';
+import { type BlocksJob } from './types.ts';
 
 const decodeLatin1: Decode = ({ buffer, byteOffset, length }) =>
   Buffer.from(buffer, byteOffset, length).toString('latin1');

@@ -1,5 +1,6 @@
 // Shared types of segment storage. See open.ts for how segments and the Store stay consistent.
 import type { Pool } from '../../base/workers.ts';
+import type { Sieve } from '../../search/sieve.ts';
 import { type BlockCodec } from '../sealed/codec.ts';
 import { type BundleHashes, type PackedBundle } from '../sealed/entries-object.ts';
 import {
@@ -8,7 +9,7 @@ import {
   type PayloadsDescriptor,
   type VersionRange,
 } from '../sealed/object.ts';
-import type { BlocksJob } from '../sieve/block-batches.ts';
+import { type BlockLocation } from './layout.ts';
 import { type Gaps } from '../sealed/gaps.ts';
 
 /** Immutable: every change replaces the value. Reading a file that was replaced finds nothing. */
@@ -32,6 +33,22 @@ export interface PayloadJob extends PayloadReads {
   readonly directory: string;
   /** Changes whenever a path may have lost its file, so that a thread closes what it kept open. */
   readonly generation: number;
+}
+
+export interface RowFilter {
+  readonly sieve: Sieve;
+  /** Restricts it to one tenant, undefined for the default one, and optionally to one label. */
+  readonly owner?: { readonly tenant: string | undefined; readonly label: string | undefined } | undefined;
+}
+
+/** With a filter, the result is the versions that pass. Without one, it is the blocks' stripes. */
+export interface BlocksJob {
+  readonly blocks: readonly (BlockLocation & {
+    readonly name: string;
+    readonly plainBytes: number;
+    readonly versions: readonly number[];
+  })[];
+  readonly filter?: RowFilter | undefined;
 }
 
 export interface StoredPayload {

@@ -1,20 +1,13 @@
 // Sieves stored blocks or computes their signatures, in batches, so that scans take turns.
 import { readBlockSync } from '../cold/fetch-blocks.ts';
 import { DamageError, decoding } from '../sealed/damage.ts';
-import { plainOf, type BlockContent, type PayloadBlock } from '../segments/payload-block.ts';
-import { type BlockLocation } from '../segments/layout.ts';
-import { type SegmentFiles } from '../segments/types.ts';
-import { compileFilter, decodeLeniently, type RowFilter } from './row-filter.ts';
+import { plainOf, type PayloadBlock } from '../segments/payload-block.ts';
+import { type RowFilter, type SegmentFiles } from '../segments/types.ts';
+import { compileFilter, decodeLeniently } from './row-filter.ts';
 import { markBlock, STRIPE_BLOCKS, STRIPE_BYTES } from './signatures.ts';
 
 /** Before compression. A thread needs about 20 ms for it. */
 const BATCH_BYTES = 2 * 1024 * 1024;
-
-/** With a filter, the result is the versions that pass. Without one, it is the blocks' stripes. */
-export interface BlocksJob {
-  readonly blocks: readonly (BlockContent & BlockLocation & { readonly name: string })[];
-  readonly filter?: RowFilter | undefined;
-}
 
 /** Each batch but the last consists of whole stripes. */
 export function* batchesOf(blocks: readonly PayloadBlock[]): Generator<readonly PayloadBlock[]> {

@@ -1,13 +1,7 @@
 // Applies a sieve to stored payloads. The same code runs in a thread, or else on the main thread.
-import { compileSieve, type Sieve } from '../../search/sieve.ts';
+import { compileSieve } from '../../search/sieve.ts';
 import { decodePayloads } from '../segments/payload-block.ts';
-import { type StoredPayload } from '../segments/types.ts';
-
-export interface RowFilter {
-  readonly sieve: Sieve;
-  /** Restricts it to one tenant, undefined for the default one, and optionally to one label. */
-  readonly owner?: { readonly tenant: string | undefined; readonly label: string | undefined } | undefined;
-}
+import { type RowFilter, type StoredPayload } from '../segments/types.ts';
 
 /** To Latin-1 or UTF-8. It must accept any bytes. */
 export type Decode = (bytes: Uint8Array) => string;

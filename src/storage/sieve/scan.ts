@@ -7,8 +7,9 @@ import { bundleOf, split } from '../segments/layout.ts';
 import { type PayloadBlock } from '../segments/payload-block.ts';
 import { type PayloadFiles } from '../segments/payload-files.ts';
 import { type Payloads } from '../segments/payloads.ts';
+import { type RowFilter } from '../segments/types.ts';
 import { batchesOf, sieveBatch } from './block-batches.ts';
-import { compileFilter, type RowFilter } from './row-filter.ts';
+import { compileFilter } from './row-filter.ts';
 import { type SignatureFiles } from './signature-files.ts';
 
 export interface Scan extends VersionRange, RowFilter {

@@ -11,9 +11,8 @@ import { readBlock } from '../sealed/object.ts';
 import { payloadsFooter } from '../sealed/payloads-object.ts';
 import { type Rewrites } from '../segments/rewrites.ts';
 import { signaturesNameOf } from '../segments/sealed-files.ts';
-import { type SealedSegment } from '../segments/types.ts';
+import { type RowFilter, type SealedSegment } from '../segments/types.ts';
 import { batchesOf, signBatch } from './block-batches.ts';
-import { type RowFilter } from './row-filter.ts';
 import { candidateBlocks, encodeSignatures } from './signatures.ts';
 
 type SealedPayloads = SealedSegment['payloads'][number];

@@ -11,7 +11,8 @@ import { concatAll, encodeUtf8 } from '../../crypto/encoding.ts';
 import { isDoubtful, NEEDLE } from '../../search/sieve.ts';
 import { CHECKSUM_BYTES, frame, isIntact, type BlockCodec } from '../sealed/codec.ts';
 import { type PayloadsDescriptor } from '../sealed/object.ts';
-import { type Decode, type RowFilter } from './row-filter.ts';
+import { type RowFilter } from '../segments/types.ts';
+import { type Decode } from './row-filter.ts';
 
 /** Change it with the layout, the needle characters or `isDoubtful`. Files are then built again. */
 const FORMAT = 1;
