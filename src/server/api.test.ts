@@ -1037,6 +1037,7 @@ describe('API documentation', () => {
       'POST /events/bulk',
       'POST /events/bulk/digests',
       'POST /events/multi',
+      'POST /events/sieve',
       'POST /gateways/{range}/claim',
       'POST /gateways/{range}/receipt',
       'POST /ingest',

@@ -20,7 +20,7 @@ import { SearchedEvent } from '../../search/event.ts';
 import { mapTerms } from '../../search/parse.ts';
 import { plan, type Index, type Plan, type PlanRequest, type Step } from '../../search/plan.ts';
 import { type RuleChange } from '../../search/rule-history.ts';
-import { verifyFile, type Search, type SearchOptions } from '../index.ts';
+import { verifyFile, type Match, type Search, type SearchOptions } from '../index.ts';
 import { readRequest } from './request.ts';
 
 const { hash } = NATIVE;
@@ -193,7 +193,7 @@ function bruteForce({ key, history, events }: TenantLog, request: PlanRequest, i
     });
 }
 
-async function versionsOf(search: Search): Promise<number[]> {
+async function versionsOf(search: AsyncIterable<Match>): Promise<number[]> {
   const versions = [];
   for await (const { version } of search) versions.push(version);
   return versions;
@@ -231,6 +231,12 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
         next = part.status.next;
       }
       expect(found).toEqual({ text, options, versions, unknown });
+      const { notes: _notes, ...quick } = options;
+      expect([text, quick, await versionsOf(client.quickSearch(text, quick))]).toEqual([
+        text,
+        quick,
+        versions,
+      ]);
 
       const earliest = results
         .filter(({ result }) => result === true)

@@ -8,12 +8,22 @@ import { chainIdOf } from '../../protocol/proofs/chain-query.ts';
 import { LIST_ENTRIES_DEFAULT, LIST_ENTRIES_MAX } from '../../protocol/proofs/list-proof.ts';
 import { checkListedEntries, headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { accountPayloads, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
-import { parseSievePage, SIEVE_LABELS_MAX, SIEVE_PATH } from '../../protocol/proofs/sieve-page.ts';
+import {
+  parseSievePage,
+  SIEVE_LABELS_MAX,
+  SIEVE_PATH,
+  SIEVE_WINDOW,
+} from '../../protocol/proofs/sieve-page.ts';
 import { isPathOnly } from '../../search/event.ts';
 import { termsOf, type Query as SearchQuery } from '../../search/parse.ts';
 import { mayHaveDateRule } from '../../search/rule-history.ts';
 import { sieveOf } from '../../search/sieve.ts';
-import { type EventPage, type Query, type QueryContext } from '../../verify/queries/query.ts';
+import {
+  type EventPage,
+  type Query,
+  type QueryContext,
+  type QueryRequest,
+} from '../../verify/queries/query.ts';
 import { queryContext, runPages } from '../run-query.ts';
 import { type Session } from '../session.ts';
 import { type Heads } from './heads.ts';
@@ -24,6 +34,8 @@ import { type SearchRequest, type Source, type SourcePage } from './source.ts';
 const VERSIONS_PER_EVENT = 50;
 /** One request reads so many. */
 const FEW_EVENTS = LIST_ENTRIES_MAX;
+/** Fewer than the scans that a node runs for one credential. */
+const WINDOWS_AHEAD = 3;
 
 interface Interval {
   readonly from: number;
@@ -102,7 +114,7 @@ interface Selection {
 }
 
 /** Yields each version at most once, in order, and only from the scope. */
-function* candidatePages(
+export function* candidatePages(
   { body, interval, order, scope, readsAhead }: Selection,
   { hash, clock }: QueryContext,
 ): Query<void, EventPage & { readonly reached: number }> {
@@ -112,6 +124,14 @@ function* candidatePages(
     path: SIEVE_PATH,
     body: { ...body, ...interval, [order === 'asc' ? 'from' : 'to']: version },
   });
+  const offsetOf = (version: number) => (order === 'asc' ? version : version + 1) % SIEVE_WINDOW;
+  /** Assumes that no page fills up, so that each request starts a window. */
+  function predict(version: number, count: number): QueryRequest[] {
+    if (count === 0 || step * (version - last) > 0) return [];
+    const width = order === 'asc' ? SIEVE_WINDOW - offsetOf(version) : offsetOf(version) || SIEVE_WINDOW;
+    return [requestFrom(version), ...predict(version + step * width, count - 1)];
+  }
+  if (readsAhead) yield { ahead: predict(start, WINDOWS_AHEAD) };
   for (let position: number | null = start; position !== null;) {
     const { proof, signedSnapshot } = parseSievePage(yield { request: requestFrom(position) });
     const { entries, erasures, history } = proof;
@@ -121,7 +141,7 @@ function* candidatePages(
     const isOrdered = sequence.every((version, i) => i === 0 || step * (version - sequence[i - 1]!) > 0);
     if (!isOrdered || next === position || (next !== null && step * (next - last) > 0))
       throw new QedError('query-mismatch', 'the selected events are repeated, out of order or out of range');
-    if (next !== null && readsAhead) yield { ahead: [requestFrom(next)] };
+    if (next !== null && readsAhead) yield { ahead: predict(next, offsetOf(next) === 0 ? WINDOWS_AHEAD : 1) };
     if (erasures) yield { further: erasures.signedSnapshot };
     const { snapshot } = signedSnapshot;
     const events = checkListedEntries(hash, entries, history, snapshot);

@@ -6,7 +6,8 @@ import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node
 import { until } from '../../../testutils/fixtures/wait-until.ts';
 import { OWNER_RUNNING_MAX } from '../../node/read/read-scheduler.ts';
 import { SIEVE_PATH } from '../../protocol/proofs/sieve-page.ts';
-import { type Client, type Match, type SearchStatus } from '../index.ts';
+import { portableHash, type Client, type Match, type SearchStatus } from '../index.ts';
+import { candidatePages } from './quick-source.ts';
 
 type Body = Record<string, unknown>;
 
@@ -85,6 +86,21 @@ it.each(['asc', 'desc'] as const)('continues over pages and segments in %s order
   const short = connect('k', (body) => ({ ...body, limit: 100 }));
   const found = await versionsOf(short.quickSearch('even', { from: 3, to: 592, order }));
   expect([found, scans.length]).toEqual([order === 'asc' ? expected : expected.toReversed(), 3]);
+});
+
+it.each([
+  ['asc', 'from', [10, 65_536, 131_072]],
+  ['desc', 'to', [200_000, 196_607, 131_071]],
+] as const)('requests the next windows in advance in %s order', (order, bound, starts) => {
+  const selection = {
+    body: {},
+    interval: { from: 10, to: 200_000 },
+    order,
+    scope: undefined,
+    readsAhead: true,
+  };
+  const { value } = candidatePages(selection, { hash: portableHash, clock: () => ({ now: 0 }) }).next();
+  expect(value).toMatchObject({ ahead: starts.map((start) => ({ body: { [bound]: start } })) });
 });
 
 it('finds an event without a payload by its label, but not by its erased text', async () => {

@@ -5,8 +5,9 @@
 import { QedError } from '../../base/errors.ts';
 import { indexKey, type ChainId } from '../../protocol/labels.ts';
 import { chainIdOf } from '../../protocol/proofs/chain-query.ts';
+import { SIEVE_WINDOW } from '../../protocol/proofs/sieve-page.ts';
 import { type Sieve } from '../../search/sieve.ts';
-import { SEGMENT_LENGTH, type VersionRange } from '../../storage/sealed/object.ts';
+import { type VersionRange } from '../../storage/sealed/object.ts';
 import { split } from '../../storage/segments/layout.ts';
 import { type RowFilter } from '../../storage/segments/types.ts';
 import { versionAtTime } from '../../state/chains/chain-prover.ts';
@@ -41,7 +42,7 @@ export interface Candidates {
 }
 
 /** Evicted payloads are fetched and verified, which takes ten times as long. */
-const EVICTED_WINDOW = SEGMENT_LENGTH / 8;
+const EVICTED_WINDOW = SIEVE_WINDOW / 8;
 const HEADERS_PER_STEP = 512;
 
 export async function findCandidates(
@@ -93,7 +94,7 @@ function windowOf(
     first: Math.max(first, start - (start % width)),
     end: Math.min(end, start - (start % width) + width),
   });
-  const wide = around(SEGMENT_LENGTH);
+  const wide = around(SIEVE_WINDOW);
   return entries.isEvicted(wide.first) ? around(EVICTED_WINDOW) : wide;
 }
 

@@ -7,6 +7,8 @@ import { historyProof, readNumber, signedProof, type SignedSnapshot } from './pr
 
 export const SIEVE_PATH = '/events/sieve';
 export const SIEVE_LABELS_MAX = 128;
+/** No response covers versions on both sides of a multiple of this. */
+export const SIEVE_WINDOW = 65_536;
 
 export interface SievePage extends ListProof {
   /** The version at which the next request starts. Null at the end of the interval. */
