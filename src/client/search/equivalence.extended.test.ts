@@ -231,7 +231,7 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
         next = part.status.next;
       }
       expect(found).toEqual({ text, options, versions, unknown });
-      const { notes: _notes, ...quick } = options;
+      const { notes: _notes, onProgress: _onProgress, ...quick } = options;
       expect([text, quick, await versionsOf(client.quickSearch(text, quick))]).toEqual([
         text,
         quick,
