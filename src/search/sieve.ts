@@ -75,7 +75,7 @@ export function isDoubtful(text: string): boolean {
     (text.includes('\\u') && JSON_ESCAPE.test(text)) ||
     (text.includes('%') && URL_ESCAPE.test(text)) ||
     FOLDED.some((letter) => text.includes(letter)) ||
-    PARTIAL.test(text)
+    (text.includes('qed:') && PARTIAL.test(text))
   );
 }
 
