@@ -27,7 +27,7 @@ let matches: number[];
 let paths: string[];
 
 beforeAll(async () => {
-  api = await openTestApi({ storeEvents: true, api: { access: administrators('k') } });
+  api = await openTestApi({ storeEvents: true, api: { access: administrators('k'), corsOrigins: ['*'] } });
   const client = clientOf(api, { apiKey: 'k' });
   const special: Record<number, string> = { 100: 'Theft', 201: 'th%65ft', 302: 'thefts', 403: 'theft' };
   const numbers = Array.from({ length: EVENTS }, (_, i) => i);
@@ -190,4 +190,10 @@ it('sends no block with an erased payload before the purge', async () => {
   const { statusCode, body } = await blocks();
   Object.assign(api.state.payloads, { erasedBy });
   expect([statusCode, body.includes('"number 7"')]).toEqual([200, false]);
+});
+
+it.each(['/proofs/blocks', '/proofs/events'])('lets a page of an allowed origin request %s', async (url) => {
+  const headers = { origin: 'https://example.org', 'access-control-request-method': 'POST' };
+  const response = await api.app.inject({ method: 'OPTIONS', url, headers });
+  expect(response.headers['access-control-allow-origin']).toBe('*');
 });
