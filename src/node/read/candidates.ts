@@ -56,13 +56,21 @@ export async function findCandidates(
   const chainOf = (label: string | undefined) => chainIdOf(state.balloon.view.hash, { label }, tenant);
   const interval = await intervalOf(state, request);
   const window = windowOf(state, interval, order);
+  const scope = owner && chainOf(owner.label);
   const sign = order === 'asc' ? 1 : -1;
 
+  // These may match, so the client must learn that they are withheld. Listed before the scan,
+  // because a payload that is refilled in between would be in neither list.
+  const missing = (await state.payloads.missing(window.first, window.end - window.first)).filter(
+    (version) => version < window.end,
+  );
+  const unreadable = scope ? await inChains(state, missing, [scope]) : missing;
   const stored = await state.payloads.scan({ ...window, sieve, owner, order, limit, signal });
   const absent = await absentWithLabel(state, window, request.labels.map(chainOf), signal);
-  const found = [...new Set([...stored, ...absent])].sort((a, b) => sign * (a - b)).slice(0, limit);
+  const found = [...new Set([...stored, ...absent, ...unreadable])]
+    .sort((a, b) => sign * (a - b))
+    .slice(0, limit);
   // The names beside a payload are unverified. Only the header decides who may see an event.
-  const scope = owner && chainOf(owner.label);
   const versions = scope ? await inChains(state, found, [scope]) : found;
 
   function nextAfter(count: number): number | null {
