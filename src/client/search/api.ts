@@ -73,6 +73,8 @@ export interface SearchStatus extends Checked {
   readonly next: SearchBounds | undefined;
   /** True if the log's index has no events in the scope, and the search has read none. */
   readonly isScopeEmpty: boolean;
+  /** True if the node selects the events, which only a quick search allows, for some queries. */
+  readonly isSelected: boolean;
   /** One line: matches, scope, kind of time, rules, unknown events and reliance on the index. */
   readonly summary: string;
   /** What the file proves, once `save` has finished. */
@@ -81,6 +83,8 @@ export interface SearchStatus extends Checked {
   readonly notice: string | undefined;
   /** The label rules that gave the fields their values, such as `action = /eventName, exact`. */
   readonly rules: readonly string[];
+  /** The version of the latest change to the rules of the tenants read so far. */
+  readonly rulesChangedAt: number | undefined;
   /** What nearly matched among the events read, each with the query that would include it. */
   readonly notes: readonly Note[];
   /** The counts behind `notes`, for adding up the parts of a search. */
@@ -127,7 +131,7 @@ export interface QuickSearchOptions extends Omit<SearchOptions, 'notes' | 'onPro
 /** The node may have omitted matches, so the verdict is never `verified`. */
 export interface QuickStatus extends Pick<
   SearchStatus,
-  'read' | 'total' | 'next' | 'summary' | 'notice' | 'rules' | 'hints'
+  'read' | 'total' | 'next' | 'summary' | 'notice' | 'rules' | 'hints' | 'isSelected'
 > {
   readonly verified: false;
   readonly verdict: ClientVerdict & { readonly status: 'incomplete' | 'failed' };

@@ -61,6 +61,7 @@ export class Progress {
   #total = 0;
   /** The events of the scope that the sieve has excluded. */
   #excluded = 0;
+  #rulesChangedAt: number | undefined;
   #failure: Check | undefined;
 
   constructor(session: Session, request: SearchRequest) {
@@ -90,6 +91,8 @@ export class Progress {
   #nameRules(owner: Owner): void {
     if (this.#owners.has(owner)) return;
     this.#owners.add(owner);
+    const changedAt = owner.history.at(-1)?.version;
+    if (changedAt !== undefined) this.#rulesChangedAt = Math.max(changedAt, this.#rulesChangedAt ?? 0);
     for (const rule of describeRules(this.request.query, owner.history))
       this.#rules.add(this.#rules.size < RULES_NAMED_MAX || this.#rules.has(rule) ? rule : 'other rules');
   }
@@ -172,11 +175,13 @@ export class Progress {
       searched,
       next,
       isScopeEmpty: this.#isScopeEmpty,
+      isSelected: source?.isSelected === true,
       summary,
       notice: source && next && this.#notice(source),
       notes: notesOf(tally, { isFinished: !next, isBounded }),
       tally,
       rules: [...this.#rules],
+      rulesChangedAt: this.#rulesChangedAt,
       hints: source && !next && matches === 0 ? [...this.#hints(source), ...savedHints] : savedHints,
       saved: this.saved,
     };

@@ -35,5 +35,6 @@ function quickStatus(status: SearchStatus): QuickStatus {
     notice,
     rules,
     hints,
+    isSelected: status.isSelected,
   };
 }

@@ -146,8 +146,8 @@ export function Explorer(props: ExplorerProps) {
           <div class="panel rows nothing">
             <h2>Do not trust this result</h2>
             <p>
-              The log, or something between it and this browser, sent a response that does not match the log's
-              signatures. No rows are shown. Report this to the operator and to your auditor.
+              The log, or something between it and this browser, sent a response that contradicts the signed
+              log. No rows are shown. Report this to the operator and to your auditor.
             </p>
           </div>
         )}

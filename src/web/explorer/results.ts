@@ -6,7 +6,6 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { Histogram } from '../../search/folds.ts';
 import {
   type Match,
-  type Search,
   type SearchOptions,
   type SearchStatus,
   type TimeCounts,
@@ -16,6 +15,7 @@ import { TopByTime } from '../../search/time-order.ts';
 import { isCharted } from '../../search/time.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
+import { isOmitted, rejectOmission, type Claim } from './omissions.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
 
 export const LIMITS = {
@@ -51,13 +51,15 @@ export interface Results {
   /** The events that the scan has read. */
   readonly read: number;
   /** The status of the scan's latest step. Totals are lower bounds while it has a `next`. */
-  readonly scan: SearchStatus;
+  readonly scan: Pick<SearchStatus, 'next' | 'read' | 'total' | 'isScopeEmpty' | 'hints'>;
   /** True if the last `live` step did not reach the end of the log. */
   readonly isBehind: boolean;
   /** No event that was logged before this time is after `to`. */
   readonly upTo: number;
   /** That of the first step that was not verified, or else of the latest that proves the least. */
   readonly verdict: ClientVerdict;
+  /** Set from a quick result until the end of the complete search. `quick` rows may have gaps. */
+  readonly stage?: 'quick' | 'unfinished';
 }
 
 interface Top {
@@ -71,6 +73,8 @@ export interface PageRequest {
   readonly options: SearchOptions;
   /** Reads all matches, and keeps the first by time. */
   readonly top?: Top;
+  /** The page fails if it has a match that this lacks. */
+  readonly claim?: Claim | undefined;
 }
 
 export interface Page {
@@ -86,19 +90,21 @@ const sizeOf = ({ event }: Match): number => event?.length ?? 0;
 export const hasOlder = ({ rows, skipped, count, rowsFrom, from }: Results): boolean =>
   rowsFrom > from && skipped + rows.length < count;
 
+/** With a `claim`, the scan starts at its end, and lists every match within it. */
 export function pageRequest(
-  query: ExplorerQuery,
+  { claim, ...query }: ExplorerQuery & Pick<PageRequest, 'claim'>,
   results: Results | undefined,
   step: Step,
   limits = LIMITS,
 ): PageRequest {
   const { page: limit, step: budget } = limits;
   function bounds(): SearchOptions {
-    if (!results) return { limit, budget };
+    if (!results) return { limit, budget, to: claim?.to };
     const { rows, rowsFrom, from, to, count, scan } = results;
+    const isListed = (count < limit && !hasOlder(results)) || from > (claim?.from ?? Infinity);
     switch (step) {
       case 'scan':
-        return { ...scan.next, budget, limit: count < limit && !hasOlder(results) ? limit : undefined };
+        return { ...scan.next, budget, limit: isListed ? limit : undefined };
       case 'live':
         return { from: to + 1, order: 'asc', limit, budget };
       case 'older':
@@ -108,41 +114,62 @@ export function pageRequest(
     }
   }
   const [{ text, sort }, options] = [query, { ...searchOptionsOf(query), ...bounds() }];
-  if (!sort) return { text, options };
-  return { text, options: { ...options, limit: undefined }, top: { order: sort, limit } };
+  if (!sort) return { text, options, claim };
+  return { text, options: { ...options, limit: undefined }, top: { order: sort, limit }, claim };
 }
 
 export async function readPage(
   client: Client,
-  { text, options, top }: PageRequest,
+  { text, options, top, claim }: PageRequest,
   control: Pick<SearchOptions, 'signal' | 'onProgress'> = {},
 ): Promise<Page> {
   const search = client.search(text, { ...options, ...control });
-  if (top) return readSorted(search, top, options.time ?? 'event');
-  if (options.limit === undefined)
+  const { time = 'event' } = options;
+  if (!top && options.limit === undefined)
     return { events: [], times: await search.histogram(BUCKETS_MAX), status: search.status };
+  async function* matches(): AsyncGenerator<Match, void> {
+    for await (const match of search) {
+      if (claim && isOmitted(claim, match, Date.now())) rejectOmission(claim, match.version, search.status);
+      yield match;
+    }
+  }
+  if (top) return readSorted(matches(), () => search.status, top, time);
+  const events = await takePage(matches());
+  return { events, times: chartOf(events, time), status: search.status };
+}
+
+export async function takePage(matches: AsyncIterable<Match>): Promise<Match[]> {
   const events: Match[] = [];
   let bytes = 0;
-  for await (const event of search) {
+  for await (const event of matches) {
     events.push(event);
     bytes += sizeOf(event);
     if (bytes > LIMITS.pageBytes) break;
   }
-  const charted = events.filter(({ payload }) => isCharted(options.time ?? 'event', payload));
-  return { events, times: countTimes(charted.map(({ eventTime }) => eventTime)), status: search.status };
+  return events;
 }
 
-async function readSorted(search: Search, top: Top, time: ExplorerQuery['time']): Promise<Page> {
+export function chartOf(events: readonly Match[], time: ExplorerQuery['time']): TimeCounts {
+  const charted = events.filter(({ payload }) => isCharted(time, payload));
+  return countTimes(charted.map(({ eventTime }) => eventTime));
+}
+
+async function readSorted(
+  matches: AsyncIterable<Match>,
+  statusOf: () => SearchStatus,
+  top: Top,
+  time: ExplorerQuery['time'],
+): Promise<Page> {
   const first = new TopByTime<Match>(top.order, top.limit, LIMITS.bytes);
   const histogram = new Histogram(BUCKETS_MAX);
   let undated = 0;
-  for await (const event of search) {
+  for await (const event of matches) {
     first.add(event);
     if (isCharted(time, event.payload)) histogram.add(event.eventTime);
     if (time === 'event' && event.kind === KIND.client && event.eventTime === event.time) undated++;
   }
   // The search itself counts them only if it has a range.
-  const status = { ...search.status, placedAtLogTime: search.status.placedAtLogTime || undated };
+  const status = { ...statusOf(), placedAtLogTime: statusOf().placedAtLogTime || undated };
   return { events: first.result(), times: histogram.result(), status, top };
 }
 

@@ -24,6 +24,13 @@ export function limitsOf(unknown: number): readonly string[] {
   return unknown > 0 ? [`${formatCount(unknown, 'event')} with missing data could not be searched`] : [];
 }
 
+export function describeEstimate(ms: number): string {
+  const seconds = Math.max(1, Math.round(ms / 1_000));
+  if (seconds < 90) return `about ${formatCount(seconds, 'second')}`;
+  const minutes = Math.round(seconds / 60);
+  return `about ${minutes < 90 ? formatCount(minutes, 'minute') : formatCount(Math.round(minutes / 60), 'hour')}`;
+}
+
 /** The scope has no events, and at most its tenant key is unconfirmed. */
 export function isUnused({ scan, count, verdict }: Results): boolean {
   const open = verdict.checks.filter(({ status }) => status !== 'verified');
@@ -54,7 +61,16 @@ export function summarize(
   const scope = revealControls(describeScope(query));
   if (!results)
     return { status: 'pending', title: 'No result yet', text: `${text || 'all events'} in ${scope}` };
-  const { rows, skipped, count, unknown, from, upTo, scan, verdict } = results;
+  const { rows, skipped, count, unknown, from, upTo, scan, verdict, stage } = results;
+  const title = `${scan.next ? 'At least ' : ''}${formatCount(count, 'event')}${text && ` for ${text}`}`;
+  if (stage === 'quick') {
+    const part = from > 0 ? ` back to version ${formatNumber(from)}` : '';
+    return {
+      status: 'pending',
+      title: count > 0 ? title : 'No matches so far',
+      text: `quick result in ${scope}${part}${count > 0 ? ', each verified' : ''}; completeness not checked`,
+    };
+  }
   if (isUnused(results) && verdict.status !== 'verified')
     return {
       status: 'pending',
@@ -75,7 +91,6 @@ export function summarize(
       text: withIndexNote([searched, ...limitsOf(unknown)].join(', '), verdict),
     };
   }
-  const title = `${scan.next ? 'At least ' : ''}${formatCount(count, 'event')}${text && ` for ${text}`}`;
   const part =
     skipped > 0
       ? `rows ${formatNumber(skipped + 1)} to ${formatNumber(skipped + rows.length)}`
@@ -93,5 +108,5 @@ export function summarize(
     ...limitsOf(unknown),
     ...(unnamed > 0 ? [`${formatCount(unnamed, 'large event')} without label names`] : []),
   ];
-  return { status: 'verified', title, text: withIndexNote(parts.join(', '), verdict) };
+  return { status: stage ? 'pending' : 'verified', title, text: withIndexNote(parts.join(', '), verdict) };
 }

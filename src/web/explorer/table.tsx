@@ -151,6 +151,9 @@ export function Table({ results, onEdge }: TableProps) {
         </tbody>
       </table>
       {hasOlder(results) && <p class="more quiet">Older events load as you scroll</p>}
+      {results.stage === 'quick' && results.from > 0 && (
+        <p class="more quiet">Older events need the complete search</p>
+      )}
       {query.sort && rows.length < count && (
         <p class="more quiet">To see further events in this order, narrow the time range</p>
       )}

@@ -2,6 +2,7 @@
 import { type Client } from '../../../client/client.ts';
 import { type SearchStatus } from '../../../client/search/api.ts';
 import { exportCsv, exportVerifiable } from '../export/exports.ts';
+import { readQuick } from '../quick.ts';
 import { readPage, type PageRequest } from '../results.ts';
 
 export type Progress = Pick<SearchStatus, 'read' | 'total' | 'matches'>;
@@ -23,7 +24,7 @@ async function countValues(
   return { ...counts, values: counts.values.slice(0, TOP_VALUES), status: search.status };
 }
 
-export const JOBS = { readPage, countValues, exportCsv, exportVerifiable };
+export const JOBS = { readQuick, readPage, countValues, exportCsv, exportVerifiable };
 
 export type JobName = keyof typeof JOBS;
 
