@@ -185,12 +185,13 @@ export class Entries {
       this.#previous.clear();
       this.forget('unsealed');
     };
-    return { rows, obsolete: [this.fileOf(first)], commit };
+    return { rows, named: [], obsolete: [this.fileOf(first)], commit };
   }
 
   planAdoption(size: number): IndexChange {
     return {
       rows: [putNumber(keyOf(ROW.size), size)],
+      named: [],
       obsolete: [],
       commit: () => (this.#flushed = size),
     };

@@ -243,7 +243,12 @@ export class PayloadFiles {
       for (const { file } of appended) this.#register(file);
       for (const id of ids) this.#byId.delete(id);
     };
-    return { rows, commit, obsolete: [...ids].map(nameOf) };
+    return {
+      rows,
+      commit,
+      named: appended.map(({ file }) => nameOf(file.id)),
+      obsolete: [...ids].map(nameOf),
+    };
   }
 
   #groupOf({ first, deadline }: Pick<PayloadFile, 'first' | 'deadline'>): string {

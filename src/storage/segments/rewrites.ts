@@ -13,6 +13,8 @@ import { type Written } from './layout.ts';
 import { type SegmentFiles } from './types.ts';
 
 export interface IndexChange extends Written {
+  /** The files that the rows name. Any other file that the task has created is deleted. */
+  readonly named: readonly string[];
   /** The files that the index no longer names. */
   readonly obsolete: readonly string[];
 }
@@ -54,7 +56,7 @@ export class Rewrites {
     });
   }
 
-  /** Only within `run`. The next `commit` must add the file to the index. */
+  /** Only within `run`. The next `commit` adds the file to the index, or deletes it. */
   create(name: string, bytes: Uint8Array): Promise<void> {
     assert(this.#isRunning, 'a file was created outside a rewrite');
     this.#unreferenced.add(name);
@@ -68,7 +70,7 @@ export class Rewrites {
     await this.indexLock.run(async () => {
       const changes = plan();
       // If the write fails, its outcome is unknown, so both the old and the new files must stay.
-      this.#unreferenced.clear();
+      for (const name of changes.flatMap(({ named }) => named)) this.#unreferenced.delete(name);
       const rows = changes.flatMap((change) => change.rows);
       await this.#store.write(rows, { durable: true });
       for (const { commit, obsolete } of changes) {

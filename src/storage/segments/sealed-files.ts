@@ -92,6 +92,7 @@ export class SealedFiles {
         ...segments.map((segment) => put(keyOf(ROW.sealed, segment.first), encode(segment))),
         ...segments.flatMap((segment) => this.#planGaps(segment)),
       ],
+      named: Array.from(kept, ({ name }) => name),
       obsolete: before.filter((file) => !kept.has(file)).flatMap(namesOf),
       commit: () => {
         this.segmentLength = length;

@@ -178,6 +178,19 @@ it('confines damage to its sealed file, until a copy is installed', async () => 
   await expectContent(log, without(50, 300));
 });
 
+it('leaves no file of a rewrite that damage stopped, although the next segment is committed', async () => {
+  const before = await sealedLog();
+  const [copy, { payloads }] = [await objectsOf(before, 0), before.sealed.at(0)!];
+  flip(before, payloads[1]!.name, -9);
+  const log = await reopen(before);
+  log.payloads.erase([25, 50, 300], 598);
+  await expect(log.payloads.purge()).rejects.toMatchObject(DAMAGED);
+  await log.sealed.install(0, copy.slice(2), [payloads[1]!.name]);
+  log.payloads.erase([100], 599);
+  await log.payloads.purge();
+  expect(await versionsOnDisk(log.disk)).toEqual(without(25, 50, 100, 300));
+});
+
 it('lists the other payloads of a corrupt sealed block as missing after a purge', async () => {
   const log = await sealedLog();
   flip(log, log.sealed.at(0)!.payloads[0]!.name, 1);
