@@ -188,6 +188,26 @@ it('keeps a sealed object unless its replacement reads back', async () => {
   expect(store.content.has(old.name)).toBe(true);
 });
 
+it('deletes only replaced payloads objects while the local files are damaged', async () => {
+  let isDamaged = true;
+  const { store, writer, publish } = setUp({ isDamagedLocally: () => Promise.resolve(isDamaged) });
+  await publish(300);
+  await publish(301);
+  expectOnlyReferenced(store, writer);
+  const object = writer.contents!.tail[0]!.objects[1]!;
+  let name = '';
+  const abandoned = writer.update(async ({ upload }) => {
+    ({ name } = await upload(object, store.content.get(object.name)!));
+    throw new Error('abandoned');
+  });
+  await expect(abandoned).rejects.toThrow('abandoned');
+  await writer.sweep();
+  expect(store.content.has(name)).toBe(true);
+  isDamaged = false;
+  await writer.sweep();
+  expectOnlyReferenced(store, writer);
+});
+
 it('publishes and sweeps during an update, which fails only after a takeover', async () => {
   const { store, writer, publish } = setUp();
   await publish();

@@ -87,7 +87,7 @@ export class ArchiveWriter {
       return this.#transact(async (upload) => {
         const edit = await extend(base, checkpoint, this.#extension(upload));
         if (!edit) return 'unchanged';
-        await this.#run(this.#manifest.commit(edit));
+        await this.#commit(edit);
         return stop === undefined ? 'published' : 'partial';
       });
     });
@@ -102,7 +102,7 @@ export class ArchiveWriter {
         // Even an edit without uploads may depend on contents that have since been rolled back.
         if (tenure !== this.#tenure)
           throw new QedError('busy', 'the archive was taken over during an update');
-        await this.#run(this.#manifest.commit(edit));
+        await this.#commit(edit);
       });
     });
   }
@@ -125,15 +125,14 @@ export class ArchiveWriter {
             throw new QedError('busy', 'this node has no published checkpoint that covers the archive yet');
           const base = { ...empty, segments, lost };
           const edit = await extend(base, checkpoint, this.#extension(upload));
-          await this.#run(this.#manifest.commit(() => edit?.(base) ?? base));
+          await this.#commit(() => edit?.(base) ?? base);
           return Math.min(purged, sizeOf(checkpoint));
         });
         if ((this.#manifest.contents?.purged ?? 0) >= applied) return;
         // The objects of the old manifest may have erased payloads. If one remains, the erasures
         // stay pending, and are purged like any others.
         await this.#claim(this.#manifest.claim());
-        if (await this.#sweep())
-          await this.#run(this.#manifest.commit((latest) => ({ ...latest, purged: applied })));
+        if (await this.#sweep()) await this.#commit((latest) => ({ ...latest, purged: applied }));
       } finally {
         // The next publication takes over normally, and sweeps.
         this.#manifest.release();
@@ -196,17 +195,26 @@ export class ArchiveWriter {
 
   /** Returns false if an object remains for another reason than Object Lock. */
   async #sweep(isSelected = (_name: string) => true): Promise<boolean> {
-    // A corrupt block is not listed as missing yet, and its payloads may never have been committed.
-    const remove = async (name: string) => !(await this.#log.isDamagedLocally(name)) && this.#remove(name);
-    const kept = new Set(await runSteps(this.#manifest.sweep(isSelected), { ...this.#effects, remove }));
+    const kept = new Set(await this.#run(this.#manifest.sweep(isSelected)));
     for (const name of this.#locked.keys())
       if (isSelected(name) && !kept.has(name)) this.#locked.delete(name);
     return [...kept].every((name) => !isPayloads(name) || this.#locked.has(name));
   }
 
-  /** Every deletion passes here. Even an unreferenced object may be the last copy of a payload. */
-  async #remove(name: string): Promise<boolean> {
+  /** A commit deletes only the objects whose successors it has just published. */
+  #commit(edit: Edit): Promise<void> {
+    const remove = (name: string) => this.#remove(name, { isReplaced: true });
+    return runSteps(this.#manifest.commit(edit), { ...this.#effects, remove });
+  }
+
+  /**
+   * Every deletion passes here. Any payloads object may be a last copy, so it goes only if it has a
+   * published successor, or the local payloads read back. What they lack is taken from it first.
+   */
+  async #remove(name: string, { isReplaced = false } = {}): Promise<boolean> {
     if (!isPayloads(name)) return this.#store.remove(name);
+    // Before restoring, because a rewrite may turn a corrupt block into missing payloads meanwhile.
+    if (!isReplaced && (await this.#log.isDamagedLocally(name))) return false;
     await this.#log.restoreFrom(name);
     // Without a claim, what the archive is missing is unknown. The next writer sweeps.
     const segments = this.#manifest.contents?.segments;
