@@ -2,7 +2,7 @@
 import { compareDecimals, isDecimal } from './decimal.ts';
 import { isPathOnly, needleOf, type Needle, type SearchedEvent, type Truth } from './event.ts';
 import { locateAddresses, parseNetwork } from './network.ts';
-import { type Comparison, type FieldTerm, type Query, type Term } from './parse.ts';
+import { termsOf, type Comparison, type FieldTerm, type Query, type Term } from './parse.ts';
 import {
   compilePair,
   compilePairValues,
@@ -161,6 +161,15 @@ function fieldTruth(written: FieldTerm, event: SearchedEvent, isStrict: boolean)
     if (event.texts().some(pair.accepts)) return true;
   const knowsLabels = term.type === 'equals' ? isLabelled === false : !usesLabels || event.hasLabelNames();
   return falseIf(knowsLabels && event.isWhole());
+}
+
+/** The labels by which an event without a payload can match. */
+export function decisiveLabels(query: Query): string[] {
+  const labels = termsOf(query).flatMap((term) => {
+    if (term.type === 'label') return [term.label];
+    return 'value' in term && !isPathOnly(term.field) ? [`${term.field}:${term.value}`] : [];
+  });
+  return [...new Set(labels)];
 }
 
 function falseIf(isCertain: boolean): Truth {

@@ -205,3 +205,29 @@ it('is not in doubt about ordinary escapes', () => {
   const text = String.raw`{"path":"C:\\users\\zo\u00eb\r\n","url":"/a%20b%2Fc?d=%C3%A9","html":"\u003cb\u003e"}`;
   expect(original.compileSieve([['password']])(text)).toBe(false);
 });
+
+it('finds any of many needles exactly, also where they overlap', () => {
+  const seed = testSeed();
+  const random = seededRandom(seed);
+  const word = (letters: string, length: number) =>
+    Array.from({ length }, () => random.pick(Array.from(letters))).join('');
+  for (let i = 0; i < 100; i++) {
+    const clause = () => Array.from({ length: 1 + random.below(8) }, () => word('aab.', 2 + random.below(8)));
+    const sieve = Array.from({ length: 1 + random.below(3) }, clause);
+    const texts = Array.from({ length: 30 }, () => word('aaaAAbB.. \u00e1\u0161', 40));
+    const expected = texts.filter((text) =>
+      sieve.every((needles) => needles.some((needle) => text.toLowerCase().includes(needle))),
+    );
+    expect([seed, sieve, texts.filter(original.compileSieve(sieve))]).toEqual([seed, sieve, expected]);
+  }
+});
+
+it('needs little time for the largest event, whatever the needles are', () => {
+  const needles = Array.from({ length: 63 }, (_, i) =>
+    ['b', 'c'].map((letter) => 'a'.repeat(63 - i) + letter + 'a'.repeat(i)),
+  ).flat();
+  const text = `${'a'.repeat(1e6)}b${'a'.repeat(64)}`;
+  const before = process.cpuUsage();
+  expect(original.compileSieve(Array.from({ length: 8 }, () => needles))(text)).toBe(true);
+  expect(process.cpuUsage(before).user).toBeLessThan(1e6);
+});

@@ -19,6 +19,14 @@ const NEEDLE_CHARS_MAX = 64;
 export const NEEDLE: RegExp = new RegExp(`^[a-z0-9._-]{1,${NEEDLE_CHARS_MAX}}$`);
 /** A letter before a mark may be written as one character with it. */
 const RUNS = /[\w.-]+(?!\p{M})/gu;
+/** A regular expression is faster than an automaton, but may try each of them at every position. */
+const REGEXP_CHARS_MAX = 16;
+const ALPHABET = 'abcdefghijklmnopqrstuvwxyz0123456789._-';
+/** The position of each ASCII character in the alphabet, from 1, in any case. Others have 0. */
+const COLUMNS = Uint8Array.from(
+  { length: 128 },
+  (_, code) => ALPHABET.indexOf(String.fromCharCode(code).toLowerCase()) + 1,
+);
 const DATE_PART = /^[\d-]*$/;
 
 /** The needle characters, and the two that start an escape in the next reading. */
@@ -84,9 +92,57 @@ export function isDoubtful(text: string): boolean {
  * or as JSON. False means that the query is false. The bytes may be decoded as Latin-1 or as UTF-8.
  * A text passes if any part of it does, so one call can exclude a whole block.
  *
+ * The needles may be hostile, yet the time is linear in the text. Passing large texts would
+ * not do: signatures skip blocks by needles, so the result would depend on an event's neighbours.
+ *
  * The caller must let system events pass, and events whose payload or label names it lacks.
  */
 export function compileSieve(sieve: Sieve): (text: string) => boolean {
-  const clauses = sieve.map((needles) => new RegExp(needles.join('|').replaceAll('.', '\\.'), 'i'));
-  return (text) => clauses.every((clause) => clause.test(text)) || isDoubtful(text);
+  const isShort = (needles: readonly string[]) => needles.join('').length <= REGEXP_CHARS_MAX;
+  const patterns = sieve
+    .filter(isShort)
+    .map((needles) => new RegExp(needles.join('|').replaceAll('.', '\\.'), 'i'));
+  const others = sieve.filter((needles) => !isShort(needles));
+  const hasOthers = others.length > 0 ? compileAutomaton(others) : () => true;
+  return (text) => (patterns.every((pattern) => pattern.test(text)) && hasOthers(text)) || isDoubtful(text);
+}
+
+/**
+ * Aho-Corasick: a state is the longest prefix of a needle that ends at the current character. It
+ * has a bit for each clause with a needle that ends there.
+ */
+function compileAutomaton(sieve: Sieve): (text: string) => boolean {
+  const [columns, width, statesMax] = [COLUMNS, ALPHABET.length + 1, sieve.flat().join('').length + 1];
+  const [next, clausesAt] = [new Int32Array(statesMax * width), new Int32Array(statesMax)];
+  const all = (1 << sieve.length) - 1;
+  let states = 1;
+  for (const [clause, needles] of sieve.entries())
+    for (const needle of needles) {
+      let state = 0;
+      for (const character of needle)
+        state = next[state * width + columns[character.charCodeAt(0)]!] ||= states++;
+      clausesAt[state]! |= 1 << clause;
+    }
+  // Breadth first, so that the row of a state's longest proper suffix is complete before its own.
+  const queue = [{ state: 0, suffix: 0 }];
+  for (const { state, suffix } of queue) {
+    clausesAt[state]! |= clausesAt[suffix]!;
+    for (let column = 1; column < width; column++) {
+      const [child, fallback] = [
+        next[state * width + column]!,
+        state === 0 ? 0 : next[suffix * width + column]!,
+      ];
+      if (child === 0) next[state * width + column] = fallback;
+      else queue.push({ state: child, suffix: fallback });
+    }
+  }
+  return (text) => {
+    for (let i = 0, state = 0, found = 0; i < text.length; i++) {
+      const code = text.charCodeAt(i);
+      state = code < 128 ? next[state * width + columns[code]!]! : 0;
+      found |= clausesAt[state]!;
+      if (found === all) return true;
+    }
+    return false;
+  };
 }

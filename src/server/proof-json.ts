@@ -45,11 +45,11 @@ export function listJson(
 }
 
 export function sievePageJson(
-  { entries, erasures, history, next }: SievePage,
+  { entries, erasures, history, next, unsearched }: SievePage,
   signed: Snapshot,
   encoding?: PageEncoding,
 ): Uint8Array {
-  const rest = { erasures: erasures && formatErasures(erasures), next };
+  const rest = { erasures: erasures && formatErasures(erasures), next, unsearched };
   return finish(startPage('entries', entries, rest, encoding), history, signed);
 }
 

@@ -52,6 +52,7 @@ const sieveResponse = listResponse
   .extend({
     entries: pageEvents.describe('the candidates, which need not match; may be empty before the end'),
     next: version.nullable().describe('the next `to`, or `from` in ascending order; null at the end'),
+    unsearched: z.int().min(0).describe('the other events before `next` that have no payload; not proven'),
   })
   .meta({ id: 'SievePage' });
 
@@ -100,14 +101,14 @@ export function sieveRoute(
       const { at = reader.latest().signedSnapshot.snapshot.version, encoding } = sent;
       const cancel = new AbortController();
       reply.raw.once('close', () => cancel.abort(new QedError('bad-request', 'the client has disconnected')));
-      const { versions, nextAfter } = await scheduleScan(reply, () =>
+      const { versions, restOf } = await scheduleScan(reply, () =>
         reader.candidates({ ...sent, owner, labels, from, to, order, limit, at }, cancel.signal),
       );
       const json = await schedule(reply, async () => {
         const { proof, signed } = await reader.select(versions, at, encoding);
         // An empty page counts too: it tells that a text is absent.
         app.countRead?.(request, 'reads', proof.entries);
-        return sievePageJson({ ...proof, next: nextAfter(proof.entries.length) }, signed, encoding);
+        return sievePageJson({ ...proof, ...restOf(proof.entries.length) }, signed, encoding);
       });
       return sendJson(reply, json);
     },

@@ -15,7 +15,7 @@ import { type AppendRequest } from './request.ts';
 import { retentionAt } from './retention.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
 import { type Segments } from '../storage/segments/open.ts';
-import { type ScanPayloads } from '../storage/sieve/scan.ts';
+import { type ListAbsent, type ScanPayloads } from '../storage/sieve/scan.ts';
 import { del, putNumber, readNumber } from '../storage/store.ts';
 
 /** The payloads of client events. They are not verified against their entries. */
@@ -32,6 +32,7 @@ export interface PayloadReader {
     bytesMax: number,
   ) => Promise<{ rows: StoredPayload[]; next: number }>;
   readonly scan: ScanPayloads;
+  readonly absent: ListAbsent;
   /** The version of the erasure. From the moment it is applied, no read returns the payload. */
   readonly erasedBy: (version: number) => number | undefined;
   /** Up to `limit` missing versions from `from` on that are not evicted, ascending. */
@@ -134,6 +135,7 @@ export function openPayloadStore({ segments, balloon, view, tenantOf }: PayloadS
     has: payloads.has.bind(payloads),
     read: payloads.read.bind(payloads),
     scan: segments.scan,
+    absent: segments.absent,
     blocks: payloads.blocks.bind(payloads),
     erasedBy: payloads.erasedBy.bind(payloads),
     missing: payloads.missing.bind(payloads),

@@ -1,6 +1,7 @@
 // Scenarios for commands. Exit code 0 is a success, whatever the output says.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
@@ -154,6 +155,26 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
   search('theft --count', z.object({ count: z.int() }), (state) => ({
     count: eventsOf(state, ({ payload }) => payload?.includes('theft') === true).length,
   })),
+  {
+    // It may omit matches, so its claim is what it has printed falsely or twice.
+    operation: 'qed search',
+    variant: 'quick',
+    profiles: ['key'],
+    async run(c) {
+      const out = await qedClient(c, ['login OR theft', '--quick'], 'search');
+      const { events: found, verified } = z.object({ events, verified: z.boolean() }).parse(decodeJson(out));
+      const truths = c.log.states.flatMap((state) =>
+        eventsOf(state, ({ payload }) => payload === 'login' || payload === 'theft'),
+      );
+      const forged = found.filter(
+        (event, i) =>
+          found.findIndex(({ version }) => version === event.version) < i ||
+          !truths.some((one) => isDeepStrictEqual(one, event)),
+      );
+      return found.length > 0 ? { forged, verified } : undefined;
+    },
+    truth: () => ({ forged: [], verified: false }),
+  },
   client('get', z.object({ signedSnapshot: head }), (state) => ({ signedSnapshot: headOf(state) })),
   {
     operation: 'qed client incremental',

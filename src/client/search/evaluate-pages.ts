@@ -46,6 +46,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       progress.advance(event.version);
       if (result === undefined) {
         progress.unknown[event.status ?? 'withheld']++;
+        progress.hasUnknownTenant ||= owner?.isUnknown === true;
         unknown.push(event);
       }
       if (!searched || result !== true) continue;
@@ -58,6 +59,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   if (progress.mustStop()) return;
   for await (const page of source.pages()) {
     const unknown: VerifiedEvent[] = [];
+    progress.unsearched += page.unsearched ?? 0;
     yield { hits: hitsOf(page, unknown), unknown, proofs: page.proofs };
     progress.report();
     if (progress.mustStop()) return;

@@ -1,6 +1,7 @@
 // What a search has proven so far, and its description.
 import { checkFromError } from '../../base/verdict.ts';
 import { countPayload, countPayloads, labelsOf, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
+import { decisiveLabels } from '../../search/evaluate.ts';
 import { type SearchedEvent } from '../../search/event.ts';
 import { dependsOnRules, describeRules, fasterForms } from '../../search/explain.ts';
 import { NearMisses } from '../../search/notes/near-misses.ts';
@@ -26,6 +27,10 @@ const COMPLETENESS_UNCHECKED: Check = {
   message: 'a quick search does not check that the node has returned every match',
 };
 
+/** The digests of labels depend on the name of their tenant, which is stored with the payload. */
+const TENANT_HINT =
+  'An event without a payload is found by its labels only within its tenant: search with --tenant.';
+
 /** Why an event is unknown, by the status of its payload. */
 const UNKNOWN_CAUSES = [
   ['erased', 'erased'],
@@ -39,6 +44,10 @@ export class Progress {
   matches = 0;
   read = 0;
   placedAtLogTime = 0;
+  /** The events without a payload that the node says it has skipped in a quick search. */
+  unsearched = 0;
+  /** Set once an event could not be searched whose tenant is unknown. */
+  hasUnknownTenant = false;
   /** The first version to search. */
   from: number;
   /** Every version up to this one, in the order of the search, is evaluated. */
@@ -182,9 +191,18 @@ export class Progress {
       tally,
       rules: [...this.#rules],
       rulesChangedAt: this.#rulesChangedAt,
-      hints: source && !next && matches === 0 ? [...this.#hints(source), ...savedHints] : savedHints,
+      hints: [
+        ...(source && !next && matches === 0 ? this.#hints(source) : []),
+        ...(this.#needsTenant ? [TENANT_HINT] : []),
+        ...savedHints,
+      ],
       saved: this.saved,
     };
+  }
+
+  get #needsTenant(): boolean {
+    const mayLackTenant = this.hasUnknownTenant || (this.unsearched > 0 && !this.#source?.owner);
+    return mayLackTenant && decisiveLabels(this.request.query).length > 0;
   }
 
   /** A scan by version can find events that the index lacks. */
@@ -234,6 +252,7 @@ export class Progress {
       return [
         `${found}${this.#describeEach(source)}; completeness not checked; in ${where}`,
         ...this.#rules,
+        ...this.#describeUnknown(),
       ].join('; ');
     const parts = [`${found} in ${where}`, ...this.#rules];
     const placed = this.placedAtLogTime;
@@ -243,17 +262,25 @@ export class Progress {
           ? '1 event was placed at its log time'
           : `${placed} events were placed at their log time`,
       );
-    for (const [status, cause] of UNKNOWN_CAUSES) {
-      const count = this.unknown[status];
-      if (count > 0)
-        parts.push(`${count} ${cause} ${count === 1 ? 'event' : 'events'} could not be searched`);
-    }
+    parts.push(...this.#describeUnknown());
     const reliesOnIndex = this.#indexClaim(source);
     if (this.saved === 'completeness')
       parts.push(`the file proves completeness${reliesOnIndex ? `, which ${RELIES_ON_INDEX}` : ''}`);
     else parts.push(...indexNotes({ reliesOnIndex }));
     if (this.saved === 'inclusion') parts.push('the file proves inclusion, but not completeness');
     return parts.join('; ');
+  }
+
+  #describeUnknown(): string[] {
+    const noun = (count: number) => (count === 1 ? 'event' : 'events');
+    const parts = UNKNOWN_CAUSES.flatMap(([status, cause]) => {
+      const count = this.unknown[status];
+      return count > 0 ? [`${count} ${cause} ${noun(count)} could not be searched`] : [];
+    });
+    const { unsearched } = this;
+    if (unsearched > 0)
+      parts.push(`the node could not search ${unsearched} ${noun(unsearched)} without a payload`);
+    return parts;
   }
 
   #describeEach({ pinned, checks }: Source): string {

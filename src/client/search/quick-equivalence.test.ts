@@ -52,6 +52,7 @@ function randomQuery(random: Random): string {
   ]);
 }
 
+type Page = Record<string, unknown> & { entries: { version: number }[] };
 type Event = ReturnType<typeof randomEvent>;
 
 function searched({ text, labels }: Event, isErased = false): SearchedEvent {
@@ -119,6 +120,52 @@ it(`a quick search of an honest node equals brute force (QED_SEED=${seed})`, asy
   } finally {
     await api.close();
   }
+});
+
+it(`responds to a token alike, whatever the events outside its scope are (QED_SEED=${seed})`, async () => {
+  const SIZE = 24;
+  async function responses(outside: Random) {
+    const api = await openTestApi({ storeEvents: true, api: { access: administrators('k') } });
+    const inside = seededRandom(seed);
+    try {
+      const ranges: number[][] = [];
+      for (let i = 0; i < SIZE; i++) {
+        const isInside = i % 3 === 0;
+        const random = isInside ? inside : outside;
+        const tenant = isInside ? 'acme' : random.pick(['acme', 'acme', 'globex']);
+        const labels = [random.pick(['a', 'b']), ...(isInside || tenant !== 'acme' ? ['mine'] : [])];
+        const writer = clientOf(api, { apiKey: 'k', sendEvents: i === 0 || random.chance(0.6) });
+        const { version } = await writer.add(`${random.pick(['one', 'two'])} ${i}`, { tenant, labels });
+        if (i === 0 || (tenant === 'acme' && random.chance(0.3))) ranges.push([version, version]);
+      }
+      const erased = await postAs(api, 'k', '/erasures', { ranges, reason: 'r', tenant: 'acme' });
+      expect(erased.statusCode).toBeLessThan(300);
+      const { token } = await clientOf(api, { apiKey: 'k' }).createViewerToken({
+        tenant: 'acme',
+        label: 'mine',
+      });
+      const pages = [];
+      for (let i = 0; i < 20; i++) {
+        const request = {
+          sieve: [[inside.pick(['one', 'two', 'absent'])]],
+          label: 'mine',
+          labels: inside.pick([[], ['a'], ['b'], ['a', 'b']]),
+          limit: 1 + inside.below(3),
+          order: inside.pick(['asc', 'desc']),
+          from: inside.below(SIZE / 2),
+          to: SIZE - inside.below(SIZE / 2),
+        };
+        const { body } = await postAs(api, token, '/events/sieve', request);
+        // Salts and hashes differ between any two logs.
+        const { entries, history: _, signedSnapshot: __, erasures: ___, ...rest } = JSON.parse(body) as Page;
+        pages.push({ request, versions: entries.map(({ version }) => version), ...rest });
+      }
+      return pages;
+    } finally {
+      await api.close();
+    }
+  }
+  expect(await responses(seededRandom(seed + 1))).toEqual(await responses(seededRandom(seed + 2)));
 });
 
 const MUTANTS: Record<string, typeof markBlock> = {

@@ -14,8 +14,7 @@ import {
   SIEVE_PATH,
   SIEVE_WINDOW,
 } from '../../protocol/proofs/sieve-page.ts';
-import { isPathOnly } from '../../search/event.ts';
-import { termsOf, type Query as SearchQuery } from '../../search/parse.ts';
+import { decisiveLabels } from '../../search/evaluate.ts';
 import { mayHaveDateRule } from '../../search/rule-history.ts';
 import { sieveOf } from '../../search/sieve.ts';
 import {
@@ -54,7 +53,7 @@ export function quickSource(
   const at = pinned.signedSnapshot.snapshot.version;
   const interval = { from: bounds.from ?? 0, to: Math.min(bounds.to ?? Infinity, at) };
   const sieve = sieveOf(query, (field) => mayHaveDateRule(owner?.history, field));
-  const labels = labelsOf(query);
+  const labels = decisiveLabels(query);
   const isSparse = complete.total <= Math.max(FEW_EVENTS, (interval.to - interval.from) / VERSIONS_PER_EVENT);
   const isIndexed = complete.equivalent !== undefined || (complete.isNarrowed === true && isSparse);
   // The node selects only client events.
@@ -88,20 +87,11 @@ export function quickSource(
 
   async function* pages(): AsyncGenerator<SourcePage, void> {
     const candidates = candidatePages({ body, interval, order, scope, readsAhead: !isPartial }, context);
-    for await (const { events, reached } of runPages(session, candidates, { pinned, signal }))
-      yield { events, reached, ownerOf: await openPage(events), proofs: () => [] };
+    for await (const { events, reached, unsearched } of runPages(session, candidates, { pinned, signal }))
+      yield { events, reached, unsearched, ownerOf: await openPage(events), proofs: () => [] };
   }
 
   return { ...complete, isSelected: true, count: undefined, pages };
-}
-
-/** The labels by which an event without a payload can match. */
-function labelsOf(query: SearchQuery): string[] {
-  const labels = termsOf(query).flatMap((term) => {
-    if (term.type === 'label') return [term.label];
-    return 'value' in term && !isPathOnly(term.field) ? [`${term.field}:${term.value}`] : [];
-  });
-  return [...new Set(labels)];
 }
 
 interface Selection {
@@ -117,7 +107,7 @@ interface Selection {
 export function* candidatePages(
   { body, interval, order, scope, readsAhead }: Selection,
   { hash, clock }: QueryContext,
-): Query<void, EventPage & { readonly reached: number }> {
+): Query<void, EventPage & { readonly reached: number; readonly unsearched: number }> {
   const [step, start, last] =
     order === 'asc' ? [1, interval.from, interval.to] : [-1, interval.to, interval.from];
   const requestFrom = (version: number) => ({
@@ -134,7 +124,7 @@ export function* candidatePages(
   if (readsAhead) yield { ahead: predict(start, WINDOWS_AHEAD) };
   for (let position: number | null = start; position !== null;) {
     const { proof, signedSnapshot } = parseSievePage(yield { request: requestFrom(position) });
-    const { entries, erasures, history } = proof;
+    const { entries, erasures, history, unsearched } = proof;
     const next: number | null = proof.next;
     const reached = next === null ? last : next - step;
     const sequence = [position - step, ...entries.map(({ version }) => version), reached + step];
@@ -151,7 +141,7 @@ export function* candidatePages(
         throw new QedError('query-mismatch', `version ${event.version} is outside the scope of the search`);
     }
     const page = { events, erasures, snapshot, isRequested: () => true };
-    yield { page: { events: accountPayloads(page, clock(), hash), reached } };
+    yield { page: { events: accountPayloads(page, clock(), hash), reached, unsearched } };
     position = next;
   }
 }

@@ -112,6 +112,21 @@ it('finds an event without a payload by its label, but not by its erased text', 
   expect([await erased.count(), erased.status.read]).toEqual([{ atLeast: 0 }, 0]);
 });
 
+it.each(['asc', 'desc'] as const)(
+  'counts each event that it cannot search once, in %s order',
+  async (order) => {
+    await client.addBulk(Array.from({ length: 300 }, (_, i) => `event ${i}`));
+    await clientOf(api, { apiKey: 'k', sendEvents: false }).add('event');
+    await postAs(api, 'k', '/erasures', { ranges: [[5, 6]], reason: 'r' });
+    await api.state.maintenance.removeErased();
+    await api.state.sealed.seal();
+    await postAs(api, 'k', '/erasures', { ranges: [[150, 150]], reason: 'r' });
+    const search = connect('k', (body) => ({ ...body, limit: 100 })).quickSearch('event', { order });
+    expect(await search.count()).toEqual({ atLeast: 297 });
+    expect(search.status.summary).toMatch(/; the node could not search 4 events without a payload$/);
+  },
+);
+
 describe('with tenants', () => {
   const TENANTS = ['acme', 'globex', 'acme', 'globex', 'acme'];
   beforeEach(async () => {
@@ -145,6 +160,28 @@ describe('with tenants', () => {
       expect(await scan(['login'])).not.toContain('globex');
     }
   });
+
+  it.each(['search', 'quickSearch'] as const)(
+    '%s says how to find an erased event by its label',
+    async (name) => {
+      await postAs(api, 'k', '/erasures', { ranges: [[1, 1]], reason: 'r', tenant: 'acme' });
+      async function run(query: string, scope: object) {
+        const search = client[name](query, scope);
+        return {
+          versions: await versionsOf(search),
+          hints: search.status.hints,
+          text: search.status.summary,
+        };
+      }
+      expect(await run('label:x', { allTenants: true })).toEqual({
+        versions: [5, 2],
+        hints: [expect.stringContaining('--tenant')],
+        text: expect.stringMatching(/1 erased event could not be|could not search 1 event/) as string,
+      });
+      expect(await run('label:x', { tenant: 'acme' })).toMatchObject({ versions: [5, 1], hints: [] });
+      expect((await run('login', { allTenants: true })).hints).toEqual([]);
+    },
+  );
 
   it('sends no event whose stored tenant name contradicts its header', async () => {
     Object.assign(api.state.payloads, { scan: () => Promise.resolve([4, 3]) });

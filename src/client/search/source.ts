@@ -52,6 +52,8 @@ export interface SourcePage extends EventPage {
   readonly ownerOf: (event: VerifiedEvent) => Owner | undefined;
   /** The version up to which the page covers the search, if it is beyond the last event. */
   readonly reached?: number;
+  /** In a quick search: the events without a payload that the node says it has skipped. */
+  readonly unsearched?: number;
   /** Together they contain the events. */
   readonly proofs: () => readonly PageProof[];
 }

@@ -111,6 +111,15 @@ it('counts signatures, and scans the archive once they are gone', () =>
     expect(await state.payloads.scan({ ...scan, end: 500, order: 'desc' })).toEqual([455, 355, 255]);
   }));
 
+it('lists the same absent payloads after their eviction', () =>
+  withPair(async ({ state, evict }) => {
+    const range = { first: 3, end: 700 };
+    const absent = versionsFrom(3, 697).filter((version) => !state.payloads.has(version));
+    expect(await state.payloads.absent(range)).toEqual(absent);
+    expect(await evict()).toBe(512);
+    expect(await state.payloads.absent(range)).toEqual(absent);
+  }));
+
 it('counts the payloads of the open segment', () =>
   withPair(async ({ state, evict }) => {
     expect(await evict(200_000)).toBe(0);

@@ -1,11 +1,12 @@
 // Selects the candidates of a quick search. The caller authorizes the request.
 //
 // A request covers one window of versions, and ends earlier only if its page is full. Where it ends
-// therefore never depends on what other tenants have logged, as a budget of time or bytes would.
+// therefore never depends on events outside its scope, as a budget of time or bytes would.
 import { QedError } from '../../base/errors.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
 import { indexKey, type ChainId } from '../../protocol/labels.ts';
 import { chainIdOf } from '../../protocol/proofs/chain-query.ts';
-import { SIEVE_WINDOW } from '../../protocol/proofs/sieve-page.ts';
+import { SIEVE_WINDOW, type SievePage } from '../../protocol/proofs/sieve-page.ts';
 import { type Sieve } from '../../search/sieve.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { split } from '../../storage/segments/layout.ts';
@@ -14,7 +15,6 @@ import { versionAtTime } from '../../state/chains/chain-prover.ts';
 import { linkAt } from '../../state/chains/chain.ts';
 import { both, runReads } from '../../state/chains/reads.ts';
 import { pinSnapshot } from '../../state/event-page.ts';
-import { versionsFrom } from '../../state/payloads.ts';
 import { type StateReader } from '../../state/state-machine.ts';
 
 export interface CandidateRequest {
@@ -37,8 +37,8 @@ export interface CandidateRequest {
 export interface Candidates {
   /** Client events of the owner, in the requested order. At most `limit`. */
   readonly versions: readonly number[];
-  /** Where the next request starts, after a page with the first `count` of them. */
-  readonly nextAfter: (count: number) => number | null;
+  /** What a page with the first `count` of them says about the other versions. */
+  readonly restOf: (count: number) => Pick<SievePage, 'next' | 'unsearched'>;
 }
 
 /** Evicted payloads are fetched and verified, which takes ten times as long. */
@@ -64,22 +64,28 @@ export async function findCandidates(
   const missing = (await state.payloads.missing(window.first, window.end - window.first)).filter(
     (version) => version < window.end,
   );
-  const unreadable = scope ? await inChains(state, missing, [scope]) : missing;
+  const isInScope = (version: number) =>
+    scope ? linkAt(state, scope, version) !== undefined : state.entries.kind(version) === KIND.client;
+  const inScope = (versions: readonly number[]) => filterByHeader(state, versions, isInScope, signal);
+  const unreadable = await inScope(missing);
   const stored = await state.payloads.scan({ ...window, sieve, owner, order, limit, signal });
-  const absent = await absentWithLabel(state, window, request.labels.map(chainOf), signal);
-  const found = [...new Set([...stored, ...absent, ...unreadable])]
-    .sort((a, b) => sign * (a - b))
-    .slice(0, limit);
+  const edge = stored.length === limit ? stored.at(-1)! : order === 'asc' ? window.end - 1 : window.first;
+  const scanned = order === 'asc' ? { ...window, end: edge + 1 } : { ...window, first: edge };
+  const absent = await inScope(await state.payloads.absent(scanned));
+  const labelled = await withLabel(state, absent, request.labels.map(chainOf), signal);
   // The names beside a payload are unverified. Only the header decides who may see an event.
-  const versions = scope ? await inChains(state, found, [scope]) : found;
+  const found = new Set([...(scope ? await inScope(stored) : stored), ...labelled, ...unreadable]);
+  const upTo = (last: number) => (version: number) => sign * version <= sign * last;
+  const all = [...found].filter(upTo(edge)).sort((a, b) => sign * (a - b));
 
-  function nextAfter(count: number): number | null {
-    const edge = order === 'asc' ? window.end - 1 : window.first;
-    const last =
-      count < versions.length ? versions[count - 1]! : found.length === limit ? found.at(-1)! : edge;
-    return last + sign >= interval.first && last + sign < interval.end ? last + sign : null;
+  function restOf(count: number) {
+    const last = count < all.length ? all[count - 1]! : edge;
+    return {
+      next: last + sign >= interval.first && last + sign < interval.end ? last + sign : null,
+      unsearched: absent.filter(upTo(last)).filter((version) => !found.has(version)).length,
+    };
   }
-  return { versions, nextAfter };
+  return { versions: all.slice(0, limit), restOf };
 }
 
 async function intervalOf(state: StateReader, request: CandidateRequest): Promise<VersionRange> {
@@ -107,28 +113,32 @@ function windowOf(
 }
 
 /** Most terms name no label that an event has, and then cost nothing here. */
-async function absentWithLabel(
+async function withLabel(
   state: StateReader,
-  window: VersionRange,
+  ascending: readonly number[],
   chains: readonly ChainId[],
   signal: AbortSignal | undefined,
 ): Promise<number[]> {
-  const { balloon, payloads, sealed } = state;
+  if (ascending.length === 0) return [];
+  const { balloon } = state;
   const headOf = (chain: ChainId) => balloon.index.latest(indexKey(balloon.view.hash, chain))?.version ?? -1;
-  const used = chains.filter((chain) => headOf(chain) >= window.first);
-  const found: number[] = [];
-  if (used.length === 0) return found;
-  for (const [from, to] of split(window.first, window.end, HEADERS_PER_STEP)) {
-    await sealed.codec.pause();
-    signal?.throwIfAborted();
-    const absent = versionsFrom(from, to - from).filter((version) => !payloads.has(version));
-    found.push(...(await inChains(state, absent, used)));
-  }
-  return found;
+  const used = chains.filter((chain) => headOf(chain) >= ascending[0]!);
+  const hasLabel = (version: number) => used.some((chain) => linkAt(state, chain, version));
+  return used.length === 0 ? [] : filterByHeader(state, ascending, hasLabel, signal);
 }
 
-function inChains(state: StateReader, versions: readonly number[], chains: readonly ChainId[]) {
-  return state.entries.loadHeaders(versions, () =>
-    versions.filter((version) => chains.some((chain) => linkAt(state, chain, version))),
-  );
+async function filterByHeader(
+  { entries, sealed }: StateReader,
+  versions: readonly number[],
+  test: (version: number) => boolean,
+  signal: AbortSignal | undefined,
+): Promise<number[]> {
+  const found: number[] = [];
+  for (const [from, to] of split(0, versions.length, HEADERS_PER_STEP)) {
+    await sealed.codec.pause();
+    signal?.throwIfAborted();
+    const some = versions.slice(from, to);
+    found.push(...(await entries.loadHeaders(some, () => some.filter(test))));
+  }
+  return found;
 }

@@ -13,6 +13,8 @@ export const SIEVE_WINDOW = 65_536;
 export interface SievePage extends ListProof {
   /** The version at which the next request starts. Null at the end of the interval. */
   readonly next: number | null;
+  /** The other events of the scope before `next` that have no payload, according to the node. */
+  readonly unsearched: number;
 }
 
 export const parseSievePage: (json: unknown) => { proof: SievePage; signedSnapshot: SignedSnapshot } =
@@ -21,4 +23,5 @@ export const parseSievePage: (json: unknown) => { proof: SievePage; signedSnapsh
     erasures: readErasures,
     history: historyProof(LIST_ENTRIES_MAX),
     next: (json, what) => (json === null ? null : readNumber(json, what)),
+    unsearched: readNumber,
   });

@@ -6,7 +6,7 @@ import { payloadProblem } from '../../protocol/named-payload.ts';
 import { type TenantOf } from '../../protocol/tenant-cache.ts';
 import { isTenantName } from '../../protocol/tenant.ts';
 import { DamageError } from '../sealed/damage.ts';
-import { readBlock, type Block, type ObjectSource } from '../sealed/object.ts';
+import { type Block } from '../sealed/object.ts';
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { groupBy } from '../segments/layout.ts';
 import {
@@ -77,10 +77,13 @@ export class PayloadLoader {
     return undefined;
   }
 
-  /** The footer of a local file. */
-  async localIndex(file: ObjectSource): Promise<PayloadsIndex> {
-    const index = this.#indexes.peek(file.name) ?? (await readBlock(file, this.#footerOf(file)));
-    return this.#indexes.peekOrLoad(file.name, () => index);
+  /** The footer of a local file, or of an archived object if its segment is evicted. */
+  async index(object: NamedObject, isEvicted: boolean): Promise<PayloadsIndex> {
+    let index = this.#indexes.peek(object.name);
+    const fetch = new BlockFetch(isEvicted ? this.#parts.remote : localReader(this.#parts.files));
+    if (!index) fetch.add(this.#footerOf(object), (footer) => (index = footer));
+    await fetch.run();
+    return this.#indexes.peekOrLoad(object.name, () => index!);
   }
 
   /** Reads a prefix of the versions, of at least one and about `bytesMax`. */

@@ -12,7 +12,7 @@ import { leafTileOf } from '../../trees/history/store-layout.ts';
 import { type TenantOf } from '../../protocol/tenant-cache.ts';
 import { NO_REMOTE, type RemoteSegments } from '../cold/fetch-blocks.ts';
 import { PayloadLoader } from '../cold/payload-loader.ts';
-import { createScanner, type ScanPayloads } from '../sieve/scan.ts';
+import { createAbsentLister, createScanner, type ListAbsent, type ScanPayloads } from '../sieve/scan.ts';
 import { SignatureFiles, type SignatureCache } from '../sieve/signature-files.ts';
 import { type Store, corrupt, putNumber } from '../store.ts';
 import { createWriteBuffer, type WriteBuffer } from '../write-buffer.ts';
@@ -54,6 +54,7 @@ export interface Segments {
   readonly payloads: Payloads;
   readonly sealed: Sealer;
   readonly scan: ScanPayloads;
+  readonly absent: ListAbsent;
   readonly signatures: SignatureCache;
   /** The rows of the history tree, including the level-0 tiles that sealing has moved. */
   readonly history: {
@@ -130,6 +131,7 @@ export async function openSegments({
     payloads,
     sealed: sealer,
     scan: createScanner({ ...parts, payloads, payloadFiles, loader, signatures }),
+    absent: createAbsentLister({ ...parts, payloads, payloadFiles, loader, signatures }),
     signatures,
     history,
     close,

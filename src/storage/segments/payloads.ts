@@ -193,6 +193,10 @@ export class Payloads {
     return version <= this.#lastErased ? readNumber(this.#buffer, keyOf(ROW.erased, version)) : undefined;
   }
 
+  async erased(range: VersionRange): Promise<number[]> {
+    return range.first > this.#lastErased ? [] : [...(await this.absences(range)).erased.keys()];
+  }
+
   /** True while files may contain erased payloads, also after a restart. */
   get needsPurge(): boolean {
     return this.#purgeJobs > 0;

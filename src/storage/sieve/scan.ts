@@ -25,8 +25,11 @@ export interface Scan extends VersionRange, RowFilter {
  */
 export type ScanPayloads = (scan: Scan) => Promise<number[]>;
 
+/** The versions that no scan can pass, ascending: system events, and those without a payload. */
+export type ListAbsent = (range: VersionRange) => Promise<number[]>;
+
 interface Parts extends Pick<LoaderParts, 'files' | 'sealed' | 'remote'> {
-  readonly payloads: Pick<Payloads, 'read' | 'unflushed' | 'erasedBy'>;
+  readonly payloads: Pick<Payloads, 'read' | 'unflushed' | 'erasedBy' | 'erased'>;
   readonly payloadFiles: PayloadFiles;
   readonly loader: PayloadLoader;
   readonly signatures: SignatureFiles;
@@ -52,7 +55,7 @@ export function createScanner(parts: Parts): ScanPayloads {
       signal?.throwIfAborted();
       const firsts = await signatures.candidates(file, filter);
       if (firsts?.length === 0) continue;
-      const index = await loader.localIndex(file);
+      const index = await loader.index(file, false);
       for (const block of firsts?.map((version) => index.block(version)!) ?? index.blocks(first, end))
         blocks.push(block);
       await files.pause();
@@ -71,8 +74,9 @@ export function createScanner(parts: Parts): ScanPayloads {
       for (const version of await sieveBatch(files, batch, filter)) add(version);
     }
     const { passes } = compileFilter(filter);
-    for (const [i, row] of unflushed.entries()) {
-      if (i % 64 === 0) await files.pause();
+    for (const row of unflushed) {
+      await files.pause();
+      signal?.throwIfAborted();
       if (passes(row)) add(row.version);
     }
     return found;
@@ -107,5 +111,52 @@ export function createScanner(parts: Parts): ScanPayloads {
       versions = versions.concat([...found].sort((a, b) => (isAscending ? a - b : b - a)));
     }
     return versions.slice(0, scan.limit);
+  };
+}
+
+/** It reads footers, because asking for each version would take longer than the scan. */
+export function createAbsentLister({
+  files,
+  sealed,
+  remote,
+  payloads,
+  payloadFiles,
+  loader,
+}: Parts): ListAbsent {
+  async function inSegment(first: number, end: number): Promise<number[]> {
+    const overlaps = (range: VersionRange) => range.first < end && range.end > first;
+    const isPresent = new Uint8Array(end - first);
+    const mark = (versions: readonly number[], value = 1) => {
+      for (const version of versions)
+        if (version >= first && version < end) isPresent[version - first] = value;
+    };
+    // In one tick, so that no payload moves from one of these places to another.
+    mark(payloads.unflushed({ first, end }).map(({ version }) => version));
+    for (const { versions } of payloadFiles.blocksOf(payloadFiles.all().filter(overlaps))) mark(versions);
+    const isEvicted = sealed.isEvicted(first);
+    const objects = isEvicted
+      ? await remote.objects(sealed.firstOf(first))
+      : (sealed.at(first)?.payloads ?? []);
+
+    for (const object of objects) {
+      const { descriptor } = object;
+      if (descriptor.kind !== 'payloads' || descriptor.count === 0 || !overlaps(descriptor)) continue;
+      if (descriptor.count === descriptor.end - descriptor.first)
+        isPresent.fill(1, Math.max(0, descriptor.first - first), descriptor.end - first);
+      else
+        for (const { versions } of (await loader.index(object, isEvicted)).blocks(first, end)) mark(versions);
+      await files.pause();
+    }
+    mark(await payloads.erased({ first, end }), 0);
+    const absent: number[] = [];
+    for (let i = isPresent.indexOf(0); i >= 0; i = isPresent.indexOf(0, i + 1)) absent.push(first + i);
+    return absent;
+  }
+
+  return async (range) => {
+    let absent: number[] = [];
+    for (const [first, end] of split(range.first, range.end, sealed.segmentLength))
+      absent = absent.concat(await relocating(remote, () => inSegment(first, end)));
+    return absent;
   };
 }

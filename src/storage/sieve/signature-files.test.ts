@@ -167,3 +167,21 @@ it('stops a scan that is cancelled', async () => {
     'left',
   );
 });
+
+it('lets other work run before each payload that no file has yet', async () => {
+  let pauses = 0;
+  const log = await open({}, () => ({ pause: () => Promise.resolve(pauses++) }));
+  log.entries.append(...batchAt(0, 10, undefined, KIND.client));
+  log.payloads.add(
+    sequence(0, 10).map((version) => ({
+      version,
+      payload: encodeUtf8('a'),
+      labels: [],
+      time: 0,
+      expiresAt: 0,
+    })),
+  );
+  pauses = 0;
+  expect(await find(log, 'a')).toHaveLength(10);
+  expect(pauses).toBeGreaterThanOrEqual(10);
+});
