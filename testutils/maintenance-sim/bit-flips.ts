@@ -50,7 +50,7 @@ export async function flipBit(
   for (const other of others) other.db.undo.splice(0);
   if (member) member.disk.corrupt(`${SEGMENTS}/${name}`, () => flipped);
   else bucket.content.set(name, flipped);
-  place.markDamaged(name, lost);
+  place.markDamaged(name, at, lost);
   return `${name} of ${place.name}`;
 }
 

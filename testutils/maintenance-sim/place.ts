@@ -14,8 +14,8 @@ export class Place {
   readonly #onChange: () => void;
   /** The serial numbers in each payloads file or object. */
   readonly files = new Map<string, ReadonlySet<number>>();
-  /** Those that a flipped bit has made unreadable. */
-  readonly #damaged = new Map<string, ReadonlySet<number>>();
+  /** The offset of a flipped bit, and the serial numbers that it has made unreadable. */
+  readonly #damaged = new Map<string, { readonly at: number; readonly serials: ReadonlySet<number> }>();
   /** The number of readable copies by serial number, which every step checks. */
   readonly #copies: number[] = [];
 
@@ -27,10 +27,13 @@ export class Place {
   /** Records the present content of a file, or its deletion. */
   update(name: string, bytes: Uint8Array | undefined): void {
     if (!name.includes('payloads')) return;
-    // A flipped bit hides a payload from the search, but does not remove it.
     this.#count(name, -1);
-    if (bytes) this.files.set(name, new Set([...serialsIn(bytes), ...(this.#damaged.get(name) ?? [])]));
-    else for (const map of [this.files, this.#damaged]) map.delete(name);
+    // After a crash, opening cuts off the blocks that the database does not know, corrupt or not.
+    if ((bytes?.length ?? 0) <= (this.#damaged.get(name)?.at ?? -1)) this.#damaged.delete(name);
+    // A flipped bit hides a payload from the search, but does not remove it.
+    const hidden = this.#damaged.get(name)?.serials ?? [];
+    if (bytes) this.files.set(name, new Set([...serialsIn(bytes), ...hidden]));
+    else this.files.delete(name);
     this.#count(name, 1);
     this.#onChange();
   }
@@ -40,7 +43,7 @@ export class Place {
   }
 
   #count(name: string, change: 1 | -1): void {
-    const damaged = this.#damaged.get(name);
+    const damaged = this.#damaged.get(name)?.serials;
     for (const serial of this.files.get(name) ?? [])
       if (!damaged?.has(serial)) this.#copies[serial] = (this.#copies[serial] ?? 0) + change;
   }
@@ -49,9 +52,9 @@ export class Place {
     return this.#damaged.has(name);
   }
 
-  markDamaged(name: string, serials: ReadonlySet<number>): void {
+  markDamaged(name: string, at: number, serials: ReadonlySet<number>): void {
     this.#count(name, -1);
-    this.#damaged.set(name, serials);
+    this.#damaged.set(name, { at, serials });
     this.#count(name, 1);
     this.#onChange();
   }
@@ -59,7 +62,7 @@ export class Place {
   /** The first of these files with a readable copy. */
   findIntact(serial: number, names: Iterable<string> = this.files.keys()): string | undefined {
     for (const name of names)
-      if (this.files.get(name)?.has(serial) && !this.#damaged.get(name)?.has(serial)) return name;
+      if (this.files.get(name)?.has(serial) && !this.#damaged.get(name)?.serials.has(serial)) return name;
     return undefined;
   }
 
