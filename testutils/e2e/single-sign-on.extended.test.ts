@@ -134,7 +134,9 @@ describeInBrowser((browserPath) =>
         const env = { QED_API_KEY: API_KEY, XDG_CONFIG_HOME: directory };
         const accessLog = processes.start(`search label:qed:access -e ${endpoint}`, { env });
         expect(await accessLog.ended).toBe(0);
-        expect(new Set(accessLog.stdout().match(/oidc:[\w.-]+/g))).toEqual(new Set(names));
+        // The outsider's refusals are counted too.
+        const logged = new Set(accessLog.stdout().match(/oidc:[\w.-]+/g));
+        expect(logged).toEqual(new Set([...names, `oidc:${EVE.sub}`]));
         expect(accessLog.stdout()).not.toContain('example.org');
       }),
   ),

@@ -34,7 +34,7 @@ function statusOf({ model }: Context, expected: ModelEvent, actual: LoggedEvent)
   return isDeleted ? 'expired' : 'present';
 }
 
-function compareEvent(context: Context, actual: LoggedEvent, expected: ModelEvent): void {
+function compareEvent(context: Context, actual: LoggedEvent, expected: ModelEvent, searched?: Tenant): void {
   const { version, kind, day, lifetime, writer, erasure, text, labels, tenant } = expected;
   const payload = statusOf(context, expected, actual);
   const withDay = <T extends { time: number }>({ time, ...rest }: T) => ({
@@ -55,9 +55,10 @@ function compareEvent(context: Context, actual: LoggedEvent, expected: ModelEven
     { version, kind, day, lifetime, writer, erasure, payload, verified: true },
   );
   if (kind !== 'client') return;
+  // Without a payload, only a search that names the tenant can tell it.
   assert.deepEqual(
     [version, actual.text, actual.labels ?? [], actual.tenant],
-    payload === 'present' ? [version, text, labels, tenant] : [version, undefined, [], undefined],
+    payload === 'present' ? [version, text, labels, tenant] : [version, undefined, [], searched],
   );
 }
 
@@ -65,10 +66,13 @@ async function compareEvents(
   context: Context,
   events: AsyncIterable<LoggedEvent>,
   expected: readonly ModelEvent[],
+  searched?: Tenant,
 ): Promise<void> {
   let count = 0;
-  for await (const actual of events)
-    compareEvent(context, actual, expected[count++] ?? assert.fail(`unexpected version ${actual.version}`));
+  for await (const actual of events) {
+    const next = expected[count++] ?? assert.fail(`unexpected version ${actual.version}`);
+    compareEvent(context, actual, next, searched);
+  }
   assert.equal(count, expected.length);
 }
 
@@ -149,7 +153,7 @@ async function search(context: Context, client: Client): Promise<void> {
     .filter((one) => one.kind === 'client' && one.tenant === tenant)
     .filter(({ labels }) => query.test(labels.includes(wanted), !labels.includes(excluded)));
   const found = client.search(query.text, { from, to, tenant: tenant ?? null });
-  await compareEvents(context, found, expected.toReversed());
+  await compareEvents(context, found, expected.toReversed(), tenant);
   assert.deepEqual([found.status.verified, found.status.unknown], [true, 0]);
   const all = model.events.slice(from, to + 1).filter(({ kind }) => kind === 'client');
   await compareEvents(context, client.search('', { from, to, order: 'asc', allTenants: true }), all);
