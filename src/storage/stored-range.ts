@@ -11,7 +11,8 @@ import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
 import { BLOCK_EVENTS } from './segments/entry-block.ts';
 import { readVersions, writeVersions } from './segments/layout.ts';
-import { PLAIN_BYTES_MAX, type RawBlock } from './segments/payload-block.ts';
+import { type RawBlock } from './raw-block.ts';
+import { PLAIN_BYTES_MAX } from './segments/payload-block.ts';
 
 export const RANGE_EVENTS_MAX = 4_096;
 /** For all payload blocks together. Bounds the work and memory that a forged response can cause. */

@@ -109,12 +109,20 @@ describe('the client library, bundled for a browser', () => {
   it('contains no Node or server code', () => {
     expect(made.imports).toEqual([]);
     expect(made.code).not.toMatch(/["']node:|\bBuffer\b|\bprocess\./);
-    // storage/archive-files.ts is the archive interface, which the client uses to read tiles.
-    expect(
-      made.inputs.filter((path) =>
-        /-node\.ts$|^src\/(server|storage(?!\/archive-files\.ts$)|state|consensus|gossip)\//.test(path),
-      ),
-    ).toEqual([]);
+    // The client reads tiles through the archive interface, and scans blocks as they are stored.
+    const formats = [
+      'archive-files',
+      'sealed/codec',
+      'sealed/damage',
+      'sealed/object',
+      'segments/entry-block',
+      'segments/layout',
+      'segments/payload-block',
+      'store',
+      'stored-range',
+    ].map((name) => `src/storage/${name}.ts`);
+    const server = /-node\.ts$|^src\/(server|storage|state|consensus|gossip)\//;
+    expect(made.inputs.filter((path) => server.test(path) && !formats.includes(path))).toEqual([]);
     expect(gzipSync(made.code).length).toBeLessThan(105 * 1024);
   });
 

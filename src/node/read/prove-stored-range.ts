@@ -3,7 +3,7 @@
 import { QedError } from '../../base/errors.ts';
 import { BLOCK_EVENTS } from '../../storage/segments/entry-block.ts';
 import { split } from '../../storage/segments/layout.ts';
-import { type RawBlock } from '../../storage/segments/payload-block.ts';
+import { type RawBlock } from '../../storage/raw-block.ts';
 import { RANGE_EVENTS_MAX, RANGE_PLAIN_BYTES_MAX, type StoredRange } from '../../storage/stored-range.ts';
 import { inclusionsProof } from '../../trees/history/reader.ts';
 import { pinSnapshot } from '../../state/event-page.ts';

@@ -9,6 +9,7 @@ import { DamageError } from '../sealed/damage.ts';
 import { type Block } from '../sealed/object.ts';
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { groupBy } from '../segments/layout.ts';
+import { type RawBlock } from '../raw-block.ts';
 import {
   decodePayloads,
   encodePayloads,
@@ -17,7 +18,6 @@ import {
   sizeOf,
   splitIntoBlocks,
   type PayloadBlock,
-  type RawBlock,
 } from '../segments/payload-block.ts';
 import { type StoredPayload } from '../segments/types.ts';
 import { type LoaderParts } from './entry-loader.ts';

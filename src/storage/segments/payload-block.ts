@@ -4,6 +4,7 @@
 import { ByteWriter, varintBytes } from '../../base/bytes.ts';
 import { decodeUtf8, encodeUtf8 } from '../../crypto/encoding.ts';
 import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
+import { type BlockContent, type RawBlock } from '../raw-block.ts';
 import { frame, unframe, type BlockCodec } from '../sealed/codec.ts';
 import { decoding } from '../sealed/damage.ts';
 import { decodeBlock, parserOf, type Block } from '../sealed/object.ts';
@@ -15,21 +16,8 @@ export const BLOCK_BYTES = 8 * 1024;
 export const PLAIN_BYTES_MAX = 4 * EVENT_BYTES_MAX;
 const [SECOND_MS, DAY_MS] = [1000, 86_400_000];
 
-export interface BlockContent {
-  /** Ascending, within one bundle. */
-  readonly versions: readonly number[];
-  /** The size before compression. */
-  readonly plainBytes: number;
-}
-
 export interface CompressedRows extends BlockContent {
   /** With the checksum. */
-  readonly bytes: Uint8Array;
-}
-
-/** A block without its frame. */
-export interface RawBlock extends BlockContent {
-  readonly isCompressed: boolean;
   readonly bytes: Uint8Array;
 }
 

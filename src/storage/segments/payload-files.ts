@@ -24,6 +24,7 @@ import {
   type BlockLocation,
   type Written,
 } from './layout.ts';
+import { type BlockContent } from '../raw-block.ts';
 import {
   compressBlock,
   deadlineOf,
@@ -31,7 +32,6 @@ import {
   plainBlock,
   retainRows,
   splitIntoBlocks,
-  type BlockContent,
   type CompressedRows,
   type PayloadBlock,
 } from './payload-block.ts';

@@ -19,7 +19,7 @@ import { createTenantCache, type TenantOf } from '../../../protocol/tenant-cache
 import { blind, isTenantName, TENANT_ID_BYTES, tenantIdOf, type Tenant } from '../../../protocol/tenant.ts';
 import { compileSieve, type Sieve } from '../../../search/sieve.ts';
 import { PackedRun } from '../../../storage/segments/entry-block.ts';
-import { type RawBlock } from '../../../storage/segments/payload-block.ts';
+import { type RawBlock } from '../../../storage/raw-block.ts';
 import { readStoredRange, type StoredRange } from '../../../storage/stored-range.ts';
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../../trees/history/entry.ts';
 import { leafHashesTo } from '../../../trees/history/merkle.ts';
