@@ -15,15 +15,11 @@ function run(running: readonly string[], ...flags: string[]) {
   return runCommand(status, ['status', ...flags], { network: { transport } });
 }
 
-it('names the roles that did not respond', async () => {
+it('requires all three roles by default', async () => {
+  expect((await run(['auditor', 'monitor', 'publisher'])).exitCode).toBe(0);
   const { err, exitCode } = await run(['auditor', 'publisher']);
-  expect([exitCode, err]).toEqual([0, 'Not checked: no monitor responds at 127.0.0.1:18200.\n']);
-});
-
-it('is incomplete without an auditor or monitor', async () => {
-  const { err, exitCode } = await run(['publisher']);
-  expect([exitCode, err]).toEqual([2, expect.stringContaining('no auditor or monitor')]);
-  expect((await run([])).exitCode).toBe(2);
+  expect(exitCode).toBe(2);
+  expect(err).toMatch(/^http:\/\/127.0.0.1:18200: cannot reach an agent.*\n.*--agent-endpoint\.\n$/);
 });
 
 it('requires exactly the named agents', async () => {

@@ -7,16 +7,15 @@ import { EXIT_REJECTED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { readUrls, listOption } from '../cli/flags.ts';
 import { type Command } from '../cli/command.ts';
 
-/** Default metrics addresses. */
-const DEFAULTS = { auditor: '127.0.0.1:18100', monitor: '127.0.0.1:18200', publisher: '127.0.0.1:18300' };
-const DEFAULT_ENDPOINTS = Object.values(DEFAULTS);
+/** The default metrics addresses of the auditor, the monitor and the publisher. */
+const DEFAULT_ENDPOINTS = ['127.0.0.1:18100', '127.0.0.1:18200', '127.0.0.1:18300'];
 const REQUEST_TIMEOUT_MS = 3_000;
 
 const options = {
   'agent-endpoint': {
     ...listOption,
     describe: 'Metrics addresses of agents, comma-separated; each must respond',
-    defaultDescription: `${DEFAULT_ENDPOINTS.join(', ')}, if listening`,
+    defaultDescription: `${DEFAULT_ENDPOINTS.join(', ')} (auditor, monitor and publisher)`,
   },
   json: { type: 'boolean', describe: 'Print the full status as JSON' },
 } as const;
@@ -28,7 +27,7 @@ export const status: Command<typeof options> = {
   examples: [['$0 agent status', 'show local agents']],
   epilogue:
     'Exit codes: 0 verified; 1 tampering proven (until the evidence file is moved to <state>/evidence/acknowledged); ' +
-    '2 an agent of --agent-endpoint is unreachable (without it, both the auditor and the monitor), a check is incomplete, or a check failed without conclusive evidence.',
+    '2 an agent is unreachable, a check is incomplete, or a check failed without conclusive evidence.',
   async run(flags, context) {
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');
     const urls = given.length > 0 ? given : readUrls(DEFAULT_ENDPOINTS, '--agent-endpoint');
@@ -37,8 +36,7 @@ export const status: Command<typeof options> = {
     const { transport, close } = proxyAwareTransport();
     context.defer(close);
     const found: string[] = [];
-    const absent = new Set<string>();
-    for (const [at, url] of urls.entries()) {
+    for (const url of urls) {
       try {
         const response = await httpRequest(`${url}/status`, {
           transport: context.network?.transport ?? transport,
@@ -49,23 +47,15 @@ export const status: Command<typeof options> = {
         found.push(textOf(fieldsOf(status)['health']));
       } catch (error) {
         const cause = error instanceof QedError ? (error.cause ?? error) : error;
-        // An agent that listens but does not respond may hold evidence.
-        if (given.length === 0 && fieldOf(cause, 'code') === 'ECONNREFUSED') {
-          const [role, address] = Object.entries(DEFAULTS)[at]!;
-          absent.add(role);
-          context.err(`Not checked: no ${role} responds at ${address}.`);
-          continue;
-        }
         found.push('silent');
         context.err(`${url}: cannot reach an agent: ${reasonOf(cause)}`);
       }
     }
-    if (absent.has('auditor') && absent.has('monitor')) {
-      found.push('silent');
+    if (given.length === 0 && found.includes('silent'))
       context.err(
-        'Incomplete: no auditor or monitor responds. Start one, or name your agents with --agent-endpoint.',
+        'Incomplete: an auditor, a monitor and a publisher are expected at their default addresses. ' +
+          'Start the missing ones, or list the agents that you run in --agent-endpoint.',
       );
-    }
     context.exit(exitCodeOf(found));
   },
 };
