@@ -27,7 +27,7 @@ it('prints only the trust file on stdout, and the remaining steps on stderr', ()
         `${key} --revoke --accept-data-loss`,
         0,
         /^log log\/2\+\S+\npast log\+\S+ 1 \S+ revoked\nquorum none\n$/,
-        /qed key confirm.*any archive that is no longer used/s,
+        /1\. Keep the old cluster stopped.*qed key confirm.*any archive that is no longer used/s,
       ],
     ] as const) {
       const line = `recover -p ${cluster.path}/a --trust ${cluster.path}/log_key.pem.pub ${flags}`;
@@ -48,7 +48,7 @@ it('takes over the archive when repeated with --archive, also after a failed sta
     const key = newKey(cluster);
     const line = `recover -p ${cluster.path}/b --trust ${cluster.path}/log_key.pem.pub -y ${key.logKeyPath} --from ${location} --accept-data-loss`;
     const first = await runCommand(recoverCommand, line.split(' '));
-    expect(first.err).toMatch(/1\. If .* repeat this command with its --archive/);
+    expect(first.err).toMatch(/1\. The log had an archive.* repeat this command with its --archive/);
     await expect(cluster.start('b', { ...key, archive: archive() })).rejects.toMatchObject({
       code: 'archive-foreign',
       hint: expect.stringContaining('repeat the same qed recover command') as string,

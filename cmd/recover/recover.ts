@@ -124,7 +124,7 @@ function formatFindings({ cut, time, term, warnings, notes = [] }: RecoveryRepor
 }
 
 function remainingSteps(
-  { acceptsDataLoss, isRevoked, to }: RecoveryReport,
+  { acceptsDataLoss, isRevoked, to, hadArchive }: RecoveryReport,
   source: string,
   key: string,
   archive: string | undefined,
@@ -132,8 +132,9 @@ function remainingSteps(
   const path = to ?? source;
   const start = `qed start -p ${path} -y ${key}${archive === undefined ? '' : ` --archive ${archive}`}`;
   return [
-    archive === undefined &&
-      'If the node has an archive, first repeat this command with its --archive, so that the new key takes it over.',
+    hadArchive &&
+      archive === undefined &&
+      'The log had an archive. To keep it, first repeat this command with its --archive, so that the new key takes it over.',
     to === undefined
       ? `Keep the old cluster stopped, and start this node with its usual flags: ${start}`
       : `Start this node on its new data directory, and an empty --raftpath if it has one: ${start}`,

@@ -118,6 +118,8 @@ export interface RecoveryReport extends RecoveryPlan {
   readonly time: number | undefined;
   /** The last Raft term, if this run has read a WAL. It ranks survivors before their size does. */
   readonly term?: number | undefined;
+  /** True if a node has published the log to an archive, or the data is from one. */
+  readonly hadArchive: boolean;
 }
 
 interface Context extends RecoverOptions {
@@ -234,7 +236,8 @@ async function continueLog(context: Context, copied?: Copied): Promise<RecoveryR
     }
     const [{ entries }, last] = [state, plan.cut - 1];
     const time = last < 0 ? undefined : await entries.loadHeaders([last], () => entries.time(last));
-    return { ...plan, warnings, term, time };
+    const hadArchive = state.archiveFloor > 0 || context.from !== undefined;
+    return { ...plan, warnings, term, time, hadArchive };
   } finally {
     await (state ?? store).close();
   }
