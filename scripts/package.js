@@ -37,6 +37,23 @@ function importedPackages(entries) {
   return packages;
 }
 
+/**
+ * These packages and all that they require, at the versions of the lockfile, which were tested. As
+ * direct dependencies they satisfy the ranges of the others, so an installation gets no newer ones.
+ */
+function pinned(names) {
+  const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'));
+  const paths = new Set(names.map((name) => `node_modules/${name}`));
+  for (const path of paths) {
+    for (const name of Object.keys(packages[path].dependencies ?? {})) {
+      const nested = `${path}/node_modules/${name}`;
+      paths.add(nested in packages ? nested : `node_modules/${name}`);
+    }
+  }
+  const versions = [...paths].toSorted().map((path) => [path.replace('node_modules/', ''), packages[path].version]);
+  return Object.fromEntries(versions.filter(([name]) => !name.includes('node_modules/')));
+}
+
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 const imported = importedPackages(Object.values(manifest.exports).map(({ types }) => types));
 const published = {
@@ -47,11 +64,7 @@ const published = {
   overrides: undefined,
   scarfSettings: undefined,
   bin: { qed: 'dist/bin/qed' },
-  dependencies: Object.fromEntries(
-    Object.entries(manifest.dependencies).filter(
-      ([name]) => imported.has(name) || NOT_BUNDLED.includes(name),
-    ),
-  ),
+  dependencies: pinned(Object.keys(manifest.dependencies).filter((name) => imported.has(name) || NOT_BUNDLED.includes(name))),
 };
 
 rmSync(PACKAGE, { recursive: true, force: true });

@@ -26,6 +26,8 @@ function withPackage(work: (cwd: string, command: string) => Promise<void>): Pro
       JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')),
     );
     expect(Object.keys(dependencies).filter((name) => /libp2p|x509|fastify|yargs/.test(name))).toEqual([]);
+    // Indirect dependencies are pinned too.
+    expect(dependencies['abstract-level']).toMatch(/^\d+\.\d+\.\d+$/);
     for (const name of Object.keys(dependencies)) {
       const link = join(cwd, 'node_modules', name);
       mkdirSync(dirname(link), { recursive: true });
