@@ -47,3 +47,20 @@ it('never returns stale data', () => {
     { numRuns: seedCount(8) },
   );
 });
+
+it('stops hashing a tile that is read repeatedly', () => {
+  const reader = memoryValues();
+  const { history, writes } = appendEntries(hash, emptyHistory(hash), testEntries(0, 512));
+  reader.write(writes);
+  let hashes = 0;
+  const counting = new Proxy(hash, {
+    get: (target, name) => (hashes++, Reflect.get(target, name) as unknown),
+  });
+  const view = { hash: counting, history, reader, cache: historyCache(100_000) };
+  const costs = [0, 1, 2].map(() => {
+    hashes = 0;
+    inclusionProof(view, 7, 512);
+    return hashes > 0;
+  });
+  expect(costs).toEqual([true, true, false]);
+});

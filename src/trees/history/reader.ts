@@ -37,9 +37,7 @@ export const historyCache = (bytes: number) =>
   new Lru<number, Uint8Array>(bytes, { weigh: ({ length }) => length });
 
 /** Bundles count as the level above the highest tiles. */
-function cached({ cache }: HistoryView, level: number, index: number, read: () => Uint8Array): Uint8Array {
-  return cache?.peekOrLoad(index * (TILE_LEVELS + 1) + level, read) ?? read();
-}
+const cacheKey = (level: number, index: number): number => index * (TILE_LEVELS + 1) + level;
 
 /** A run of entries, 137 bytes each, that begins with version `first`. */
 export interface EntryRun {
@@ -127,7 +125,7 @@ export function entryAt(view: HistoryView, version: number): Uint8Array {
   const read = (): Uint8Array => bundleEntries(view, bundle);
   const isFull = bundle < edgeTile(view.history.size, 0);
   if (isFull && view.reader.entries) return view.reader.entries(version, version + 1);
-  const entries = isFull ? cached(view, TILE_LEVELS, bundle, read) : read();
+  const entries = isFull && view.cache ? view.cache.peekOrLoad(cacheKey(TILE_LEVELS, bundle), read) : read();
   const at = (version - bundle * TILE_WIDTH) * ENTRY_BYTES;
   return entries.subarray(at, at + ENTRY_BYTES);
 }
@@ -162,30 +160,36 @@ export function bundleEntries({ history, reader }: HistoryView, bundle: number):
 
 type Nodes = (subtree: Subtree) => Uint8Array;
 
+const isStored = (tile: Uint8Array): boolean => tile.length === STORED_TILE_BYTES;
+
 /**
- * Only the newest tiles of each level are expanded and cached, which saves hashing when they are
- * read again. Older ones would be evicted first, and expanding one costs more than its few hashes.
+ * A full tile is cached as it is stored, and expanded when it is read again, which saves hashing
+ * from then on. In a large log most tiles are evicted first, and expanding them would not pay.
  */
-const EXPANDED_TILES = 1536;
+function fullTile({ cache, reader }: HistoryView, level: number, index: number): Uint8Array {
+  const read = (): Uint8Array => readStored(reader, tileKey(level, index), STORED_TILE_BYTES);
+  if (!cache) return read();
+  const key = cacheKey(level, index);
+  const known = cache.peek(key);
+  if (!known) return cache.get(key, read);
+  if (!isStored(known)) return known;
+  cache.delete(key);
+  return cache.get(key, () => openStoredTile(known));
+}
 
 /** Returns a function that reads nodes of the tree. */
 function nodesOf(view: HistoryView): Nodes {
-  const { hash, history, reader } = view;
+  const { hash, history } = view;
   /** The last full tile of each level. Consecutive nodes of a proof mostly share it. */
   const last: { readonly tile: number; readonly bytes: Uint8Array }[] = [];
-  function open(level: number, tile: number, isExpanded: boolean): Uint8Array {
-    const read = (): Uint8Array => readStored(reader, tileKey(level, tile), STORED_TILE_BYTES);
-    return isExpanded ? cached(view, level, tile, () => openStoredTile(read())) : read();
-  }
   return (subtree) => {
     const { level, tile, row, position } = tilePosition(subtree);
     const growing = history.edge[level];
     assert(growing !== undefined, 'a node is above the root');
-    const age = edgeTile(history.size, level) - tile;
-    if (age === 0) return tileNode(growing, row, position);
-    const isExpanded = view.cache !== undefined && age <= EXPANDED_TILES;
-    if (last[level]?.tile !== tile) last[level] = { tile, bytes: open(level, tile, isExpanded) };
-    return (isExpanded ? fullTileNode : storedTileNode)(hash, last[level].bytes, row, position);
+    if (tile === edgeTile(history.size, level)) return tileNode(growing, row, position);
+    if (last[level]?.tile !== tile) last[level] = { tile, bytes: fullTile(view, level, tile) };
+    const { bytes } = last[level];
+    return (isStored(bytes) ? storedTileNode : fullTileNode)(hash, bytes, row, position);
   };
 }
 
