@@ -50,7 +50,9 @@ function pinned(names) {
       paths.add(nested in packages ? nested : `node_modules/${name}`);
     }
   }
-  const versions = [...paths].toSorted().map((path) => [path.replace('node_modules/', ''), packages[path].version]);
+  const versions = [...paths]
+    .toSorted()
+    .map((path) => [path.replace('node_modules/', ''), packages[path].version]);
   return Object.fromEntries(versions.filter(([name]) => !name.includes('node_modules/')));
 }
 
@@ -64,7 +66,9 @@ const published = {
   overrides: undefined,
   scarfSettings: undefined,
   bin: { qed: 'dist/bin/qed' },
-  dependencies: pinned(Object.keys(manifest.dependencies).filter((name) => imported.has(name) || NOT_BUNDLED.includes(name))),
+  dependencies: pinned(
+    Object.keys(manifest.dependencies).filter((name) => imported.has(name) || NOT_BUNDLED.includes(name)),
+  ),
 };
 
 rmSync(PACKAGE, { recursive: true, force: true });
