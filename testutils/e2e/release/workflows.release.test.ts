@@ -49,6 +49,15 @@ it('every job that can write runs after the check of the tag and the tests', () 
   for (const name of writers) expect(before(name)).toEqual(expect.arrayContaining(['check', 'test']));
 });
 
+it('pins actions by commit, because a tag can be moved', () => {
+  const text = ['ci', 'release'].map((name) =>
+    readFileSync(join(ROOT, `.github/workflows/${name}.yml`), 'utf8'),
+  );
+  const unpinned = text.join('').match(/(?<=uses: )\S+@(?![\da-f]{40} )\S+/g);
+  // It must keep up with the metadata versions that PyPI accepts.
+  expect(unpinned).toEqual(['pypa/gh-action-pypi-publish@release/v1']);
+});
+
 const GH = `#!/usr/bin/env bash
 case "$1 $2" in
   'api --paginate') [ ! -d draft ] || echo "$TAG" ;;
