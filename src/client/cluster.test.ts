@@ -326,7 +326,7 @@ it("does not report a gateway's acknowledgement as a failed verification", async
   cluster.fate = () => responding(jsonResponse(202, { range: 1 }));
   await expect(clientOf(cluster).add('event')).rejects.toMatchObject({
     code: 'outcome-unknown',
-    hint: expect.stringContaining('gateway') as unknown,
+    hint: expect.stringMatching(/gateway.*twice\.$/) as unknown,
   });
   expect(cluster.requests).toHaveLength(1);
 });

@@ -106,6 +106,21 @@ it('accepts the same requests as a node, returns receipts and adds its label', (
     { storeEvents: true },
   ));
 
+it('rejects a verifying client before spooling, so that it can turn to a node', () =>
+  withGateway(async ({ app, gateway, log }) => {
+    const trust = log.node.identity.signer.vkey;
+    const transport = injectTransport(app);
+    const client = createClient({ endpoints: ['http://127.0.0.1'], transport, trust, primitives: NATIVE });
+    const refusal = { code: 'bad-request', hint: expect.stringContaining('Nothing was logged') as string };
+    await expect(client.add('a')).rejects.toMatchObject(refusal);
+    await expect(client.addBulk(['a', 'b'])).rejects.toMatchObject(refusal);
+    for (const { reason } of (await Promise.allSettled(
+      ['a', 'b', 'c'].map((event) => client.add(event)),
+    )) as PromiseRejectedResult[])
+      expect(reason).toMatchObject(refusal);
+    expect(gateway.status().next).toBe(0);
+  }));
+
 it('accepts OpenTelemetry log records with labels', () =>
   withGateway(async (opened) => {
     const rules = [{ name: 'user', pointer: '/attributes/enduser.id', type: 'value' }];

@@ -1,5 +1,5 @@
-// The gateway's HTTP API. It accepts the same append requests as a node, and returns 202 with a
-// receipt once the events are durable in the spool.
+// The gateway's HTTP API. It accepts the same append requests as a node, and returns 202 with an
+// offset once the events are durable in the spool.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { Registry } from 'prom-client';
 import { QedError } from '../base/errors.ts';
@@ -12,6 +12,7 @@ import { bulkBodyOf, digestsOf, eventOf, requestKey } from '../ingest/http/appen
 import { type AddPart } from '../ingest/http/shipper-requests.ts';
 import { otlpRoute } from '../ingest/http/otlp-route.ts';
 import { readAll, readBulkBody, type Events, type ReadOptions } from '../ingest/http/append-bodies.ts';
+import { ORIGIN_HEADER } from '../protocol/origin-header.ts';
 import { DELIVERY_GRACE_MS, type Gateway, type GatewayStatus } from './gateway.ts';
 import { toSpoolRequest } from './validate-events.ts';
 import { gauge as registerGauge } from '../base/metrics.ts';
@@ -23,6 +24,17 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
   const registry = new Registry();
   registerMetrics(registry, gateway);
   const app = await createApp({ ...options, metrics: { requestSeconds: requestSeconds([registry]) } });
+
+  // A verifying writer would take a 202 for a failure, and log its events again through a node.
+  app.addHook('preHandler', (request, _reply, done) => {
+    if (request.headers[ORIGIN_HEADER] === undefined) done();
+    else
+      done(
+        new QedError('bad-request', 'this endpoint is a gateway, which returns no receipts to verify', {
+          hint: 'Nothing was logged. Use a node as the endpoint, or send plain HTTP requests to the gateway.',
+        }),
+      );
+  });
 
   const acceptPart: AddPart = (key, read) => gateway.take(toSpoolRequest(key, read));
 

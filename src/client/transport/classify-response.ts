@@ -49,9 +49,11 @@ const RETRY_AFTER_MAX_MS = 30_000;
 export function classifyResponse(response: TransportResponse, url: string, isJson: boolean): AttemptResult {
   const { status } = response;
   if (status === 202) {
-    const hint = 'The endpoint may be a gateway, which returns no proofs. Use a node.';
-    const error = new QedError('server-failed', `${url} accepted the request without a proof`, { hint });
-    return { kind: 'invalid', error, maybeDone: true };
+    // Not `maybeDone`, which advises a retry: nodes do not know a gateway's idempotency keys.
+    const hint =
+      'If the endpoint is a gateway, it delivers the events. Sending them to a node logs them twice.';
+    const error = new QedError('outcome-unknown', `${url} accepted the request without a proof`, { hint });
+    return { kind: 'invalid', error, maybeDone: false };
   }
   if (status >= 200 && status < 300) {
     const json = isJson ? readJson(response) : undefined;
