@@ -186,7 +186,7 @@ describe('a recovered log', () => {
       );
       expect(await run(directory, recovered, trustOf(), ...state)).toMatch(expected);
       expect(await run(directory, recovered, trustOf(), ...state)).toMatch(
-        /^0.*first 3 entries, because of --state-dir/s,
+        /^0.*Verify: OK[^\n]*first 3 entries, because of --state-dir/s,
       );
     }),
   );

@@ -188,7 +188,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   const isReported =
     flags.report !== undefined &&
     (await write(flags.report, formatReport(audit, { by, software, command, evidencePaths }), '--report'));
-  const { note: checkpoint, status, checks, notChecked, uncompared: _uncompared, ...details } = audit;
+  const { note: checkpoint, status, checks, notChecked, verdictLimits: _verdictLimits, ...details } = audit;
   printVerdict(
     context,
     flags.json,

@@ -57,8 +57,8 @@ export interface Audit {
   readonly lastTime: number | undefined;
   readonly checks: readonly Check[];
   readonly notChecked: readonly string[];
-  /** The part of `notChecked` that concerns the stored head. */
-  readonly uncompared?: readonly string[] | undefined;
+  /** The part of `notChecked` without which the verdict would mislead. */
+  readonly verdictLimits?: readonly string[] | undefined;
   readonly payloads: PayloadCounts | undefined;
   /** Null unless the system events were read and verified. */
   readonly changes: Changes | null;
@@ -171,7 +171,7 @@ export async function audit(options: AuditOptions): Promise<Audit> {
     payloads: walked?.payloads,
     checks: found.checks,
     notChecked: limitsOf(options, found, skipped),
-    uncompared: found.uncompared,
+    verdictLimits: verdictLimitsOf(found),
     status,
   };
 }
@@ -379,14 +379,16 @@ async function resume(
   );
 }
 
+function verdictLimitsOf({ first, uncompared = [] }: Findings): readonly string[] {
+  const unread = `the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`;
+  return first > 0 ? [...uncompared, unread] : uncompared;
+}
+
 /** What a reader must not conclude from the verdict. */
-function limitsOf(
-  options: AuditOptions,
-  { first, walked, target, manifest, checks, uncompared = [], stored = [] }: Findings,
-  skipped: readonly CheckName[],
-): readonly string[] {
+function limitsOf(options: AuditOptions, found: Findings, skipped: readonly CheckName[]): readonly string[] {
   const { trust } = options;
-  const limits = [...uncompared];
+  const { walked, target, manifest, checks, stored = [] } = found;
+  const limits = [...verdictLimitsOf(found)];
   if (skipped.length > 0) limits.push(`${skipped.join(', ')}, because an earlier check did not pass`);
   if (target && pastOf(trust, target))
     limits.push(`later events and erasures, because ${trust.log.name} has replaced ${target.origin}`);
@@ -403,8 +405,6 @@ function limitsOf(
   const checked = checks.filter(({ name }) => name === 'state').length;
   if (manifest && manifest.snapshots.length > checked)
     limits.push(`the ${checked > 0 ? 'older ' : ''}state snapshots of the archive`);
-  if (first > 0)
-    limits.push(`the files and payloads of the first ${count(first, 'entry')}, because of --state-dir`);
   if (!trust.policy) limits.push('cosignatures, because --trust lists no witnesses');
   limits.push(
     options.others.some(({ isCompared }) => isCompared)

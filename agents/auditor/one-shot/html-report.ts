@@ -21,10 +21,10 @@ const TITLES = { verified: 'Verified', incomplete: 'Incomplete', failed: 'Failed
 export function verdictOf({
   status,
   checks,
-  uncompared = [],
-}: Pick<Audit, 'status' | 'checks' | 'uncompared'>): string {
+  verdictLimits = [],
+}: Pick<Audit, 'status' | 'checks' | 'verdictLimits'>): string {
   if (status === 'verified')
-    return `${['the audited entries are exactly those that the log signed', ...uncompared].join('; not checked: ')}.`;
+    return `${['the audited entries are exactly those that the log signed', ...verdictLimits].join('; not checked: ')}.`;
   if (status === 'incomplete') return 'not every requested check could be completed.';
   return checks.some(({ evidence }) => evidence !== undefined)
     ? 'the log has contradicted itself, and there is proof.'
