@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { editPages } from '../../testutils/reference/compact.ts';
@@ -47,6 +47,7 @@ it('imports a directory, and resumes after an invalid record without duplicates'
     expect(failed.exitCode).toBe(2);
     expect(failed.err).toContain('/c: record 2');
     expect(failed.err).toContain('The first 4 events of the input are logged.');
+    expect(existsSync(/another endpoint, add --progress-file (\S+)/.exec(failed.err)![1]!)).toBe(true);
     expect(await eventsOf(log)).toHaveLength(4);
 
     writeFileSync(join(input, 'c'), '{}\n');

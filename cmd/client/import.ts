@@ -143,7 +143,7 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
     if (done.signedSnapshot) exitWith(done.verdict, flags, context);
     report(done, source, flags, context);
   } catch (error) {
-    throw withAdvice(error, source.progressPath, logged);
+    throw withAdvice(error, source.progressPath, flags, logged);
   } finally {
     for (const signal of STOP_SIGNALS) process.off(signal, stop);
     // A pending read would keep the process alive.
@@ -249,12 +249,15 @@ function describeReceipts(events: number, resumedAt: number): string {
     : `receipts for the last ${counted(events - resumedAt, 'event')}; ${earlier}`;
 }
 
-function withAdvice(error: unknown, progressPath: string | undefined, logged: number): unknown {
+function withAdvice(error: unknown, progressPath: string | undefined, flags: Flags, logged: number): unknown {
   if (!(error instanceof QedError) || error.code === 'option-malformed') return error;
+  // The default name depends on the endpoint, which may be the cause.
+  const elsewhere =
+    flags['progress-file'] === undefined ? ` With another endpoint, add --progress-file ${progressPath}` : '';
   const advice =
     progressPath === undefined
       ? 'Without a progress file nothing can be resumed: see --progress-file.'
-      : existsSync(progressPath) && 'Fix the cause, then continue with --resume.';
+      : existsSync(progressPath) && `Fix the cause, then continue with --resume.${elsewhere}`;
   const done = logged > 0 && `The first ${logged} events of the input are logged.`;
   return new QedError(error.code, error.message, {
     cause: error,
