@@ -63,7 +63,7 @@ services:
   store:
     <<: *agent
     command: store --path /data --trust /trust/trust.txt --http-addr :8888
-    environment: { QED_API_KEY: '${QED_STORE_KEY}', QED_METRICS_ADDR: ':18888' }
+    environment: { <<: *agent-environment, QED_METRICS_ADDR: ':18888' }
     ports: ['127.0.0.1:8888:8888']
     volumes: ['store:/data', './keys/trust.txt:/trust/trust.txt:ro']
   publisher:

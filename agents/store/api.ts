@@ -74,7 +74,9 @@ export async function buildStoreApi(options: StoreApiOptions, metrics: StoreMetr
   const { database } = options;
   // Store contents are public, so a proxy with a different host name is allowed.
   const allowedHosts = options.access().keys.length > 0 ? ['*'] : [];
-  const app = await createApp({ ...options, metrics, allowedHosts });
+  const keyHint = "Give the agent the store's key in QED_STORE_KEY.";
+  const access = () => ({ ...options.access(), keyHint });
+  const app = await createApp({ ...options, access, metrics, allowedHosts });
   batchRoutes(app, database);
   readRoutes(app, database);
   alertRoutes(app, database);

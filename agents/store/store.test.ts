@@ -208,7 +208,11 @@ it('rejects a whole batch if one snapshot is invalid', async () => {
 
 it('requires a configured API key and rejects malformed requests', async () => {
   const store = await open({ apiKey: 'secret' });
-  expect(await post(store, '/batch', batch([1]))).toMatchObject({ status: 401 });
+  for (const headers of [{}, { 'api-key': 'wrong' }])
+    expect(await post(store, '/batch', batch([1]), headers)).toMatchObject({
+      status: 401,
+      json: { hint: expect.stringContaining('QED_STORE_KEY') as string },
+    });
   expect(await post(store, '/batch', batch([1]), { 'api-key': 'secret' })).toMatchObject({ status: 200 });
   expect(await post(store, '/alert', {})).toMatchObject({ status: 401 });
   for (const url of [

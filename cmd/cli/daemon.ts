@@ -87,12 +87,12 @@ export function readListenAddress(
   flag: string,
   text: string | undefined,
   port: number,
-  { allowPortFallback = false, isGuarded = true } = {},
+  { allowPortFallback = false, isGuarded = true, keyFlag = '--api-key' } = {},
 ): ListenConfig {
   const address = text === undefined ? { host: '127.0.0.1', port } : parseAddress(text, flag);
   if (isGuarded || isLoopback(address))
     return { address, flag, allowPortFallback: allowPortFallback && text === undefined };
   throw usage(`${flag}: a non-loopback address requires an API key`, {
-    hint: 'Set --api-key, or pass --allow-unauthenticated to accept writes from anyone.',
+    hint: `Set ${keyFlag}, or pass --allow-unauthenticated to accept writes from anyone.`,
   });
 }

@@ -28,10 +28,9 @@ export const serveOptions = {
 const options = {
   path: { alias: 'p', type: 'string', default: './qed-store', describe: 'Data directory' },
   trust: { ...trustOption, demandOption: true },
-  'api-key': {
-    alias: 'k',
+  'store-key': {
     type: 'string',
-    describe: 'API key required for writes; prefer QED_API_KEY',
+    describe: 'API key that agents need for writes; prefer QED_STORE_KEY',
   },
   'allow-unauthenticated': { type: 'boolean', describe: 'Allow non-loopback addresses without an API key' },
   ...serveOptions,
@@ -48,7 +47,7 @@ export const storeCommand: Command<typeof options> = {
   async run(flags) {
     restrictNewFiles();
     const { openLevelStore } = await import('../../src/storage/level.ts');
-    const key = flags['api-key'];
+    const key = flags['store-key'];
     await runStore(flags, resolve(flags.path), {
       store: await openLevelStore(flags.path),
       trust: { log: readTrust(flags.trust).log },
@@ -74,7 +73,10 @@ export async function runStore(
   const { serveStore } = await import('../../agents/store/serve.ts');
   const store = await serveStore({
     ...rest,
-    http: readListenAddress('--http-addr', flags['http-addr'], 8888, { isGuarded }),
+    http: readListenAddress('--http-addr', flags['http-addr'], 8888, {
+      isGuarded,
+      keyFlag: '--store-key',
+    }),
     metrics: readListenAddress('--metrics-addr', flags['metrics-addr'], 18_888, { allowPortFallback: true }),
     access: () => ({ keys }),
     logger: createLogger(flags.log),

@@ -80,6 +80,8 @@ export interface ApiKey extends Credential {
 
 export interface Access {
   readonly keys: readonly ApiKey[];
+  /** For a service whose only key is not QED_API_KEY: the hint of every denial. */
+  readonly keyHint?: string;
   /** True with a key file, even an empty one: removing the last key must not open the node. */
   readonly hasKeyFile?: boolean;
   /** True if even snapshots need a key: for listeners that serve only their own process or user. */
@@ -291,6 +293,8 @@ export function checkAccess(access: Access, permission: Permission, credential: 
     });
   }
   if (isPermitted(access, permission, credential)) return;
+  if (access.keyHint !== undefined)
+    throw new QedError('unauthorized', 'missing or invalid API key', { hint: access.keyHint });
   if (credential === ANONYMOUS) {
     throw new QedError('unauthorized', missingKeyMessage(access, permission), {
       hint: hasKeys(access)

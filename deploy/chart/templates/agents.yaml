@@ -112,7 +112,7 @@ spec:
             - --metrics-addr=:18888
           env:
             # Protects the store's API.
-            - name: QED_API_KEY
+            - name: QED_STORE_KEY
               valueFrom: { secretKeyRef: { name: {{ .Values.secrets.apiKeys }}, key: QED_STORE_KEY } }
           ports:
             - { name: http, containerPort: 8888 }
