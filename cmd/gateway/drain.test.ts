@@ -43,6 +43,18 @@ it.each([
   }
 });
 
+it.each([
+  [{ waiting: 1 }, 0],
+  [{ waiting: 1, failingSince: 0, trouble: 'invalid API key' }, 2],
+  [{ refused: 1 }, 2],
+])('status exits with 0 only while every event is being delivered: %j', async (changes, code) => {
+  const bytes = Buffer.from(JSON.stringify({ ...DRAINED, ...changes }));
+  const transport = () =>
+    Promise.resolve({ status: 200, headers: { 'content-type': 'application/json' }, bytes });
+  const { exitCode } = await runCommand(gatewayCommand, ['gateway', 'status'], { network: { transport } });
+  expect(exitCode).toBe(code);
+});
+
 it('drain exits with 2 after a timeout, and says that it continues', async () => {
   const server = createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');

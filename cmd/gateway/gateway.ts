@@ -115,7 +115,9 @@ const status: Command<typeof gatewayOptions> = {
   examples: [['$0 gateway status --gateway-endpoint 127.0.0.1:9001', 'query a specific gateway']],
   async run(flags, context) {
     const json = await gatewayRequest(flags, context, get('/status'));
-    print(context, flags.json, json, describeStatus(parseResponse(statusResponse, json)));
+    const now = parseResponse(statusResponse, json);
+    print(context, flags.json, json, describeStatus(now));
+    if (now.failingSince !== null || describeMissing(now).length > 0) context.exit(EXIT_INCOMPLETE);
   },
 };
 
