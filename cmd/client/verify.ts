@@ -36,7 +36,7 @@ import { eventJson } from '../../src/verify/logged-event.ts';
 import { eventLine } from './print-events.ts';
 import { printFields, reportVerdict, verboseOption, type VerdictFlags } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
-import { describeQuery } from '../../src/verify/queries/label-run.ts';
+import { describeQuery, hasTenant } from '../../src/verify/queries/label-run.ts';
 
 // These would suggest checks that do not apply to a file.
 const { verify: _verify, forget: _forget, 'max-age': _maxAge, ...refreshOptions } = connectionOptions;
@@ -303,13 +303,13 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
 /** A label proof is complete for its labels, which a search can exceed. */
 function coverage(proven: SavedLabel): Readonly<Record<string, string | number | null>> {
   const uncovered = describeUncovered(proven);
+  const scope = hasTenant(proven.query) ? `, in ${proven.tenant ? 'this' : 'the default'} tenant` : '';
   return {
     ...(proven.bounds.limit === 0
       ? { Count: proven.count ?? null }
       : {
           Events: proven.eventCount,
-          'Complete for':
-            proven.query.length === 0 ? "the tenant's client events" : 'events that carry these labels',
+          'Complete for': `${proven.query.length === 0 ? 'client events' : 'events that carry these labels'}${scope}`,
           'From version': proven.from,
           'Up to version': proven.to,
         }),

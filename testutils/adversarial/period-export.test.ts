@@ -117,7 +117,7 @@ describe('with a match from before the rules', () => {
         `${directory}/proof`,
         ...flags.map(([name, value]) => `--${name}=${value}`),
       ]);
-      expect(out).toContain('Events: 1\nComplete for: events that carry these labels\n');
+      expect(out).toContain('Events: 1\nComplete for: events that carry these labels, in ');
       expect(out).toMatch(/Not covered: .* were not in force.*qed rules show/);
     } finally {
       rmSync(directory, { recursive: true });

@@ -115,7 +115,11 @@ export function* savedLabel(json: unknown, context: SavedContext): SavedQuery<Sa
       ...(limit === 0 ? [] : [countsCheck(tally.payloads)]),
     ],
     assumed: expected.label === undefined && query.length > 0 ? 'label' : undefined,
-    caveats: rules.length > 0 ? [`matching events that ${describeRules(rules)} did not label`] : [],
+    caveats: [
+      // A search without a tenant reads all of them, so the same query can find more.
+      ...(!tenant && hasTenant(query) ? ['events outside the default tenant'] : []),
+      ...(rules.length > 0 ? [`matching events that ${describeRules(rules)} did not label`] : []),
+    ],
   };
 }
 

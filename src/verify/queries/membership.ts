@@ -80,11 +80,17 @@ export function* savedMembership(
   })(json);
   if (expected.tenant !== undefined && expected.eventDigest && equalBytes(digest, expected.eventDigest))
     throw alreadyBlinded();
-  const found = yield* membershipQuery(
-    expectedDigest(hash, expected) ?? digest,
-    expected.version ?? version,
-    hash,
-  );
+  const wanted = expectedDigest(hash, expected) ?? digest;
+  // A file does not say whether its digest is blinded.
+  if (expected.tenant === undefined && !equalBytes(wanted, digest))
+    throw new QedError(
+      'query-mismatch',
+      `the proof is about event ${encodeHex(digest)}, not ${encodeHex(wanted)}`,
+      {
+        hint: "Check the event. If it is a tenant's, specify that tenant and its key, as with --tenant and --tenant-key.",
+      },
+    );
+  const found = yield* membershipQuery(wanted, expected.version ?? version, hash);
   return {
     content: { kind: 'membership', ...found, time: found.proof.entry?.time ?? null },
     checks: [membershipCheck(found), ...unprovenTenant(found.exists, expected.tenant)],
