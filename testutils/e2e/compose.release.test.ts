@@ -31,7 +31,7 @@ async function isHealthy(url: string): Promise<boolean> {
 
 it('runs the Compose deployment end to end', () =>
   withProcesses(async (processes, directory) => {
-    const settings = { QED_MAX_OUTAGE: '1', QED_LOG: 'warn' };
+    const settings = { QED_MAX_OUTAGE: '1', QED_LOG: 'warn', QED_WITNESS_ADDR: '127.0.0.1:0' };
     const expected = readCompose().filter(({ name }) => !/^node[12]$/.test(name));
     const parts = await runWorkloads(processes, directory, expected, secrets, settings);
     const [node, ...others] = parts;

@@ -35,7 +35,7 @@ witness w1 $(cat witness.pub) http://127.0.0.1:8080
 quorum w1
 END
 run_log 1
-qed recover --trust trust-1.txt -y key-2.pem -p data > trust-2.txt
+qed recover --trust trust-1.txt -y key-2.pem -p data --archive archive-2 > trust-2.txt
 run_log 2
 `;
 

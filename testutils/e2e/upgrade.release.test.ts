@@ -25,8 +25,8 @@ const LIMIT_MS = 120_000;
 const PATCHES = [
   [String.raw`\bPEER_VERSION = \d+`, `PEER_VERSION = ${NEXT_VERSION}`],
   [
-    String.raw`return \{ payload , id : recordId`,
-    `if (state.clusterVersion >= ${NEXT_VERSION}) payload[0] = ${NEW_TYPE}; $&`,
+    String.raw`const proposal = \{ payload : encoded`,
+    `if (clusterVersion >= ${NEXT_VERSION}) encoded.payload[0] = ${NEW_TYPE}; $&`,
   ],
   [
     String.raw`if \( (type\d*) !== RECORD\d* \)`,
