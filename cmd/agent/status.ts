@@ -98,10 +98,10 @@ function unmetRow(unmet: unknown): [string, string] {
   return [textOf(fieldOf(unmet, 'state')), `${textOf(fieldOf(unmet, 'check'))}: ${when}`];
 }
 
-/** Formats `heardSecondsAgo: 6` as `heard seconds ago 6`, omitting null values. */
+/** Formats `heardSecondsAgo: 6` as `heard seconds ago 6`, omitting nulls and the signed note. */
 function flat(value: unknown): string {
   return Object.entries(fieldsOf(value))
-    .filter(([, one]) => one !== null)
+    .filter(([name, one]) => one !== null && name !== 'checkpoint')
     .map(([name, one]) => `${name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)} ${textOf(one)}`)
     .join(', ');
 }

@@ -48,7 +48,7 @@ it('takes over the archive when repeated with --archive, also after a failed sta
     const key = newKey(cluster);
     const line = `recover -p ${cluster.path}/b --trust ${cluster.path}/log_key.pem.pub -y ${key.logKeyPath} --from ${location} --accept-data-loss`;
     const first = await runCommand(recoverCommand, line.split(' '));
-    expect(first.err).toMatch(/1\. The log had an archive.* repeat this command with its --archive/);
+    expect(first.err).toMatch(/1\. The log had an archive.* repeat this command with the --archive/);
     await expect(cluster.start('b', { ...key, archive: archive() })).rejects.toMatchObject({
       code: 'archive-foreign',
       hint: expect.stringContaining('repeat the same qed recover command') as string,

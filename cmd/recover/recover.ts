@@ -134,7 +134,7 @@ function remainingSteps(
   return [
     hadArchive &&
       archive === undefined &&
-      'The log had an archive. To keep it, first repeat this command with its --archive, so that the new key takes it over.',
+      'The log had an archive. First repeat this command with the --archive that the node will use: the same, or a new location.',
     to === undefined
       ? `Keep the old cluster stopped, and start this node with its usual flags: ${start}`
       : `Start this node on its new data directory, and an empty --raftpath if it has one: ${start}`,

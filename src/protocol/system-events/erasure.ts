@@ -39,7 +39,9 @@ export const erasureEvent: SystemEvent<Salted<Erasure>> = {
     if (minimum === 0) return undefined;
     assert(referencedTime !== undefined, `the time of version ${highest} is required`);
     if (time - referencedTime >= minimum) return undefined;
-    return `names version ${highest}, which has not reached the minimum age of ${minimum} ms`;
+    // The sum can exceed the range of Date.
+    const until = new Date(Math.min(referencedTime + minimum, 8.64e15)).toISOString();
+    return `names version ${highest}, which has not reached the minimum age, and will at ${until}`;
   },
 };
 
