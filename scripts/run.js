@@ -1,6 +1,7 @@
 // Implements `npm run bench|chaos|generate <name> [-- options]`. Lists the names if none is given.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 
@@ -46,10 +47,13 @@ const TOOLS = {
   },
 };
 
-/** `chaos all` repeats these on the other engine, and with the other kind of archive. */
+/**
+ * `chaos all` repeats these on the other engine, and with the other kind of archive. Each kind of
+ * fault then runs once.
+ */
 const VARIANTS = [
-  ['faults', '--s3'],
-  ['faults', '--etcd', '--s3'],
+  ['faults', '--s3', '--faults', '12'],
+  ['faults', '--etcd', '--s3', '--faults', '15'],
   ['model', '--etcd'],
 ];
 
@@ -75,7 +79,10 @@ function run(program, args) {
 
 const toolArguments = (path, options) => ['--import', 'tsx', join('testutils', path), ...options];
 
-/** Runs two tools at a time, because many mostly wait. A failure does not stop the others. */
+/**
+ * Each tool gets two cores, because many run a cluster and limit how long it may take to recover.
+ * A failure does not stop the others.
+ */
 async function runAllChaos() {
   const queue = [...VARIANTS, ...Object.keys(TOOLS.chaos).map((tool) => [tool])];
   const results = [];
@@ -97,7 +104,7 @@ async function runAllChaos() {
       process.stdout.write(`\n${results.at(-1)}\n${output}\n`);
     }
   }
-  await Promise.all([work(), work()]);
+  await Promise.all(Array.from({ length: Math.max(1, availableParallelism() >> 1) }, work));
   process.stdout.write(`${results.join('\n')}\n`);
 }
 

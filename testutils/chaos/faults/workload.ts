@@ -85,7 +85,8 @@ export class Workload {
     await until({ what: `version ${version} is erased`, ...RECOVERY }, () => {
       const url = `${urlOf(nodes[attempt++ % nodes.length]!)}/erasures`;
       return tryRequest(this.#cluster, url, {
-        body: { ranges: [[version, version]], reason: 'fault suite' },
+        // By default a node waits for the archive for longer than this request does.
+        body: { ranges: [[version, version]], reason: 'fault suite', wait: 5 },
         headers: { 'qed-origin': this.#cluster.vkey.split('+', 1)[0]! },
       });
     }).then(
