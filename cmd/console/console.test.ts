@@ -29,6 +29,13 @@ it('runs lines in order and reports failures in the exit code', () =>
     expect(bad.out).toContain('added as version');
   }));
 
+it('says how to pass a missing key', () =>
+  withMemoryServer(async ({ url, vkey }) => {
+    const args = ['console', '--endpoint', url, '--vkey', vkey];
+    const { err } = await runCommand(consoleCommand, args, { stdin: Buffer.from('add_log a b') });
+    expect(err).toMatch(/needs an API key\n.*QED_API_KEY/);
+  }));
+
 it('adds equal lines as separate events', () =>
   withMemoryServer(async (log) => {
     const lines = Array.from({ length: 10 }, () => 'add_log same line');

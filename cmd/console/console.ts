@@ -156,6 +156,7 @@ async function execute(line: string, client: Client, context: ProcessContext): P
 function reportError(error: unknown, context: ProcessContext): void {
   const { status, message } = checkFromError('command', error);
   context.err(`${status === 'failed' ? 'rejected' : 'error'}: ${message}`);
+  if (error instanceof QedError && error.hint !== undefined) context.err(`  ${error.hint}`);
   if (!context.isStdinTerminal) context.exit(VERDICT_EXIT_CODES[status]);
 }
 
