@@ -9,7 +9,6 @@ import { openStateMachine } from '../open-state-machine.ts';
 import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import { TABLES } from '../../features/tables.ts';
 import { add, leafFiles, MEMORY, open, progress, rootOf } from './open-hyper.suite.ts';
-import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 it('loads the image, and rebuilds if it is corrupt or from another log', async () => {
   await withTempDir(async (dir) => {
@@ -95,7 +94,7 @@ describe('with little memory', () => {
     path = mkdtempSync(join(tmpdir(), 'qed-test-'));
     const { log } = await open(disk, path, MEMORY);
     const inMemory = await openStateMachine({ tables: TABLES, store: openMemoryStore(), hash: nativeHash });
-    for (const seed of seedList(2, 0)) {
+    for (let seed = 0; seed < 2; seed++) {
       last.push(...(await add(log, 5, seed)));
       await add(inMemory, 5, seed);
       expect(rootOf(log)).toBe(rootOf(inMemory));
