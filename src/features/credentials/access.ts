@@ -64,7 +64,7 @@ export function createAccess(node: Node, local: () => Access): () => Access {
       isRemoved: failure === 'node-removed' || failure === 'engine-mismatch',
       barrier,
       resolve,
-    } satisfies Required<Access>;
+    } satisfies Required<Omit<Access, 'keyHint'>>;
   };
 }
 
