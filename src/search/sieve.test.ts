@@ -157,9 +157,11 @@ it.each([
   expect(missesOf(mutant)).not.toEqual([]);
 });
 
-function randomQuery(random: Random): string {
-  if (random.chance(0.6)) return `(${random.pick(TERMS)})`;
-  return `(${randomQuery(random)}${random.pick([' ', ' OR ', ' -'])}${randomQuery(random)})`;
+/** The parser limits the nesting. */
+function randomQuery(random: Random, depthLeft = 8): string {
+  if (depthLeft === 0 || random.chance(0.6)) return `(${random.pick(TERMS)})`;
+  const operand = () => randomQuery(random, depthLeft - 1);
+  return `(${operand()}${random.pick([' ', ' OR ', ' -'])}${operand()})`;
 }
 
 it('changes neither the result of a random query nor the counts of its near misses', () => {
