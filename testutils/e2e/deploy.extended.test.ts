@@ -8,7 +8,7 @@ import { ROOT } from '../project/sources.ts';
 it('generated keys are excluded from git, the npm package and the image', () =>
   withTempDir(async (directory) => {
     await Promise.resolve();
-    for (const name of ['deploy', 'scripts', 'package.json', '.gitignore'])
+    for (const name of ['deploy', 'scripts', 'package.json', 'package-lock.json', '.gitignore'])
       cpSync(join(ROOT, name), join(directory, name), { recursive: true });
     mkdirSync(join(directory, 'deploy', 'keys'), { recursive: true });
     for (const name of ['keys/log_key.pem', 'keys/log_key.pem.pub', '.env', '.env.nodes'])
