@@ -1,3 +1,4 @@
+import { randomSeed } from '../../src/state/request.ts';
 import { SCENARIOS, simulate } from './simulate.ts';
 
 it('loses and resurrects no payload, with more seeds', async () => {
@@ -9,8 +10,15 @@ it.each(SCENARIOS)('loses and resurrects no payload in the scenario %s', async (
     expect([seed, await simulate(seed, { scenario })]).toEqual([seed, undefined]);
 });
 
-it('repeats a run exactly', async () => {
+it('repeats a run exactly, whatever the process did before', async () => {
   const traces: string[][] = [[], []];
-  for (const lines of traces) await simulate(0, { trace: (line) => lines.push(line) });
+  for (const lines of traces) {
+    await simulate(0, {
+      trace: (line) => lines.push(line),
+      // The names of the objects depend on every random byte of the run.
+      mutate: (world) => () => lines.push(...world.bucket.content.keys()),
+    });
+    randomSeed();
+  }
   expect(traces[1]).toEqual(traces[0]);
 });

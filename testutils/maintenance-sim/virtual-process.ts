@@ -5,6 +5,7 @@ import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers/promises';
 import { virtualClock, type VirtualClock } from '../fakes/virtual-clock.ts';
+import { refillSeeds } from '../fixtures/constant-seeds.ts';
 import { type Random } from '../fixtures/random.ts';
 
 export interface VirtualProcess {
@@ -44,10 +45,13 @@ export function virtualProcess(random: Random): VirtualProcess {
   replace(performance, 'now', () => skipped + clock.now());
   replace(Date, 'now', () => START + Math.floor(skipped + clock.now()));
   replace(crypto, 'randomBytes', (length: number) => Buffer.from(random.bytes(length)));
-  replace(globalThis.crypto, 'getRandomValues', (bytes: Uint8Array) => {
+  function fill(bytes: Uint8Array): Uint8Array {
     bytes.set(random.bytes(bytes.length));
     return bytes;
-  });
+  }
+  // Otherwise the run would begin with the bytes that earlier code left in the pool.
+  refillSeeds(fill);
+  replace(globalThis.crypto, 'getRandomValues', fill);
   // The original completes in the thread pool.
   replace(crypto.subtle, 'digest', (_algorithm: string, bytes: Uint8Array) =>
     Promise.resolve(crypto.createHash('sha256').update(bytes).digest()),
@@ -60,6 +64,7 @@ export function virtualProcess(random: Random): VirtualProcess {
     restore() {
       for (const one of undo) one();
       syncBuiltinESMExports();
+      refillSeeds();
     },
   };
 }
