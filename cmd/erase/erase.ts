@@ -8,6 +8,7 @@ import { apiOptions, parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
+import { hasCode } from '../../src/base/errors.ts';
 import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { openSession, type Client } from '../../src/client/client.ts';
@@ -117,9 +118,18 @@ function submitErasure(
 }
 
 async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessContext): Promise<void> {
-  const { tenant } = readCredential(flags['api-key'], flags.tenant);
+  const { secret, tenant } = readCredential(flags['api-key'], flags.tenant);
   const owner = tenantName(tenant) ?? 'the default tenant';
+  const { client: reader } = await connect(
+    { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined },
+    context,
+  );
+  if (flags.verify && (await hasNoEvent(reader, tenant, ranges)))
+    throw usage(`${owner} has no client event in versions ${formatRanges(ranges)}`, {
+      hint: `No erasure was logged. To see the tenants of the events, run qed search --since ${ranges[0]![0]} --until ${ranges.at(-1)![1]}, then pass --tenant.`,
+    });
   const { json, text, exitCode } = await submitErasure(flags, ranges, context, {
+    client: reader,
     origin: (client) => originOfVersions(flags, client),
     isApplied: (ignored, client) => areErased(client, tenant, ranges, ignored),
   });
@@ -143,6 +153,32 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   if (archived === false || locked) context.exit(EXIT_INCOMPLETE);
   if (exitCode !== 0) context.exit(exitCode);
   print(context, flags.json, json, [...lines, text].join('\n'));
+}
+
+/**
+ * An erasure is permanent even if it erases nothing. Only a proven absence prevents it, so neither
+ * a key without the scope read nor an outage of the witnesses does.
+ */
+async function hasNoEvent(
+  client: Client,
+  tenant: TenantOption | undefined,
+  ranges: Ranges,
+): Promise<boolean> {
+  try {
+    for (const [from, to] of ranges)
+      for await (const _ of client.find([], {
+        tenant: tenant ?? null,
+        from,
+        to,
+        limit: 1,
+        digestsOnly: true,
+      }))
+        return false;
+    return true;
+  } catch (error) {
+    if (hasCode(error, 'forbidden', 'cosignatures-missing')) return false;
+    throw error;
+  }
 }
 
 /** Never the standby origin, because a recovery reuses the versions that it has lost. */

@@ -51,10 +51,14 @@ it('exits with 0 only if every named version is erased', () =>
       );
       return [exitCode, /versions (\S+) were not erased/.exec(out)?.[1]];
     }
-    expect(await run('--version 1-2')).toEqual([2, '1-2']);
+    // These would erase nothing, so they must not leave an erasure in the log.
+    expect(await run('--version 1-2')).toEqual([64, undefined]);
+    expect(await run('--version 1-3 --tenant typo')).toEqual([64, undefined]);
+    expect(await run('--version 0,3 --tenant acme')).toEqual([64, undefined]);
+    expect(api.node.reader.version).toBe(3);
     expect(await run('--version 1-3 --tenant acme')).toEqual([2, '3']);
     expect(await run('--version 1-2 --tenant acme')).toEqual([0, undefined]);
-    expect(await run('--version 1-3 --tenant typo')).toEqual([2, '1-3']);
+    expect(await run('--version 1-2 --tenant acme')).toEqual([0, undefined]);
   }));
 
 it('rejects invalid erasures and logs nothing', () =>
