@@ -147,10 +147,16 @@ function readConnection(flags: ConnectionFlags, context: ProcessContext) {
   const endpoints = readEndpoints(flags.endpoint);
   const deadlineMs = readSeconds(flags.timeout, '--timeout');
   const { transport, close } = proxyAwareTransport({ ca: readCa(flags['tls-ca']), insecure: flags.insecure });
-  context.defer(close);
+  let isClosed = false;
+  context.defer(() => {
+    isClosed = true;
+    return close();
+  });
+  // Closing resets the requests that run in the background, and nothing retries them.
+  const notify = (text: string) => (isClosed ? undefined : context.err(text));
   // Scripts that use --json may treat any stderr output as a failure.
   const isQuiet = flags.json && !context.isTerminal;
-  const waiting = { endpoints, timeoutMs: deadlineMs, notify: context.err };
+  const waiting = { endpoints, timeoutMs: deadlineMs, notify };
   return {
     ...readScope(flags),
     endpoints,

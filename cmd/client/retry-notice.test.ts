@@ -1,4 +1,9 @@
+import { once } from 'node:events';
+import { createServer, request as forward } from 'node:http';
+import { type AddressInfo } from 'node:net';
 import { type Transport } from '../../src/client/transport/transport.ts';
+import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { withRetryNotice } from './retry-notice.ts';
 
 const [one, two] = ['http://127.0.0.1:1', 'http://127.0.0.1:2'];
@@ -89,3 +94,32 @@ it('reports a slow request, but not a long poll that began earlier', async () =>
   );
   expect(notices).toEqual([expect.stringContaining(`${two} has not responded for 2 s`)]);
 });
+
+it('does not report the requests that the end of a command interrupts', () =>
+  withMemoryServer(async ({ url, vkey }) => {
+    let interrupted: Promise<unknown> | undefined;
+    const proxy = createServer((request, response) => {
+      const { method, headers } = request;
+      if (request.url === '/info/shards') interrupted = once(response, 'close');
+      else
+        request.pipe(
+          forward(url + request.url!, { method, headers }, (reply) =>
+            reply.pipe(response.writeHead(reply.statusCode!, reply.headers)),
+          ),
+        );
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    try {
+      const flags = ['--event', 'paid', '--tenant', 'acme', '--vkey', vkey, '-k', API_KEY, '-e'];
+      await runQed(['client', 'add', ...flags, url]);
+      const errors: string[] = [];
+      const endpoint = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+      const { exitCode } = await runQed(['client', 'membership', ...flags, endpoint], {
+        err: (line) => errors.push(line),
+      });
+      expect([exitCode, await interrupted]).toEqual([0, []]);
+      expect(errors).toEqual([expect.stringMatching(/^Verify: OK/)]);
+    } finally {
+      proxy.close();
+    }
+  }));
