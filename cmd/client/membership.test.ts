@@ -44,6 +44,22 @@ it("finds the displayed digest of a tenant's event, but only in that tenant", ()
     expect((await runClient(['verify', tlog, ...other])).exitCode).toBe(1);
   }));
 
+it("does not report a tenant's saved proof as false if the tenant is omitted", () =>
+  withMemoryServer(async ({ url, vkey, directory }) => {
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+    await client.add('paid', { tenant: 'acme' });
+    const file = join(directory, 'proof.json');
+    const verify = (...flags: string[]) => runClient(['verify', file, '--vkey', vkey, ...flags]);
+    for (const event of ['paid', 'absent']) {
+      writeFileSync(file, await (await client.membership(event, { tenant: 'acme' })).save());
+      const { exitCode, err } = await verify('--event', event);
+      expect([exitCode, err]).toEqual([2, expect.stringContaining('is for the tenant "acme"')]);
+    }
+    const withKey = ['--tenant', 'acme', '--tenant-key', encodeHex((await client.tenantKey('acme')).key)];
+    expect((await verify('--event', 'absent', ...withKey)).exitCode).toBe(0);
+    expect((await verify('--event', 'paid', ...withKey)).exitCode).toBe(1);
+  }));
+
 it('does not report a displayed digest as absent', () =>
   withMemoryServer(async ({ url, vkey, directory }) => {
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });

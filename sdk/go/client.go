@@ -307,6 +307,9 @@ func (c *Client) Membership(ctx context.Context, event []byte) (*Membership, err
 		return nil, err
 	}
 	saved := map[string]any{"eventDigest": digest, "version": signed.Snapshot.Version}
+	if tenant.name != "" {
+		saved["tenantName"] = tenant.name
+	}
 	found.Proof, err = c.savedProof(ctx, "membership", saved, signed, savedResponse{Response: response})
 	if err != nil {
 		return nil, err

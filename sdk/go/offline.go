@@ -176,9 +176,14 @@ func (v Verifier) Incremental(proof []byte) (*Incremental, error) {
 
 // Membership verifies a saved proof of the event's presence or absence. Check Exists.
 func (v Verifier) Membership(proof, event []byte) (*Membership, error) {
-	f := v.open(proof, "membership", "eventDigest", "version")
+	f := v.open(proof, "membership", "eventDigest", "version", "tenantName?")
 	tenant, err := v.Tenant.withKey()
 	f.record(err)
+	if name, isBlinded := f.request["tenantName"]; isBlinded {
+		if name := f.text(name); tenant.name == "" {
+			f.record(fail("tenant-unproven", "the proof is for the tenant %.80q, but none was specified", name))
+		}
+	}
 	digest, err := tenant.lookupDigest(event)
 	f.record(err)
 	found, err := membershipOf(f.membership(f.fields(f.nextResponse(), membershipFields...)), digest, f.head)

@@ -214,6 +214,9 @@ func TestMembershipChecksTheTenant(t *testing.T) {
 	if _, err := (Verifier{VKey: log[1], Tenant: config.Tenant}).Membership(found.Proof, own); CodeOf(err) != "tenant-unproven" {
 		t.Errorf("offline: %v", err)
 	}
+	if _, err := (Verifier{VKey: log[1]}).Membership(found.Proof, own); CodeOf(err) != "tenant-unproven" {
+		t.Errorf("offline, without the tenant: %v", err)
+	}
 }
 
 func TestWhitespaceAroundTheKey(t *testing.T) {

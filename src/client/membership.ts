@@ -103,7 +103,11 @@ async function fetchMembership(
   const query = membershipQuery(eventDigest, version, session.trust ? session.primitives.hash : 'unverified');
   const { result, pinned, inputs } = await runQuery(session, query);
   const { signedSnapshot, cosigned = signedSnapshot } = pinned;
-  const request = { eventDigest: encodeHex(eventDigest), version: result.queryVersion };
+  const request = {
+    eventDigest: encodeHex(eventDigest),
+    version: result.queryVersion,
+    tenantName: tenant?.name,
+  };
   const checks = [...pinned.checks, membershipCheck(result), ...unprovenTenant(result.exists, tenant)];
   return {
     ...result,

@@ -431,6 +431,8 @@ class Client:
         proof, state = read_membership(response), accepted.signed.snapshot
         check_membership(proof, digest, state)
         request = {**query, "version": state.version if version is None else version}
+        if resolved:
+            request["tenantName"] = resolved.name
         saved = self._session.save("membership", request, accepted, [response], deadline)
         found = membership_of(digest, proof.entry, accepted.signed, version)
         if resolved and proof.entry and found.exists:

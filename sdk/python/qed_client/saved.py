@@ -25,6 +25,7 @@ from .proofs import (
     read_nullable,
     read_number,
     read_object,
+    read_text,
 )
 from .query import Labels, Query, clauses_of, has_tenant, run_query
 from .receipts import (
@@ -155,7 +156,11 @@ class Verifier:
     ) -> Membership:
         digest = lookup_digest(payload, self._tenant)
         with self._read(proof, "membership") as file:
-            request = read_object(file.request, "eventDigest", "version")
+            request = read_object(file.request, "eventDigest", "version", optional=["tenantName"])
+            if "tenantName" in request:
+                name = read_text(request["tenantName"])
+                message = f"the proof is for the tenant {name!r}, but none was specified"
+                require(self._tenant is not None, "tenant-unproven", message)
             _check_request(request["eventDigest"] == digest.hex())
             response = read_membership(read_object(file.response(), *MEMBERSHIP))
             check_membership(response, digest, file.head.snapshot)

@@ -301,6 +301,8 @@ class LiveTest(unittest.TestCase):
         offline = Verifier(vkey=vkey, tenant=tenant)
         self.assert_code("unauthorized", lambda: public.membership("foreign"))
         self.assert_code("tenant-unproven", lambda: offline.membership(own.proof, "own"))
+        unscoped = Verifier(vkey=vkey)
+        self.assert_code("tenant-unproven", lambda: unscoped.membership(own.proof, "own"))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_lagging_node_does_not_hide_the_tenant_secret(self) -> None:

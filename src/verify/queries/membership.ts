@@ -12,13 +12,21 @@ import {
 import {
   parseMembership,
   readDigest,
+  readFields,
   readNumber,
+  readText,
   type SignedMembership,
   object,
 } from '../../protocol/proofs/proof.ts';
 import { checkMembership } from '../../protocol/proofs/verify.ts';
 import { membershipCheck, unprovenTenant } from '../checks.ts';
-import { alreadyBlinded, expectedDigest, type SavedContext, type SavedQuery } from '../saved/kind.ts';
+import {
+  alreadyBlinded,
+  expectedDigest,
+  tenantOmitted,
+  type SavedContext,
+  type SavedQuery,
+} from '../saved/kind.ts';
 import { type Query } from './query.ts';
 
 export interface ProvenMembership extends SignedMembership {
@@ -74,22 +82,18 @@ export function* savedMembership(
   json: unknown,
   { expected, hash }: SavedContext,
 ): SavedQuery<SavedMembership> {
+  const { tenantName, ...request } = readFields(json, 'request');
   const { eventDigest: digest, version } = object('request', {
     eventDigest: readDigest,
     version: readNumber,
-  })(json);
+  })(request);
+  const name = tenantName === undefined ? undefined : readText(tenantName, 'tenantName');
   if (expected.tenant !== undefined && expected.eventDigest && equalBytes(digest, expected.eventDigest))
     throw alreadyBlinded();
   const wanted = expectedDigest(hash, expected) ?? digest;
-  // A file does not say whether its digest is blinded.
-  if (expected.tenant === undefined && !equalBytes(wanted, digest))
-    throw new QedError(
-      'query-mismatch',
-      `the proof is about event ${encodeHex(digest)}, not ${encodeHex(wanted)}`,
-      {
-        hint: "Check the event. If it is a tenant's, specify that tenant and its key, as with --tenant and --tenant-key.",
-      },
-    );
+  // Without the tenant's key, a blinded digest can neither match an event nor contradict it.
+  if (name !== undefined && expected.tenant === undefined && !equalBytes(wanted, digest))
+    throw tenantOmitted({ name });
   const found = yield* membershipQuery(wanted, expected.version ?? version, hash);
   return {
     content: { kind: 'membership', ...found, time: found.proof.entry?.time ?? null },

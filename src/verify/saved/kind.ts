@@ -75,7 +75,7 @@ export function readTenant(hash: Hash, json: unknown): Tenant | undefined {
 }
 
 /** An intact file of a named tenant neither proves nor contradicts a request without a tenant. */
-export function tenantOmitted({ name }: Tenant): QedError {
+export function tenantOmitted({ name }: Pick<Tenant, 'name'>): QedError {
   return new QedError(
     'tenant-unproven',
     `could not verify: the file is for the tenant ${JSON.stringify(name)}, but none was specified`,
@@ -97,6 +97,9 @@ export function expectedDigest(hash: Hash, { eventDigest, tenant }: Expected): U
   throw new QedError(
     'tenant-key-missing',
     "cannot verify the membership of a tenant's event without the tenant key",
+    {
+      hint: 'Specify an API key that is bound to the tenant, or its last part, after "~", as with --tenant-key.',
+    },
   );
 }
 
