@@ -9,7 +9,8 @@ function run(running: readonly string[], ...flags: string[]) {
     const role = ROLES[new URL(url).port]!;
     if (!running.includes(role))
       return Promise.reject(Object.assign(new Error('refused'), { code: 'ECONNREFUSED' }));
-    const bytes = Buffer.from(JSON.stringify({ role, health: 'ready' }));
+    const verified = { version: 7, checkpoint: 'a signed note' };
+    const bytes = Buffer.from(JSON.stringify({ role, health: 'ready', verified }));
     return Promise.resolve({ status: 200, headers: {}, bytes });
   };
   return runCommand(status, ['status', ...flags], { network: { transport } });
@@ -20,6 +21,10 @@ it('requires all three roles by default', async () => {
   const { err, exitCode } = await run(['auditor', 'publisher']);
   expect(exitCode).toBe(2);
   expect(err).toMatch(/^http:\/\/127.0.0.1:18200: cannot reach an agent.*\n.*--agent-endpoint\.\n$/);
+});
+
+it('shows the verified version without its signed note', async () => {
+  expect((await run(['auditor'])).out).toMatch(/^ {2}verified {2}version 7$/m);
 });
 
 it('requires exactly the named agents', async () => {

@@ -212,7 +212,9 @@ it('respects holds and the minimum age, resumes, and proves the erasures of all 
     expect([held.exitCode, existsSync(file)]).toEqual([2, false]);
     await postAs(api, 'admin', '/retention', { hold: false });
     // By the log's clock, the second event is still too young.
-    expect((await erase(undefined, 'admin')).out).toMatch(/^Erased 1 .*has not reached the minimum age/s);
+    expect((await erase(undefined, 'admin')).out).toMatch(
+      /^Erased 1 .*has not reached the minimum age, and will at \d{4}-\d\d-\d\dT/s,
+    );
     clock.lagMs = 0;
     await add('young alice');
     const { exitCode, out } = await erase(undefined, 'admin');
