@@ -1,6 +1,7 @@
 // Compares numbers by their text, because a double cannot tell 64-bit identifiers apart.
 
-const DECIMAL = /^([+-]?)(\d+)(?:\.(\d+))?(?:e([+-]?\d+))?$/i;
+/** One side of the point may lack digits, as in `load=.5` or a sentence that ends in `500.` */
+const DECIMAL = /^([+-]?)(?=\.?\d)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i;
 
 export function isDecimal(text: string): boolean {
   return DECIMAL.test(text);
