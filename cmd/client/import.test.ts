@@ -12,6 +12,8 @@ import {
 import { rulesCommand } from '../rules/rules.ts';
 import { exportedEntries } from '../../testutils/adversarial/exported.ts';
 import { fieldOf } from '../../src/base/json.ts';
+import { httpTransport } from '../../src/client/transport/transport-node.ts';
+import { type Transport } from '../../src/client/transport/transport.ts';
 
 const withEmptyLog = useMemoryServer();
 
@@ -32,6 +34,23 @@ async function exportOf(log: MemoryServer): Promise<string> {
 async function eventsOf(log: MemoryServer): Promise<unknown[]> {
   return exportedEntries(await exportOf(log)).filter((entry) => fieldOf(entry, 'kind') === 0);
 }
+
+it('after a lost response, advises --resume and not an idempotency key, which it does not take', () =>
+  withMemoryServer(async ({ url, vkey, directory }) => {
+    const input = join(directory, 'input');
+    writeFileSync(input, 'one\ntwo\n');
+    const args = `import ${input} -e ${url} -k ${API_KEY} --vkey ${vkey}`.split(' ');
+    const configHome = join(directory, 'config');
+    const transport: Transport = async (method, ...rest) => {
+      const response = await httpTransport(method, ...rest);
+      if (!rest[0].includes('/events') || method !== 'POST') return response;
+      throw Object.assign(new Error('socket hang up'), { code: 'ECONNRESET' });
+    };
+    const { err } = await runQed([...args, '--timeout', '1'], { configHome, network: { transport } });
+    expect(err).toMatch(/may or may not have been logged.*continue with --resume/s);
+    expect(err).not.toContain('idempotency');
+    expect((await runQed([...args, '--resume'], { configHome })).out).toContain('versions 0 to 1');
+  }));
 
 it('imports a directory, and resumes after an invalid record without duplicates', () =>
   withMemoryServer(async (log) => {
