@@ -125,7 +125,7 @@ it.each<[string, Proxy]>([
   ['key create new --scope read', { request: { name: 'new', scopes: ['admin'] } }],
   ['key create new --scope read', { response: { key: KEY } }],
   ['erase --version 0 --reason r', { request: { ranges: [[1, 1]], reason: 'r' }, response: { ignored: [] } }],
-  ['erase --version 0 --reason r --tenant acme', { response: { ignored: [] } }],
+  ['erase --version 0-1 --reason r', { response: { ignored: [] } }],
 ])('does not confirm %s if it is altered: %j', (line, proxy) =>
   withLog(async (api) => {
     const { exitCode, out, err } = await qed(api, line, proxy);

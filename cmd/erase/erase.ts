@@ -8,7 +8,7 @@ import { apiOptions, parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
-import { hasCode } from '../../src/base/errors.ts';
+import { QedError } from '../../src/base/errors.ts';
 import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { openSession, type Client } from '../../src/client/client.ts';
@@ -156,8 +156,8 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
 }
 
 /**
- * An erasure is permanent even if it erases nothing. Only a proven absence prevents it, so neither
- * a key without the scope read nor an outage of the witnesses does.
+ * An erasure is permanent even if it erases nothing. Only a proven absence prevents it: a key
+ * without the scope read, an outage of the witnesses or a damaged segment does not.
  */
 async function hasNoEvent(
   client: Client,
@@ -176,8 +176,9 @@ async function hasNoEvent(
         return false;
     return true;
   } catch (error) {
-    if (hasCode(error, 'forbidden', 'cosignatures-missing')) return false;
-    throw error;
+    if (!(error instanceof QedError) || error.kind === 'verification' || error.code === 'unreachable')
+      throw error;
+    return false;
   }
 }
 

@@ -70,13 +70,14 @@ export class Model {
     reason: string,
     writer: string,
     tenant: Tenant,
-  ): 'rejected' | 'partial' | 'erased' {
-    this.#useTenant(tenant, writer);
+  ): 'not sent' | 'rejected' | 'partial' | 'erased' {
     const named = versions.map((version) => this.events[version]!);
+    const own = named.filter((one) => one.kind === 'client' && one.tenant === tenant);
+    if (own.length === 0) return 'not sent';
     if (this.#isHeld(tenant) || named.some(({ day }) => day + this.#minimumAge(tenant) > this.day))
       return 'rejected';
     const version = this.appendSystem('erasure', writer, tenant);
-    const covered = named.filter((one) => one.kind === 'client' && one.tenant === tenant && one.isStored);
+    const covered = own.filter((one) => one.isStored);
     for (const event of covered) event.erasure ??= { version, reason, writer, day: this.day };
     return covered.length === named.length ? 'erased' : 'partial';
   }

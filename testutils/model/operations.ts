@@ -103,7 +103,8 @@ export async function erase(context: Context): Promise<void> {
   const line = `erase --version ${first.version}-${versions.at(-1)} --reason ${reason}`;
   const { exitCode, out, err } = await runAdmin(context, eraseCommand, line, tenant);
   const expected = model.erase(versions, reason, WRITER, tenant);
-  if (expected === 'rejected') assert.match(err, /hold|minimum age/);
+  if (expected === 'not sent') assert.match(err, /has no client event/);
+  else if (expected === 'rejected') assert.match(err, /hold|minimum age/);
   else assert.match(out + err, /is in the archive/);
   assert.equal(exitCode === 0, expected === 'erased', out + err);
 }
