@@ -935,17 +935,20 @@ describe('membership probes', () => {
     expect(at.alerts).toMatchObject([{ kind: 'outage', subject: 'log: presence probes' }]);
   });
 
+  const old = batches([1], { shared: 99 });
   it.each<[string, (digest: Uint8Array) => unknown]>([
-    ['an old snapshot', (digest) => signedLog(batches([1], { shared: 99 })).membership(digest)],
+    ['an old snapshot', (digest) => signedLog(old).membership(digest)],
     ['an error', () => Promise.reject(new QedError('busy', 'not now'))],
   ])('repeat a query that the log evades with %s', async (_name, evade) => {
     const at = world();
     let hidden: Uint8Array | undefined;
-    let evaded = 0;
+    let [evaded, answered] = [0, 0];
     at.lies = {
       membership(digest) {
         const truth = log.membership(digest);
-        if (truth.exists) hidden ??= digest;
+        // The old snapshot would be an honest answer for its only event.
+        if (truth.exists && !equalBytes(digest, old[0]![0]!)) hidden ??= digest;
+        if (truth.exists && !hidden) answered += 1;
         if (!hidden || !equalBytes(hidden, digest)) return Promise.resolve(truth);
         evaded += 1;
         at.skewMs += 5_000;
@@ -953,8 +956,8 @@ describe('membership probes', () => {
       },
     };
     const ends = await client(at);
-    await until('a result', async () => evaded > 5 || (await ends('presence')) > 0);
-    expect(await ends('presence')).toBe(0);
+    await until('a result', async () => evaded > 5 || (await ends('presence')) > answered);
+    expect(await ends('presence')).toBe(answered);
     expect(at.alerts).toMatchObject([{ kind: 'outage', subject: 'log: presence probes' }]);
   });
 
