@@ -1,0 +1,246 @@
+// The requests and responses of the node's search routes, with the parsers that clients use.
+// Everything in a response is the node's word, except what a client verifies in `proof`.
+import { LIST_ENTRIES_MAX, parseSelection, type SignedList } from '../protocol/proofs/list-proof.ts';
+import { type PageEncoding } from '../protocol/proofs/page-events.ts';
+import {
+  list,
+  malformed,
+  nullable,
+  object,
+  oneOf,
+  readFields,
+  readNumber,
+  text,
+} from '../protocol/proofs/proof.ts';
+import { type TimeCounts } from './folds.ts';
+
+/** Both take their parameters in the URL of a GET, or as the JSON body of a POST. */
+export const SEARCH_PATH = '/search';
+export const STATS_PATH = '/search/stats';
+
+/** Raised whenever a valid query can select other events than before. */
+export const LANGUAGE_VERSION = 1;
+
+export const PAGE_EVENTS_DEFAULT = 50;
+export const PAGE_EVENTS_MAX = LIST_ENTRIES_MAX;
+export const BY_FIELDS_MAX = 16;
+export const TOP_DEFAULT = 10;
+export const TOP_MAX = 10_000;
+export const BUCKETS_MAX = 1_000;
+export const FIELD_NAMES_MAX = 1_000;
+export const NOTES_MAX = 64;
+export const CURSOR_CHARS_MAX = 256;
+export const TIMEOUT_MS_DEFAULT = 10_000;
+export const TIMEOUT_MS_MAX = 60_000;
+
+/** What selects the matches, which are always client events with a readable payload. */
+export interface SearchParameters {
+  /** The query. Default: every event. */
+  readonly q?: string | undefined;
+  /** The empty string is the default tenant. Default: all that the credential may read. */
+  readonly tenant?: string | undefined;
+  /** Inclusive: an age such as `1h`, a timestamp, a UTC day or Unix milliseconds. */
+  readonly since?: string | number | undefined;
+  readonly until?: string | number | undefined;
+  /** The time that the range, the histogram and `sort` refer to. Default: `event`. */
+  readonly time?: 'event' | 'log' | undefined;
+  /** The first and last version. */
+  readonly from?: number | undefined;
+  readonly to?: number | undefined;
+  /** The version of the snapshot, which fixes the events and the rules. Default: the latest. */
+  readonly at?: number | undefined;
+  /** How long the node may search. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface PageParameters extends SearchParameters {
+  /** Equal times are in the order of their versions. Default: `version`. */
+  readonly sort?: 'version' | 'time' | undefined;
+  /** Default: `desc`, newest first. */
+  readonly order?: 'asc' | 'desc' | undefined;
+  readonly limit?: number | undefined;
+  /** The `next` of the previous page. The parameters that select and sort must be the same. */
+  readonly cursor?: string | undefined;
+  /** Adds `proof` to the page. */
+  readonly proofs?: boolean | undefined;
+  /** The encoding of `proof`. With `compact`, only the proof has the payloads and labels. */
+  readonly encoding?: PageEncoding | undefined;
+}
+
+export interface StatsParameters extends SearchParameters {
+  /** The fields whose most frequent values to count. */
+  readonly by?: readonly string[] | undefined;
+  /** How many values of each. */
+  readonly top?: number | undefined;
+  /** Adds a histogram with at most this many buckets. */
+  readonly buckets?: number | undefined;
+  /** Adds the field names of the scope. */
+  readonly fields?: boolean | undefined;
+}
+
+/** The events of the scope that may match but could not be searched, by cause. */
+export interface Unsearched {
+  readonly erased: number;
+  readonly expired: number;
+  /** Logged as a digest only. */
+  readonly notStored: number;
+  /** The node should have the payload, but lacks it. The result is incomplete. */
+  readonly withheld: number;
+  /** Readable, but truncated where the query would be decided. */
+  readonly undecided: number;
+}
+
+export const NOTHING_UNSEARCHED: Unsearched = {
+  erased: 0,
+  expired: 0,
+  notStored: 0,
+  withheld: 0,
+  undecided: 0,
+};
+
+/** A likely mistake in the query. It can quote events, so escape it for display. */
+export interface NodeNote {
+  readonly kind: string;
+  readonly message: string;
+  /** The query to run instead, if there is one. */
+  readonly query: string | null;
+}
+
+/** The members of both responses. */
+export interface SearchResponse {
+  /** The version of the snapshot. Null if the log is empty. */
+  readonly at: number | null;
+  /** The node's `LANGUAGE_VERSION`. */
+  readonly language: number;
+  /** A page by version counts only the versions that it covers, so such pages add up. */
+  readonly unsearched: Unsearched;
+  readonly notes: readonly NodeNote[];
+}
+
+/** A match as it is sent. A client that verifies reads `proof` instead. */
+export interface MatchJson {
+  readonly version: number;
+  /** Null for the default tenant. */
+  readonly tenant: string | null;
+  /** When it happened according to its payload, in Unix milliseconds. */
+  readonly eventTime: number;
+  /** When it was logged. */
+  readonly time: number;
+  readonly labels?: readonly string[];
+  /** The exact payload: as text, or else in base64. */
+  readonly event?: string;
+  readonly eventBase64?: string;
+  /** The payload again, if it is a JSON object or array. */
+  readonly json?: unknown;
+}
+
+export interface PageJson extends SearchResponse {
+  /** Fewer than `limit` only at the end, at the timeout, or at the size limit of a response. */
+  readonly events: readonly MatchJson[];
+  /** The cursor of the next page. Only null means that there are no more matches. */
+  readonly next: string | null;
+}
+
+/** A page that was requested with `proofs`. Well-formed, but not verified. */
+export interface ProvenPage extends Omit<PageJson, 'events'> {
+  /** The matches in order, with their inclusion proof in the snapshot. Null if the log is empty. */
+  readonly proof: SignedList | null;
+}
+
+export interface TopValues {
+  /** The most frequent first, and equally frequent ones by value. */
+  readonly values: readonly { readonly value: string; readonly count: number }[];
+  /** The occurrences of all values that are not listed. */
+  readonly other: number;
+  /** The matches without a value. */
+  readonly missing: number;
+  /** True if there were too many values to count: counts may be too low, and values absent. */
+  readonly isApproximate: boolean;
+}
+
+export interface FieldNames {
+  /** With the number of events in the scope and range that have each, the most frequent first. */
+  readonly names: readonly { readonly name: string; readonly count: number }[];
+  /** True if there are more. */
+  readonly isTruncated: boolean;
+}
+
+export interface SearchStats extends SearchResponse {
+  readonly count: number;
+  /** By field. */
+  readonly by: Readonly<Record<string, TopValues>>;
+  /** Null unless requested. */
+  readonly histogram: TimeCounts | null;
+  /** Null unless requested. The query does not narrow them. */
+  readonly fields: FieldNames | null;
+}
+
+/** JSON can spell a lone surrogate, so values and names need not be Unicode. */
+const readString = text(Infinity);
+const readBoolean = oneOf(true, false);
+
+/** Event times can precede 1970. */
+function readTime(json: unknown, what: string): number {
+  if (typeof json === 'number' && Number.isSafeInteger(json)) return json;
+  throw malformed(what, 'is not an integer');
+}
+
+const RESPONSE = {
+  at: nullable(readNumber),
+  language: readNumber,
+  unsearched: object('unsearched', {
+    erased: readNumber,
+    expired: readNumber,
+    notStored: readNumber,
+    withheld: readNumber,
+    undecided: readNumber,
+  }),
+  notes: list(
+    object('a note', { kind: readString, message: readString, query: nullable(readString) }),
+    NOTES_MAX,
+  ),
+};
+
+const readPage = object('the response', {
+  ...RESPONSE,
+  next: nullable(text(CURSOR_CHARS_MAX)),
+  proof: nullable(parseSelection),
+});
+
+/** Drops `events`, so that nothing unverified can pass for a match. Throws `proof-malformed`. */
+export function parseProvenPage(json: unknown): ProvenPage {
+  const { events: _unverified, ...page } = readFields(json, 'the response');
+  return readPage(page);
+}
+
+const readTopValues = object('by', {
+  values: list(object('a value', { value: readString, count: readNumber }), TOP_MAX),
+  other: readNumber,
+  missing: readNumber,
+  isApproximate: readBoolean,
+});
+
+function readBy(json: unknown, what: string): SearchStats['by'] {
+  const fields = Object.entries(readFields(json, what));
+  if (fields.length > BY_FIELDS_MAX) throw malformed(what, `has more than ${BY_FIELDS_MAX} fields`);
+  return Object.fromEntries(fields.map(([field, values]) => [field, readTopValues(values)]));
+}
+
+/** Throws `proof-malformed`. */
+export const parseStats: (json: unknown) => SearchStats = object('the response', {
+  ...RESPONSE,
+  count: readNumber,
+  by: readBy,
+  histogram: nullable(
+    object('histogram', {
+      widthMs: readNumber,
+      buckets: list(object('a bucket', { start: readTime, count: readNumber }), BUCKETS_MAX),
+    }),
+  ),
+  fields: nullable(
+    object('fields', {
+      names: list(object('a field', { name: readString, count: readNumber }), FIELD_NAMES_MAX),
+      isTruncated: readBoolean,
+    }),
+  ),
+});
