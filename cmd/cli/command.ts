@@ -78,6 +78,7 @@ interface Invocation {
 /** What follows `Verify:` in a verdict line. */
 export const STATUS_WORDS = {
   verified: 'OK',
+  partial: 'PARTIAL',
   failed: 'KO (verification failed)',
   incomplete: 'INCOMPLETE',
 } as const;

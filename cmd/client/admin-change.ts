@@ -122,7 +122,10 @@ async function confirmChange<Value, Response extends { readonly version: number 
   nonce: string,
 ): Promise<readonly CheckResult[]> {
   const { version } = response;
-  const found = client.find(`qed:${type.name}`, { tenant: tenant ?? client.tenant ?? null, from: version });
+  const found = client.findByLabel(`qed:${type.name}`, {
+    tenant: tenant ?? client.tenant ?? null,
+    from: version,
+  });
   let logged: Value | undefined;
   const attempts = new Map<number, Value>();
   for await (const one of found) {

@@ -2,7 +2,7 @@
 import { formatSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.ts';
 import { describeVerdict, type Checked, type ClientVerdict } from '../../src/verify/checks.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { type ScopedVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { type ScopedVerdict, type VerdictStatus, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { formatJson, STATUS_WORDS } from '../cli/command.ts';
 
 const FIELD_MEANINGS: ReadonlyMap<string, string> = new Map([
@@ -42,6 +42,8 @@ export interface VerdictFlags {
 
 export const OWN_KEY_NOTE = " (no --trust: used the node's own key)";
 
+const hasPassed = (status: VerdictStatus) => status === 'verified' || status === 'partial';
+
 /** One line on standard error, after the checks that did not pass. */
 export function reportVerdict(
   verdict: ScopedVerdict,
@@ -49,10 +51,10 @@ export function reportVerdict(
   { verbose, trust }: VerdictFlags,
   context: ProcessContext,
 ): void {
-  const checks = verdict.checks.filter(({ status }) => status !== 'verified');
+  const checks = verdict.checks.filter(({ status }) => !hasPassed(status));
   for (const { text } of describeVerdict(verbose ? verdict : { ...verdict, checks, notChecked: [] }))
     context.err(text);
-  const key = trust === undefined && verdict.status === 'verified' ? OWN_KEY_NOTE : '';
+  const key = trust === undefined && hasPassed(verdict.status) ? OWN_KEY_NOTE : '';
   context.err(`Verify: ${STATUS_WORDS[verdict.status]}: ${summary}${key}`);
 }
 
@@ -67,7 +69,7 @@ export function exitWith(
   flags: { readonly verify: boolean },
   context: ProcessContext,
 ): void {
-  if (flags.verify && verdict.status !== 'verified') context.exit(VERDICT_EXIT_CODES[verdict.status]);
+  if (flags.verify && !hasPassed(verdict.status)) context.exit(VERDICT_EXIT_CODES[verdict.status]);
 }
 
 /** Prints a result as JSON, or as fields and a verdict line, and sets the exit code. */

@@ -62,7 +62,10 @@ async function readChain<Value extends WithSalt>(
   type: SystemEvent<Value>,
   tenant: TenantOption | undefined,
 ) {
-  const found = client.find(`qed:${type.name}`, { tenant: tenant ?? client.tenant ?? null, order: 'asc' });
+  const found = client.findByLabel(`qed:${type.name}`, {
+    tenant: tenant ?? client.tenant ?? null,
+    order: 'asc',
+  });
   const values = [];
   for await (const { version, time, writer, event } of found) {
     const what = `the ${type.name} event at version ${version}`;

@@ -54,7 +54,7 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
     what: 'show all events with a label, newest first',
     async run(client, words, context) {
       if (words.length === 0) throw usageError('find');
-      const found = client.find(words.join(' '), { tenant: client.tenant ?? null });
+      const found = client.findByLabel(words.join(' '), { tenant: client.tenant ?? null });
       let count = 0;
       for await (const event of found) {
         context.out(eventLine(event));

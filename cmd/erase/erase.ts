@@ -166,7 +166,7 @@ async function hasNoEvent(
 ): Promise<boolean> {
   try {
     for (const [from, to] of ranges)
-      for await (const _ of client.find([], {
+      for await (const _ of client.findByLabel([], {
         tenant: tenant ?? null,
         from,
         to,

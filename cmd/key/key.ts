@@ -149,7 +149,7 @@ async function findCreation(
 ): Promise<CredentialChange> {
   const { secret } = readCredential(flags['api-key'], undefined);
   const { client } = await connect({ ...flags, 'api-key': secret, tenant: undefined }, context);
-  for await (const { event } of client.find('qed:credential')) {
+  for await (const { event } of client.findByLabel('qed:credential')) {
     const logged = event && credentialEvent.decode(event);
     if (logged?.action === 'create' && logged.name === flags.name) return logged;
   }

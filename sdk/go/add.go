@@ -21,7 +21,7 @@ const unverifiedHint = "The events may or may not be logged. Query their members
 // Event is an event to append.
 type Event struct {
 	Data []byte
-	// Labels are up to 15 strings, such as user:alice, by which Find looks up the event.
+	// Labels are up to 15 strings, such as user:alice, by which FindByLabel looks up the event.
 	Labels []string
 	// Tenant overrides the tenant of the call or client.
 	Tenant Tenant

@@ -32,7 +32,7 @@ type Config struct {
 	// VKey is the log's public key, printed by `qed start`: the shortest trust file.
 	VKey string
 	// AllowIncomplete returns a partly verified result without an error. The caller must then read
-	// Added.Incomplete, Found.Incomplete or LoggedEvent.Payload. A failed check is still an error.
+	// Added.Incomplete, LabelResult.Incomplete or LoggedEvent.Payload. A failed check is still an error.
 	AllowIncomplete bool
 	// Stale reads a node's local state, which may lack acknowledged changes. It works without a
 	// leader, for public proofs and local keys. By default reads are linearizable.

@@ -18,13 +18,13 @@ type FindOptions struct {
 	Ascending bool
 	// Limit is the maximum number of events. 0 means no limit.
 	Limit int
-	// CountOnly proves Found.Count without returning events.
+	// CountOnly proves LabelResult.Count without returning events.
 	CountOnly bool
 	// DigestsOnly does not request payloads.
 	DigestsOnly bool
 	// Tenant overrides the tenant of the client. On a log with tenants, one of them must be set.
 	Tenant Tenant
-	// KeepProof sets Found.Proof. It excludes DigestsOnly.
+	// KeepProof sets LabelResult.Proof. It excludes DigestsOnly.
 	KeepProof bool
 }
 
@@ -48,9 +48,9 @@ func (o FindOptions) interval() (interval, error) {
 	return i, nil
 }
 
-// Found is the verified result of a query. It has all events that carry the labels in the versions
+// LabelResult is the verified result of a query. It has all events that carry the labels in the versions
 // From to To, and says nothing about the payloads of other events.
-type Found struct {
+type LabelResult struct {
 	Events   []LoggedEvent
 	From, To int64
 	// Truncated reports whether Limit ended the query early. Continue with Before: found.From, or in
@@ -70,19 +70,19 @@ type Found struct {
 	Proof []byte
 }
 
-// Find returns the events with a label, or for qed:<type> the system events of that type, and
+// FindByLabel returns the events with a label, or for qed:<type> the system events of that type, and
 // verifies that none in the log's index is omitted. It covers labels only: an event that was logged
 // before a rule, or that the rule could not index, lacks the derived label. To search payloads, use `qed search`.
 //
 // With the code payload-withheld, it returns both a result and an error: the events are proven, but
 // some have the status PayloadWithheld.
-func (c *Client) Find(ctx context.Context, label string, options FindOptions) (*Found, error) {
-	return c.Query(ctx, [][]string{{label}}, options)
+func (c *Client) FindByLabel(ctx context.Context, label string, options FindOptions) (*LabelResult, error) {
+	return c.FindByLabels(ctx, [][]string{{label}}, options)
 }
 
-// Query is like Find for events with a label of every clause: {{"a", "b"}, {"c"}} means
+// FindByLabels is like FindByLabel for events with a label of every clause: {{"a", "b"}, {"c"}} means
 // (a OR b) AND c. Without clauses it selects all client events of the tenant.
-func (c *Client) Query(ctx context.Context, clauses [][]string, options FindOptions) (*Found, error) {
+func (c *Client) FindByLabels(ctx context.Context, clauses [][]string, options FindOptions) (*LabelResult, error) {
 	if options.KeepProof && options.DigestsOnly {
 		return nil, fail("bad-request", "a saved proof requires payloads")
 	}
@@ -103,7 +103,7 @@ func (c *Client) Query(ctx context.Context, clauses [][]string, options FindOpti
 }
 
 // queryLabels does not default to the tenant of the client.
-func (c *Client) queryLabels(ctx context.Context, clauses [][]string, options FindOptions) (*Found, error) {
+func (c *Client) queryLabels(ctx context.Context, clauses [][]string, options FindOptions) (*LabelResult, error) {
 	run, err := newQueryRun(clauses, options, func(tenant Tenant) (keyedTenant, error) {
 		return c.resolveTenant(ctx, tenant)
 	})
@@ -158,7 +158,7 @@ func (c *Client) acceptErasures(ctx context.Context, proof *erasuresProof) error
 }
 
 // List returns the events of all tenants and kinds in the versions from to to, inclusive, as far as
-// they exist. See Find for withheld payloads.
+// they exist. See FindByLabel for withheld payloads.
 func (c *Client) List(ctx context.Context, from, to int64) ([]LoggedEvent, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -199,7 +199,7 @@ func (c *Client) list(ctx context.Context, from, to int64, fresh bool) ([]Logged
 	return events, requireComplete(err, c.allowIncomplete)
 }
 
-// Event returns the event at a version. See Find for withheld payloads.
+// Event returns the event at a version. See FindByLabel for withheld payloads.
 func (c *Client) Event(ctx context.Context, version int64) (*LoggedEvent, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()

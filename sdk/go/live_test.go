@@ -103,7 +103,7 @@ func TestManyEvents(t *testing.T) {
 			versions[one.Version] = true
 		}
 	}
-	found, err := client.Find(ctx, run, FindOptions{})
+	found, err := client.FindByLabel(ctx, run, FindOptions{})
 	must(t, err)
 	if len(versions) != count || len(found.Events) != count {
 		t.Fatalf("%d events were added at %d versions, and %d found", count, len(versions), len(found.Events))
@@ -113,9 +113,9 @@ func TestManyEvents(t *testing.T) {
 			t.Fatalf("an event is not where it was added: %+v", one)
 		}
 	}
-	some, err := client.Find(ctx, run, FindOptions{Limit: 120})
+	some, err := client.FindByLabel(ctx, run, FindOptions{Limit: 120})
 	must(t, err)
-	rest, err := client.Find(ctx, run, FindOptions{Before: some.From, From: found.Events[count-1].Version})
+	rest, err := client.FindByLabel(ctx, run, FindOptions{Before: some.From, From: found.Events[count-1].Version})
 	must(t, err)
 	if some.ReliesOnIndex != IndexCompleteness || !some.Truncated || some.Count != int64(count) || len(some.Events) != 120 || len(rest.Events) != count-120 {
 		t.Errorf("%d and %d events on two pages", len(some.Events), len(rest.Events))
@@ -174,7 +174,7 @@ func TestProofs(t *testing.T) {
 	if absent.Exists || absent.ReliesOnIndex != IndexAbsence {
 		t.Error("an event exists that was never added")
 	}
-	found, err := client.Find(ctx, run, FindOptions{})
+	found, err := client.FindByLabel(ctx, run, FindOptions{})
 	must(t, err)
 	if len(found.Events) != 1 || string(found.Events[0].Data) != run {
 		t.Errorf("%+v", found)
@@ -212,7 +212,7 @@ func TestLoggedOnce(t *testing.T) {
 	must(t, err)
 	again, err := client.Add(ctx, []byte(run), WithLabels(run), WithIdempotencyKey(run+" é"))
 	must(t, err)
-	found, err := client.Find(ctx, run, FindOptions{})
+	found, err := client.FindByLabel(ctx, run, FindOptions{})
 	must(t, err)
 	if first.Version != again.Version || len(found.Events) != 1 || lost.Load() != 4 {
 		t.Errorf("logged at %d and %d, found %d, sent %d times", first.Version, again.Version, len(found.Events), lost.Load())

@@ -257,15 +257,15 @@ func (f *savedFile) withSavedBounds(options FindOptions) FindOptions {
 	return options
 }
 
-// Find is like Query for one label.
-func (v Verifier) Find(proof []byte, label string, options FindOptions) (*Found, error) {
-	return v.Query(proof, [][]string{{label}}, options)
+// FindByLabel is like FindByLabels for one label.
+func (v Verifier) FindByLabel(proof []byte, label string, options FindOptions) (*LabelResult, error) {
+	return v.FindByLabels(proof, [][]string{{label}}, options)
 }
 
-// Query runs Client.Query on the pages of a saved proof. The clauses and options must be those with
+// FindByLabels runs Client.FindByLabels on the pages of a saved proof. The clauses and options must be those with
 // which the proof was saved. Without bounds and a limit, the result comes with the error
 // result-incomplete if those of the file exclude events.
-func (v Verifier) Query(proof []byte, clauses [][]string, options FindOptions) (*Found, error) {
+func (v Verifier) FindByLabels(proof []byte, clauses [][]string, options FindOptions) (*LabelResult, error) {
 	resolve := func(tenant Tenant) (keyedTenant, error) { return tenant.or(v.Tenant).withKey() }
 	run, err := newQueryRun(clauses, options, resolve)
 	if err != nil {

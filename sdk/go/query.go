@@ -15,7 +15,7 @@ type queryRun struct {
 	// limit is the caller's: 0 only counts. A count of several chains scans beyond it.
 	limit, matchesMax, matches int64
 	readers                    []*chainReader
-	found                      Found
+	found                      LabelResult
 	// isCut reports whether a chain has events outside the interval.
 	isCut bool
 }
@@ -53,7 +53,7 @@ func newQueryRun(clauses [][]string, options FindOptions, resolve func(Tenant) (
 		limit:           numberMax,
 		matchesMax:      numberMax,
 		readers:         []*chainReader{{next: &q}},
-		found:           Found{From: q.from, To: q.to, Count: -1, ReliesOnIndex: IndexCompleteness},
+		found:           LabelResult{From: q.from, To: q.to, Count: -1, ReliesOnIndex: IndexCompleteness},
 	}
 	if options.CountOnly {
 		run.limit = 0
@@ -86,8 +86,8 @@ func selectorsOf(clauses [][]string) ([]selector, error) {
 	return chains, validateLabels(labels)
 }
 
-// complete fetches pages until the result is proven. See Client.Find for withheld payloads.
-func (run *queryRun) complete(fetch func(chainQuery) (*chainPage, error)) (*Found, error) {
+// complete fetches pages until the result is proven. See Client.FindByLabel for withheld payloads.
+func (run *queryRun) complete(fetch func(chainQuery) (*chainPage, error)) (*LabelResult, error) {
 	for at := 0; at >= 0; at = slices.IndexFunc(run.readers, (*chainReader).needsPage) {
 		reader := run.readers[at]
 		q := *reader.next
@@ -177,7 +177,7 @@ func (run *queryRun) merge() {
 	}
 }
 
-func (run *queryRun) result() (found *Found, err error) {
+func (run *queryRun) result() (found *LabelResult, err error) {
 	found = &run.found
 	found.Truncated = slices.ContainsFunc(run.readers, func(r *chainReader) bool { return len(r.buffered) > 0 || r.next != nil })
 	switch {

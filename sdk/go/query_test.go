@@ -78,11 +78,11 @@ func TestQueries(t *testing.T) {
 				count = -1
 			}
 			o.KeepProof = true
-			found, err := client.Query(ctx, c.clauses, o)
+			found, err := client.FindByLabels(ctx, c.clauses, o)
 			must(t, err)
 			equal(t, versionsOf(found.Events), want)
 			equal(t, found.Count, count)
-			offline, err := verifier.Query(found.Proof, c.clauses, o)
+			offline, err := verifier.FindByLabels(found.Proof, c.clauses, o)
 			must(t, err)
 			equal(t, offline, found)
 			save(t, "label", found.Proof)
@@ -135,14 +135,14 @@ func TestSavedProofs(t *testing.T) {
 		_, err = v.Incremental(grown.Proof)
 		must(t, err)
 
-		found, err := client.Find(ctx, label, FindOptions{KeepProof: true})
+		found, err := client.FindByLabel(ctx, label, FindOptions{KeepProof: true})
 		must(t, err)
 		if prefix != "" {
 			save(t, "policy-label", found.Proof)
 		}
-		_, err = v.Find(found.Proof, label, FindOptions{})
+		_, err = v.FindByLabel(found.Proof, label, FindOptions{})
 		must(t, err)
-		_, err = v.Find(found.Proof, "x", FindOptions{})
+		_, err = v.FindByLabel(found.Proof, "x", FindOptions{})
 		wantCode(t, err, "index-mismatch")
 	}
 }
@@ -202,10 +202,10 @@ func TestTenants(t *testing.T) {
 	member, err := client.Membership(ctx, data)
 	must(t, err)
 	equal(t, member.Version, added[0].Version)
-	all, err := client.Query(ctx, nil, FindOptions{})
+	all, err := client.FindByLabels(ctx, nil, FindOptions{})
 	must(t, err)
 	equal(t, versionsOf(all.Events), []int64{added[0].Version})
-	found, err := client.Find(ctx, "shared", FindOptions{Tenant: other, KeepProof: true})
+	found, err := client.FindByLabel(ctx, "shared", FindOptions{Tenant: other, KeepProof: true})
 	must(t, err)
 	equal(t, found.Events, []LoggedEvent{{
 		Version: added[1].Version, Time: added[1].Time, EventDigest: added[1].EventDigest, Data: data,
@@ -214,7 +214,7 @@ func TestTenants(t *testing.T) {
 	key, err := client.TenantKey(ctx, other.Name)
 	must(t, err)
 	for code, tenant := range map[string]Tenant{"": {Name: other.Name, Key: key}, "tenant-key-missing": other, "index-mismatch": {}} {
-		_, err = Verifier{VKey: config.VKey, Tenant: tenant}.Find(found.Proof, "shared", FindOptions{})
+		_, err = Verifier{VKey: config.VKey, Tenant: tenant}.FindByLabel(found.Proof, "shared", FindOptions{})
 		wantCode(t, err, code)
 	}
 	_, err = client.Add(ctx, data, WithTenant(Tenant{Name: other.Name, Key: key}))
@@ -226,7 +226,7 @@ func TestTenants(t *testing.T) {
 func TestPayloadAccounting(t *testing.T) {
 	config, ctx := otherLog(t, "QED_TENANTS"), context.Background()
 	config.Tenant = DefaultTenant
-	found, err := connect(t, config).Find(ctx, "accounting", FindOptions{})
+	found, err := connect(t, config).FindByLabel(ctx, "accounting", FindOptions{})
 	must(t, err)
 	equal(t, found.Payloads, map[PayloadStatus]int{PayloadErased: 1, PayloadPresent: 1, PayloadNotStored: 1})
 	equal(t, found.Events[2].Erasure.Reason, "test")
@@ -234,7 +234,7 @@ func TestPayloadAccounting(t *testing.T) {
 	// The TypeScript client saved this proof.
 	proof, err := os.ReadFile(filepath.Join(os.Getenv("QED_SAVE"), "accounting.json"))
 	must(t, err)
-	offline, err := Verifier{VKey: config.VKey}.Query(proof, [][]string{{"accounting", "absent"}}, FindOptions{})
+	offline, err := Verifier{VKey: config.VKey}.FindByLabels(proof, [][]string{{"accounting", "absent"}}, FindOptions{})
 	must(t, err)
 	equal(t, offline.Events, found.Events)
 
@@ -247,7 +247,7 @@ func TestPayloadAccounting(t *testing.T) {
 		}
 		return http.DefaultTransport.RoundTrip(request)
 	})
-	found, err = connect(t, config).Find(ctx, "accounting", FindOptions{})
+	found, err = connect(t, config).FindByLabel(ctx, "accounting", FindOptions{})
 	wantCode(t, err, "payload-withheld")
 	equal(t, found.Events[2].Payload, PayloadWithheld)
 }
@@ -267,7 +267,7 @@ func TestErasureBetweenPages(t *testing.T) {
 		must(t, err)
 		return body
 	})
-	found, err := connect(t, config).Query(ctx, nil, FindOptions{KeepProof: true})
+	found, err := connect(t, config).FindByLabels(ctx, nil, FindOptions{KeepProof: true})
 	must(t, err)
 	equal(t, found.Payloads, map[PayloadStatus]int{PayloadErased: 1, PayloadPresent: firstPageMax})
 	equal(t, found.Events[firstPageMax].Erasure.Reason, reason)
@@ -287,12 +287,12 @@ func TestErasureBetweenPages(t *testing.T) {
 		{slices.Concat(lines[:3], []string{`{"consistency":[],`, lines[3][1:]}), "proof-malformed"},
 	} {
 		proof := []byte(strings.Join(c.lines, ""))
-		_, err = Verifier{VKey: config.VKey, Tenant: config.Tenant}.Query(proof, nil, FindOptions{})
+		_, err = Verifier{VKey: config.VKey, Tenant: config.Tenant}.FindByLabels(proof, nil, FindOptions{})
 		wantCode(t, err, c.code)
 	}
 }
 
 func TestUnknownSystemLabel(t *testing.T) {
-	_, err := Verifier{}.Find(nil, "qed:erasures", FindOptions{})
+	_, err := Verifier{}.FindByLabel(nil, "qed:erasures", FindOptions{})
 	wantCode(t, err, "option-malformed")
 }

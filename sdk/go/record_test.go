@@ -100,7 +100,7 @@ func TestRecordAndPartialProofs(t *testing.T) {
 	client := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2], Timeout: 2 * time.Minute})
 	recorded, err := client.Record(ctx, AuditEvent{Action: "go.tested", Actor: Entity{ID: "u"}})
 	must(t, err)
-	found, err := client.Query(ctx, nil, FindOptions{From: recorded.Version, Before: recorded.Version + 1})
+	found, err := client.FindByLabels(ctx, nil, FindOptions{From: recorded.Version, Before: recorded.Version + 1})
 	must(t, err)
 	equal(t, bytes.HasPrefix(found.Events[0].Data, []byte(`{"action":"go.tested"`)), true)
 
@@ -117,9 +117,9 @@ func TestRecordAndPartialProofs(t *testing.T) {
 		{FindOptions{From: added[0].Version, Limit: 2}, ""},
 	} {
 		c.options.KeepProof = true
-		found, err := client.Find(ctx, "go:part", c.options)
+		found, err := client.FindByLabel(ctx, "go:part", c.options)
 		must(t, err)
-		_, err = Verifier{VKey: log[1], Tenant: client.tenant}.Find(found.Proof, "go:part", FindOptions{})
+		_, err = Verifier{VKey: log[1], Tenant: client.tenant}.FindByLabel(found.Proof, "go:part", FindOptions{})
 		wantCode(t, err, c.code)
 	}
 }

@@ -168,7 +168,7 @@ func (c *Client) tenantWithKey(ctx context.Context, tenant Tenant, refetch bool)
 var secretPayload = regexp.MustCompile(`^\{"salt":"[0-9a-f]{32}","secret":"([0-9a-f]{64})"\}$`)
 
 func (c *Client) fetchSecret(ctx context.Context) error {
-	// Not Find: with AllowIncomplete, a withheld secret would look malformed.
+	// Not FindByLabel: with AllowIncomplete, a withheld secret would look malformed.
 	found, err := c.queryLabels(ctx, [][]string{{"qed:tenant-secret"}}, FindOptions{Limit: 1})
 	if CodeOf(err) == "payload-withheld" {
 		return fail("tenant-key-missing", "cannot derive the tenant key: the log withheld the tenant secret")

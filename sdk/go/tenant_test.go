@@ -66,7 +66,7 @@ func TestBoundKey(t *testing.T) {
 	client := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: log[2], HTTPClient: &http.Client{Transport: inspect}})
 	_, err := client.AddAll(context.Background(), []Event{{Data: []byte("bound"), Labels: []string{"go"}}})
 	must(t, err)
-	found, err := client.Find(context.Background(), "go", FindOptions{Tenant: Tenant{Name: "acme"}})
+	found, err := client.FindByLabel(context.Background(), "go", FindOptions{Tenant: Tenant{Name: "acme"}})
 	must(t, err)
 	if found.Count != 1 || found.Events[0].Tenant != "acme" {
 		t.Errorf("found %+v", found.Events)
@@ -115,12 +115,12 @@ func TestViewerToken(t *testing.T) {
 		t.Errorf("link %s", created.Link)
 	}
 	viewer := connect(t, Config{Endpoints: log[:1], VKey: log[1], APIKey: created.Token})
-	found, err := viewer.Find(ctx, label, FindOptions{})
+	found, err := viewer.FindByLabel(ctx, label, FindOptions{})
 	must(t, err)
 	if found.Count != 1 || found.Events[0].Tenant != "acme" {
 		t.Errorf("found %+v", found.Events)
 	}
-	if _, err := viewer.Find(ctx, "go", FindOptions{}); CodeOf(err) != "forbidden" {
+	if _, err := viewer.FindByLabel(ctx, "go", FindOptions{}); CodeOf(err) != "forbidden" {
 		t.Errorf("another label: %v", err)
 	}
 
@@ -247,12 +247,12 @@ func TestReadsSelectATenant(t *testing.T) {
 	client, data := connect(t, config), []byte("go-scope")
 	_, err := client.Add(ctx, data, WithTenant(tenant), WithLabels("go-scope"))
 	must(t, err)
-	_, err = client.Find(ctx, "go-scope", FindOptions{})
+	_, err = client.FindByLabel(ctx, "go-scope", FindOptions{})
 	wantCode(t, err, "tenant-required")
 	_, err = client.Membership(ctx, data)
 	wantCode(t, err, "tenant-required")
 	for count, selected := range []Tenant{DefaultTenant, tenant} {
-		found, err := client.Find(ctx, "go-scope", FindOptions{Tenant: selected})
+		found, err := client.FindByLabel(ctx, "go-scope", FindOptions{Tenant: selected})
 		must(t, err)
 		equal(t, len(found.Events), count)
 		config.Tenant = selected
@@ -260,7 +260,7 @@ func TestReadsSelectATenant(t *testing.T) {
 		must(t, err)
 		equal(t, member.Exists, count == 1)
 	}
-	_, err = connect(t, config).Find(ctx, "go-scope", FindOptions{Tenant: DefaultTenant})
+	_, err = connect(t, config).FindByLabel(ctx, "go-scope", FindOptions{Tenant: DefaultTenant})
 	wantCode(t, err, "bad-request")
 	_, err = connect(t, config).Add(ctx, data, WithTenant(DefaultTenant))
 	wantCode(t, err, "bad-request")

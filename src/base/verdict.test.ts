@@ -7,6 +7,9 @@ it.each<[string[], Record<string, VerdictStatus>, VerdictStatus]>([
   [['a', 'b'], { a: 'incomplete', b: 'failed' }, 'failed'],
   [['a'], { b: 'verified' }, 'incomplete'],
   [['a'], { a: 'verified', b: 'failed' }, 'failed'],
+  [['a', 'b'], { a: 'verified', b: 'partial' }, 'partial'],
+  [['a', 'b'], { a: 'partial' }, 'incomplete'],
+  [['a', 'b'], { a: 'partial', b: 'failed' }, 'failed'],
   [[], { a: 'verified' }, 'incomplete'],
 ])('requires %j, gets %j: %s', (required, statuses, expected) => {
   const results = Object.entries(statuses).map(([name, status]) => ({ name, status, message: '' }));

@@ -2,8 +2,13 @@
 // function, so they cannot disagree about what counts as success.
 import { QedError, reasonOf, type ErrorCode } from './errors.ts';
 
-/** `failed`: a statement is proven false. `incomplete`: it could not be checked. */
-export type VerdictStatus = 'verified' | 'failed' | 'incomplete';
+/**
+ * - `verified`: everything that was requested is proven.
+ * - `partial`: a check that is weaker by design has passed, as in a quick search.
+ * - `incomplete`: something could not be checked.
+ * - `failed`: a statement is proven false.
+ */
+export type VerdictStatus = 'verified' | 'partial' | 'incomplete' | 'failed';
 
 export interface CheckResult<Name extends string = string> {
   readonly name: Name;
@@ -23,7 +28,7 @@ export interface ScopedVerdict<Result extends CheckResult = CheckResult> extends
   readonly notChecked: readonly string[];
 }
 
-export const VERDICT_EXIT_CODES = { verified: 0, failed: 1, incomplete: 2 } as const;
+export const VERDICT_EXIT_CODES = { verified: 0, partial: 0, failed: 1, incomplete: 2 } as const;
 
 /**
  * Derive `required` from the caller's request alone, never from a response or a file. A required
@@ -38,9 +43,11 @@ export function decideVerdict<Result extends CheckResult>(
     .filter((name) => !results.some((result) => result.name === name))
     .map((name) => ({ name, status: 'incomplete' as const, message: `the ${name} check did not run` }));
   const checks = [...results, ...missing];
+  const allAre = (...allowed: VerdictStatus[]) =>
+    required.length > 0 && checks.every(({ status }) => allowed.includes(status));
   if (checks.some(({ status }) => status === 'failed')) return { status: 'failed', checks };
-  const isVerified = required.length > 0 && checks.every(({ status }) => status === 'verified');
-  return { status: isVerified ? 'verified' : 'incomplete', checks };
+  if (allAre('verified')) return { status: 'verified', checks };
+  return { status: allAre('verified', 'partial') ? 'partial' : 'incomplete', checks };
 }
 
 /** The result of a check that threw. Only a verification error counts as a failure. */

@@ -146,9 +146,11 @@ describe('without allowIncomplete', () => {
       first(client.search(selection.label ? 'label:a' : '').save()),
       first(client.search(selection.label ? 'label:a' : '', { from: 0 }).follow()),
     ]);
-    for (const result of await Promise.allSettled([...reads, first(client.find('a'))]))
+    for (const result of await Promise.allSettled([...reads, first(client.findByLabel('a'))]))
       expect(result).toMatchObject({ reason: { code: 'payload-withheld', kind: 'unavailable' } });
-    expect(await collect(clientOf({ ...strict, trust: 'none' }, withholding).find('a'))).toHaveLength(1);
+    expect(await collect(clientOf({ ...strict, trust: 'none' }, withholding).findByLabel('a'))).toHaveLength(
+      1,
+    );
   });
 
   it('an append with an inconclusive receipt says that it may be logged', async () => {
@@ -175,7 +177,7 @@ it('does not verify a list, query or export from which label names were removed'
   const strip: Edit = (text) => text.replace('"labels":["a","b"],', '').replace(',"labels":["a","b"]', '');
   const client = clientOf({}, { response: strip });
   expect(await codeOfPromise(collect(client.list()))).toBe('header-missing');
-  expect(await codeOfPromise(collect(client.find('a')))).toBe('header-missing');
+  expect(await codeOfPromise(collect(client.findByLabel('a')))).toBe('header-missing');
   const text = (await collect(clientOf().search('').save())).join('');
   expect(verifySaved(text, {}, trust())).toMatchObject({ eventCount: 1 });
   expect(await codeOfPromise(verifyFile(editPages(text, strip), {}, trust(), NATIVE))).toBe('header-missing');
@@ -183,7 +185,7 @@ it('does not verify a list, query or export from which label names were removed'
 
 it('takes a saved count for no proof of payloads', async () => {
   await clientOf().add('paid', { labels: ['a'] });
-  const found = clientOf().find('a', { limit: 0, keepProof: true });
+  const found = clientOf().findByLabel('a', { limit: 0, keepProof: true });
   await collect(found);
   const file = await found.save();
   const verify = (request: FileRequest) =>
@@ -215,7 +217,7 @@ it('evaluates an AND of ORs like a model, online and offline', async () => {
         query.every((any) => any.some((one) => labels[at]!.includes(one))),
     );
     if (options.order === 'desc') matches.reverse();
-    const found = client.find(query, { ...options, keepProof: true });
+    const found = client.findByLabel(query, { ...options, keepProof: true });
     const events = await collect(found);
     expect(events).toMatchObject(
       matches.slice(0, options.limit).map((version) => ({ version, text: String(labels[version]) })),
@@ -228,7 +230,7 @@ it('evaluates an AND of ORs like a model, online and offline', async () => {
 
 it('proves the count of a time interval in one request', async () => {
   await clientOf().addBulk(['1', '2', '3'], { labels: [['a'], [], ['a']] });
-  const found = clientOf().find('a', {
+  const found = clientOf().findByLabel('a', {
     tenant: null,
     loggedSince: new Date(START),
     loggedUntil: new Date(START),
@@ -249,11 +251,13 @@ describe('tenants', () => {
   it('have separate chains and digests, by name or by key', async () => {
     for (const tenant of ['acme', await clientOf().tenantKey('acme')]) {
       const client = clientOf({ tenant });
-      expect(await collect(client.find('a'))).toMatchObject([{ text: '1', tenant: 'acme', verified: true }]);
+      expect(await collect(client.findByLabel('a'))).toMatchObject([
+        { text: '1', tenant: 'acme', verified: true },
+      ]);
       expect((await client.membership('1')).exists).toBe(true);
       expect((await client.memberships(['1', '2', '3'])).events.map(Boolean)).toEqual([true, false, false]);
     }
-    expect(await collect(clientOf().find('a', { tenant: null }))).toMatchObject([{ text: '2' }]);
+    expect(await collect(clientOf().findByLabel('a', { tenant: null }))).toMatchObject([{ text: '2' }]);
   });
 
   it('are exported without the secret', async () => {
@@ -266,7 +270,7 @@ describe('tenants', () => {
   });
 
   it('cannot be proven empty with the key in a file', async () => {
-    const found = clientOf({ tenant: 'acme' }).find('unused', { keepProof: true });
+    const found = clientOf({ tenant: 'acme' }).findByLabel('unused', { keepProof: true });
     await collect(found);
     const file = await found.save();
     const verify = (tenant: FileRequest['tenant']) =>
@@ -304,7 +308,7 @@ describe('payloads', () => {
       status: event.verified ? 'verified' : 'incomplete',
       payloads: { erased: 1, [payload]: 1 },
     };
-    const found = client.find('a', { order: 'asc', keepProof: true });
+    const found = client.findByLabel('a', { order: 'asc', keepProof: true });
     const verdicts: unknown[] = [];
     const range = { from: 1, to: 2 };
     expect([
@@ -321,9 +325,9 @@ describe('payloads', () => {
   });
 
   it('cannot be called erased without an erasure that names them', async () => {
-    expect(await codeOfPromise(collect(clientOf({}, { response: replace(',"erasedBy":3') }).find('a')))).toBe(
-      'erasure-mismatch',
-    );
+    expect(
+      await codeOfPromise(collect(clientOf({}, { response: replace(',"erasedBy":3') }).findByLabel('a'))),
+    ).toBe('erasure-mismatch');
     const text = (
       await collect(
         clientOf({}, { response: replace('') })

@@ -82,10 +82,12 @@ it('accepts times as text and a flat list of labels', async () => {
   await open();
   const client = clientOf();
   await fill(client, 3);
-  expect(await all(client.find(['all', 'user:alice']))).toEqual(['alice 1']);
-  expect(await all(client.find(['all', ['user:bob', 'none']], { loggedSince: '1s' }))).toEqual(['bob 2']);
+  expect(await all(client.findByLabel(['all', 'user:alice']))).toEqual(['alice 1']);
+  expect(await all(client.findByLabel(['all', ['user:bob', 'none']], { loggedSince: '1s' }))).toEqual([
+    'bob 2',
+  ]);
   expect(
-    await all(client.find('all', { loggedSince: '2026-09-21', loggedUntil: '2026-09-21' })),
+    await all(client.findByLabel('all', { loggedSince: '2026-09-21', loggedUntil: '2026-09-21' })),
   ).toHaveLength(3);
   const from = new Date(START + 1000).toISOString();
   expect(await all(client.search('', { since: from, until: '2026-09-21', order: 'asc' }))).toEqual([
@@ -97,7 +99,7 @@ it('accepts times as text and a flat list of labels', async () => {
     expect((await stream.next()).value).toMatchObject({ text: 'alice 1' });
     await stream.return();
   }
-  await expect(all(client.find('all', { loggedSince: '5' }))).rejects.toThrow('not a time');
+  await expect(all(client.findByLabel('all', { loggedSince: '5' }))).rejects.toThrow('not a time');
 });
 
 it('returns events that can be serialised and cloned', async () => {
@@ -116,27 +118,27 @@ it('finds all events with a label, newest first, and reports the proven range', 
   await open();
   const client = clientOf();
   await fill(client, 9);
-  const found = client.find('user:alice');
+  const found = client.findByLabel('user:alice');
   expect(found.proven).toBeUndefined();
   expect(await all(found)).toEqual(['alice 7', 'alice 5', 'alice 3', 'alice 1']);
   expect(found.proven).toEqual({ from: 0, to: 8 });
-  expect(await all(client.find('user:alice', { limit: 2 }))).toEqual(['alice 7', 'alice 5']);
-  expect(await all(client.find('user:carol'))).toEqual([]);
+  expect(await all(client.findByLabel('user:alice', { limit: 2 }))).toEqual(['alice 7', 'alice 5']);
+  expect(await all(client.findByLabel('user:carol'))).toEqual([]);
 
   const time = (second: number): Date => new Date(START + second * 1000);
-  expect(await all(client.find('all', { from: 3, to: 5 }))).toEqual(['alice 5', 'bob 4', 'alice 3']);
-  expect(await all(client.find('all', { loggedSince: time(3), loggedUntil: time(5) }))).toEqual([
+  expect(await all(client.findByLabel('all', { from: 3, to: 5 }))).toEqual(['alice 5', 'bob 4', 'alice 3']);
+  expect(await all(client.findByLabel('all', { loggedSince: time(3), loggedUntil: time(5) }))).toEqual([
     'alice 5',
     'bob 4',
     'alice 3',
   ]);
-  expect(await all(client.find('all', { loggedSince: time(7.5) }))).toEqual(['bob 8']);
-  expect(await all(client.find('all', { loggedUntil: time(0.5) }))).toEqual(['bob 0']);
-  expect(await all(client.find('all', { loggedUntil: time(-1) }))).toEqual([]);
-  const later = client.find('all', { from: 9 });
+  expect(await all(client.findByLabel('all', { loggedSince: time(7.5) }))).toEqual(['bob 8']);
+  expect(await all(client.findByLabel('all', { loggedUntil: time(0.5) }))).toEqual(['bob 0']);
+  expect(await all(client.findByLabel('all', { loggedUntil: time(-1) }))).toEqual([]);
+  const later = client.findByLabel('all', { from: 9 });
   expect(await all(later)).toEqual([]);
   expect(later.proven).toBeUndefined();
-  expect(await codeOfPromise(all(client.find('all', { from: 5, to: 4 })))).toBe('range-reversed');
+  expect(await codeOfPromise(all(client.findByLabel('all', { from: 5, to: 4 })))).toBe('range-reversed');
 });
 
 it('paginates during concurrent appends and saves the result for offline verification', async () => {
@@ -152,7 +154,7 @@ it('paginates during concurrent appends and saves the result for offline verific
   const added = await client.addBulk(texts, { labels });
   expect(added).toMatchObject({ versionFirst: 0, versionLast: 19, verified: true });
   expect(added.versions.slice(0, 3)).toEqual([0, 1, 2]);
-  const found = client.find('many', { keepProof: true });
+  const found = client.findByLabel('many', { keepProof: true });
   const seen: string[] = [];
   for await (const { text } of found) {
     seen.push(text!);
@@ -178,7 +180,9 @@ it('finds an object regardless of field order', async () => {
   await open();
   const client = clientOf();
   await client.add({ who: 'alice', amount: 10, to: { account: 42 } }, { labels: ['account:42'] });
-  expect(await all(client.find('account:42'))).toEqual(['{"amount":10,"to":{"account":42},"who":"alice"}']);
+  expect(await all(client.findByLabel('account:42'))).toEqual([
+    '{"amount":10,"to":{"account":42},"who":"alice"}',
+  ]);
   const query = { event: { to: { account: 42 }, who: 'alice', amount: 10 } };
   expect(await client.membership(query)).toMatchObject({ exists: true, version: 0 });
 });
@@ -338,7 +342,7 @@ it('reports removed payloads', async () => {
   await eraseEvents(api.node, { ranges: [[1, 1]], reason: 'requested by alice' });
   const [newest, bob] = await (async () => {
     const events: LoggedEvent[] = [];
-    for await (const event of client.find('all')) events.push(event);
+    for await (const event of client.findByLabel('all')) events.push(event);
     return events;
   })();
   expect(newest).toMatchObject({
@@ -349,6 +353,6 @@ it('reports removed payloads', async () => {
     text: undefined,
   });
   expect(decodeUtf8(bob!.event!)).toBe('bob 0');
-  const [erasure] = await all(client.find('qed:erasure'));
+  const [erasure] = await all(client.findByLabel('qed:erasure'));
   expect(JSON.parse(erasure!)).toMatchObject({ ranges: [[1, 1]], reason: 'requested by alice' });
 });

@@ -71,7 +71,7 @@ beforeAll(async () => {
   await client.add('first');
   const added = await client.add('paid', { labels: ['account:42'] });
   const membership = await client.membership('paid');
-  const found = client.find('account:42', { keepProof: true });
+  const found = client.findByLabel('account:42', { keepProof: true });
   await collect(found);
   const { version } = await client.add('personal');
   await eraseEvents(api.node, { ranges: [[version, version]], reason: 'r' });
@@ -141,7 +141,7 @@ it.each([1, 3, 40])('detects one missing event in an append of %i', async (count
 });
 
 it('reports a search as incomplete until it has finished', async () => {
-  const found = clientOf().find('account:42');
+  const found = clientOf().findByLabel('account:42');
   expect(found.verdict.status).toBe('incomplete');
   await collect(found);
   expect(found.verdict).toMatchObject({ status: 'verified', notChecked: ['freshness', INDEX_NOT_CHECKED] });
@@ -172,7 +172,7 @@ describe('a saved file', () => {
   it('needs a quorum and a consistency proof for an erasure after its snapshot', async () => {
     const labels = new Array<string[]>(101).fill(['long']);
     const { versionFirst } = await clientOf().addBulk(labels.map(String), { labels });
-    const found = clientOf().find('long', { keepProof: true });
+    const found = clientOf().findByLabel('long', { keepProof: true });
     for await (const { version } of found)
       if (version === versionFirst + 100)
         await eraseEvents(api.node, { ranges: [[versionFirst, versionFirst]], reason: 'requested' });

@@ -37,7 +37,7 @@ import { refresh, type FileRequest } from './verify-file.ts';
 import { type QuickSearch, type QuickSearchOptions, type Search, type SearchOptions } from './search/api.ts';
 import { quickSearch } from './search/quick.ts';
 import { search } from './search/search.ts';
-import { find, type FindOptions, type Found } from './find.ts';
+import { findByLabel, type FindOptions, type LabelResult } from './find.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
 import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
@@ -135,7 +135,7 @@ export interface Client {
    */
   readonly quickSearch: (query: string, options?: QuickSearchOptions) => QuickSearch;
   /** All events that carry the labels. It reads labels only: use `search` for payloads. */
-  readonly find: (query: LabelQuery, options?: FindOptions) => Found;
+  readonly findByLabel: (query: LabelQuery, options?: FindOptions) => LabelResult;
   /** The events in a range, in log order. */
   readonly list: (options?: ListOptions) => AsyncGenerator<LoggedEvent, void>;
   /** Streams a copy of a saved proof that is linked to the current log, after a key is revoked. */
@@ -278,7 +278,8 @@ export function createClient(options: ClientOptions): Client {
     search: (query, given = {}) => search(session, query, known('search', given, SEARCH)),
     quickSearch: (query, given = {}) =>
       quickSearch(session, query, known('quickSearch', given, QUICK_SEARCH)),
-    find: (query, given) => find(session, copyArgument(query), known('find', given, FIND)),
+    findByLabel: (query, given) =>
+      findByLabel(session, copyArgument(query), known('findByLabel', given, FIND)),
     list: (given) => list(session, known('list', given, LIST)),
     refresh: (file, request) => refresh(session, file, request),
     incremental: async (start, end) => incremental(session, start, end).then(complete),

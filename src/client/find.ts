@@ -2,13 +2,22 @@
 // Payloads are not searched.
 import { QedError } from '../base/errors.ts';
 import { countPayloads, countPayload } from '../protocol/proofs/payloads.ts';
+import { rulesAt } from '../search/rule-history.ts';
+import { ruleNameOf } from '../verify/saved/kind.ts';
 import { conclude, requireComplete, type Check, type ClientVerdict } from '../verify/checks.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
-import { queryPages, wantsPayloads, type QueryOptions, type QueryPage } from './query-pages.ts';
+import {
+  NoTenantsError,
+  queryPages,
+  wantsPayloads,
+  type QueryOptions,
+  type QueryPage,
+} from './query-pages.ts';
 import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';
 import { type Range } from '../verify/queries/range.ts';
 import { requireScopeAt } from './read-scope.ts';
 import { saveProof } from './save.ts';
+import { Heads, ruleChains } from './search/heads.ts';
 import { type Session } from './session.ts';
 
 export interface FindOptions extends QueryOptions {
@@ -16,7 +25,8 @@ export interface FindOptions extends QueryOptions {
   readonly keepProof?: boolean | undefined;
 }
 
-export interface Found extends AsyncIterable<LoggedEvent> {
+/** The events that carry the labels. It says nothing about the payloads of other events. */
+export interface LabelResult extends AsyncIterable<LoggedEvent> {
   /**
    * The version range for which the events yielded so far are proven complete. Undefined before the
    * first event, and if that range is empty.
@@ -27,6 +37,11 @@ export interface Found extends AsyncIterable<LoggedEvent> {
    * the first event on; for several, only after a full scan.
    */
   readonly count: number | undefined;
+  /**
+   * Set after an empty result: a sentence for each name, as in `name:value`, that has no label rule.
+   * Payloads can then have that value although no event carries the label.
+   */
+  readonly notes: readonly string[];
   /** Incomplete until the iteration has finished, and if a payload is withheld. */
   readonly verdict: ClientVerdict;
   /** The text of a saved proof for `verifyFile`. Requires `keepProof` and a finished iteration. */
@@ -36,12 +51,13 @@ export interface Found extends AsyncIterable<LoggedEvent> {
 interface Progress {
   proven?: Range | undefined;
   count?: number | undefined;
+  notes?: readonly string[];
   checks?: readonly Check[];
   save?: () => Promise<string>;
 }
 
 /** Lazy: sends no request until iteration starts. */
-export function find(session: Session, labels: LabelQuery, options: FindOptions = {}): Found {
+export function findByLabel(session: Session, labels: LabelQuery, options: FindOptions = {}): LabelResult {
   let progress: Progress = {};
   return {
     [Symbol.asyncIterator]: () => readEvents(session, labels, options, (progress = {})),
@@ -50,6 +66,9 @@ export function find(session: Session, labels: LabelQuery, options: FindOptions 
     },
     get count() {
       return progress.count;
+    },
+    get notes() {
+      return progress.notes ?? [];
     },
     get verdict() {
       return verdictOf(session, options, progress);
@@ -68,6 +87,32 @@ function verdictOf(session: Session, options: FindOptions, { checks = [] }: Prog
   ).verdict;
 }
 
+async function explainEmpty(session: Session, labels: LabelQuery, options: FindOptions): Promise<string[]> {
+  const names = [
+    ...new Set(
+      clausesOf(labels)
+        .flat()
+        .flatMap((label) => ruleNameOf(label) ?? []),
+    ),
+  ];
+  if (names.length === 0) return [];
+  try {
+    const tenant = await session.resolveTenant(options.tenant);
+    const heads = await Heads.prove(session, { tenant, chains: ruleChains(tenant), limit: 0 }, undefined);
+    const rules = rulesAt(await heads.effectiveRules(), Infinity);
+    return names
+      .filter((name) => !rules.some((rule) => rule.name === name))
+      .map(
+        (name) =>
+          `No label rule is named "${name}", so only labels that writers gave were read. To search payloads, use search.`,
+      );
+  } catch (error) {
+    // The tenant has no events at all.
+    if (error instanceof NoTenantsError) return [];
+    throw error;
+  }
+}
+
 async function* readEvents(
   session: Session,
   labels: LabelQuery,
@@ -84,7 +129,7 @@ async function* readEvents(
   }
   let needsScope = hasTenant(clausesOf(labels));
   for await (const page of queryPages(session, labels, options)) {
-    if (needsScope) await requireScopeAt(session, 'find', options, page.pinned);
+    if (needsScope) await requireScopeAt(session, 'findByLabel', options, page.pinned);
     needsScope = false;
     if (options.keepProof === true) pages.push(page);
     // Before the events, because the caller may act on them, or leave the loop early.
@@ -97,6 +142,7 @@ async function* readEvents(
     }
     if (page.run.next) continue;
     report(page);
+    if (page.run.count === 0) progress.notes = await explainEmpty(session, labels, options);
     progress.checks = [
       ...page.pinned.checks,
       page.run.check(),

@@ -40,7 +40,7 @@ export { createClient, type Client, type ClientOptions } from './client.ts';
 export { type Evidence } from '../verify/evidence/evidence.ts';
 export { verifyEvidence, type CheckedEvidence } from '../verify/evidence/verify.ts';
 export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';
-export { type FindOptions, type Found } from './find.ts';
+export { type FindOptions, type LabelResult } from './find.ts';
 export { parseTrust, type TrustInput, type TrustRoot } from '../verify/trust.ts';
 export { HistoryLostError, type HeadStore } from './verified-head.ts';
 export { type ListOptions, type EventFound, type Selection } from './list.ts';

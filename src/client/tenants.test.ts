@@ -64,7 +64,7 @@ it('sends only the secret of a bound credential, and rejects a truncated one', a
 it('proves a tenant empty until the log has a tenant secret', async () => {
   const client = clientOf();
   await client.add('default', { labels: ['a'] });
-  const found = client.find('a', { tenant: 'acme' });
+  const found = client.findByLabel('a', { tenant: 'acme' });
   expect(await collect(found)).toEqual([]);
   expect([found.count, found.verdict.status, found.proven]).toEqual([0, 'verified', { from: 0, to: 0 }]);
   await client.add('first', { labels: ['a'], tenant: 'acme' });
@@ -162,7 +162,7 @@ it('reports a bound key without its suffix as incomplete, and appends nothing', 
   const bare = clientOf({ apiKey: key });
   for (const request of [
     () => bare.add('a'),
-    () => collect(bare.find('a')),
+    () => collect(bare.findByLabel('a')),
     () => bare.membership({ event: 'a' }),
   ]) {
     const result = await request().catch((error: unknown) => ({
@@ -180,9 +180,9 @@ it('rejects an unknown system label', async () => {
   const client = clientOf();
   await client.add('x');
   for (const query of ['qed:nope', [['a', 'qed:client']]])
-    expect(await codeOfPromise(collect(client.find(query)))).toBe('option-malformed');
+    expect(await codeOfPromise(collect(client.findByLabel(query)))).toBe('option-malformed');
   for (const label of ['qed:erasure', 'qed:unparsed', 'qed:unindexed:actor'])
-    expect(await collect(client.find(label))).toEqual([]);
+    expect(await collect(client.findByLabel(label))).toEqual([]);
 });
 
 it.each([[0], [null], [['acme', 'globex']], [{ id: 'acme' }]])(
@@ -194,7 +194,7 @@ it.each([[0], [null], [['acme', 'globex']], [{ id: 'acme' }]])(
     const { version } = api.node.reader;
     expect(await codeOfPromise(client.add('second', { tenant }))).toBe('bad-request');
     expect(api.node.reader.version).toBe(version);
-    expect(await codeOfPromise(collect(client.find([], { tenant })))).toBe('bad-request');
+    expect(await codeOfPromise(collect(client.findByLabel([], { tenant })))).toBe('bad-request');
     expect(await codeOfPromise(client.createViewerToken({ tenant }))).toBe('bad-request');
     expect(() => clientOf({ tenant })).toThrow('a tenant must be');
   },
@@ -238,7 +238,7 @@ it('requires the scope of a read once the log has tenants', async () => {
   const reads = {
     search: (scope = {}) => texts(client.search('of', { order: 'asc', ...scope })),
     list: (scope = {}) => texts(client.list(scope)),
-    find: (scope = {}) => texts(client.find('a', scope)),
+    find: (scope = {}) => texts(client.findByLabel('a', scope)),
     listLabel: (scope = {}) => texts(client.list({ label: 'a', ...scope })),
   };
   await client.add('of nobody', { labels: ['a'] });
@@ -262,7 +262,9 @@ it('requires the scope of a read once the log has tenants', async () => {
 
   const own = clientOf({ tenant: 'acme' });
   expect(await texts(own.search('of', { allTenants: true }))).toEqual(['of acme']);
-  await expect(texts(own.find('a', { tenant: null }))).rejects.toThrow('the client has a named tenant');
+  await expect(texts(own.findByLabel('a', { tenant: null }))).rejects.toThrow(
+    'the client has a named tenant',
+  );
 });
 
 it('finds without a scope in one request while the log is unchanged', async () => {
@@ -270,10 +272,10 @@ it('finds without a scope in one request while the log is unchanged', async () =
   let requests = 0;
   const client = clientOf({ transport: (...request) => (requests++, inner(...request)) });
   await client.add('of nobody', { labels: ['a'] });
-  await collect(client.find('a'));
+  await collect(client.findByLabel('a'));
   requests = 0;
-  expect(await collect(client.find('a'))).toHaveLength(1);
+  expect(await collect(client.findByLabel('a'))).toHaveLength(1);
   expect(requests).toBe(1);
   await clientOf().add('of acme', { labels: ['a'], tenant: 'acme' });
-  expect(await codeOfPromise(collect(client.find('a')))).toBe('tenant-required');
+  expect(await codeOfPromise(collect(client.findByLabel('a')))).toBe('tenant-required');
 });

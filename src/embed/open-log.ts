@@ -24,7 +24,7 @@ export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
 
 export interface Log extends Pick<
   Client,
-  'record' | 'add' | 'addBulk' | 'find' | 'list' | 'search' | 'membership' | 'incremental' | 'snapshot'
+  'record' | 'add' | 'addBulk' | 'findByLabel' | 'list' | 'search' | 'membership' | 'incremental' | 'snapshot'
 > {
   /** The key that verifies the log's proofs. */
   readonly vkey: string;
@@ -107,7 +107,7 @@ async function startLog({ path, origin, privateKey, passphrase, allowIncomplete 
     record: whileOpen(client.record),
     add: whileOpen(client.add),
     addBulk: whileOpen(client.addBulk),
-    find: client.find,
+    findByLabel: client.findByLabel,
     list: client.list,
     search: client.search,
     membership: client.membership,

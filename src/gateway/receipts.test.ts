@@ -62,7 +62,9 @@ function withLog(work: (setup: Setup) => Promise<void>, now = Date.now): Promise
       };
       const find: Setup['find'] = async (label, tenant = 'acme') => {
         const texts = [];
-        for await (const { text } of clientOf(log, { apiKey: 'read', tenant }).find(label, { order: 'asc' }))
+        for await (const { text } of clientOf(log, { apiKey: 'read', tenant }).findByLabel(label, {
+          order: 'asc',
+        }))
           texts.push(text);
         return texts;
       };

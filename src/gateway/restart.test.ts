@@ -29,7 +29,8 @@ it.each([
       await gateway.drain().finally(gateway.close);
       expect(gateway.status().alerts).toBe(0);
       const texts = [];
-      for await (const event of clientOf(api, { apiKey: 'admin' }).find('gateway:1')) texts.push(event.text);
+      for await (const event of clientOf(api, { apiKey: 'admin' }).findByLabel('gateway:1'))
+        texts.push(event.text);
       expect(texts).toEqual([text]);
     }),
   ),

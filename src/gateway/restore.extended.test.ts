@@ -25,7 +25,7 @@ function transportTo(server: Server): Transport {
 async function payments(server: Server): Promise<unknown[]> {
   const client = createClient({ endpoints: [urlOf(server)], trust: server.node.identity.signer.vkey });
   const texts = [];
-  for await (const { text } of client.find('payments')) texts.push(text);
+  for await (const { text } of client.findByLabel('payments')) texts.push(text);
   return texts.reverse();
 }
 

@@ -18,7 +18,7 @@ function withBoundKey(
 
 async function textsOf(api: TestApi, tenant?: string): Promise<unknown[]> {
   const texts = [];
-  for await (const { text } of clientOf(api, { apiKey: 'admin' }).find([], {
+  for await (const { text } of clientOf(api, { apiKey: 'admin' }).findByLabel([], {
     tenant: tenant ?? null,
     order: 'asc',
   }))
@@ -45,7 +45,7 @@ it('gateway: copies a buffer and labels that the caller reuses', () =>
     }
     for (const tenant of tenants) {
       const texts = [];
-      for await (const { text } of clientOf(api, { apiKey: 'admin' }).find(tenant, { tenant }))
+      for await (const { text } of clientOf(api, { apiKey: 'admin' }).findByLabel(tenant, { tenant }))
         texts.push(text);
       expect(texts).toEqual([tenant]);
     }
@@ -73,7 +73,7 @@ it('client: copies tenant keys, labels and options', () =>
     await client.add('own', { tenant: 'acme', labels: ['label'] });
     const tenant = await client.tenantKey('acme');
     const [labels, options] = [[['label']], { tenant: 'acme' }];
-    const found = client.find(labels, options);
+    const found = client.findByLabel(labels, options);
     const bound = clientOf(api, { apiKey: 'admin', tenant });
     const lookup = client.membership('own', { tenant });
     [labels[0]![0], options.tenant] = ['other', 'globex'];

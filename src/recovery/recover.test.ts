@@ -73,7 +73,7 @@ describe('from a node', () => {
       const server = await cluster.start('a', newKey(cluster));
       expect([server.node.reader.version, keyStatus(server)]).toEqual([1, 'active']);
       const events: unknown[] = [];
-      for await (const { text } of clientOf(server, report.trust).find('qed:recovery'))
+      for await (const { text } of clientOf(server, report.trust).findByLabel('qed:recovery'))
         events.push(JSON.parse(text!));
       expect(events).toMatchObject([{ cut: 1, acceptsDataLoss: false, vkey: report.vkey }]);
     }));
@@ -133,7 +133,8 @@ describe('from an archive', () => {
       await append(server, 'two');
       async function texts(): Promise<unknown[]> {
         const found = [];
-        for await (const { text } of clientOf(server, trust).find('alice', { tenant })) found.push(text);
+        for await (const { text } of clientOf(server, trust).findByLabel('alice', { tenant }))
+          found.push(text);
         return found;
       }
       expect([has(server, 'forged'), await texts()]).toEqual([false, ['old']]);

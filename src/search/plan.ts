@@ -147,7 +147,7 @@ function isDecidedByLabels(query: Query, period: Period): boolean {
   );
 }
 
-/** Undefined unless `find` accepts the clauses and has the same scope. */
+/** Undefined unless `findByLabel` accepts the clauses and has the same scope. */
 function readableClauses(query: Query, { scope, system, length }: Index): Clauses | undefined {
   const clauses = labelClauses(query);
   const labels = clauses?.flat() ?? [];

@@ -30,7 +30,8 @@ it('returns a label page that matches the schema and is shortened by large paylo
   expect(response.rawPayload.length).toBeLessThan(4 * 1024 * 1024);
   expect(labelResponse.parse(response.json()).events.length).toBeLessThan(10);
   const found = [];
-  for await (const { version, text } of clientOf(api).find('long')) found.push([version, text?.length]);
+  for await (const { version, text } of clientOf(api).findByLabel('long'))
+    found.push([version, text?.length]);
   expect(found).toEqual([9, 8, 7, 6, 5, 4, 3, 2, 1, 0].map((version) => [version, 250_000]));
 });
 

@@ -63,7 +63,7 @@ it.each([
   await expect(client.event(0)).rejects.toMatchObject({ code });
   for (const items of [
     client.list(),
-    client.find('user:alice'),
+    client.findByLabel('user:alice'),
     client.search('', { from: 0 }).follow(),
     client.search('').save(),
   ])

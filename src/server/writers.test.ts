@@ -26,7 +26,7 @@ it('logs the tenant secret once, before concurrent first events of named tenants
       new Set([encodeHex(nativeDigest('same')), ...added.map(({ eventDigest }) => eventDigest)]).size,
     ).toBe(3);
     const tenants = [];
-    for await (const { tenant } of clientOf(api, { apiKey: 'alice', tenant: 'a' }).find('x'))
+    for await (const { tenant } of clientOf(api, { apiKey: 'alice', tenant: 'a' }).findByLabel('x'))
       tenants.push(tenant);
     expect(tenants).toEqual(['a', 'a']);
   }));

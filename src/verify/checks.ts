@@ -189,7 +189,12 @@ export interface VerdictLine {
   readonly text: string;
 }
 
-const PREFIXES = { verified: 'Checked', failed: 'Failed', incomplete: 'Could not check' } as const;
+const PREFIXES = {
+  verified: 'Checked',
+  partial: 'Did not check',
+  failed: 'Failed',
+  incomplete: 'Could not check',
+} as const;
 
 export function describeVerdict({ checks, notChecked }: ScopedVerdict): readonly VerdictLine[] {
   const lines = checks.map(({ name, status, message }) => ({

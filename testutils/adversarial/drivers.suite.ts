@@ -61,7 +61,7 @@ export function driversSuite(depth: Depth): void {
         ].flatMap((labels) => [undefined, 0, 1].map((limit) => ({ labels, limit, order: 'desc' }))),
       )('exchanges saved proofs with the TypeScript SDK: %j', async (query) => {
         const context = newContext();
-        const found = clientOf(context).find(query.labels, {
+        const found = clientOf(context).findByLabel(query.labels, {
           limit: query.limit,
           keepProof: true,
         });

@@ -54,7 +54,7 @@ async function save(query: string, options: SearchOptions) {
 }
 
 async function labelProof(labels: (string | string[])[], options: FindOptions = {}): Promise<string> {
-  const found = client.find(labels, { tenant: 'acme', keepProof: true, ...options });
+  const found = client.findByLabel(labels, { tenant: 'acme', keepProof: true, ...options });
   for await (const one of found) expect(one.verified).toBe(true);
   return found.save();
 }

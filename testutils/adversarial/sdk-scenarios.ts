@@ -216,10 +216,10 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     truth: (state) => ['theft', 'never logged', 'login'].map((payload) => findEvent(state, payload)?.version),
   },
   {
-    operation: 'client.find',
+    operation: 'client.findByLabel',
     profiles: ['key', 'fresh'],
     async run(c) {
-      const found = clientOf(c).find(LABEL);
+      const found = clientOf(c).findByLabel(LABEL);
       return {
         ...(await stream(c, found)),
         from: found.proven?.from,
@@ -235,17 +235,17 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     }),
   },
   {
-    operation: 'client.find',
+    operation: 'client.findByLabel',
     variant: 'since a time',
     profiles: ['key'],
-    run: (c) => stream(c, clientOf(c).find(LABEL, { loggedSince: new Date(SINCE) })),
+    run: (c) => stream(c, clientOf(c).findByLabel(LABEL, { loggedSince: new Date(SINCE) })),
     truth: (state) => ({ events: labelledOf(state, SINCE) }),
   },
   {
-    operation: 'client.find',
+    operation: 'client.findByLabel',
     variant: 'ascending AND of ORs',
     profiles: ['key'],
-    run: (c) => stream(c, clientOf(c).find([['unused', LABEL], [LABEL]], { order: 'asc', to: 4 })),
+    run: (c) => stream(c, clientOf(c).findByLabel([['unused', LABEL], [LABEL]], { order: 'asc', to: 4 })),
     truth: (state) => ({ events: eventsOf(state, ({ hasLabel, version }) => hasLabel && version <= 4) }),
   },
   {

@@ -80,7 +80,7 @@ async function comparePages(shared: Log, own: Log): Promise<void> {
   console.log(`first page of ${PAGE}, response only: ${served.text}`);
   const { ratio, text } = await compare(async ({ client }, tenant) => {
     let count = 0;
-    for await (const { verified, event } of client.find([], { tenant: tenant ?? null, limit: PAGE }))
+    for await (const { verified, event } of client.findByLabel([], { tenant: tenant ?? null, limit: PAGE }))
       if (verified && event) count++;
     assert.equal(count, PAGE);
   });

@@ -45,7 +45,7 @@ const APPENDER = `
 const READER = `
   import { openLog } from 'qed';
   const log = await openLog({ path: 'data' });
-  for await (const { text, verified } of log.find('all', { order: 'asc' })) if (verified) console.log(text);
+  for await (const { text, verified } of log.findByLabel('all', { order: 'asc' })) if (verified) console.log(text);
   await log.close();`;
 const IMPORTER = `
   import { QedError } from 'qed';

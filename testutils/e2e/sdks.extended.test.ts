@@ -133,10 +133,12 @@ describe('the Go and Python SDKs', () => {
         labels: ['accounting'],
       });
     await eraseEvents(api.node, { ranges: [[0, 0]], reason: 'test' });
-    const found = clientOf(api, { apiKey: 'admin' }).find([['accounting', 'absent']], { keepProof: true });
+    const found = clientOf(api, { apiKey: 'admin' }).findByLabel([['accounting', 'absent']], {
+      keepProof: true,
+    });
     for await (const { verified } of found) expect(verified).toBe(true);
     writeFileSync(join(folder, 'accounting.json'), await found.save());
-    const secret = clientOf(api, { apiKey: 'admin' }).find('qed:tenant-secret', {
+    const secret = clientOf(api, { apiKey: 'admin' }).findByLabel('qed:tenant-secret', {
       limit: 1,
       keepProof: true,
     });

@@ -34,11 +34,11 @@ describeInBrowser((browserPath) => {
         });
         const selection = { tenant: 'acme', since: new Date(1e12), time: 'log', order: 'asc' } as const;
         const honest = await exported(client.search('label:alice label:pay', selection));
-        const limited = client.find(HOSTILE, { tenant: 'acme', limit: 1, keepProof: true });
+        const limited = client.findByLabel(HOSTILE, { tenant: 'acme', limit: 1, keepProof: true });
         for await (const event of limited) expect(event.text).toBe(HOSTILE);
         const proof = await (await client.membership('plain')).save();
         await client.add('\ufffd', { labels: ['odd'] });
-        const replacement = client.find('odd', { tenant: null, keepProof: true });
+        const replacement = client.findByLabel('odd', { tenant: null, keepProof: true });
         for await (const event of replacement) expect(event.text).toBe('\ufffd');
         const address = pathToFileURL(join(ROOT, 'dist/web/verifier.html')).href;
 

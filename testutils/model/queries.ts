@@ -129,7 +129,7 @@ async function findLabels(context: Context, _operator: Client, node: NodeName): 
     .filter((one) => one.kind === 'client' && one.tenant === tenant)
     .filter(({ labels }) => clauses.every((clause) => clause.some((name) => labels.includes(name))));
   const client = deployment.client(node, readerOf(context, tenant));
-  const found = client.find(clauses, { ...bounds, tenant: tenant ?? null, order, limit });
+  const found = client.findByLabel(clauses, { ...bounds, tenant: tenant ?? null, order, limit });
   await compareEvents(context, found, (order === 'asc' ? matches : matches.toReversed()).slice(0, limit));
   assert.equal(found.verdict.status, 'verified');
   // The count of several chains is proven only by a complete scan.
@@ -166,7 +166,7 @@ function findSystem(context: Context, client: Client): Promise<void> {
   const expected = model.events.filter((one) => one.kind === kind && one.tenant === tenant);
   return compareEvents(
     context,
-    client.find(`qed:${kind}`, { tenant: tenant ?? null, order: 'asc' }),
+    client.findByLabel(`qed:${kind}`, { tenant: tenant ?? null, order: 'asc' }),
     expected,
   );
 }

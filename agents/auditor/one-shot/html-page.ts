@@ -86,7 +86,12 @@ function section(title: string, tag: string, items: readonly string[]): string {
     : `<h2>${title}</h2>\n<section><${tag}>\n${items.join('\n')}\n</${tag}></section>`;
 }
 
-const SIGNS: Readonly<Record<VerdictStatus, string>> = { verified: '✓', failed: '✗', incomplete: '?' };
+const SIGNS: Readonly<Record<VerdictStatus, string>> = {
+  verified: '✓',
+  partial: '~',
+  failed: '✗',
+  incomplete: '?',
+};
 
 function item({ name, status, message, code }: CheckResult): string {
   const more = code === undefined ? '' : `<small>${escape(code)}</small>`;

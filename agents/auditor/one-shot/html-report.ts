@@ -15,7 +15,7 @@ export interface ReportOptions {
   readonly evidencePaths: readonly string[];
 }
 
-const TITLES = { verified: 'Verified', incomplete: 'Incomplete', failed: 'Failed' };
+const TITLES = { verified: 'Verified', partial: 'Partial', incomplete: 'Incomplete', failed: 'Failed' };
 
 /** What the verdict means. Only evidence implicates the log; a corrupt copy does not. */
 export function verdictOf({

@@ -177,7 +177,7 @@ class Client:
         """An empty result of the default tenant would verify, so it is never a guess."""
         if tenant is not None or self._tenant is not None or self._is_viewer:
             return
-        if self._session.search(Query([["qed:tenant-secret"]], limit=0), deadline, False).count:
+        if self._session.query_labels(Query([["qed:tenant-secret"]], limit=0), deadline, False).count:
             hint = 'Pass tenant="NAME", or tenant=qed_client.DEFAULT_TENANT.'
             raise QedError("tenant-required", "the log has tenants, but none was specified", hint)
 
@@ -194,7 +194,7 @@ class Client:
             if not refetch:
                 session = Session(self._pool, self._head)
             query = Query([["qed:tenant-secret"]], limit=1)
-            found = session.search(query, deadline, False)
+            found = session.query_labels(query, deadline, False)
             if withheld := found.incomplete:
                 raise withheld
             require(found.count != 0, "tenant-key-missing", "the log has no named tenants yet")
@@ -346,7 +346,7 @@ class Client:
 
     # --- queries
 
-    def find(
+    def find_by_label(
         self,
         labels: Labels = (),
         *,
@@ -381,7 +381,7 @@ class Client:
             self._require_tenant(tenant, deadline)
             resolved = self._resolve(tenant, deadline)
         query = Query(clauses, resolved, interval, order, limit, payloads)
-        found = self._session.search(query, deadline, keep_proof)
+        found = self._session.query_labels(query, deadline, keep_proof)
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def events(self, first: int, last: int) -> Found:
@@ -450,7 +450,7 @@ class Client:
         """Verifies that the entry is in the tenant's chain, because a default-tenant writer can
         log any digest."""
         query = Query([], tenant, Interval(version, version), payloads=False)
-        events = self._session.search(query, deadline, False).events
+        events = self._session.query_labels(query, deadline, False).events
         message = f"the digest was first logged outside the tenant, at version {version}"
         require(len(events) == 1, "tenant-unproven", message)
 

@@ -66,7 +66,7 @@ class Incremental:
 class Found:
     """The events that match a query in one snapshot, without gaps, up to the limit.
 
-    A result of `find` covers labels only: it says nothing about the payloads of other events.
+    A result of `find_by_label` covers labels only: it says nothing about the payloads of other events.
     """
 
     events: list[LoggedEvent]

@@ -198,7 +198,7 @@ class Verifier:
         )
         return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
-    def find(
+    def find_by_label(
         self,
         proof: str | bytes,
         labels: Labels = (),
@@ -210,7 +210,7 @@ class Verifier:
         order: Order = "desc",
         limit: int | None = None,
     ) -> Found:
-        """Runs `Client.find` again on the saved pages.
+        """Runs `Client.find_by_label` again on the saved pages.
 
         Without bounds and a limit, the result is incomplete if those of the file exclude events.
         """

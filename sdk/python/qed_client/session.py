@@ -184,7 +184,7 @@ class Session:
 
     # --- queries and saved proofs
 
-    def search(self, query: Query, deadline: float, keep_proof: bool) -> Found:
+    def query_labels(self, query: Query, deadline: float, keep_proof: bool) -> Found:
         """The caller must check for withheld payloads."""
         pinned: list[Accepted] = []
         pages: list[dict[str, Any]] = []

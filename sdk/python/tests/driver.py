@@ -46,12 +46,12 @@ def run(call: Json) -> tuple[object, list[LoggedEvent]]:
             member = client.membership(call["payload"], version=call["version"])
             return {"exists": member.exists, "version": member.version}, []
         case "find":
-            found = client.find(**query)
+            found = client.find_by_label(**query)
             return {"count": found.count}, found.events
         case "save":
-            return {"proof": client.find(**query, keep_proof=True).proof}, []
+            return {"proof": client.find_by_label(**query, keep_proof=True).proof}, []
         case "verify":
-            found = Verifier(**trust).find(call["proof"], **query)
+            found = Verifier(**trust).find_by_label(call["proof"], **query)
             return {"count": found.count}, found.events
         case "list":
             return {}, client.events(call["from"], call["to"]).events

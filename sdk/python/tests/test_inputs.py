@@ -50,8 +50,8 @@ class InputsTest(unittest.TestCase):
         verifier = Verifier(vkey=vkey, tenant=client.tenant("acme"))
 
         def verify(**options: Any) -> int | None:
-            proof: Any = client.find(label, keep_proof=True, **options).proof
-            return verifier.find(proof, label).count
+            proof: Any = client.find_by_label(label, keep_proof=True, **options).proof
+            return verifier.find_by_label(proof, label).count
 
         self.assertEqual(verify(logged_since="1h", limit=2), 2)
         for part in {"limit": 1}, {"limit": 0}, {"first": added[1].version}, {"logged_until": "1d"}:

@@ -125,12 +125,12 @@ class LiveTest(unittest.TestCase):
         for at in range(0, count, size):
             added = client.add_all([Event(event, [run]) for event in events[at : at + size]])
             versions |= {one.version for one in added}
-        found = client.find(run)
+        found = client.find_by_label(run)
         self.assertEqual({event.version for event in found.events}, versions)
         self.assertEqual((len(versions), len(found.events)), (count, count))
         self.assertEqual([one.payload.decode() for one in reversed(found.events)], events)
-        some = client.find(run, limit=120)
-        rest = client.find(run, first=min(versions), last=some.events[-1].version - 1)
+        some = client.find_by_label(run, limit=120)
+        rest = client.find_by_label(run, first=min(versions), last=some.events[-1].version - 1)
         self.assertEqual((some.count, rest.count), (count, count - 120))
         self.assertEqual([*some.events, *rest.events], found.events)
 
@@ -174,18 +174,18 @@ class LiveTest(unittest.TestCase):
         ]
         for labels, options, payloads, count in cases:
             with self.subTest(labels=labels, options=options):
-                found = client.find(labels, keep_proof=True, **options)
+                found = client.find_by_label(labels, keep_proof=True, **options)
                 text = b"".join(event.payload or b"?" for event in found.events).decode()
                 self.assertEqual((text, found.count), (payloads, count))
                 self.assertEqual([one.labels for one in found.events], [sets[int(i)] for i in text])
-                offline = Verifier(vkey=VKEY).find(found.proof, labels, **options)
+                offline = Verifier(vkey=VKEY).find_by_label(found.proof, labels, **options)
                 self.assertEqual((offline.events, offline.count), (found.events, count))
 
     def test_saved_proofs(self) -> None:
         client, verifier, run = connect(), Verifier(vkey=VKEY), new_name()
         client.add("earlier")
         added = client.add(run, labels=[run], key=run, keep_proof=True)
-        label: Any = client.find(run, keep_proof=True).proof
+        label: Any = client.find_by_label(run, keep_proof=True).proof
         member, grown = client.membership(run).proof, client.incremental(0, added.version)
         save("receipt", added.proof)
         save("label", label)
@@ -199,10 +199,10 @@ class LiveTest(unittest.TestCase):
         self.assertFalse(verifier.membership(member, run, version=added.version - 1).exists)
         self.assert_code("query-mismatch", lambda: verifier.membership(member, "other"))
         self.assertEqual(verifier.incremental(grown.proof), grown)
-        self.assert_code("query-mismatch", lambda: verifier.find(label, "other"))
+        self.assert_code("query-mismatch", lambda: verifier.find_by_label(label, "other"))
         head, page = label.splitlines(keepends=True)
         for text in "", head, label + page, label[:-1], head + '{"response":0,' + page[1:]:
-            self.assert_code("proof-malformed", lambda: verifier.find(text, run))
+            self.assert_code("proof-malformed", lambda: verifier.find_by_label(text, run))
 
     def test_rejects_arguments_that_would_change_the_request(self) -> None:
         client, pairs = connect(), {"user": "alice"}
@@ -210,8 +210,8 @@ class LiveTest(unittest.TestCase):
         for call in [
             lambda: client.add_all(pairs),
             lambda: client.add("labelled", labels=pairs),
-            lambda: client.find(pairs),
-            lambda: client.find([pairs]),
+            lambda: client.find_by_label(pairs),
+            lambda: client.find_by_label([pairs]),
             lambda: client.membership("present", version=-1),
         ]:
             self.assertRaisesRegex(QedError, "bad-request", call)
@@ -267,12 +267,12 @@ class LiveTest(unittest.TestCase):
         client, run = Client(endpoint, vkey=vkey, api_key=api_key, tenant="acme"), new_name()
         ours, theirs = client.add_all([Event(run, [run]), Event(run, [run], "globex")])
         for name, added in ("acme", ours), ("globex", theirs):
-            [event] = client.find(run, tenant=name).events
+            [event] = client.find_by_label(run, tenant=name).events
             self.assertEqual((event.version, event.tenant), (added.version, name))
             self.assertEqual((event.labels, event.writer), ([run], added.writer))
             self.assertEqual(client.event(added.version), event)
         default = Client(endpoint, vkey=vkey, api_key=api_key, writer="another")
-        self.assertEqual(default.find(run, tenant=DEFAULT_TENANT).count, 0)
+        self.assertEqual(default.find_by_label(run, tenant=DEFAULT_TENANT).count, 0)
         self.assert_code("receipt-mismatch", lambda: default.add("x"))
         # With a given key, the secret is not requested.
         tenant = client.tenant("acme")
@@ -280,9 +280,9 @@ class LiveTest(unittest.TestCase):
         intercept(keyed, "/proofs/label", "{}").add("keyed")
         keyed = Client(endpoint, vkey=vkey, api_key=api_key, tenant=tenant)
         self.assertEqual(keyed.membership(run).version, ours.version)
-        proof = client.find(run, keep_proof=True).proof
-        self.assertEqual(Verifier(vkey=vkey, tenant=tenant).find(proof, run).count, 1)
-        self.assert_code("query-mismatch", lambda: Verifier(vkey=vkey).find(proof, run))
+        proof = client.find_by_label(run, keep_proof=True).proof
+        self.assertEqual(Verifier(vkey=vkey, tenant=tenant).find_by_label(proof, run).count, 1)
+        self.assert_code("query-mismatch", lambda: Verifier(vkey=vkey).find_by_label(proof, run))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_membership_checks_the_tenant(self) -> None:
@@ -329,34 +329,34 @@ class LiveTest(unittest.TestCase):
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
         client, name = Client(endpoint, vkey=vkey, api_key=api_key), new_name()
         client.add(name, labels=[name], tenant=name)
-        self.assert_code("tenant-required", lambda: client.find(name))
+        self.assert_code("tenant-required", lambda: client.find_by_label(name))
         self.assert_code("tenant-required", lambda: client.membership(name))
-        self.assertEqual(client.find(name, tenant=name).count, 1)
-        self.assertEqual(client.find(name, tenant=DEFAULT_TENANT).count, 0)
+        self.assertEqual(client.find_by_label(name, tenant=name).count, 1)
+        self.assertEqual(client.find_by_label(name, tenant=DEFAULT_TENANT).count, 0)
         self.assertFalse(client.membership(name, tenant=DEFAULT_TENANT).exists)
         named = Client(endpoint, vkey=vkey, api_key=api_key, tenant=name)
-        self.assert_code("bad-request", lambda: named.find(name, tenant=DEFAULT_TENANT))
+        self.assert_code("bad-request", lambda: named.find_by_label(name, tenant=DEFAULT_TENANT))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_payload_accounting(self) -> None:
         endpoint, vkey, api_key = (TENANTS or "").split(" ")
         client = Client(endpoint, vkey=vkey, api_key=api_key)
-        events = client.find("accounting", tenant=DEFAULT_TENANT, order="asc").events
+        events = client.find_by_label("accounting", tenant=DEFAULT_TENANT, order="asc").events
         self.assertEqual([event.status for event in events], ["erased", "present", "not-stored"])
         self.assertEqual(events[0].erasure and events[0].erasure.reason, "test")
         self.assertEqual(client.events(0, 2).events, events)
         editing(client, "/proofs/label", lambda page: page["events"][-1].pop("erasedBy"))
         with self.assertRaisesRegex(IncompleteError, "payload-withheld") as caught:
-            client.find("accounting", tenant=DEFAULT_TENANT)
+            client.find_by_label("accounting", tenant=DEFAULT_TENANT)
         self.assertEqual(caught.exception.result.payloads["withheld"], 1)
         client = Client(endpoint, vkey=vkey, api_key=api_key, allow_incomplete=True)
-        self.assertIsNone(client.find("accounting", tenant=DEFAULT_TENANT).incomplete)
+        self.assertIsNone(client.find_by_label("accounting", tenant=DEFAULT_TENANT).incomplete)
         editing(client, "/proofs/label", lambda page: page["events"][-1].pop("erasedBy"))
-        found = client.find("accounting", tenant=DEFAULT_TENANT, keep_proof=True)
+        found = client.find_by_label("accounting", tenant=DEFAULT_TENANT, keep_proof=True)
         self.assertIn("payload-withheld", str(found.incomplete))
         strict, lenient = Verifier(vkey=vkey), Verifier(vkey=vkey, allow_incomplete=True)
-        self.assert_code("payload-withheld", lambda: strict.find(found.proof, "accounting"))
-        self.assertIn("payload-withheld", str(lenient.find(found.proof, "accounting").incomplete))
+        self.assert_code("payload-withheld", lambda: strict.find_by_label(found.proof, "accounting"))
+        self.assertIn("payload-withheld", str(lenient.find_by_label(found.proof, "accounting").incomplete))
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
     def test_a_withheld_tenant_secret_is_not_the_result_of_a_query(self) -> None:
@@ -366,7 +366,7 @@ class LiveTest(unittest.TestCase):
         client = Client(endpoint, vkey=vkey, api_key=api_key, tenant=new_name())
         editing(client, "/proofs/label", lambda page: page["events"][0].pop("event"))
         with self.assertRaisesRegex(IncompleteError, "payload-withheld") as caught:
-            client.find("absent")
+            client.find_by_label("absent")
         self.assertIsNone(caught.exception.result)
 
     @unittest.skipUnless(TENANTS, "QED_TENANTS is not set")
@@ -380,12 +380,12 @@ class LiveTest(unittest.TestCase):
         erase = replace(erase, origin=vkey.split("+")[0])
         call, deadline = client._pool.call, time.monotonic() + 30
         editing(client, "/proofs/label", lambda page: page["index"] and call(erase, deadline))
-        proof: Any = client.find(keep_proof=True).proof
+        proof: Any = client.find_by_label(keep_proof=True).proof
         save("late-erasure", proof)
         verifier = Verifier(vkey=vkey, tenant=client.tenant("python-late"))
-        self.assertEqual(verifier.find(proof).payloads, {"present": 100, "erased": 1})
+        self.assertEqual(verifier.find_by_label(proof).payloads, {"present": 100, "erased": 1})
         proof = proof[: proof.rindex('{"consistency"')]
-        self.assert_code("proof-malformed", lambda: verifier.find(proof))
+        self.assert_code("proof-malformed", lambda: verifier.find_by_label(proof))
 
     def test_concurrency(self) -> None:
         client = connect()
@@ -409,8 +409,8 @@ class LiveTest(unittest.TestCase):
         self.assertEqual(there.relies_on_index, "the first version")
         absent = client.membership(f"{run} was never added")
         self.assertEqual((absent.exists, absent.relies_on_index), (False, "absence"))
-        self.assertEqual(client.find(run).relies_on_index, "completeness")
-        self.assertEqual([event.payload for event in client.find(run).events], [run.encode()])
+        self.assertEqual(client.find_by_label(run).relies_on_index, "completeness")
+        self.assertEqual([event.payload for event in client.find_by_label(run).events], [run.encode()])
         newest = client.snapshot()
         grown = client.incremental(0, newest.snapshot.version)
         self.assertGreaterEqual(grown.end.snapshot.version, newest.snapshot.version)
@@ -438,7 +438,7 @@ class LiveTest(unittest.TestCase):
         client.add("something else")
         again = client.add(run, labels=[run], key=f"{run} é")
         self.assertEqual((first.version, len(sent)), (again.version, 4))
-        self.assertEqual([event.version for event in client.find(run).events], [first.version])
+        self.assertEqual([event.version for event in client.find_by_label(run).events], [first.version])
         self.assert_code("key-reused", lambda: client.add("another", key=f"{run} é"))
 
     def test_an_unknown_outcome_names_the_key(self) -> None:
@@ -502,8 +502,8 @@ class LiveTest(unittest.TestCase):
         client = connect()
         values: list[Any] = ["false", "", 0, None]
         for value in values:
-            self.assert_code("bad-request", lambda: client.find("a", payloads=value))
-            self.assert_code("bad-request", lambda: client.find("a", keep_proof=value))
+            self.assert_code("bad-request", lambda: client.find_by_label("a", payloads=value))
+            self.assert_code("bad-request", lambda: client.find_by_label("a", keep_proof=value))
             self.assert_code("bad-request", lambda: client.add("a", keep_proof=value))
 
     def test_rejects_two_heads(self) -> None:
@@ -532,19 +532,19 @@ class LiveTest(unittest.TestCase):
         save("policy-incremental", client.incremental(0, 0).proof)
         run = new_name()
         receipt = client.add(run, labels=[run], keep_proof=True).proof
-        label = client.find(run, keep_proof=True).proof
+        label = client.find_by_label(run, keep_proof=True).proof
         save("policy-receipt", receipt)
         save("policy-label", label)
         verifier = Verifier(trust=Path(POLICY or "").read_text())
         [added] = verifier.receipt(receipt, [Event(run, [run])])
-        self.assertEqual(verifier.find(label, run).events[0].version, added.version)
+        self.assertEqual(verifier.find_by_label(label, run).events[0].version, added.version)
         # This witness is that of docs/reference/spec.md, which has never seen the log.
         page = (ROOT / "docs/reference/spec.md").read_text()
         outsider = re.findall(r"^example\.net\S+\+\S+\+\S+$", page, re.M)[0]
         policy = f"log {VKEY}\nwitness outsider {outsider}\nquorum outsider\n"
         self.assert_code("cosignatures-missing", connect(trust=policy, timeout=3).snapshot)
         verifier = Verifier(trust=policy)
-        self.assert_code("cosignatures-missing", lambda: verifier.find(label, run))
+        self.assert_code("cosignatures-missing", lambda: verifier.find_by_label(label, run))
 
     def test_rejects_a_dropped_append(self) -> None:
         responses: list[object] = []

@@ -37,7 +37,7 @@ class TenantsTest(unittest.TestCase):
         url, vkey, key = os.environ["QED_BOUND"].split()
         client = Client(url, vkey=vkey, api_key=key)
         client.add(salted({}), labels=["python"])
-        self.assertEqual([event.tenant for event in client.find("python").events], ["acme"])
+        self.assertEqual([event.tenant for event in client.find_by_label("python").events], ["acme"])
 
     @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
     def test_viewer_token(self) -> None:
@@ -49,8 +49,8 @@ class TenantsTest(unittest.TestCase):
         expected = {"token": created.token, "vkey": vkey, "label": label}
         self.assertEqual((base, dict(parse_qsl(fragment))), (f"{url}/", expected))
         viewer = Client(url, vkey=vkey, api_key=created.token)
-        self.assertEqual([event.tenant for event in viewer.find(label).events], ["acme"])
-        self.assertRaisesRegex(QedError, "another label", viewer.find, "python")
+        self.assertEqual([event.tenant for event in viewer.find_by_label(label).events], ["acme"])
+        self.assertRaisesRegex(QedError, "another label", viewer.find_by_label, "python")
 
     @unittest.skipUnless("QED_BOUND" in os.environ, "QED_BOUND is not set")
     def test_missing_suffix(self) -> None:

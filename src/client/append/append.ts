@@ -31,7 +31,7 @@ export interface AddOptions {
    * logged once. Keys are scoped to the credential. Default: random.
    */
   readonly idempotencyKey?: Uint8Array | string | undefined;
-  /** Up to 15 labels, such as `user:alice`, for use with `find`. */
+  /** Up to 15 labels, such as `user:alice`, for use with `findByLabel`. */
   readonly labels?: readonly string[] | undefined;
   /** Default: the tenant of the client. */
   readonly tenant?: TenantOption;

@@ -297,7 +297,7 @@ it('finds the events since a time in one request', async () => {
   await client.add('c', { labels: ['user:a'] });
   paths = [];
   const texts = [];
-  for await (const { text } of client.find('user:a', {
+  for await (const { text } of client.findByLabel('user:a', {
     tenant: null,
     loggedSince: new Date(Date.now() - 60_000),
   }))

@@ -109,7 +109,7 @@ export interface Search extends AsyncIterable<Match> {
   /** By event time, it omits erased and expired events. */
   readonly histogram: (bucketsMax?: number) => Promise<TimeCounts>;
   /**
-   * Streams a file for `verifyFile`. It proves completeness if a `find` query or a range has the
+   * Streams a file for `verifyFile`. It proves completeness if a `findByLabel` query or a range has the
    * same result, and otherwise only that the matches are in the log. `status.summary` says which.
    * Exact terms of one tenant within whole UTC days qualify if rules have labelled every match.
    * An empty query over all tenants saves a range, which includes system events.

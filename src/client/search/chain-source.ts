@@ -28,7 +28,7 @@ import { hasTenant, type Clauses } from '../../verify/queries/label-run.ts';
 import { NoTenantsError, labelPages } from '../query-pages.ts';
 import { isUnscoped, tenantRequired } from '../read-scope.ts';
 import { type Session } from '../session.ts';
-import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, type ChainPage } from './heads.ts';
+import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, ruleChains, type ChainPage } from './heads.ts';
 import { mapConcurrently, mergePages } from './merge.ts';
 import { quickSource } from './quick-source.ts';
 import { rangeSource } from './range-source.ts';
@@ -111,8 +111,7 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
   const fixed = [
     scope.chain,
     ...scope.system,
-    OWN_RULES,
-    ...(scope.tenant ? [DEFAULT_RULES] : []),
+    ...ruleChains(scope.tenant),
     ...(scope.isWholeLog ? [SECRET] : []),
   ];
   const room = scope.chain.label === undefined ? CHAINS_MAX - fixed.length : 0;

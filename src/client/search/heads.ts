@@ -9,8 +9,8 @@ import { pinnedQuery, type ChainQuery, type VerifiedChain } from '../../protocol
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { formatSignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
-import { tenantIdOf } from '../../protocol/tenant.ts';
-import { type RuleChange, type RuleHistory } from '../../search/rule-history.ts';
+import { tenantIdOf, type Tenant } from '../../protocol/tenant.ts';
+import { effectiveHistory, type RuleChange, type RuleHistory } from '../../search/rule-history.ts';
 import { chainPage } from '../../verify/queries/chain.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
 import { type Query, type QueryContext } from '../../verify/queries/query.ts';
@@ -21,6 +21,11 @@ export type ChainPage = VerifiedChain & Recorded;
 
 export const OWN_RULES: ChainSelector = { kind: KIND.rules };
 export const DEFAULT_RULES: ChainSelector = { kind: KIND.rules, inherited: true };
+
+/** The chains whose heads `effectiveRules` needs. */
+export function ruleChains(tenant: Tenant | undefined): readonly ChainSelector[] {
+  return tenant ? [OWN_RULES, DEFAULT_RULES] : [OWN_RULES];
+}
 
 const CACHED_MAX = 10_000;
 
@@ -99,6 +104,11 @@ export class Heads {
     const key = this.#keyOf(query, query.pin.head);
     const history = this.#cache.rules.peek(key) ?? (await this.#readRules(query));
     return this.#cache.rules.get(key, () => history);
+  }
+
+  /** The tenant's own rules, preceded by those that it inherited. */
+  async effectiveRules(): Promise<RuleHistory> {
+    return effectiveHistory(...(await Promise.all([this.rules(OWN_RULES), this.rules(DEFAULT_RULES)])));
   }
 
   async #readRules(query: ChainQuery): Promise<RuleHistory> {

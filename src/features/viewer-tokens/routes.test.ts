@@ -30,7 +30,7 @@ const keyFrom = async (api: TestApi, path: string, body = {}) =>
   (await postAs(api, 'root', path, body)).json<{ key: string }>().key;
 
 async function read(api: TestApi, apiKey: string, query: LabelQuery) {
-  const found = clientOf(api, { apiKey }).find(query);
+  const found = clientOf(api, { apiKey }).findByLabel(query);
   const texts = [];
   for await (const { text } of found) texts.push(text);
   expect(found.verdict.status).toBe('verified');

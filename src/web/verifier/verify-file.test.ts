@@ -58,7 +58,7 @@ it('presents neither a query export as the whole log, nor a count as an empty re
     expect((await check(text, undefined, trust)).detail).toMatch(
       /^The file covers this query and no other: all events labelled "a"/,
     );
-    const counted = client.find('a', { limit: 0, keepProof: true });
+    const counted = client.findByLabel('a', { limit: 0, keepProof: true });
     for await (const event of counted) expect(event).toBeUndefined();
     const report = await check(await counted.save(), undefined, trust);
     expect(report.detail).toMatch(/^A count of 1 for events labelled "a"/);

@@ -105,7 +105,7 @@ async function startWithTenants({ processes, directory }: Bench): Promise<Qed> {
   // A rule that matched nothing would make appends look faster.
   const client = await clientOf(log);
   for (const label of labelsOf(event))
-    assert.equal(await countVerified(client.find(label, { tenant: event.fields[0] })), 1, label);
+    assert.equal(await countVerified(client.findByLabel(label, { tenant: event.fields[0] })), 1, label);
   return log;
 }
 

@@ -114,7 +114,10 @@ async function warmUp(client: Client): Promise<void> {
   let count = 0;
   const read = () =>
     countVerified(
-      client.find(`target:res_${1 + (count++ % 1_000)}`, { to: SCANNED_EVENTS - 1, limit: PAGE_EVENTS }),
+      client.findByLabel(`target:res_${1 + (count++ % 1_000)}`, {
+        to: SCANNED_EVENTS - 1,
+        limit: PAGE_EVENTS,
+      }),
     );
   await repeatFor(settings.warmup, Array(READERS).fill(read));
 }
@@ -142,7 +145,10 @@ async function compareColdPages(stores: Sides<Store>, dataset: Dataset): Promise
 async function compareVerifiedPages(clients: Sides<Client>, dataset: Dataset): Promise<Figure[]> {
   const samples = await alternate(clients, async (client, run) => {
     async function read(actor: string): Promise<void> {
-      assert.equal(await countVerified(client.find(`actor:${actor}`, { limit: PAGE_EVENTS })), PAGE_EVENTS);
+      assert.equal(
+        await countVerified(client.findByLabel(`actor:${actor}`, { limit: PAGE_EVENTS })),
+        PAGE_EVENTS,
+      );
     }
     const actors = dataset.coldValues('actor', run);
     return actors.length / (await drain(actors.values(), Array(READERS).fill(read)));
@@ -152,7 +158,7 @@ async function compareVerifiedPages(clients: Sides<Client>, dataset: Dataset): P
 
 async function compareCounts(clients: Sides<Client>, dataset: Dataset): Promise<Figure[]> {
   const samples = await alternate(clients, async (client) => {
-    const found = client.find(
+    const found = client.findByLabel(
       COMMON_LABELS.map((label) => [label]),
       { limit: 0 },
     );

@@ -46,7 +46,8 @@ export async function checkPayloads({ cluster, load }: FaultContext): Promise<st
 
 async function findAll(cluster: Cluster, node: ClusterNode, label: string): Promise<LoggedEvent[]> {
   const events: LoggedEvent[] = [];
-  for await (const event of clientOf(cluster, [node]).find(label, { tenant: null })) events.push(event);
+  for await (const event of clientOf(cluster, [node]).findByLabel(label, { tenant: null }))
+    events.push(event);
   return events.reverse();
 }
 

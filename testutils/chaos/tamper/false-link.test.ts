@@ -87,7 +87,7 @@ it('a result that misses the event says that it relies on the index', async () =
   }
   const counted = client.search('', { tenant: 'acme' });
   expect(await counted.count()).toBe(2);
-  const found = bound.find('door');
+  const found = bound.findByLabel('door');
   expect(await textsOf(found)).not.toContain(HIDDEN);
   const saved = await verifyFile(await readText(labelled.save()), {}, client.trust!);
   expect(labelled.status.summary).toMatch(/the file proves completeness, which relies on the log's index$/);

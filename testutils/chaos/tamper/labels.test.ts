@@ -102,7 +102,7 @@ function clientOf(onEvidence?: (evidence: { readonly kind: string }) => void) {
 
 async function versions(client: ReturnType<typeof clientOf>): Promise<number[]> {
   const found: number[] = [];
-  for await (const { version } of client.find('user:alice', { tenant: null })) found.push(version);
+  for await (const { version } of client.findByLabel('user:alice', { tenant: null })) found.push(version);
   return found;
 }
 

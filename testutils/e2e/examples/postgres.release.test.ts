@@ -42,7 +42,7 @@ if (binaries === undefined) {
           async function payments(): Promise<number[]> {
             const numbers: number[] = [];
             if ((await log.info()).version === null) return numbers;
-            for await (const { text } of log.find('account:42'))
+            for await (const { text } of log.findByLabel('account:42'))
               numbers.unshift((JSON.parse(text!) as { event: { number: number } }).event.number);
             return numbers;
           }
@@ -124,7 +124,7 @@ if (binaries === undefined) {
           });
           async function names(): Promise<unknown[]> {
             const found: unknown[] = [];
-            for await (const { text } of log.find('shop:1'))
+            for await (const { text } of log.findByLabel('shop:1'))
               found.unshift((JSON.parse(text!) as { event: { name?: string } }).event.name);
             return found;
           }
@@ -187,7 +187,7 @@ if (binaries === undefined) {
             await until('the event is confirmed', () => sql(isConfirmed) === 't');
             await relay.kill('SIGKILL');
             const found: unknown[] = [];
-            for await (const { text } of log.find('user:mallory')) found.push(JSON.parse(text!));
+            for await (const { text } of log.findByLabel('user:mallory')) found.push(JSON.parse(text!));
             const salt: unknown = expect.stringMatching(/^[0-9a-f]{32}$/);
             expect(found).toEqual([{ lsn, time, salt, event: { labels: ['user:mallory'] } }]);
           },

@@ -117,7 +117,8 @@ async function checkLabel(url: string, range: number, events: number): Promise<v
   const primitives = { hash: nativeHash, verify: nativeVerify };
   const found: string[] = [];
   const client = createClient({ endpoints: [url], trust: vkey, primitives });
-  for await (const { eventDigest } of client.find(`gateway:${range}`)) found.push(encodeHex(eventDigest));
+  for await (const { eventDigest } of client.findByLabel(`gateway:${range}`))
+    found.push(encodeHex(eventDigest));
   const expected = Array.from({ length: events }, (_, i) => encodeHex(nativeDigest(textOf(range, i))));
   const logged = found.reverse();
   const wrong = expected.findIndex((digest, i) => logged[i] !== digest);

@@ -208,7 +208,7 @@ func (c call) find(ctx context.Context, client *qed.Client) (any, []qed.LoggedEv
 	if c.To != nil {
 		options.Before = *c.To + 1
 	}
-	found, err := client.Query(ctx, clauses, options)
+	found, err := client.FindByLabels(ctx, clauses, options)
 	if found == nil {
 		return nil, nil, err
 	}

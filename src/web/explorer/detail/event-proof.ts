@@ -56,7 +56,7 @@ export async function findRetention(
   tenant: string | undefined,
   version: number,
 ): Promise<LoggedEvent | undefined> {
-  for await (const event of client.find('qed:retention', {
+  for await (const event of client.findByLabel('qed:retention', {
     tenant: tenant ?? client.tenant ?? null,
     to: version,
     limit: 1,
