@@ -1,0 +1,32 @@
+// The options of the search benchmark.
+import { parseArgs } from 'node:util';
+import { z } from 'zod';
+
+export const PART_NAMES = ['size', 'presets', 'fairness', 'steady', 'appends', 'text', 'tools'] as const;
+
+const schema = z.object({
+  /** The parts to run, separated by commas. */
+  parts: z
+    .string()
+    .default(PART_NAMES.join())
+    .transform((names) => names.split(','))
+    .pipe(z.array(z.enum(PART_NAMES))),
+  /** The size of each log. */
+  events: z.coerce.number().int().min(2_000).default(200_000),
+  /** Keeps the logs for later runs with the same events. */
+  dir: z.string().optional(),
+  /** CloudTrail records as NDJSON, instead of generated ones. A short file is repeated. */
+  file: z.string().optional(),
+  /** A stopped node's data directory with those records, which is copied instead of loading them. */
+  log: z.string().optional(),
+  /** A built checkout whose appends are the baseline. Default: this one, without searches. */
+  baseline: z.string().optional(),
+  /** The duration of each measurement under load. */
+  seconds: z.coerce.number().positive().default(15),
+  /** The memory limit of each node. */
+  memory: z.string().default('768M'),
+});
+
+const options = Object.keys(schema.shape).map((name) => [name, { type: 'string' }] as const);
+
+export const settings = schema.parse(parseArgs({ options: Object.fromEntries(options) }).values);
