@@ -73,7 +73,7 @@ export const serve: Command<typeof options> = {
       corsOrigins: readOrigins(flags['cors-origin']),
       allowedHosts: readAllowedHosts(flags),
       trust,
-      checkHistory: heads.check,
+      checkHistory: heads.checkForQueries,
       logger: createLogger(flags.log),
       files: await openServedFiles(flags.archive, 'ARCHIVE', trust, context),
     };

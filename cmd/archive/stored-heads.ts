@@ -10,7 +10,10 @@ import { checkPolicy } from '../../src/crypto/policy.ts';
 import { formatSignedSnapshot, parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import {
   compareWithStored,
+  notCheckedBy,
   survivingSize,
+  unknown,
+  worstOf,
   type CheckHistory,
   type HeadComparison,
   type SignedTree,
@@ -32,6 +35,11 @@ import { isUrl } from './locations.ts';
 export interface HeadsFile extends StoredHeads {
   /** Like `compare`, but saves the evidence of a conflict and throws. */
   readonly check: CheckHistory;
+  /**
+   * Like `check`, but also throws if a gap prevents the comparison. A copy or a restore reports
+   * every gap itself, whereas a query that needs no lost event would be verified.
+   */
+  readonly checkForQueries: CheckHistory;
   /** What the last `check` could not compare. */
   readonly notChecked: () => readonly string[];
   /** The stored checkpoints of the current origin. */
@@ -50,8 +58,12 @@ export function openStoredHeads(
   const open = ({ head, earlier }: HeadRecord): StoredHead => ({ ...openStored(trust, head), earlier });
   // Read before the source, so that growth cannot look like a rollback.
   const initial = flags.forget ? [] : list().map(open);
-  const underOtherKeys = (flags.forget ? [] : otherKeys(path, trust)).map(
-    (vkey) => `consistency with the stored head of this origin under another key, ${vkey} (see --forget)`,
+  const underOtherKeys = (flags.forget ? [] : otherKeys(path, trust)).map((vkey) =>
+    unknown(
+      'trust',
+      0,
+      `consistency with the stored head of this origin under another key, ${vkey} (see --forget)`,
+    ),
   );
   let mustForget = flags.forget;
   let notChecked: readonly string[] = [];
@@ -64,19 +76,15 @@ export function openStoredHeads(
 
   async function compare(signed: SignedTree, heads = initial): Promise<HeadComparison> {
     const all = await Promise.all(heads.map((head) => compareWithStored(trust, head, signed, hash)));
-    return {
-      conflict: all.find(({ conflict }) => conflict)?.conflict,
-      matched: Math.max(0, ...all.map(({ matched }) => matched)),
-      notChecked: [...underOtherKeys, ...all.flatMap((one) => one.notChecked)],
-    };
+    return worstOf([...underOtherKeys, ...all]);
   }
 
-  async function check(signed: SignedTree, heads = initial): Promise<readonly string[]> {
-    const { conflict, notChecked: rest } = await compare(signed, heads);
+  async function check(signed: SignedTree, heads = initial): Promise<HeadComparison> {
+    const comparison = await compare(signed, heads);
     forget();
-    if (!conflict) return rest;
-    if (conflict.evidence) saveEvidence(conflict.evidence, context);
-    throw conflict.error;
+    if (comparison.relation !== 'conflicting') return comparison;
+    if (comparison.evidence) saveEvidence(comparison.evidence, context);
+    throw comparison.error;
   }
 
   async function advance(signed: SignedTree): Promise<void> {
@@ -86,7 +94,7 @@ export function openStoredHeads(
     for (;;) {
       const stored = list();
       const heads = stored.map(open);
-      await check(signed, heads);
+      if (!mayReplace(await check(signed, heads))) return;
       if (!heads.every((head) => supersedes(trust, signed, head))) return;
       const latest = await signedSnapshotOf(signed);
       const lost = heads.filter((head) => survivingSize(trust, head) < head.size);
@@ -111,11 +119,33 @@ export function openStoredHeads(
   return {
     size: Math.max(0, ...initial.map((head) => survivingSize(trust, head))),
     compare: (signed) => compare(signed),
-    check: async (signed) => void (notChecked = await check(signed)),
+    check: async (signed) => void (notChecked = notCheckedBy(await check(signed))),
+    async checkForQueries(signed) {
+      const comparison = await check(signed);
+      if (comparison.relation === 'unknown' && comparison.cause === 'gap') throw hiddenByGap(location);
+      notChecked = notCheckedBy(comparison);
+    },
     notChecked: () => notChecked,
     checkpoints: initial.filter((head) => !pastOf(trust, head)).map(({ signed }) => signed.checkpoint),
     advance,
   };
+}
+
+/** After a recovery, the trust file's root takes the place of the head; `isStorable` proves it. */
+function mayReplace(comparison: HeadComparison): boolean {
+  return comparison.relation === 'unknown'
+    ? comparison.cause === 'trust'
+    : comparison.relation === 'consistent';
+}
+
+function hiddenByGap(location: string): QedError {
+  return new QedError(
+    'block-damaged',
+    `cannot compare ${location} with the history that you verified before: it has lost the versions around your stored head`,
+    {
+      hint: 'Use a copy without that gap. To read this one although it may have been rewritten, add --heads with a new file.',
+    },
+  );
 }
 
 function openStored(trust: TrustRoot, json: unknown): OpenedSnapshot {

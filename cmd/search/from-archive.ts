@@ -40,7 +40,7 @@ export async function searchArchive(
     trust,
     checkHistory: async (signed: SignedTree) => {
       served = signed;
-      await stored?.check(signed);
+      await stored?.checkForQueries(signed);
     },
     files: await openServedFiles(from, '--from', trust, context),
     eventKeys: [singleKey(key)],

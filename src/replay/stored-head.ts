@@ -2,11 +2,12 @@
 //
 // A tree that reaches the head must extend it. A shorter one cannot supply a consistency proof, but
 // the roots of some prefixes are known, from the head's audit path and from earlier heads. The
-// longest that the tree reaches is compared instead. The rest is reported as not checked.
+// longest that the tree reaches is compared instead. The rest is unknown, as is a head whose
+// root the source cannot compute because of a gap.
 import { QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
-import { subtreesOf } from '../trees/history/position.ts';
+import { subtreesOf, TILE_WIDTH } from '../trees/history/position.ts';
 import { rootBefore } from '../trees/history/verify.ts';
 import { inconsistent, splitView, type Evidence } from '../verify/evidence/evidence.ts';
 import { pastOf, type Head } from '../verify/head.ts';
@@ -24,13 +25,54 @@ export interface SignedTree {
 /** Throws if the history must not be used. */
 export type CheckHistory = (signed: SignedTree) => Promise<void>;
 
-export interface HeadComparison {
-  /** Set if the tree contradicts a stored head. */
-  readonly conflict?: { readonly error: QedError; readonly evidence: Evidence | undefined } | undefined;
-  /** The number of leading entries that are proven to be those of a stored head. */
+/** How a tree relates to a stored head. Only `consistent` is a proof. */
+export type HeadComparison = Consistent | Conflicting | Unknown;
+
+/** All versions that both have, and that no recovery has cut off, are proven equal. */
+interface Consistent {
+  readonly relation: 'consistent';
+  /** The number of those versions. */
+  readonly matched: number;
+}
+
+/** The log has signed both, and they cannot both be true. */
+interface Conflicting {
+  readonly relation: 'conflicting';
+  readonly error: QedError;
+  readonly evidence: Evidence | undefined;
+}
+
+/** No conflict was found, but some versions could not be compared. */
+interface Unknown {
+  readonly relation: 'unknown';
+  /**
+   * - `gap`: the source declares the versions at the head as lost, which can hide a rewrite.
+   * - `lag`: the tree ends before the head, as archives usually do.
+   * - `trust`: the user's trust file has cut the head off, or replaced its key.
+   */
+  readonly cause: 'gap' | 'lag' | 'trust';
+  /** The number of leading versions that are proven equal. */
   readonly matched: number;
   /** Worded for the `notChecked` list of a verdict. */
   readonly notChecked: readonly string[];
+}
+
+export function unknown(cause: Unknown['cause'], matched: number, ...notChecked: string[]): HeadComparison {
+  return { relation: 'unknown', cause, matched, notChecked };
+}
+
+export function notCheckedBy(comparison: HeadComparison): readonly string[] {
+  return comparison.relation === 'unknown' ? comparison.notChecked : [];
+}
+
+/** Combines the comparisons with several heads: the least favourable one decides. */
+export function worstOf(all: readonly HeadComparison[]): HeadComparison {
+  const conflict = all.find((one) => one.relation === 'conflicting');
+  if (conflict) return conflict;
+  const matched = Math.max(0, ...all.map((one) => (one.relation === 'conflicting' ? 0 : one.matched)));
+  const causes = all.flatMap((one) => (one.relation === 'unknown' ? [one.cause] : []));
+  const cause = (['gap', 'lag', 'trust'] as const).find((one) => causes.includes(one));
+  return cause ? unknown(cause, matched, ...all.flatMap(notCheckedBy)) : { relation: 'consistent', matched };
 }
 
 /** The heads of one log that earlier commands have verified, whatever their source. */
@@ -40,7 +82,7 @@ export interface StoredHeads {
   /** Changes nothing. A tree that only lags is no conflict. */
   readonly compare: (signed: SignedTree) => Promise<HeadComparison>;
   /**
-   * Stores the checkpoint if it extends the heads and satisfies the trust file. Throws for a
+   * Stores the checkpoint if it provably extends the heads and satisfies the trust file. Throws for a
    * conflict with a head that was stored meanwhile, and once with `history-lost` after a recovery.
    */
   readonly advance: (signed: SignedTree) => Promise<void>;
@@ -87,24 +129,39 @@ export async function compareWithStored(
   const surviving = survivingSize(trust, stored);
   // Beyond its cut, a revoked key may have signed anything.
   if (surviving < stored.size && pastOf(trust, stored)?.isRevoked)
-    return { matched: 0, notChecked: ['consistency with the stored head, whose key is revoked'] };
-  const common = Math.min(surviving, tree.size);
-  const prefix = longestPrefix(stored, common, hash);
-  const root = prefix && (await unlessLost(() => tree.rootAt(prefix.size)));
-  if (prefix && !root)
-    return { matched: 0, notChecked: ['consistency with the stored head, which ends among lost versions'] };
-  if (prefix && root && !equalBytes(root, prefix.root)) {
-    const evidence = prefix.size === stored.size ? await evidenceOf(stored, signed) : undefined;
-    const error = conflictError(trust, stored, signed.target, prefix.size);
-    return { conflict: { error, evidence }, matched: 0, notChecked: [] };
+    return unknown('trust', 0, 'consistency with the stored head, whose key is revoked');
+
+  /** Compares the longest known prefix up to a size. Throws if its root lies in a gap. */
+  async function compareUpTo(sizeMax: number): Promise<Consistent | Conflicting> {
+    const prefix = longestPrefix(stored, sizeMax, hash);
+    if (!prefix || equalBytes(await tree.rootAt(prefix.size), prefix.root))
+      return { relation: 'consistent', matched: prefix?.size ?? 0 };
+    const evidence =
+      prefix.size === stored.size ? await unlessLost(() => evidenceOf(stored, signed)) : undefined;
+    return {
+      relation: 'conflicting',
+      error: conflictError(trust, stored, signed.target, prefix.size),
+      evidence,
+    };
   }
-  const matched = prefix?.size ?? 0;
-  if (matched === common) return { matched, notChecked: [] };
-  const reason = common < surviving ? `is ahead, at version ${stored.size - 1}` : 'a recovery has cut';
-  return {
-    matched,
-    notChecked: [`whether versions ${matched} to ${common - 1} match the stored head, which ${reason}`],
-  };
+
+  const common = Math.min(surviving, tree.size);
+  const found = await unlessLost(() => compareUpTo(common));
+  if (!found) {
+    // A gap keeps the root of each bundle, so a rewrite before the head's own bundle still shows.
+    const before = await unlessLost(() => compareUpTo(common - (common % TILE_WIDTH)));
+    if (before?.relation === 'conflicting') return before;
+    return unknown(
+      'gap',
+      before?.matched ?? 0,
+      'consistency with the stored head, which ends among lost versions',
+    );
+  }
+  if (found.relation === 'conflicting' || found.matched === common) return found;
+  const rest = `whether versions ${found.matched} to ${common - 1} match the stored head`;
+  return common < surviving
+    ? unknown('lag', found.matched, `${rest}, which is ahead, at version ${stored.size - 1}`)
+    : unknown('trust', found.matched, `${rest}, which a recovery has cut`);
 }
 
 /** The longest prefix of at most `sizeMax` entries whose root is known. */

@@ -24,7 +24,7 @@ import {
 import { comparePublished } from './published-snapshots.ts';
 import { readSavedAudit, setAsideSavedAudit, writeSavedAudit, type SavedAudit } from './saved-state.ts';
 import { checkStateSnapshots } from './state-snapshots.ts';
-import { type StoredHeads } from '../../../src/replay/stored-head.ts';
+import { notCheckedBy, type StoredHeads } from '../../../src/replay/stored-head.ts';
 import { checkQuorum, checkStoredHead, signed } from './target.ts';
 import {
   compareStoredCheckpoints,
@@ -225,7 +225,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     if (heads)
       await attempt('head', async () => {
         const comparison = await heads.compare(adopted);
-        found.uncompared = comparison.notChecked;
+        found.uncompared = notCheckedBy(comparison);
         return checkStoredHead(comparison, target, options.isArchive ? 0 : heads.size);
       });
     for (const one of stored) checks.push(...(await compareStoredCheckpoints(one, adopted, options.now())));

@@ -18,18 +18,20 @@ export function checkQuorum({ note }: Head, policy: Policy): Check {
 }
 
 /** `sizeMin` is 0 for a source that may lag. */
-export function checkStoredHead(
-  { conflict, matched }: HeadComparison,
-  { size }: Head,
-  sizeMin: number,
-): Check[] {
+export function checkStoredHead(comparison: HeadComparison, { size }: Head, sizeMin: number): Check[] {
   const name = 'head';
-  if (conflict) return [{ ...errorCheck(name, conflict.error), evidence: conflict.evidence }];
+  if (comparison.relation === 'conflicting')
+    return [{ ...errorCheck(name, comparison.error), evidence: comparison.evidence }];
+  if (comparison.relation === 'unknown' && comparison.cause === 'gap') {
+    const message = 'The stored head ends among lost versions, and cannot be compared.';
+    return [{ name, status: 'incomplete', code: 'block-damaged', message }];
+  }
   if (size < sizeMin) {
     // An address does not show whether it is a node, which must be current, or a mirror.
     const message = `The stored head has ${count(sizeMin, 'entry')}, but this server has ${size}: it lags or was rolled back. If it mirrors an archive, audit that archive.`;
     return [{ name, status: 'incomplete', code: 'head-rollback', message }];
   }
+  const { matched } = comparison;
   const message = `The history matches the stored head up to version ${matched - 1}.`;
   return matched > 0 ? [{ name, status: 'verified', message }] : [];
 }
