@@ -16,6 +16,7 @@ import { requireComplete } from '../../src/verify/checks.ts';
 import { type IndexReliance } from '../../src/verify/index-reliance.ts';
 import { counted } from '../client/print-events.ts';
 import { readPolicies } from '../retention/retention-policies.ts';
+import { hasSalt } from './guessable.ts';
 import { splitErasures, type Ranges } from './ranges.ts';
 
 export const SAMPLES_MAX = 5;
@@ -38,6 +39,8 @@ export interface Plan {
   /** The first `VERSIONS_MAX` matches, erasable or not, in ascending order. */
   readonly matched: readonly number[];
   readonly erasable: number;
+  /** How many of the erasable events are unsalted, and in the default tenant. */
+  readonly guessable: number;
   /** The erasable versions in ascending order, by tenant. */
   readonly versions: ReadonlyMap<string | undefined, readonly number[]>;
   /** Counts the other matches that have a payload, by cause. */
@@ -55,6 +58,7 @@ export async function planErasure({ client, tenant, query, now }: Selection): Pr
   const samples: Match[] = [];
   const matched: number[] = [];
   let erasable = 0;
+  let guessable = 0;
   for await (const match of search) {
     if (matched.length < VERSIONS_MAX) matched.push(match.version);
     // An expired payload may still be on a disk.
@@ -69,6 +73,7 @@ export async function planErasure({ client, tenant, query, now }: Selection): Pr
     }
     if (!versions.has(name)) versions.set(name, []);
     versions.get(name)!.push(match.version);
+    if (name === undefined && !hasSalt(match.event)) guessable++;
     if (++erasable <= SAMPLES_MAX) samples.push(match);
     if (indexedFields.size < FIELDS_MAX) for (const field of fieldsOf(match)) indexedFields.add(field);
   }
@@ -77,7 +82,7 @@ export async function planErasure({ client, tenant, query, now }: Selection): Pr
     throw usage(`the tenant ${JSON.stringify(tenantName(tenant))} has no events`, {
       hint: 'Check --tenant.',
     });
-  return { status: search.status, matched, erasable, versions, blocked, samples, indexedFields };
+  return { status: search.status, matched, erasable, guessable, versions, blocked, samples, indexedFields };
 }
 
 type Policies = Awaited<ReturnType<typeof readPolicies>>;
@@ -128,6 +133,8 @@ export interface QueryResult {
   readonly verdict: ScopedVerdict & IndexReliance;
   /** The number of payloads. */
   readonly erased: number;
+  /** See `Plan`. */
+  readonly guessable: number;
   /** The versions of the confirmed erasure events. */
   readonly erasures: readonly number[];
   /** Null without an archive; undefined if it was not checked. */
@@ -151,7 +158,12 @@ export async function erasePlanned(selection: Selection, plan: Plan, eraser: Era
         ]);
   const { notChecked, reliesOnIndex } = plan.status.verdict;
   const verdict = { ...decideVerdict(['search'], [...remaining, ...problems]), notChecked, reliesOnIndex };
-  return { verdict, ...logged, indexedFields: [...plan.indexedFields] };
+  return {
+    verdict,
+    ...logged,
+    guessable: logged.erased > 0 ? plan.guessable : 0,
+    indexedFields: [...plan.indexedFields],
+  };
 }
 
 /** Versions of erasure events in the selected tenants. */

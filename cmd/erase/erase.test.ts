@@ -332,3 +332,21 @@ it('splits versions by both limits of an erasure', () => {
   expect(split(10_002, 1)).toEqual([[[0, 9_999]], [[10_000, 10_001]]]);
   expect(split(2_001, 2).map(countVersions)).toEqual([1_000, 1_000, 1]);
 });
+
+it.each(['--query alice --yes', '--version 0'])('says that %s leaves a guessable digest', async (flags) => {
+  for (const [event, guessable] of [
+    ['alice', 1],
+    [JSON.stringify({ user: 'alice', salt: 'c0ffee00'.repeat(4) }), 0],
+  ] as const)
+    await withApi({ api: { access: administrators('admin') } }, async (api) => {
+      const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
+      const client = clientOf(api, { apiKey: 'admin' });
+      await client.add(event);
+      await client.add('alice', { tenant: 'acme' });
+      const { out, exitCode } = await runQed(`erase -e ${url} -k admin --reason r ${flags}`.split(' '));
+      expect([exitCode, Number(/(\d+) events? of the default tenant/.exec(out)?.[1] ?? 0)]).toEqual([
+        0,
+        guessable,
+      ]);
+    });
+});

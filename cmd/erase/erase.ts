@@ -18,6 +18,7 @@ import { get, tenantName, postJson, type TenantOption } from '../../src/client/s
 import { readCredential, readWholeCredential } from '../../src/client/tenants.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
 import { describeLocked, erasePlanned, planErasure, type Plan, type QueryResult } from './erase-query.ts';
+import { describeGuessable, hasSalt } from './guessable.ts';
 import { findNearMisses, type NearMisses } from './near-misses.ts';
 import { confirm, describeNearMisses, describePlan } from './preview.ts';
 import { mergeRanges, rangesOf, type Ranges } from './ranges.ts';
@@ -128,6 +129,7 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
     throw usage(`${owner} has no client event in versions ${formatRanges(ranges)}`, {
       hint: `No erasure was logged. To see the tenants of the events, run qed search --since ${ranges[0]![0]} --until ${ranges.at(-1)![1]}, then pass --tenant.`,
     });
+  const guessable = tenantName(tenant) === undefined ? await countGuessable(reader, ranges) : 0;
   const { json, text, exitCode } = await submitErasure(flags, ranges, context, {
     client: reader,
     origin: (client) => originOfVersions(flags, client),
@@ -141,6 +143,7 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   if (ignored.length < named)
     lines.push(
       'Nodes remove them within seconds, or when they return. Exports and other copies are not affected.',
+      ...describeGuessable(guessable),
     );
   if (ignored.length > 0) {
     lines.push(
@@ -152,7 +155,7 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
   if (locked) lines.push(`Incomplete: ${describeLocked(locked)}.`);
   if (archived === false || locked) context.exit(EXIT_INCOMPLETE);
   if (exitCode !== 0) context.exit(exitCode);
-  print(context, flags.json, json, [...lines, text].join('\n'));
+  print(context, flags.json, { ...json, guessable }, [...lines, text].join('\n'));
 }
 
 /**
@@ -179,6 +182,20 @@ async function hasNoEvent(
     if (!(error instanceof QedError) || error.kind === 'verification' || error.code === 'unreachable')
       throw error;
     return false;
+  }
+}
+
+/** The unsalted events of the default tenant, or null: failing to read them prevents no erasure. */
+async function countGuessable(client: Client, ranges: Ranges): Promise<number | null> {
+  let count = 0;
+  try {
+    for (const [from, to] of ranges)
+      for await (const { event } of client.findByLabel([], { tenant: null, from, to }))
+        if (event && !hasSalt(event)) count++;
+    return count;
+  } catch (error) {
+    if (error instanceof QedError) return null;
+    throw error;
   }
 }
 
@@ -293,7 +310,7 @@ function printResult(
   const { erased, erasures, archived, verdict } = result;
   const verified = verdict.status === 'verified';
   const recorded = erasures.length > 0 ? ` (erasure events: ${formatRanges(rangesOf(erasures))})` : '';
-  const lines = [`Erased ${counted(erased, 'payload')}${recorded}.`];
+  const lines = [`Erased ${counted(erased, 'payload')}${recorded}.`, ...describeGuessable(result.guessable)];
   for (const { status, message } of verdict.checks)
     if (status !== 'verified') lines.push(`${status === 'failed' ? 'Failed' : 'Incomplete'}: ${message}.`);
   if (verified)
