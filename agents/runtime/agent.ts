@@ -400,7 +400,7 @@ function raised(alert: Alert, files: EvidenceFiles, logger: FastifyBaseLogger): 
     const path = files.save(alert);
     if (path !== undefined) logger.error(`evidence saved to ${path}`);
   } catch (error) {
-    // The alert queue is on the same disk, so this may be the only copy.
+    // Alerts omit large evidence, so this may be the only copy.
     logger.error({ err: error, evidence: alert.evidence }, 'cannot write the evidence file');
   }
 }

@@ -3,16 +3,24 @@
 import { parseIncremental } from '../../src/protocol/proofs/proof.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { checkConsistency } from '../../src/trees/history/verify.ts';
+import { pairOf } from '../../src/verify/tracker.ts';
 import { type Conditions } from '../runtime/alerts/conditions.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
-import { checkpointOf, forkOf, type SignedCheckpoint, type Witness, type WitnessOptions } from './witness.ts';
+import {
+  checkpointOf,
+  forkOf,
+  type Approve,
+  type SignedCheckpoint,
+  type Witness,
+  type WitnessOptions,
+} from './witness.ts';
 
-export interface CosignedCheckOptions extends Pick<
-  WitnessOptions,
-  'log' | 'head' | 'primitives' | 'onConflict'
-> {
-  readonly latest: Witness['latest'];
+interface ComparisonOptions extends Pick<WitnessOptions, 'log' | 'head' | 'primitives' | 'onConflict'> {
   readonly client: Pick<LogClient, 'incremental' | 'failover'>;
+}
+
+export interface CosignedCheckOptions extends ComparisonOptions {
+  readonly latest: Witness['latest'];
   readonly conditions: Pick<Conditions, 'set'>;
 }
 
@@ -21,29 +29,16 @@ const GRACE_MS = 30_000;
 
 /** The returned function must be called regularly. */
 export function createCosignedCheck(options: CosignedCheckOptions): () => Promise<void> {
-  const { latest, client, conditions, primitives, onConflict } = options;
+  const { latest, conditions } = options;
   /** Kept until it is settled, because the head of a busy log never reaches the last one. */
   let target: SignedCheckpoint | undefined;
   let settledSize = 0;
 
   async function settle(cosigned: SignedCheckpoint): Promise<void> {
-    const [log, head] = [options.log(), options.head()];
-    const { size, root } = cosigned;
-    const headSize = (head?.snapshot.version ?? -1) + 1;
-    if (!log || !head || size > headSize)
+    const headSize = (options.head()?.snapshot.version ?? -1) + 1;
+    if (cosigned.size > headSize)
       throw new QedError('version-unknown', `only ${headSize} events are verified`);
-    const verified = checkpointOf(log, head);
-    const hashes =
-      size === headSize ? [] : parseIncremental(await client.incremental(size - 1, headSize - 1)).hashes;
-    const fork = forkOf(log, cosigned, verified, hashes, primitives);
-    if (fork) onConflict(fork, size - 1);
-    else if (
-      size < headSize &&
-      !checkConsistency(primitives.hash, size, root, headSize, verified.root, hashes)
-    ) {
-      client.failover();
-      throw new QedError('consistency-mismatch', 'the consistency proof is invalid');
-    }
+    await agreesWithHead(options, cosigned);
   }
 
   return async () => {
@@ -60,4 +55,39 @@ export function createCosignedCheck(options: CosignedCheckOptions): () => Promis
       conditions.set('outage', 'witness', { code: error.code, message }, GRACE_MS);
     }
   };
+}
+
+/**
+ * A monitor's approval. It normally cosigns at once, and compares afterwards. While it knows of a
+ * fork, it needs the proof first. Refusing both branches would let a key thief stop the honest log.
+ */
+export function approveOwnBranch(options: ComparisonOptions, knowsFork: () => boolean): Approve {
+  return async (checkpoint) => {
+    try {
+      return !knowsFork() || (await agreesWithHead(options, checkpoint)) ? 'yes' : 'never';
+    } catch (error) {
+      if (error instanceof QedError) return 'later';
+      throw error;
+    }
+  };
+}
+
+/** True if one of the two extends the other. Reports a fork, and throws if neither is proven. */
+async function agreesWithHead(options: ComparisonOptions, checkpoint: SignedCheckpoint): Promise<boolean> {
+  const { client, primitives } = options;
+  const [log, head] = [options.log(), options.head()];
+  if (!log || !head) throw new QedError('version-unknown', 'no events are verified');
+  const { older, newer } = pairOf(checkpoint, checkpointOf(log, head));
+  const hashes =
+    older.size === newer.size
+      ? []
+      : parseIncremental(await client.incremental(older.size - 1, newer.size - 1)).hashes;
+  if (checkConsistency(primitives.hash, older.size, older.root, newer.size, newer.root, hashes)) return true;
+  const fork = forkOf(log, older, newer, hashes, primitives);
+  if (!fork) {
+    client.failover();
+    throw new QedError('consistency-mismatch', 'the consistency proof is invalid');
+  }
+  options.onConflict(fork, checkpoint.size - 1);
+  return false;
 }

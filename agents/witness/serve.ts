@@ -7,7 +7,7 @@ import { createApp, type App } from '../../src/http/create-server.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { repeat } from '../../src/base/sleep.ts';
 import { createLogClient } from '../runtime/log/log-client.ts';
-import { createCosignedCheck } from './cosigned-check.ts';
+import { approveOwnBranch, createCosignedCheck } from './cosigned-check.ts';
 import { forkAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { counter, gauge } from '../../src/base/metrics.ts';
@@ -47,7 +47,12 @@ export async function serveWitness(options: ServeWitnessOptions) {
     store: state,
     primitives,
   };
-  const witness = openWitness(parts);
+  const client = createLogClient(source, Date.now);
+  const knowsFork = () => options.agent.health() === 'tampering';
+  const witness = openWitness({
+    ...parts,
+    approve: parts.approve ?? approveOwnBranch({ ...parts, client }, knowsFork),
+  });
   gauge(registry, 'qed_witness_cosigned_events', 'Log size in the last cosigned checkpoint.', witness.size);
   const responses = counter(
     registry,
@@ -60,7 +65,6 @@ export async function serveWitness(options: ServeWitnessOptions) {
   );
   const address = formatAddress(await listen(app, options.wanted));
   logger.info(`witness at http://${address}, its vkey is ${cosigner.vkey}`);
-  const client = createLogClient(source, Date.now);
   const check = options.role.approve
     ? undefined
     : createCosignedCheck({ ...parts, latest: witness.latest, client, conditions });

@@ -26,7 +26,7 @@ import {
 } from '../../testutils/fixtures/signed-log.ts';
 import { logOf } from '../../testutils/fakes/stub-log.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
-import { createCosignedCheck } from './cosigned-check.ts';
+import { approveOwnBranch, createCosignedCheck } from './cosigned-check.ts';
 import { buildWitness } from './serve.ts';
 import { openWitness, type Approve, type Witness } from './witness.ts';
 
@@ -431,4 +431,30 @@ describe('a cosigned checkpoint of size 5', () => {
     await verify(12, log);
     expect([served.failure, at.conflicts]).toEqual([undefined, []]);
   });
+});
+
+it('does not cosign a fork of the verified head that extends its last cosignature', async () => {
+  const at = { ...world(), head: parseSignedSnapshot(log.signedSnapshot(6)) };
+  const witness = open(at);
+  expect((await witness.addCheckpoint(grow(0, 7, forked))).status).toBe(422);
+  expect([witness.size(), at.conflicts.length]).toEqual([0, 1]);
+});
+
+it.each([
+  ['its own branch', 200, log, log],
+  ['the other branch', 422, forked, forked],
+  ['a branch that the log does not prove', 503, forked, log],
+])('answers %s with %i once it knows of a fork', async (_name, status, branch, served) => {
+  const options = {
+    log: () => log.trust.log,
+    head: () => parseSignedSnapshot(log.signedSnapshot(6)),
+    primitives: NATIVE,
+    onConflict: () => undefined,
+    client: {
+      incremental: (start: number, end: number) => Promise.resolve(served.incremental(start, end)),
+      failover: () => undefined,
+    },
+  };
+  const witness = open({ ...world(), approve: approveOwnBranch(options, () => true) });
+  expect((await witness.addCheckpoint(grow(0, 12, branch))).status).toBe(status);
 });

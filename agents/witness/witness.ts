@@ -130,7 +130,7 @@ export function openWitness(options: WitnessOptions): Witness {
     if (fork) options.onConflict(fork, signed.size - 1);
     const rejection = rejectionOf(request, signed, latest, primitives);
     if (rejection) return rejection;
-    const verdict = await approve(signed);
+    const verdict = fork ? 'never' : await approve(signed);
     if (verdict === 'later') return rejected(503, 'checkpoint not verified yet');
     if (verdict === 'never') return rejected(422, 'checkpoint failed verification');
     await store.write([{ type: 'put', key: keyOf(log), value: encodeUtf8(signed.note) }]);

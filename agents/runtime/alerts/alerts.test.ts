@@ -24,6 +24,7 @@ interface World {
   rejection?: { readonly text: string; readonly status: number };
   cases?: readonly string[];
   alertsMax?: number;
+  isDiskFull?: boolean;
   now: number;
   readonly disk: MemoryDisk;
 }
@@ -46,8 +47,12 @@ async function start(at: World, urls: readonly string[] = ['http://store:8888'])
     });
     return Promise.resolve({ status: 200, headers: {}, bytes: new Uint8Array(0) });
   };
+  const store = openMemoryStore(at.disk);
   const alerts = await openAlerts({
-    store: openMemoryStore(at.disk),
+    store: {
+      ...store,
+      write: (...args) => (at.isDiskFull ? Promise.reject(new Error('ENOSPC')) : store.write(...args)),
+    },
     urls,
     storeKey: 'key of the stores',
     transport,
@@ -229,4 +234,18 @@ it('reports alerts that a receiver has lost, and repeats the open cases', async 
   const subjects = () => at.posts.map(({ body }) => `${body.alert.kind} ${body.alert.subject}`);
   await until('the open cases', () => subjects().includes('tampering open cases'));
   expect(subjects()).toContain('lag alerts');
+});
+
+it('delivers waiting and new alerts, once each, after its disk has failed', async () => {
+  const at = world();
+  at.failing.add('http://store:8888/alert');
+  const alerts = await start(at);
+  for (const subject of ['a', 'b']) alerts.raise({ ...outage, subject });
+  await until('they are stored', () => alerts.stats().waiting === 2);
+  at.isDiskFull = true;
+  alerts.raise({ ...outage, kind: 'tampering', subject: 'c' });
+  at.failing.clear();
+  await until('they arrive', () => at.posts.length >= 3);
+  expect(at.posts.map(({ body }) => body.alert.subject).sort()).toEqual(['a', 'b', 'c']);
+  await until('none waits', () => alerts.stats().waiting === 0);
 });

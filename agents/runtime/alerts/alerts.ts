@@ -1,5 +1,5 @@
 // Operator alerts. Each is signed by the agent, deduplicated, and persisted until it is delivered
-// to every receiver.
+// to every receiver. If the disk fails, alerts wait in memory instead.
 //
 //   tampering     conflicting signatures by the log's key prove misbehaviour
 //   inconsistent  components disagree, with no proof of which is at fault
@@ -20,10 +20,11 @@ import { type Verifier } from '../../../src/crypto/vkey.ts';
 import { type ErrorCode } from '../../../src/base/errors.ts';
 import { type Transport } from '../../../src/client/transport/transport.ts';
 import { alertText } from '../../../src/protocol/alert-note.ts';
+import { openMemoryStore } from '../../../src/storage/memory.ts';
 import { type Store } from '../../../src/storage/store.ts';
 import { startDeliveryWorker } from '../delivery/delivery-worker.ts';
 import { type AgentIdentity } from '../identity.ts';
-import { openQueue } from '../delivery/queue.ts';
+import { openQueue, type Queue } from '../delivery/queue.ts';
 
 export type AlertKind = 'tampering' | 'inconsistent' | 'stale' | 'outage' | 'lag';
 
@@ -86,6 +87,8 @@ export interface Alerts {
 
 const QUIET_MS = 10 * 60_000;
 const ALERTS_MAX = 10_000;
+/** Lower, because an alert with evidence can take 128 KB. */
+const ALERTS_IN_MEMORY_MAX = 200;
 const SUBJECTS_MAX = 1_000;
 const PREFIX = 0x61; // a
 const BODY_REJECTED = [400, 413, 422];
@@ -96,34 +99,30 @@ function zeroCounts(): Record<AlertKind, number> {
 
 export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
   const { store, identity, now, quietMs = QUIET_MS } = options;
-  const queue = await openQueue({ store, prefix: PREFIX, itemsMax: options.alertsMax ?? ALERTS_MAX });
+  const onDisk = await openQueue({ store, prefix: PREFIX, itemsMax: options.alertsMax ?? ALERTS_MAX });
+  const memory = openMemoryStore();
+  const inMemory = await openQueue({ store: memory, prefix: PREFIX, itemsMax: ALERTS_IN_MEMORY_MAX });
+  /** A cursor that cannot be saved must not stop delivery. A restart then repeats some alerts. */
+  const cursors: Store = { ...store, write: (writes) => store.write(writes).catch(() => undefined) };
   const open = new Map<string, { readonly kind: AlertKind; readonly at: number; repeats: number }>();
   const raised = zeroCounts();
   /** Evicted alerts count as open until a restart, so that a flood cannot resolve them. */
   const evicted = zeroCounts();
   const mutex = new Mutex();
 
-  const workers = options.urls.map((url) => {
+  const receivers = options.urls.map(
+    (url) => [deliver(url, onDisk, cursors), deliver(url, inMemory, memory)] as const,
+  );
+
+  function deliver(url: string, queue: Queue, cursorStore: Store) {
     const endpoint = alertUrl(url);
-    const receiver = {
-      transport: options.transport,
-      apiKey: isStore(url) ? options.storeKey : undefined,
-    };
     return startDeliveryWorker({
       name: `alerts ${endpoint}`,
       queue,
-      store,
+      store: cursorStore,
       batchMax: 1,
       async send(items, signal) {
-        const post = (body: Uint8Array) => httpRequest(endpoint, { ...receiver, body, signal });
-        for (const { value } of items) {
-          const response = await post(value);
-          // The log controls the evidence, and could otherwise block this alert and all later ones.
-          const shorter = BODY_REJECTED.includes(response.status)
-            ? withoutEvidence(value, identity)
-            : undefined;
-          requireSuccess(endpoint, shorter ? await post(shorter) : response);
-        }
+        for (const { value } of items) await postAlert(url, value, options, signal);
       },
       onFailure: (error) => options.onFailure(endpoint, error),
       onGap(count) {
@@ -133,7 +132,7 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
       },
       jitter: options.jitter,
     });
-  });
+  }
 
   /** The alert of a case may have been evicted, or the agent killed before it was queued. */
   function repeatOpenCases(): void {
@@ -150,7 +149,7 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
 
   function enqueue(alert: Alert): void {
     const body = bodyOf(alert, EVIDENCE_CHARS_MAX, identity);
-    mutex.run(() => queue.append([body])).catch((error: unknown) => options.onFailure('the store', error));
+    void mutex.run(() => onDisk.append([body]).catch(() => inMemory.append([body])));
   }
 
   function raise(input: AlertInput): void {
@@ -186,13 +185,28 @@ export async function openAlerts(options: AlertsOptions): Promise<Alerts> {
     stats: () => ({
       raised: { ...raised },
       open: countOpen(),
-      waiting: Math.max(0, ...workers.map((one) => one.stats().waiting)),
+      waiting: Math.max(0, ...receivers.map(([one, other]) => one.stats().waiting + other.stats().waiting)),
     }),
     close: async () => {
       await mutex.idle();
-      await Promise.all(workers.map((one) => one.close()));
+      await Promise.all(receivers.flat().map((one) => one.close()));
     },
   };
+}
+
+async function postAlert(url: string, body: Uint8Array, options: AlertsOptions, signal: AbortSignal) {
+  const endpoint = alertUrl(url);
+  const request = {
+    transport: options.transport,
+    apiKey: isStore(url) ? options.storeKey : undefined,
+    signal,
+  };
+  const response = await httpRequest(endpoint, { ...request, body });
+  // The log controls the evidence, and could otherwise block this alert and all later ones.
+  const shorter = BODY_REJECTED.includes(response.status)
+    ? withoutEvidence(body, options.identity)
+    : undefined;
+  requireSuccess(endpoint, shorter ? await httpRequest(endpoint, { ...request, body: shorter }) : response);
 }
 
 /** The evidence is sent twice, in the alert and in the note, and receivers accept 256 KB. */
