@@ -23,7 +23,8 @@ x-node: &node
   command: >-
     start --path /data --private-key /keys/log_key.pem --origin example.org/audit
     --http-addr :8800 --mgmt-addr :8700 --raft-addr :8500 --gossip-addr :8400
-    --join-addr node0:8700,node1:8700,node2:8700 --gossip-join-addr node0:8400,node1:8400,node2:8400
+    --join-addr node0:8700,node1:8700,node2:8700
+    --gossip-join-addr node0:8400,node1:8400,node2:8400,auditor:8100,monitor:8200,publisher:8300
     --mirror-url http://store:8888 --api-keys-file /keys/api_keys
 
 x-node-environment: &node-environment

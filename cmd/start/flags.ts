@@ -210,7 +210,8 @@ export const startOptions = {
     },
     'gossip-join-addr': {
       ...listOption,
-      describe: 'Gossip members to join, comma-separated: host:port or multiaddr',
+      describe:
+        'Nodes and agents to gossip with, comma-separated: host:port or multiaddr; qed status believes these agents',
     },
     'witness-policy': {
       type: 'string',

@@ -50,7 +50,17 @@ const report = (nodeId: string, status: Partial<NodeStatus> = {}, more: Partial<
 
 const diagnosisOf = (responses: Record<string, Report | Fault>) =>
   diagnose(new Map(Object.entries(responses)), {
-    agents: [{ name: 'auditor0', role: 'auditor', health: 'ready', open: [], time: 0, silentSeconds: 4 }],
+    agents: [
+      {
+        name: 'auditor0',
+        role: 'auditor',
+        health: 'ready',
+        open: [],
+        time: 0,
+        silentSeconds: 4,
+        isConfirmed: true,
+      },
+    ],
     stores: [{ url: 'store', error: null, total: 0, alerts: [] }],
   });
 const fault = (code: string): Fault => ({ code, message: 'cause', hint: 'own hint' });

@@ -10,7 +10,7 @@ import {
   type Diagnosis,
   type NodeSummary,
 } from '../../src/server/status/diagnose.ts';
-import { formatDisk, formatKind, formatState } from '../../src/server/status/format.ts';
+import { formatDisk, formatHealth, formatKind, formatState } from '../../src/server/status/format.ts';
 import { mgmtOptions, parseResponse } from '../cli/admin.ts';
 import { print, type Command } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
@@ -99,7 +99,7 @@ export function formatDiagnosis(diagnosis: Diagnosis): string {
   ];
   if (agents.length > 0)
     lines.push(
-      `Agents:  ${agents.map((one) => `${one.name} (${one.health}, heard ${one.silentSeconds} s ago)`).join(', ')}`,
+      `Agents:  ${agents.map((one) => `${one.name} (${formatHealth(one)}, heard ${one.silentSeconds} s ago)`).join(', ')}`,
     );
   if (nodes.some(({ status }) => status && status.peerVersion > clusterVersion))
     lines.push(`Upgrade: the cluster stays at version ${clusterVersion} until all members are upgraded`);

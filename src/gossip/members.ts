@@ -240,9 +240,10 @@ export function startMembership(options: MembersOptions): Members {
       return;
     }
     const member = { id: author, ...announcement };
-    if (!announced.has(author) && announced.size >= MEMBERS_MAX) return;
-    announced.set(author, { member, at: now() });
     const isSeed = seedIds().has(author);
+    // Strangers must not crowd out a seed.
+    if (!isSeed && !announced.has(author) && announced.size >= MEMBERS_MAX) return;
+    announced.set(author, { member, at: now() });
     if (!isSeed && !gossip.peers().some(({ id }) => id === author)) {
       for (const address of announcement.addresses.slice(0, 1)) addTarget(address, false);
     }

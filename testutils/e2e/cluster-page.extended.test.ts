@@ -35,12 +35,13 @@ async function startCluster(processes: Processes, directory: string) {
     return { process, mgmt, url: `http://${http}` };
   }
 
-  const first = await startNode('node1', `--gossip-addr ${await address()}`);
+  const agent = await address();
+  const first = await startNode('node1', `--gossip-addr ${await address()} --gossip-join-addr ${agent}`);
   const joining = `--join-addr ${first.mgmt} --gossip-addr off`;
   const [, last] = await Promise.all([startNode('node2', joining), startNode('node3', joining)]);
   const headers = { 'api-key': KEY, 'content-type': 'application/json' };
   await fetch(`${first.url}/events`, { method: 'POST', headers, body: '{"event":"one"}' });
-  return { store, storeProcess, first, last };
+  return { agent, store, storeProcess, first, last };
 }
 
 const row = (page: Page, name: RegExp) => page.getByRole('row', { name }).waitFor();
@@ -56,7 +57,7 @@ describeInBrowser((browserPath) => {
     'shows a stopped node and tampering, and never a state that it could not check',
     () =>
       withProcesses(async (processes, directory) => {
-        const { store, storeProcess, first, last } = await startCluster(processes, directory);
+        const { agent, store, storeProcess, first, last } = await startCluster(processes, directory);
         await withPageAt(browserPath, `${first.url}/#/cluster`, async (page) => {
           page.setDefaultTimeout(WAIT_MS);
           const green = page.locator('.note.good');
@@ -73,7 +74,7 @@ describeInBrowser((browserPath) => {
           expect(await green.count()).toBe(0);
 
           processes.start(`agent auditor -k ${KEY} --node watchdog --qedUrls ${first.url}
-            --state ${join(directory, 'auditor')} --bind ${await address()} --metrics-addr 127.0.0.1:0`);
+            --state ${join(directory, 'auditor')} --bind ${agent} --metrics-addr 127.0.0.1:0`);
           await row(page, /watchdog auditor ready none/);
           // The disk of the test machine may be nearly full.
           await green.or(page.getByText('of the disk is free')).first().waitFor();

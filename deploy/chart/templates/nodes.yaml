@@ -65,6 +65,7 @@ spec:
             - --api-keys-file=/keys/api_keys
             - --join-addr={{ include "qed.nodes" (dict "root" . "port" 8700) }}
             - --gossip-join-addr={{ include "qed.nodes" (dict "root" . "port" 8400) }}
+            - --gossip-join-addr={{ .Release.Name }}-auditor:8100,{{ .Release.Name }}-monitor:8200,{{ .Release.Name }}-publisher:8300
             - --mirror-url=http://{{ .Release.Name }}-store:8888
             {{- if .Values.tls.secret }}
             - --tls-cert=/tls/tls.crt

@@ -34,6 +34,8 @@ export interface ServerGossipOptions {
   readonly wanted: GossipConfig;
   /** API URLs announced to other members. */
   readonly qedUrls: readonly string[];
+  /** The public keys of the log's witnesses. An agent cosigns and gossips with one key. */
+  readonly witnessKeys: readonly Uint8Array[];
   readonly logger: FastifyBaseLogger;
   readonly registry: Registry;
 }
@@ -44,6 +46,8 @@ export interface ServerGossip {
   readonly publish: (signedSnapshot: SignedSnapshot) => Promise<number>;
   readonly members: () => readonly HeardMember[];
   readonly idOf: (publicKey: Uint8Array) => string;
+  /** True for a witness, and for the member that has answered at an address in `join`. */
+  readonly isConfigured: (id: string) => boolean;
   /**
    * Resolves once a member in `join` has had time to send its latest snapshot, and that is checked.
    * Other peers do not count, because anyone can connect.
@@ -101,6 +105,7 @@ export async function startGossip(options: ServerGossipOptions): Promise<ServerG
     publish: snapshots.publish,
     members: members.members,
     idOf: gossip.idOf,
+    isConfigured: (id) => [...ids.values(), ...options.witnessKeys.map(gossip.idOf)].includes(id),
     waitForHeads: async (signal: AbortSignal) => {
       while (!isJoined()) await wait(POLL_MS, undefined, { signal });
       await wait(HEAD_WAIT_MS, undefined, { signal });

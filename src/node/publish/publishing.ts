@@ -227,7 +227,15 @@ export async function openPublishing({ node, path, ...options }: PublishingOptio
     outbox,
     gossipView: () => gossip,
     join: async (wanted: GossipConfig, api: Address, scheme: 'http' | 'https'): Promise<Address> => {
-      gossip = await startGossip({ node, wanted, qedUrls: urlsOf(api, scheme), logger, registry });
+      const witnessKeys = options.witnesses?.policy.witnesses.map(({ verifier }) => verifier.publicKey) ?? [];
+      gossip = await startGossip({
+        node,
+        wanted,
+        witnessKeys,
+        qedUrls: urlsOf(api, scheme),
+        logger,
+        registry,
+      });
       node.cluster.setGossipAddr(formatAddress(gossip.address));
       return gossip.address;
     },

@@ -21,6 +21,9 @@ const { log, evidence } = forkOf(1);
 const LOG = { origin: log.name, vkey: formatVkey(log) };
 const auditor = openAgentIdentity(undefined, 'auditor0');
 const impostor = openAgentIdentity(undefined, 'auditor0');
+const stranger = openAgentIdentity(undefined, 'auditor0');
+const isConfigured = (id: string) => id !== encodeHex(stranger.verifier.publicKey);
+const byStranger = { agent: { name: 'auditor0', role: 'auditor', vkey: stranger.vkey } };
 
 const member = (state: Partial<AgentState> = {}, { verifier }: AgentIdentity = auditor): HeardMember => ({
   silentMs: 0,
@@ -48,7 +51,7 @@ const claim = (more: Partial<Alert> = {}, signer = auditor) =>
 /** `body` is the store's response to GET /alert, or its failure. */
 async function judge(members: readonly HeardMember[] | undefined, body: unknown) {
   const alerts = () => (body instanceof Error ? Promise.reject(body) : Promise.resolve(body));
-  const gossipView = () => members && { members: () => members, idOf: encodeHex };
+  const gossipView = () => members && { members: () => members, idOf: encodeHex, isConfigured };
   return diagnoseAgents(await reportAgents(LOG, { gossipView, mirrors: [{ name: 'store', alerts }] }));
 }
 
@@ -59,6 +62,26 @@ it.each<[string, HeardMember[] | undefined, unknown, string[]]>([
   ['that no agent is connected', [], [], ['no-agents']],
   ['that only a publisher is connected', [member({ role: 'publisher' })], [], ['no-agents']],
   ['that the only agent watches another log', [{ ...member(), vkeys: ['other'] }], [], ['no-agents']],
+  ['that the only agent is a stranger', [member({}, stranger)], [], ['no-agents']],
+  ['nothing for a degraded stranger', [member(), member({ health: 'degraded' }, stranger)], [], []],
+  [
+    "a stranger's announcement",
+    [member(), member({ health: 'tampering' }, stranger)],
+    [],
+    ['alert-unverified'],
+  ],
+  [
+    "a stranger's signed claim",
+    [member(), member({}, stranger)],
+    [claim(byStranger, stranger)],
+    ['alert-unverified'],
+  ],
+  [
+    "a stranger's evidence",
+    [member(), member({}, stranger)],
+    [claim({ ...byStranger, evidence }, stranger)],
+    ['tampering'],
+  ],
   ['unfinished checks', [member({ health: 'degraded' })], [], ['agent-degraded']],
   ['an open alert of a ready agent', [member({ open: ['lag'] })], [], ['agent-degraded']],
   [

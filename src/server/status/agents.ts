@@ -1,6 +1,7 @@
 // What a node knows about the agents of its log. Two sources complement each other. Gossip says
 // which agents run and whether they have open alerts now, but anyone can join it. The snapshot
 // stores have the text of the alerts, but accept any JSON and never learn of a resolution.
+// So only an agent that the operator has configured, or evidence, is believed.
 import { setImmediate } from 'node:timers/promises';
 import { z } from 'zod';
 import { reasonOf } from '../../base/errors.ts';
@@ -8,7 +9,7 @@ import { fieldOf } from '../../base/json.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { parseVkey } from '../../crypto/vkey.ts';
-import { agentState, type AgentState, type HeardMember } from '../../gossip/members.ts';
+import { agentState, type HeardMember } from '../../gossip/members.ts';
 import { isAlertSigned } from '../../protocol/alert-note.ts';
 import { verifyEvidence } from '../../verify/evidence/verify.ts';
 
@@ -35,6 +36,10 @@ export const agentsReport = z.object({
     .array(
       agentState.extend({
         name: z.string(),
+        isConfirmed: z
+          .boolean()
+          .default(false)
+          .describe('named by --gossip-join-addr or --witness-policy; others can be anyone'),
         silentSeconds: z.int().describe('since this node last heard it'),
       }),
     )
@@ -63,6 +68,8 @@ export interface GossipView {
   /** Those heard within the last minute. */
   readonly members: () => readonly HeardMember[];
   readonly idOf: (publicKey: Uint8Array) => string;
+  /** True if the operator has named this member, by its address or its key. */
+  readonly isConfigured: (id: string) => boolean;
 }
 
 export interface AgentSources {
@@ -95,12 +102,22 @@ export async function reportAgents(
     ?.members()
     .flatMap(({ id, name, vkeys, agent, silentMs }) =>
       agent && vkeys.includes(log.vkey)
-        ? [{ id, name, agent: { ...agent, silentSeconds: Math.floor(silentMs / 1000) } }]
+        ? [
+            {
+              id,
+              name,
+              agent: {
+                ...agent,
+                isConfirmed: gossip.isConfigured(id),
+                silentSeconds: Math.floor(silentMs / 1000),
+              },
+            },
+          ]
         : [],
     );
 
   /** Matched by key, because anyone can announce the name of an agent. */
-  function stateOfAuthor({ agent: { vkey } }: StoredAlert): AgentState | undefined {
+  function stateOfAuthor({ agent: { vkey } }: StoredAlert) {
     try {
       const author = gossip?.idOf(parseVkey(vkey).publicKey);
       return agents?.find(({ id }) => id === author)?.agent;
@@ -109,13 +126,13 @@ export async function reportAgents(
     }
   }
 
-  /** A claim of tampering needs a signature, and a connected agent or conclusive evidence. */
+  /** A claim of tampering needs a signature, and a confirmed agent or conclusive evidence. */
   function whyUnverified(json: unknown, one: StoredAlert): string | null {
     const whole = fieldOf(json, 'alert');
     if (!isAlertSigned(whole, fieldOf(json, 'note'), one.agent.vkey, nativeVerify))
       return 'it has no valid signature';
-    if (stateOfAuthor(one) || isConclusive(fieldOf(whole, 'evidence'), log.vkey)) return null;
-    return 'its agent is not connected, and it has no evidence against the key of this log';
+    if (stateOfAuthor(one)?.isConfirmed || isConclusive(fieldOf(whole, 'evidence'), log.vkey)) return null;
+    return 'its agent is unconfirmed or not connected, and it has no evidence against the key of this log';
   }
 
   function judge(json: unknown, one: StoredAlert): Alert {

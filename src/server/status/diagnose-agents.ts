@@ -21,6 +21,8 @@ export interface AgentsDiagnosis {
 /** An agent announces itself at least every 15 seconds. */
 const SILENT_S = 30;
 
+const CONFIRM = "add the agent's --bind address to --gossip-join-addr of the nodes";
+
 /** Takes the report of one node, or why there is none. */
 export function diagnoseAgents(report: AgentsReport | { readonly message: string }): AgentsDiagnosis {
   if (!('stores' in report)) {
@@ -34,7 +36,9 @@ export function diagnoseAgents(report: AgentsReport | { readonly message: string
   const distinct = new Map(stores.flatMap(({ alerts }) => alerts).map((one) => [JSON.stringify(one), one]));
   const alerts = [...distinct.values()].sort(byUrgency);
   const accusers = new Set([
-    ...agents.filter(({ health }) => health === 'tampering').map(({ name }) => name),
+    ...agents
+      .filter(({ health, isConfirmed }) => isConfirmed && health === 'tampering')
+      .map(({ name }) => name),
     ...alerts.filter(({ isOpenCase }) => isOpenCase).map(({ agent }) => agent),
   ]);
   return {
@@ -50,11 +54,12 @@ export function diagnoseAgents(report: AgentsReport | { readonly message: string
   };
 }
 
-function agentWarnings(agents: AgentsReport['agents']): Finding[] {
-  if (agents === null) {
+function agentWarnings(heard: AgentsReport['agents']): Finding[] {
+  if (heard === null) {
     const message = 'agents were not checked, because the node does not take part in gossip';
     return [{ code: 'no-agents', message, next: 'Start the node with a --gossip-addr.' }];
   }
+  const agents = heard.filter(({ isConfirmed }) => isConfirmed);
   const warnings = agents
     .filter(({ health, open }) => health === 'degraded' || (health === 'ready' && open.length > 0))
     .map(({ name, open }) => ({
@@ -69,10 +74,23 @@ function agentWarnings(agents: AgentsReport['agents']): Finding[] {
     const message = `${name} was last heard ${silentSeconds} s ago, and may have failed`;
     warnings.push({ code: 'agent-degraded', message, next: `Run qed agent status on the host of ${name}.` });
   }
+  const claimant = heard.find(({ health, isConfirmed }) => !isConfirmed && health === 'tampering');
+  if (claimant)
+    warnings.push({
+      code: 'alert-unverified',
+      message: `${claimant.name} claims tampering, but is not a confirmed agent`,
+      next: `If it is yours, run qed agent status on its host, and ${CONFIRM}.`,
+    });
   // A publisher does not audit the log.
-  if (agents.some(({ role }) => role !== 'publisher')) return warnings;
-  const message = 'no auditor or monitor is connected, so tampering may go unnoticed';
-  const next = 'Start qed agent auditor, and let it reach the --gossip-addr of a node.';
+  const watchers = heard.filter(({ role }) => role !== 'publisher');
+  if (watchers.some(({ isConfirmed }) => isConfirmed)) return warnings;
+  const [message, next] =
+    watchers.length > 0
+      ? ['no auditor or monitor is confirmed, and anyone can pose as one', `To confirm one, ${CONFIRM}.`]
+      : [
+          'no auditor or monitor is connected, so tampering may go unnoticed',
+          `Start qed agent auditor, and ${CONFIRM}.`,
+        ];
   return [{ code: 'no-agents', message, next }, ...warnings];
 }
 

@@ -1,6 +1,6 @@
 // The cells that qed status and the console have in common. Loads in a browser.
 import type { Alert } from './agents.ts';
-import type { NodeSummary } from './diagnose.ts';
+import type { Diagnosis, NodeSummary } from './diagnose.ts';
 
 export function formatState({ state, status }: NodeSummary, events: number): string {
   const hasProgress = status && events > 0 && (state === 'joining' || state === 'catching up');
@@ -19,3 +19,8 @@ export function formatKind({ kind, unverified, isOpenCase }: Alert): string {
 }
 
 const percent = (part: number, whole: number): string => `${Math.floor((100 * part) / whole)}%`;
+
+/** What an unconfirmed agent announces is only a claim. */
+export function formatHealth({ health, isConfirmed }: Diagnosis['agents'][number]): string {
+  return isConfirmed ? health : `unconfirmed, says ${health}`;
+}

@@ -6,7 +6,7 @@ import { type QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Finding } from '../../server/status/diagnose-agents.ts';
 import type { Diagnosis } from '../../server/status/diagnose.ts';
-import { formatDisk, formatKind, formatState } from '../../server/status/format.ts';
+import { formatDisk, formatHealth, formatKind, formatState } from '../../server/status/format.ts';
 import { revealControls } from '../explorer/detail/payload-tokens.ts';
 import { formatInstant } from '../explorer/time.ts';
 import { ErrorNotice, Facts, needsKey, Note } from './components.tsx';
@@ -134,12 +134,15 @@ function Agents({ agents }: Diagnosis) {
         <Table
           label="Agents"
           head={['Agent', 'Role', 'State', 'Open alerts', 'Last heard']}
-          rows={agents.map(({ name, role, health, open, silentSeconds }) => [
-            revealControls(name),
-            role,
-            <State tone={AGENT_TONES[health]} text={health} />,
-            open.join(', ') || 'none',
-            `${silentSeconds} s ago`,
+          rows={agents.map((agent) => [
+            revealControls(agent.name),
+            agent.role,
+            <State
+              tone={agent.isConfirmed ? AGENT_TONES[agent.health] : 'warn'}
+              text={formatHealth(agent)}
+            />,
+            agent.open.join(', ') || 'none',
+            `${agent.silentSeconds} s ago`,
           ])}
         />
       )}
