@@ -55,7 +55,9 @@ export interface Question {
 export interface Counts {
   readonly values: readonly string[];
   readonly counts: readonly number[];
-  /** True if values were dropped to bound the memory, so that any count may be too low. */
+  /** The occurrences of the rare values that were dropped to bound the memory. */
+  readonly dropped: number;
+  /** True if any were dropped, so that counts may be too low. */
   readonly isApproximate: boolean;
 }
 
@@ -106,5 +108,5 @@ export interface ColumnsSource {
   readonly read: (offset: number, length: number) => Uint8Array;
 }
 
-/** Is called every few milliseconds of work, or more often. It may sleep, or throw to stop the work. */
+/** Is called at least every few milliseconds. It may sleep, or throw to stop the work. */
 export type Checkpoint = () => void;
