@@ -13,6 +13,7 @@ const TOOLS = {
     bulk: 'bench/bulk.ts',
     compare: 'bench/compare/run.ts',
     console: 'bench/console.ts',
+    digests: 'bench/digests.ts',
     growth: 'bench/growth.ts',
     ingest: 'bench/ingest.ts',
     join: 'bench/join.ts',
