@@ -5,7 +5,7 @@ import type { ErrorCode } from './errors.ts';
 export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'bad-request': 'The request is malformed. The message names the invalid field.',
   'batch-empty': 'A batch must contain at least one event.',
-  'batch-too-large': 'The batch has too many events. Send smaller batches.',
+  'batch-too-large': 'The batch has too many events or labels. Send smaller batches.',
   'digest-malformed': 'An event digest must be 32 bytes, in JSON 64 lower-case hex digits.',
   'version-malformed': 'A version, size or index must be an integer from 0 to 2^53 - 1.',
   'version-unknown': 'The log has not reached that version yet. Request an earlier one, or retry later.',

@@ -11,6 +11,7 @@ import { ingestRoute } from '../ingest/http/ingest-route.ts';
 import { bulkBodyOf, digestsOf, eventOf, requestKey } from '../ingest/http/append-request.ts';
 import { type AddPart } from '../ingest/http/shipper-requests.ts';
 import { otlpRoute } from '../ingest/http/otlp-route.ts';
+import { takeTurns } from '../ingest/http/turns.ts';
 import { readAll, readBulkBody, type Events, type ReadOptions } from '../ingest/http/append-bodies.ts';
 import { ORIGIN_HEADER } from '../protocol/origin-header.ts';
 import { DELIVERY_GRACE_MS, type Gateway, type GatewayStatus } from './gateway.ts';
@@ -24,6 +25,7 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
   const registry = new Registry();
   registerMetrics(registry, gateway);
   const app = await createApp({ ...options, metrics: { requestSeconds: requestSeconds([registry]) } });
+  takeTurns(app);
 
   // A verifying writer would take a 202 for a failure, and log its events again through a node.
   app.addHook('preHandler', (request, _reply, done) => {

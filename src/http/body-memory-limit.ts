@@ -22,27 +22,42 @@ const OWNER_SHARE = 4 / 5;
 /** One body of a tenant at a time may exceed this, so that a large one is never starved. */
 const TENANT_SHARE = 1 / 4;
 
+/** A body up to this size may use the reserve, so that large ones cannot lock it out. */
+export const SMALL_BODY_BYTES = 64 * 1024;
+/** The size of that reserve, in addition to the limit. */
+const RESERVE_SHARE = 1 / 16;
+
 /** What the bodies of one tenant, or of one unbound key, hold. */
 interface Account {
   bytes: number;
+  /** The part of `bytes` in bodies that are small so far. */
+  smallBytes: number;
   /** The body that may exceed the share of a tenant. */
   overdrawnBy?: Readable | undefined;
 }
 
 /** Undefined for clients without a key, which cannot be told apart. */
-function ownerOf(credential: Credential): string | undefined {
+export function ownerOf(credential: Credential): string | undefined {
   if (isBound(credential)) return `tenant ${credential.tenant ?? ''}`;
   return hasValidKey(credential) ? `key ${credential.name}` : undefined;
 }
 
+const ifSmall = (bytes: number): number => (bytes <= SMALL_BODY_BYTES ? bytes : 0);
+
 export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
   let reserved = 0;
   const accounts = new Map<string | undefined, Account>();
-  const accountOf = (owner: string | undefined): Account => accounts.get(owner) ?? { bytes: 0 };
+  const accountOf = (owner: string | undefined): Account =>
+    accounts.get(owner) ?? { bytes: 0, smallBytes: 0 };
 
-  function check(bytes: number, credential: Credential, body?: Readable): void {
+  function check(bytes: number, credential: Credential, body?: Readable, held = 0): void {
     const owner = ownerOf(credential);
     const account = accountOf(owner);
+    const isSmall = owner !== undefined && held + bytes <= SMALL_BODY_BYTES;
+    const reserve = bytesMax * RESERVE_SHARE;
+    const fitsReserve =
+      account.smallBytes + bytes <= reserve * TENANT_SHARE && reserved + bytes <= bytesMax + reserve;
+    if (isSmall && fitsReserve) return;
     const mayOverdraw = !isBound(credential) || (account.overdrawnBy ?? body) === body;
     if (owner !== undefined && account.bytes + bytes > bytesMax * (mayOverdraw ? OWNER_SHARE : TENANT_SHARE))
       throw new QedError(
@@ -62,9 +77,10 @@ export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
     let isReleased = false;
 
     function hold(bytes: number): void {
-      check(bytes, credential, body);
+      check(bytes, credential, body, held);
       const account = accountOf(owner);
       accounts.set(owner, account);
+      account.smallBytes += ifSmall(held + bytes) - ifSmall(held);
       held += bytes;
       reserved += bytes;
       account.bytes += bytes;
@@ -77,6 +93,7 @@ export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
       const account = accountOf(owner);
       reserved -= held;
       account.bytes -= held;
+      account.smallBytes -= ifSmall(held);
       if (account.overdrawnBy === body) account.overdrawnBy = undefined;
       if (account.bytes === 0) accounts.delete(owner);
     }

@@ -151,7 +151,7 @@ const SHORT_BODY_BYTES = 4 * 1024;
 const SHORT_RESPONSE_BYTES = 16 * 1024;
 
 /** Faster appends are authenticated only once. */
-const REAUTHORIZE_AFTER_MS = 100;
+export const REAUTHORIZE_AFTER_MS = 100;
 
 /** From `createApp`: every route is authorized by its `config.scope`. */
 export type App = FastifyInstance;

@@ -12,6 +12,8 @@ export interface JsonLimits {
   readonly depthMax: number;
   /** Bounds parser allocations, which the byte limit alone does not. */
   readonly valuesMax: number;
+  /** Receives the number of values before they are parsed. Throws to reject the document. */
+  readonly onValues?: (count: number) => void;
 }
 
 /** Sufficient for every request body except events. */
@@ -65,7 +67,7 @@ export function parseJson(bytes: Uint8Array, limits = DEFAULT_JSON_LIMITS): unkn
  * Counts the brackets and commas outside of strings before the document is parsed. Each value
  * except the first has one in front of it. Returns the number of keys.
  */
-function checkStructure(bytes: Uint8Array, { depthMax, valuesMax }: JsonLimits): number {
+function checkStructure(bytes: Uint8Array, { depthMax, valuesMax, onValues }: JsonLimits): number {
   let keys = 0;
   let depth = 0;
   let values = 1;
@@ -82,6 +84,7 @@ function checkStructure(bytes: Uint8Array, { depthMax, valuesMax }: JsonLimits):
         throw new QedError('body-too-large', `the JSON has more than ${valuesMax} values`);
     }
   }
+  onValues?.(values);
   return keys;
 }
 

@@ -120,3 +120,12 @@ it.each(['tenant-a', 'unbound'])('completes one of the concurrent largest bodies
   const statuses = (await Promise.all(responses)).map((text) => text.split(' ')[1]);
   expect(new Set(statuses)).toEqual(new Set(['200', '503']));
 });
+
+it.each([
+  ['tenant-a', [LARGEST]],
+  ['unbound', [LARGEST, Math.floor(0.8 * bodies) - LARGEST]],
+])('accepts a small body of %s while its large ones use its whole share', async (key, sizes) => {
+  for (const size of sizes) server.open(key, `content-length: ${size}`, Buffer.alloc(size - 1));
+  await until('they have arrived', () => server.seen.bytes > sizes.reduce((a, b) => a + b) - 16_384);
+  expect([await server.post(key, 70_000), await server.post(key, 60_000)]).toEqual([503, 200]);
+});

@@ -44,6 +44,27 @@ export function scanValue(bytes: Uint8Array, start: number): number {
   return INVALID;
 }
 
+/**
+ * The object or array at `start`. `scanItem` scans each of its values; in an object, `nameAt` is
+ * the offset of the member's name.
+ */
+export function scanItems(
+  bytes: Uint8Array,
+  start: number,
+  scanItem: (at: number, nameAt: number) => number,
+): number {
+  const close = bytes[start] === OPEN_OBJECT ? CLOSE_OBJECT : CLOSE_ARRAY;
+  let at = skipSpace(bytes, start + 1);
+  if (bytes[at] === close) return at + 1;
+  for (; ; at = skipSpace(bytes, at + 1)) {
+    const valueAt = close === CLOSE_OBJECT ? scanName(bytes, at) : at;
+    const end = valueAt === INVALID ? INVALID : scanItem(valueAt, at);
+    if (end === INVALID) return INVALID;
+    at = skipSpace(bytes, end);
+    if (bytes[at] !== COMMA) return bytes[at] === close ? at + 1 : INVALID;
+  }
+}
+
 /** A member's name, colon and following whitespace. */
 export function scanName(bytes: Uint8Array, start: number): number {
   const end = bytes[start] === QUOTE ? scanString(bytes, start) : INVALID;
@@ -57,7 +78,7 @@ function scanScalar(bytes: Uint8Array, at: number): number {
   return bytes[at] === NULL[0] ? scanLiteral(bytes, at, NULL) : scanUnquoted(bytes, at);
 }
 
-function scanString(bytes: Uint8Array, start: number): number {
+export function scanString(bytes: Uint8Array, start: number): number {
   const { length } = bytes;
   for (let at = start + 1; at < length;) {
     const byte = bytes[at]!;

@@ -9,6 +9,7 @@ import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { QedError } from '../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
+import { countLabels } from '../state/request-labels.ts';
 import { pooledRandom } from '../state/request.ts';
 import { createArchiveFloor } from './archive/archive-floor.ts';
 import { catchUpRoutes } from './catch-up/catch-up-server.ts';
@@ -376,6 +377,8 @@ function openNodePipeline(
     random: pooledRandom,
     now: context.now,
     onPrepared: signed.prepare,
+    countLabels: (request) =>
+      countLabels({ hash: context.hash, view: state.view, tenantOf: state.tenantOf }, request),
     async admit(requests) {
       health.checkWritable();
       await disk?.refresh(requests);

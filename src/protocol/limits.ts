@@ -4,7 +4,7 @@
 export const BATCH_EVENTS_MAX = 10_000;
 /** Maximum payload size. */
 export const EVENT_BYTES_MAX = 1024 * 1024;
-/** Maximum given labels in one request. */
+/** Maximum given labels in one request. A node that proposes it also counts the derived ones. */
 export const REQUEST_LABELS_MAX = 100_000;
 /** A payload is served with its label names, unless rules can derive more than this from it. */
 export const NAMES_REQUIRED_BYTES = 150_000;

@@ -48,7 +48,8 @@ export function appendRoutes(app: App, node: Node): void {
     const { eventDigests, events: payloads, labels, tenants } = events;
     const [key, writer] = [requestKey(request), request.credential.name];
     const added = await node.writer.add({ key, writer, eventDigests, events: payloads, labels, tenants });
-    if (added.kind === 'conflict') throw await explainConflict(reader, added, events);
+    if (added.kind === 'conflict')
+      throw await app.turns.exclusive(request, () => explainConflict(request, reader, added, events));
     return added;
   }
 

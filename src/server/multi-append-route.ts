@@ -14,6 +14,7 @@ import { type Added } from '../node/write/proposer.ts';
 import { randomSeed } from '../state/request.ts';
 import { BULK_LIMITS, readAll, readEvent } from '../ingest/http/append-bodies.ts';
 import { keyOf, rejectRequestTenant } from '../ingest/http/append-request.ts';
+import { RequestBudget } from '../ingest/request-budget.ts';
 import { verifiedHeader, verifiedVersion } from './append-routes.ts';
 import { explainConflict } from './key-conflict.ts';
 
@@ -32,7 +33,8 @@ const multiBody = z
   });
 
 export function multiAppendRoute(app: App, { reader, writer }: Node): void {
-  async function append({ credential }: FastifyRequest, item: unknown, seed: Uint8Array) {
+  async function append(request: FastifyRequest, item: unknown, seed: Uint8Array, budget: RequestBudget) {
+    const { credential } = request;
     const text = fieldOf(item, 'idempotencyKey');
     if (!isObject(item) || typeof text !== 'string' || !text.isWellFormed() || Object.keys(item).length !== 2)
       throw badRequest('a request must be {"idempotencyKey":"…","event":{…}} with no other fields');
@@ -42,7 +44,8 @@ export function multiAppendRoute(app: App, { reader, writer }: Node): void {
       readAll(1, reader, () => readEvent(item['event'])),
     );
     const added = await writer.add({ key, seed, writer: credential.name, ...events });
-    if (added.kind === 'conflict') throw await explainConflict(reader, added, events);
+    if (added.kind === 'conflict')
+      throw await app.turns.exclusive(request, () => explainConflict(request, reader, added, events, budget));
     return added;
   }
 
@@ -72,15 +75,22 @@ export function multiAppendRoute(app: App, { reader, writer }: Node): void {
       const verified = verifiedVersion(request);
       // A receipt has one seed. The idempotency keys make the salts distinct.
       const seed = randomSeed();
+      const budget = new RequestBudget();
       const outcomes = await Promise.allSettled(
-        requestsOf(request).map((item) => append(request, item, seed)),
+        requestsOf(request).map((item) => append(request, item, seed, budget)),
       );
       const results = joinAdjacent(outcomes).map(async (outcome) => {
         if (outcome.status === 'rejected') return [errorJson(request, outcome.reason)];
         const added = outcome.value;
         try {
-          const json = await loadReceipt(reader, added, () => bulkReceiptJson(reader, added));
-          return [withIncremental(json, reader, added, verified)];
+          const receipt = () =>
+            loadReceipt(reader, added, () =>
+              withIncremental(bulkReceiptJson(reader, added), reader, added, verified),
+            );
+          // Retries share no receipt, so a request can need one for each event.
+          return [
+            await (outcomes.length > 1 && added.count === 1 ? app.turns.step(request, receipt) : receipt()),
+          ];
         } catch (error) {
           return new Array<string>(added.count).fill(errorJson(request, error));
         }

@@ -30,6 +30,7 @@ import { formatWriter } from '../protocol/writer-identity.ts';
 import { type NewPayload } from '../storage/segments/types.ts';
 import { type HeaderRun } from './chains/label-index.ts';
 import { entryCountOf } from './request-codec.ts';
+import { countedLabels } from './request-labels.ts';
 import { type AppendRequest } from './request.ts';
 import { addRun, type WriterRun } from './table.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
@@ -174,6 +175,7 @@ export class BatchBuilder {
     const { kind, gateway, labels, events } = request;
     const tenants: TenantContext[] = [];
     const names: (readonly string[])[] = [];
+    const counted = countedLabels(this.#context.view, request);
     const all: string[] = [];
     const keys: (Tenant | undefined)[] = [];
     for (let i = 0, count = entryCountOf(request); i < count; i++) {
@@ -181,10 +183,9 @@ export class BatchBuilder {
       const { tenant, rules, digestOf } = context;
       let own = labels?.[i] ?? NONE;
       if (!kind && (gateway || rules.length > 0)) {
-        const derived = candidateLabels(
-          { rules, payload: events?.[i] ?? undefined, range: gateway?.range },
-          digestOf,
-        );
+        const derived =
+          counted?.[i] ??
+          candidateLabels({ rules, payload: events?.[i] ?? undefined, range: gateway?.range }, digestOf);
         own = own.length > 0 ? own.concat(derived) : derived;
       }
       tenants.push(context);

@@ -85,7 +85,8 @@ export async function appendLines(
     const mayResize = progress.pending === null || resend;
     const onFailure = (error: unknown): never => {
       // Nothing was logged, so a resumed run can send smaller chunks.
-      if (mayResize && hasCode(error, 'body-too-large')) saveProgress({ ...progress, pending: null });
+      if (mayResize && hasCode(error, 'body-too-large', 'batch-too-large'))
+        saveProgress({ ...progress, pending: null });
       throw error;
     };
     saveProgress({ ...progress, pending, sentAt, sentBy });

@@ -15,6 +15,7 @@ import { nativeHash } from '../../crypto/hash-node.ts';
 import { bulkReceiptJson, loadReceipt } from '../../node/read/receipt-json.ts';
 import { jsonBody } from '../../http/request-body.ts';
 import { QedError } from '../../base/errors.ts';
+import { createTenantShare } from '../../http/tenant-resource-limit.ts';
 import { validate } from '../../http/validation.ts';
 import { sendJson, type App } from '../../http/create-server.ts';
 import { type Node, type ArchiveProgress } from '../../node/node.ts';
@@ -23,6 +24,8 @@ import { tenantFromSecret } from '../../protocol/tenant.ts';
 import { tenantIdIn } from '../../state/retention.ts';
 
 const RANGES_MAX = 1_000;
+/** A request of a hundred bytes can ask for megabytes, and never read them. */
+const TENANT_RECEIPT_EVENTS_MAX = 2 * BATCH_EVENTS_MAX;
 const LINEARIZE_MS = 10_000;
 
 const range = z.int().min(0).max(RANGE_MAX);
@@ -181,6 +184,7 @@ function claimRoute(app: App, { reader, writer }: Node, freeForBound: () => numb
 }
 
 function receiptRoute(app: App, { reader }: Node): void {
+  const holdForTenant = createTenantShare(TENANT_RECEIPT_EVENTS_MAX, 'receipts in flight');
   app.post(
     '/gateways/:range/receipt',
     {
@@ -200,7 +204,9 @@ function receiptRoute(app: App, { reader }: Node): void {
       const run = offset < row.offset && (await reader.table(RangeTable).runFrom(row.range, offset));
       if (!run) throw offsetMismatch(row, offset);
       const added = { ...run, count: Math.min(run.count, limit), snapshotVersion: reader.version! };
-      return sendJson(reply, await loadReceipt(reader, added, () => receiptFor(request, reader, added)));
+      holdForTenant(request.credential, added.count, reply.raw);
+      const receipt = () => loadReceipt(reader, added, () => receiptFor(request, reader, added));
+      return sendJson(reply, await app.turns.exclusive(request, () => app.turns.step(request, receipt)));
     },
   );
 }

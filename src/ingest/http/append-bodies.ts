@@ -17,6 +17,7 @@ import { eventBody } from '../../http/schemas.ts';
 import { badRequest, parseJson, type JsonLimits } from '../../http/request-body.ts';
 import { checkTenantName } from '../../protocol/tenant.ts';
 import { isObject } from '../../base/json.ts';
+import { RequestBudget } from '../request-budget.ts';
 
 /** An event can be a JSON value itself. */
 export const EVENT_LIMITS: JsonLimits = { depthMax: CANONICAL_DEPTH_MAX + 2, valuesMax: 20_000 };
@@ -120,7 +121,15 @@ function readLines(bytes: Uint8Array, options: ReadOptions): Events {
     lines.push(body.subarray(start, end));
     start = end + 1;
   }
-  const read = (at: number): ReadEvent => readEvent(parseJson(lines[at]!, EVENT_LIMITS));
+  const budget = new RequestBudget();
+  const limits: JsonLimits = {
+    ...EVENT_LIMITS,
+    onValues(count) {
+      budget.spend('values', count);
+      budget.check('values');
+    },
+  };
+  const read = (at: number): ReadEvent => readEvent(parseJson(lines[at]!, limits));
   return readAll(lines.length, options, read, (at) => `line ${at + 1}`);
 }
 

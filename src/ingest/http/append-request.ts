@@ -53,8 +53,10 @@ export function bulkBodyOf(request: FastifyRequest, { keepsEvents }: ReadOptions
 /** Parses a large body in another thread. */
 export async function bulkOf(request: FastifyRequest, options: ReadOptions): Promise<Events> {
   const body = bulkBodyOf(request, options);
-  const encoded = body.bytes.length < POOLED_BYTES_MIN ? undefined : await parsers(body, body.bytes.length);
-  return encoded ? markChecked(decodeEvents(encoded)) : readBulkBody(body);
+  if (body.bytes.length < POOLED_BYTES_MIN) return readBulkBody(body);
+  const encoded = await parsers(body, body.bytes.length);
+  if (encoded) return markChecked(decodeEvents(encoded));
+  return request.server.turns.step(request, () => readBulkBody(body));
 }
 
 export function digestsOf(request: FastifyRequest): Events {

@@ -43,7 +43,7 @@ const schema = {
 
 /** Needs its own Fastify scope, because it accepts every content type. */
 export function ingestRoute(app: App, add: AddPart): void {
-  const append = createAppendRecords(add);
+  const append = createAppendRecords(add, app.turns);
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
   acceptGzip(app);
   app.setErrorHandler((error, request, reply) => {
@@ -54,11 +54,9 @@ export function ingestRoute(app: App, add: AddPart): void {
     { config: { scope: 'append' }, bodyLimit: SHIPPED_BYTES_MAX, schema },
     async (request) => {
       const { body, format } = parseRequest(request);
-      const records = splitRecords(body, format, RECORDS_MAX, 0, (record) =>
-        truncateRecord(record, nativeHash),
-      );
-      await append(request, { body, format, records });
-      return { accepted: records.length };
+      const decode = () =>
+        splitRecords(body, format, RECORDS_MAX, 0, (record) => truncateRecord(record, nativeHash));
+      return { accepted: await append(request, { body, format, decode }) };
     },
   );
 }

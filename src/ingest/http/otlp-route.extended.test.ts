@@ -185,7 +185,7 @@ describe('POST /v1/logs', () => {
     ]);
   });
 
-  it('logs only the error for a record that is too deep to serialize', async () => {
+  it('logs a record that is too deep as invalid', async () => {
     const deep = `${'{"arrayValue":{"values":['.repeat(20_000)}${']}}'.repeat(20_000)}`;
     const body = exportOf([said('a'), { body: 'deep' }]).replace('"deep"', deep);
     const response = await inject(body, { 'content-type': JSON_TYPE });

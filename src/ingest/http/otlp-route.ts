@@ -1,16 +1,16 @@
 // The OTLP/HTTP receiver: POST /v1/logs, as protobuf or JSON, optionally gzipped. Each log record
 // becomes one event (otlp/events.ts).
+import { isUtf8 } from 'node:buffer';
 import { type FastifyError, type FastifyReply, type FastifyRequest } from 'fastify';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { JSON_TYPE, sendJson, type App } from '../../http/create-server.ts';
 import { truncateRecord } from '../truncate.ts';
 import { openExport, readEvents } from '../otlp/events.ts';
-import { readJson } from '../otlp/json.ts';
-import { VALUES_MAX } from '../otlp/messages.ts';
+import { JsonText, readJsonText } from '../otlp/json-text.ts';
 import { readProtobuf, writeProtobuf } from '../otlp/protobuf.ts';
 import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 import { octets } from '../../http/schemas.ts';
-import { bytesOf, checkMedia, parseJson, type JsonLimits } from '../../http/request-body.ts';
+import { badRequest, bytesOf, checkMedia } from '../../http/request-body.ts';
 import {
   acceptGzip,
   createAppendRecords,
@@ -21,11 +21,9 @@ import {
 } from './shipper-requests.ts';
 
 const PROTOBUF = 'application/x-protobuf';
-/** The reader limits the depth of each record, so that one value cannot fail the whole request. */
-const JSON_LIMITS: JsonLimits = { depthMax: Infinity, valuesMax: VALUES_MAX };
 
 export function otlpRoute(app: App, add: AddPart): void {
-  const append = createAppendRecords(add);
+  const append = createAppendRecords(add, app.turns);
   app.addContentTypeParser(PROTOBUF, { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
   acceptGzip(app);
   app.post(
@@ -65,13 +63,18 @@ async function addExport(
   request: FastifyRequest,
 ): Promise<string | undefined> {
   const { mediaType } = request;
-  const groups =
-    mediaType === JSON_TYPE
-      ? openExport(readJson, parseJson(body, JSON_LIMITS))
-      : openExport(readProtobuf, body);
+  const isJson = mediaType === JSON_TYPE;
+  if (isJson && !isUtf8(body)) throw badRequest('the body is not UTF-8');
   let warning: string | undefined;
 
-  function* events(): Generator<string | Uint8Array> {
+  function* events(): Generator<string | Uint8Array | undefined> {
+    const groups = [];
+    for (const group of isJson
+      ? openExport(readJsonText, new JsonText(body))
+      : openExport(readProtobuf, body)) {
+      groups.push(group);
+      yield;
+    }
     for (const { event, error } of readEvents(groups)) {
       if (error !== undefined) warning ??= `a log record was logged as qed:invalid: ${error}`;
       const isOversized = Buffer.byteLength(event) > EVENT_BYTES_MAX;
@@ -80,7 +83,7 @@ async function addExport(
     }
   }
 
-  await append(request, { body, format: mediaType, records: events() });
+  await append(request, { body, format: mediaType, decode: events });
   return warning;
 }
 

@@ -1,6 +1,7 @@
 import { type FastifyRequest } from 'fastify';
 import { QedError } from '../../base/errors.ts';
 import { createAppendRecords } from './shipper-requests.ts';
+import { createTurns } from './turns.ts';
 
 it('lets other work run while it decodes the records of one part', async () => {
   let hasRun = false;
@@ -11,9 +12,14 @@ it('lets other work run while it decodes the records of one part', async () => {
       yield 'slow';
     }
   }
-  const request = { credential: { name: 'writer' }, headers: {}, query: {} } as unknown as FastifyRequest;
-  const append = createAppendRecords(() => Promise.resolve());
-  await append(request, { body: new Uint8Array(0), format: undefined, records: records() });
+  const request = {
+    credential: { name: 'writer' },
+    headers: {},
+    query: {},
+    reauthorize: () => undefined,
+  } as unknown as FastifyRequest;
+  const append = createAppendRecords(() => Promise.resolve(), createTurns());
+  await append(request, { body: new Uint8Array(0), format: undefined, decode: records });
   expect(hasRun).toBe(true);
 });
 
@@ -23,7 +29,10 @@ it.each([
 ])('reports the accepted records if part %d fails', async (failing, message) => {
   let parts = 0;
   const error = new QedError('rate-limited', 'nothing was appended', { retryAfterSeconds: 7 });
-  const append = createAppendRecords(() => (parts++ === failing ? Promise.reject(error) : Promise.resolve()));
+  const append = createAppendRecords(
+    () => (parts++ === failing ? Promise.reject(error) : Promise.resolve()),
+    createTurns(),
+  );
   const request = {
     credential: { name: 'writer' },
     headers: {},
@@ -32,7 +41,7 @@ it.each([
   } as unknown as FastifyRequest;
   const records = Array.from({ length: 25_000 }, () => 'record');
   await expect(
-    append(request, { body: new Uint8Array(0), format: undefined, records }),
+    append(request, { body: new Uint8Array(0), format: undefined, decode: () => records }),
   ).rejects.toMatchObject({
     code: 'rate-limited',
     message,

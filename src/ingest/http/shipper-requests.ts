@@ -2,8 +2,7 @@
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { setImmediate } from 'node:timers/promises';
-import { errorTable, QedError, reasonOf } from '../../base/errors.ts';
+import { errorTable, hasCode, QedError, reasonOf } from '../../base/errors.ts';
 import { gunzip } from './gunzip.ts';
 import { fieldOf } from '../../base/json.ts';
 import { memoryBudget } from '../../base/memory/budget.ts';
@@ -11,19 +10,19 @@ import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../crypto/encoding.
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
 import { bodyBytesOf, createBodyMemoryLimit } from '../../http/body-memory-limit.ts';
-import { toPublicError, type App } from '../../http/create-server.ts';
+import { REAUTHORIZE_AFTER_MS, toPublicError, type App } from '../../http/create-server.ts';
 import { bindEvents, tenantFor } from '../../http/tenant-access.ts';
 import { BATCH_EVENTS_MAX } from '../../protocol/limits.ts';
 import { checkTenantName } from '../../protocol/tenant.ts';
 import { REQUEST_KEY_BYTES } from '../../state/request.ts';
 import { readAll, type Events, type ReadOptions } from './append-bodies.ts';
 import { requestKey } from './append-request.ts';
+import { TURN_MS, type Turns } from './turns.ts';
 
 /** Also applies after decompression. Collectors send batches of 8,192 records by default. */
 export const SHIPPED_BYTES_MAX = 16 * 1024 * 1024;
 /** Leaves space in a record for the digests and tenant names of a full batch. */
 const PART_BYTES_MAX = 2 * 1024 * 1024;
-const SLICE_MS = 20;
 const FAILED_REQUESTS_MAX = 1024;
 const KEY_PREFIX = encodeUtf8('qed ingest v1\0');
 
@@ -70,27 +69,29 @@ interface ParsedBody {
   readonly body: Uint8Array;
   /** With the body, it determines the records. */
   readonly format: string | undefined;
-  readonly records: Iterable<Payload>;
+  /** Called in the request's turn. An undefined item is no record, but lets other work run. */
+  readonly decode: () => Iterable<Payload | undefined>;
 }
 
-export type AppendRecords = (request: FastifyRequest, parsed: ParsedBody) => Promise<void>;
+/** Resolves to the number of records. */
+export type AppendRecords = (request: FastifyRequest, parsed: ParsedBody) => Promise<number>;
 
 /**
  * Only an idempotency key identifies a retry. The body does not: two occurrences of an event within
  * the resolution of the sender's clock produce identical requests.
  */
-export function createAppendRecords(add: AddPart): AppendRecords {
+export function createAppendRecords(add: AddPart, turns: Turns): AppendRecords {
   const withRandomId = createRandomIds();
-  return async (request, { body, format, records }) => {
+  return async (request, { body, format, decode }) => {
     const { credential } = request;
     const tenant = tenantFor(credential, requestedTenant(request));
     const key = requestKey(request);
-    const append = (id: Uint8Array) => addInParts(add, { id, request, tenant }, records);
+    const append = (id: Uint8Array) => addInParts({ add, turns, id, request, tenant }, partsOf(decode));
     const fingerprint = () =>
       JSON.stringify([credential.name, tenant, format, encodeHex(nativeDigest(body))]);
     // A gateway's spool does not scope keys by credential.
-    if (key) await append(nativeDigest(concat(key, encodeUtf8(credential.name))));
-    else await withRandomId(body.length, fingerprint, append);
+    if (key) return append(nativeDigest(concat(key, encodeUtf8(credential.name))));
+    return withRandomId(body.length, fingerprint, append);
   };
 }
 
@@ -104,14 +105,14 @@ function createRandomIds() {
   return async (
     bytes: number,
     fingerprintOf: () => string,
-    append: (id: Uint8Array) => Promise<void>,
-  ): Promise<void> => {
+    append: (id: Uint8Array) => Promise<number>,
+  ): Promise<number> => {
     // Comparing lengths first avoids hashing most bodies.
     const fingerprint = failed.some((one) => one.bytes === bytes) ? fingerprintOf() : undefined;
     const at = failed.findIndex((one) => one.fingerprint === fingerprint);
     const id = at < 0 ? randomBytes(DIGEST_BYTES) : failed.splice(at, 1)[0]!.id;
     try {
-      await append(id);
+      return await append(id);
     } catch (error) {
       if (failed.length === FAILED_REQUESTS_MAX) failed.shift();
       failed.push({ bytes, fingerprint: fingerprint ?? fingerprintOf(), id });
@@ -121,34 +122,53 @@ function createRandomIds() {
 }
 
 interface Shipment {
+  readonly add: AddPart;
+  readonly turns: Turns;
   /** A retry with the same id and tenant appends only the missing parts. */
   readonly id: Uint8Array;
   readonly request: FastifyRequest;
   readonly tenant: string | undefined;
 }
 
-/** Appends in order, and stops at the first error. Each part is atomic. */
-async function addInParts(
-  add: AddPart,
-  { id, request, tenant }: Shipment,
-  payloads: Iterable<Payload>,
-): Promise<void> {
+/** Appends in order, and stops at the first error. Returns the number of records. */
+async function addInParts({ add, turns, id, request, tenant }: Shipment, parts: Parts): Promise<number> {
   const { credential } = request;
+  const startedAt = performance.now();
   let number = 0;
   let accepted = 0;
-  try {
-    for await (const part of partsOf(payloads)) {
-      // A request can take seconds, and must not outlast its key.
-      if (number > 0) await request.reauthorize();
-      const key = nativeDigest(concat(KEY_PREFIX, encodeU64(number++), id, encodeUtf8(tenant ?? '')));
-      const eventAt = (at: number) => ({ event: part[at]!, tenant });
-      await add(
-        key.slice(0, REQUEST_KEY_BYTES),
-        (options) => bindEvents(credential, readAll(part.length, options, eventAt)),
-        credential.name,
-      );
+
+  const nextKey = () => nativeDigest(concat(KEY_PREFIX, encodeU64(number++), id, encodeUtf8(tenant ?? '')));
+
+  /** Only the log knows how many labels a part has, so one with too many is split afterwards. */
+  async function addPart(part: readonly Payload[], key: Uint8Array): Promise<void> {
+    if (part.length === 0) return;
+    // A request can take seconds, and must not outlast its key.
+    if (accepted > 0 || performance.now() - startedAt >= REAUTHORIZE_AFTER_MS) await request.reauthorize();
+    const eventAt = (at: number) => ({ event: part[at]!, tenant });
+    const read = (options: ReadOptions) => bindEvents(credential, readAll(part.length, options, eventAt));
+    try {
+      await turns.step(request, () => add(key.slice(0, REQUEST_KEY_BYTES), read, credential.name));
       accepted += part.length;
+    } catch (error) {
+      if (part.length === 1 || !hasCode(error, 'batch-too-large')) throw error;
+      const middle = part.length >> 1;
+      for (const [i, half] of [part.slice(0, middle), part.slice(middle)].entries())
+        await addPart(half, nativeDigest(concat(key, Uint8Array.of(i))));
     }
+  }
+
+  try {
+    // A decoded body can be many times larger. Its last part counts against the append queue
+    // instead, so that concurrent requests still share a commit.
+    const last = await turns.exclusive(request, async () => {
+      for (;;) {
+        const { done, value: part } = await turns.step(request, () => parts.next());
+        if (done) return part;
+        if (part) await addPart(part, nextKey());
+      }
+    });
+    await addPart(last, nextKey());
+    return accepted;
   } catch (cause) {
     if (accepted === 0 || !(cause instanceof QedError)) throw cause;
     // Without the hint, which may claim that the request appended nothing.
@@ -157,24 +177,28 @@ async function addInParts(
   }
 }
 
-/** Records are decoded on demand, and one request can take seconds, so other work runs between. */
-async function* partsOf(payloads: Iterable<Payload>): AsyncGenerator<Payload[]> {
+/** Yields each full part, or undefined when its turn is over. Returns the last part. */
+type Parts = Generator<Payload[] | undefined, Payload[]>;
+
+function* partsOf(decode: ParsedBody['decode']): Parts {
   let part: Payload[] = [];
   let partBytes = 0;
   let resumedAt = performance.now();
-  for (const payload of payloads) {
-    const bytes = Buffer.byteLength(payload);
-    if (part.length === BATCH_EVENTS_MAX || partBytes + bytes > PART_BYTES_MAX) {
-      yield part;
-      [part, partBytes] = [[], 0];
+  for (const payload of decode()) {
+    if (payload !== undefined) {
+      const bytes = Buffer.byteLength(payload);
+      if (part.length === BATCH_EVENTS_MAX || partBytes + bytes > PART_BYTES_MAX) {
+        yield part;
+        [part, partBytes, resumedAt] = [[], 0, performance.now()];
+      }
+      part.push(payload);
+      partBytes += bytes;
     }
-    part.push(payload);
-    partBytes += bytes;
-    if (performance.now() - resumedAt < SLICE_MS) continue;
-    await setImmediate();
+    if (performance.now() - resumedAt < TURN_MS) continue;
+    yield;
     resumedAt = performance.now();
   }
-  if (part.length > 0) yield part;
+  return part;
 }
 
 export function acceptGzip(app: App): void {

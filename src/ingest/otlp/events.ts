@@ -10,13 +10,11 @@ import { canonicalJson } from '../../crypto/canonical.ts';
 import { decodeUtf8, encodeBase64 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { UNPARSED_MEMBER } from '../../protocol/label-rules/derive.ts';
+import { RequestBudget } from '../request-budget.ts';
+import { JsonText } from './json-text.ts';
 import { type Message, type ReadMessage } from './messages.ts';
 
-/**
- * Limits amplification per request: resources and scopes are sent once but copied into every event.
- */
-const REPEATED_BYTES_MAX = 64 * 1024 * 1024;
-/** The minimum that each record counts against that limit. */
+/** What each record counts as repeated bytes, in addition to its resource and scope. */
 const RECORD_BYTES_MIN = 64;
 
 /** Records of one resource and scope, not yet read. */
@@ -37,27 +35,36 @@ interface Origin {
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** Parses everything except the records. Throws if the input is not a log export. */
-export function openExport(read: ReadMessage, input: unknown): readonly Group[] {
-  const groups: Group[] = [];
-  let bytes = 0;
-  for (const { resource: fields, scopeLogs = [], schemaUrl } of read('Request', input).resourceLogs ?? []) {
+/**
+ * Parses everything except the records, one group at a time. Throws if the input is not a log
+ * export or exceeds the budget, so take all groups before appending any record.
+ *
+ * Records are not charged: each is decoded alone, and only its event is kept.
+ */
+export function* openExport(read: ReadMessage, input: unknown): Generator<Group> {
+  const budget = new RequestBudget();
+  const readAndSpend: ReadMessage = (name, message) => {
+    const count = { values: 0 };
+    try {
+      return read(name, message, count);
+    } finally {
+      budget.spend('values', count.values);
+    }
+  };
+  for (const { resource: fields, scopeLogs = [], schemaUrl } of readAndSpend('Request', input).resourceLogs ??
+    []) {
     const scopes = scopeLogs.filter(({ logRecords = [] }) => logRecords.length > 0);
     if (scopes.length === 0) continue;
-    const resource = readOrigin(read, 'Resource', fields, schemaUrl);
+    const resource = readOrigin(readAndSpend, 'Resource', fields, schemaUrl);
     for (const each of scopes) {
-      const scope = readOrigin(read, 'Scope', each.scope, each.schemaUrl);
+      const scope = readOrigin(readAndSpend, 'Scope', each.scope, each.schemaUrl);
       const records = each.logRecords!;
-      bytes += records.length * (RECORD_BYTES_MIN + resource.bytes + scope.bytes);
-      groups.push({ read, resource, scope, records });
+      budget.spend('repeatedBytes', records.length * (RECORD_BYTES_MIN + resource.bytes + scope.bytes));
+      budget.check('values');
+      budget.check('repeatedBytes');
+      yield { read, resource, scope, records };
     }
   }
-  if (bytes <= REPEATED_BYTES_MAX) return groups;
-  throw new QedError(
-    'body-too-large',
-    `the log records repeat ${bytes} bytes of resources and scopes; the limit is ${REPEATED_BYTES_MAX}`,
-    { hint: 'Export fewer records at once.' },
-  );
 }
 
 /** Accepts invalid input, because a collector sends the records of many applications together. */
@@ -82,7 +89,7 @@ function readOrigin(read: ReadMessage, name: 'Resource' | 'Scope', input: unknow
  * Yields an event for each record, even an invalid one: an attacker may control its values, and
  * exporters never resend a rejected record.
  */
-export function* readEvents(groups: readonly Group[]): Generator<{ event: string; error?: string }> {
+export function* readEvents(groups: Iterable<Group>): Generator<{ event: string; error?: string }> {
   for (const group of groups) {
     const originError = group.resource.error ?? group.scope.error;
     for (const record of group.records) {
@@ -108,12 +115,7 @@ function describeInvalid(error: unknown, input: unknown): Json & { readonly erro
 function encodingOf(record: unknown): Json {
   if (record === undefined) return {};
   if (record instanceof Uint8Array) return { protobuf: encodeBase64(record) };
-  try {
-    return { json: JSON.stringify(record) };
-  } catch {
-    // Thousands of levels overflow the stack.
-    return {};
-  }
+  return { json: record instanceof JsonText ? decodeUtf8(record.bytes) : JSON.stringify(record) };
 }
 
 function eventOf(group: Group, record: unknown): string {

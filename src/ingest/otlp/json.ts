@@ -26,6 +26,9 @@ const KNOWN_NAMES = new Map(
     new Set(Object.keys(fields).flatMap((name) => [name, ORIGINAL_NAMES.get(name)])),
   ]),
 );
+const FIELDS = new Map(
+  Object.entries<Fields>(MESSAGES).map(([message, fields]) => [message, Object.entries(fields)]),
+);
 
 export function readJson<Name extends MessageName>(name: Name, input: unknown): Message<Name> {
   return readFields(name, input, name, 0) as Message<Name>;
@@ -40,7 +43,7 @@ function readFields(
   if (depth > DEPTH_MAX) throw typeError(where, `at most ${DEPTH_MAX} levels of nesting`);
   if (!isObject(input)) throw typeError(where, 'an object');
   const read: Record<string, unknown> = {};
-  for (const [name, [, kind]] of Object.entries<Fields[string]>(MESSAGES[message])) {
+  for (const [name, [, kind]] of FIELDS.get(message)!) {
     const original: unknown = Reflect.get(input, ORIGINAL_NAMES.get(name)!);
     const value: unknown = Reflect.get(input, name) ?? original;
     if (value === undefined || value === null) continue;
@@ -84,9 +87,7 @@ function readInteger(kind: string, value: unknown, where: string): number | stri
     return kind === 'time' ? String(BigInt(value)) : exactNumber(BigInt(value));
   }
   if (typeof value !== 'number' || !Number.isInteger(value)) throw typeError(where, 'an integer');
-  // Some exporters write times as numbers, which already lose a few hundred ns of precision.
-  if (kind === 'time') return String(BigInt(value));
-  if (Number.isSafeInteger(value)) return value;
+  if (Number.isSafeInteger(value)) return kind === 'time' ? String(value) : value;
   throw typeError(where, 'a string, because a JSON number cannot represent all digits of this integer');
 }
 

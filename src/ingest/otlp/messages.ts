@@ -3,6 +3,7 @@
 //
 // Field names follow OTLP/JSON. Unknown fields are ignored for forward compatibility, as OTLP
 // requires, unless they take the place of the content.
+import { QedError } from '../../base/errors.ts';
 
 /** Scalar field kinds and their decoded types. */
 interface Scalars {
@@ -77,8 +78,21 @@ export const MESSAGES = {
 
 /** Maximum message nesting. Each array or map value uses up to three levels. */
 export const DEPTH_MAX = 200;
-/** Bounds the time and memory of decoding: an empty value takes two bytes and compresses well. */
-export const VALUES_MAX = 2_000_000;
+/**
+ * Maximum values in one record, resource or scope, and in the lists around them. Each is decoded
+ * in one step, and an empty value takes two bytes and compresses well.
+ */
+export const VALUES_MAX = 150_000;
+
+/** The values that were decoded for a message, including those of the messages in it. */
+export interface ValueCount {
+  values: number;
+}
+
+export function countValue(count: ValueCount): void {
+  if (++count.values <= VALUES_MAX) return;
+  throw new QedError('body-too-large', `an OTLP message has more than ${VALUES_MAX} values`);
+}
 
 export type MessageName = keyof typeof MESSAGES;
 export type ScalarName = keyof Scalars;
@@ -103,8 +117,12 @@ export type Message<Name extends MessageName> = {
     : never;
 };
 
-/** Throws `bad-request` if the input is not such a message. */
-export type ReadMessage = <Name extends MessageName>(name: Name, input: unknown) => Message<Name>;
+/** Throws `bad-request` if the input is not such a message. Adds to `count` even then. */
+export type ReadMessage = <Name extends MessageName>(
+  name: Name,
+  input: unknown,
+  count?: ValueCount,
+) => Message<Name>;
 
 export function isMessage(kind: string): kind is MessageName {
   return kind in MESSAGES;

@@ -1,11 +1,12 @@
 // Tests the readers against a reference protobuf encoder built from the same table.
 // ingest/http/otlp-route.extended.test.ts covers real exporters.
 import fc from 'fast-check';
-import { concat, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
+import { concat, decodeJson, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { derivedNames } from '../../../testutils/chaos/fuzz/label-rules.ts';
 import { PRESETS } from '../../features/label-rules/presets.ts';
 import { openExport, readEvents } from './events.ts';
+import { JsonText, readJsonText } from './json-text.ts';
 import { readJson } from './json.ts';
 import { isMessage, MESSAGES, VALUES_MAX, type Fields, type MessageName } from './messages.ts';
 import { readProtobuf, writeProtobuf } from './protobuf.ts';
@@ -61,6 +62,8 @@ function varint(value: bigint): Uint8Array {
 function eventsOf(read: typeof readJson, input: unknown): unknown[] {
   return [...readEvents(openExport(read, input))].map(({ event, error }) => error ?? { event });
 }
+
+const eventsOfText = (json: string) => eventsOf(readJsonText, new JsonText(encodeUtf8(json)));
 
 function exported(record: object, resource: object = {}, scope: object = {}) {
   return { resourceLogs: [{ resource, scopeLogs: [{ scope, logRecords: [record] }] }] };
@@ -121,7 +124,7 @@ describe('a log record', () => {
     const renamed = JSON.stringify(request).replaceAll(/"\w+":/g, (name) =>
       name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
     );
-    expect(eventsOf(readJson, JSON.parse(renamed))).toEqual(eventsOf(readJson, request));
+    expect(eventsOfText(renamed)).toEqual(eventsOf(readJson, request));
   });
 
   it.each([
@@ -278,6 +281,7 @@ describe('the readers', () => {
         const events = eventsOf(readProtobuf, encode('Request', all));
         expect(events).toEqual([{ event: expect.any(String) as string }]);
         expect(eventsOf(readJson, all)).toEqual(events);
+        expect(eventsOfText(JSON.stringify(all, undefined, 1))).toEqual(events);
       }),
       { numRuns: seedCount(80) },
     );
@@ -312,7 +316,7 @@ describe('the readers', () => {
     const resource = { attributes: [text('a', 'x'.repeat(100_000))] };
     const scopeLogs = [{ logRecords: Array.from({ length: 1000 }, () => ({})) }];
     const request = encode('Request', { resourceLogs: [{ resource, scopeLogs }] });
-    expect(() => openExport(readProtobuf, request)).toThrow(/Export fewer|repeat/);
+    expect(() => [...openExport(readProtobuf, request)]).toThrow(/Export fewer|repeat/);
   });
 
   it('measure a resource once, however many scopes it has', () => {
@@ -322,17 +326,60 @@ describe('the readers', () => {
     };
     const scopeLogs = Array.from({ length: 100 }, () => ({ logRecords: [{}] }));
     const read = ((_name: string, input: unknown) => input) as typeof readJson;
-    expect(openExport(read, { resourceLogs: [{ resource, scopeLogs }] })).toHaveLength(100);
+    expect([...openExport(read, { resourceLogs: [{ resource, scopeLogs }] })]).toHaveLength(100);
     expect(reads).toBe(1);
+  });
+
+  it('count the values of all resources together', () => {
+    const resource = Buffer.alloc(2 * VALUES_MAX, Uint8Array.of(120, 0));
+    const one = writeProtobuf({ 1: writeProtobuf({ 1: resource, 2: writeProtobuf({ 2: '' }) }) });
+    expect(eventsOf(readProtobuf, one)).toEqual([{ event: '{}' }]);
+    expect(() => eventsOf(readProtobuf, Buffer.alloc(7 * one.length, one))).toThrow(
+      'more than 1000000 values',
+    );
   });
 
   it('limit the number of protobuf values', () => {
     // Unknown fields are the cheapest values to read.
     const values = Buffer.alloc(2 * (VALUES_MAX + 1), Uint8Array.of(120, 0));
-    expect(() => openExport(readProtobuf, values)).toThrow(`more than ${VALUES_MAX} values`);
+    expect(() => [...openExport(readProtobuf, values)]).toThrow(`more than ${VALUES_MAX} values`);
   });
 });
 
 it('encodes protobuf responses', () => {
   expect(encodeHex(writeProtobuf({ 1: 300, 2: 'ab' }))).toBe('08ac0212026162');
+});
+
+describe('the text of a JSON export', () => {
+  const exportOf = (records: string) => `{"resourceLogs":[{"scopeLogs":[{"logRecords":[${records}]}]}]}`;
+
+  it.each([
+    ['{"body":{"intValue":9007199254740993}}', '{"body":"9007199254740993"}'],
+    ['{"body":{"intValue":-9223372036854775807}}', '{"body":"-9223372036854775807"}'],
+    ['{"body":{"intValue":9007199254740991}}', '{"body":9007199254740991}'],
+    ['{"body":{"intValue":9007199254740993.0}}', '{"body":"9007199254740993"}'],
+    ['{"timeUnixNano":1770000000123456789}', '{"timeUnixNano":"1770000000123456789"}'],
+    ['{"timeUnixNano":1.77000000012345678E+18}', '{"timeUnixNano":"1770000000123456780"}'],
+    ['{"body":{"stringValue":"é\\":9007199254740993"}}', '{"body":"é\\":9007199254740993"}'],
+  ])('keeps the digits of %s', (record, event) => {
+    expect(eventsOfText(exportOf(record))).toEqual([{ event }]);
+  });
+
+  it.each([
+    ['a fraction in a time', '{"timeUnixNano":1770000000123456789.5}'],
+    ['a duplicate key', '{"body":{"intValue":9007199254740993,"intValue":1}}'],
+    ['too many values', `{"body":{"arrayValue":{"values":[${'{},'.repeat(VALUES_MAX)}{}]}}}`],
+  ])('is logged as it is for a record with %s', (_what, json) => {
+    const [first] = readEvents(openExport(readJsonText, new JsonText(encodeUtf8(exportOf(json)))));
+    expect(JSON.parse(first!.event)).toMatchObject({ 'qed:invalid': { json } });
+  });
+
+  it('is rejected if removing a character leaves invalid JSON', () => {
+    const good = JSON.stringify(exported(paid, shop));
+    for (let at = 0; at < good.length; at++) {
+      const bad = good.slice(0, at) + good.slice(at + 1);
+      if (decodeJson(bad) === undefined) expect(() => eventsOfText(bad)).toThrow(QedError);
+    }
+    expect(() => eventsOfText(`${good}{}`)).toThrow('not JSON');
+  });
 });

@@ -3,15 +3,16 @@
 import { decodeUtf8, encodeBase64, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import {
+  countValue,
   DEPTH_MAX,
   exactNumber,
   isMessage,
   MESSAGES,
   missingContent,
-  VALUES_MAX,
   type Fields,
   type Message,
   type MessageName,
+  type ValueCount,
 } from './messages.ts';
 import { viewOf, ByteWriter } from '../../base/bytes.ts';
 
@@ -19,11 +20,6 @@ interface Field {
   readonly name: string;
   readonly kind: string;
   readonly isRepeated: boolean;
-}
-
-/** Shared by a message and all messages in it. */
-interface Count {
-  values: number;
 }
 
 const byNumber = new Map(
@@ -38,16 +34,20 @@ const byNumber = new Map(
   }),
 );
 
-export function readProtobuf<Name extends MessageName>(name: Name, input: unknown): Message<Name> {
+export function readProtobuf<Name extends MessageName>(
+  name: Name,
+  input: unknown,
+  count: ValueCount = { values: 0 },
+): Message<Name> {
   if (!(input instanceof Uint8Array)) throw malformed('expected bytes');
-  return readFields(name, input, 0, { values: 0 }) as Message<Name>;
+  return readFields(name, input, 0, count) as Message<Name>;
 }
 
 function readFields(
   message: MessageName,
   bytes: Uint8Array,
   depth: number,
-  count: Count,
+  count: ValueCount,
 ): Readonly<Record<string, unknown>> {
   if (depth > DEPTH_MAX) throw malformed(`it is nested more than ${DEPTH_MAX} levels deep`);
   const fields = byNumber.get(message)!;
@@ -97,7 +97,7 @@ function readFields(
   }
 
   while (at < bytes.length) {
-    if (++count.values > VALUES_MAX) throw malformed(`it has more than ${VALUES_MAX} values`);
+    countValue(count);
     const tag = Number(varint());
     const field = fields.get(Math.floor(tag / 8));
     const value = valueOf(field?.kind, tag % 8);
@@ -114,7 +114,7 @@ function readFields(
   return read;
 }
 
-function fromBytes(kind: string, bytes: Uint8Array, depth: number, count: Count): unknown {
+function fromBytes(kind: string, bytes: Uint8Array, depth: number, count: ValueCount): unknown {
   if (isMessage(kind)) return readFields(kind, bytes, depth + 1, count);
   if (kind === 'lazy') return bytes;
   if (kind === 'hex') return encodeHex(bytes);

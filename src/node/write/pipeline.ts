@@ -13,7 +13,7 @@ import {
 import { openApplier, type Applier, type ApplierOptions } from './applier.ts';
 
 export interface PipelineOptions
-  extends Omit<ApplierOptions, 'state'>, Pick<ProposerOptions, 'admit' | 'onRecord'> {
+  extends Omit<ApplierOptions, 'state'>, Pick<ProposerOptions, 'admit' | 'countLabels' | 'onRecord'> {
   readonly engine: ApplierOptions['engine'] & ProposerOptions['engine'];
   readonly state: StateMachine;
   readonly random: (length: number) => Uint8Array;

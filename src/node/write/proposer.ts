@@ -17,6 +17,7 @@ import { dueAt, initialRetryState, afterRejected, afterAccepted, type RetryState
 import { type QueueLimits, type Weight, RequestQueue, shiftWhile } from './request-queue.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { labelCountOf } from '../../state/request-codec.ts';
+import { REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
 
 export type AddRequest = AppendRequest;
 
@@ -56,6 +57,8 @@ export interface ProposerOptions {
   readonly limits: ProposerLimits;
   /** Resolves when these requests may be logged. Rejects with the error for their callers. */
   readonly admit?: ((requests: readonly AddRequest[]) => Promise<void>) | undefined;
+  /** The labels that applying a client request will index. Default: its given labels. */
+  readonly countLabels?: ((request: AddRequest) => number) | undefined;
   readonly makeRecord: (requests: readonly AddRequest[]) => ProposedRecord;
   /**
    * Why no record can be made now, for example during a catch-up. Callers get this error at once.
@@ -90,6 +93,8 @@ export const proposerLimits: ProposerLimits = {
 
 interface Waiter extends Weight {
   readonly request: AddRequest;
+  /** Counted when it is first considered for a record, so the queue holds no derived labels. */
+  labels: number | undefined;
   readonly deadline: number;
   readonly resolve: (added: Added) => void;
   readonly reject: (error: unknown) => void;
@@ -108,7 +113,7 @@ interface Proposal {
 }
 
 export function createProposer(options: ProposerOptions): Proposer {
-  const { engine, state, clock, limits, admit, makeRecord, onRecord } = options;
+  const { engine, state, clock, limits, admit, makeRecord, onRecord, countLabels = labelCountOf } = options;
   const queue = new RequestQueue<Waiter>(limits);
   let inFlight: Proposal | undefined;
   /** True if no other record preceded the last proposal, so speculation is likely to pay off. */
@@ -129,9 +134,18 @@ export function createProposer(options: ProposerOptions): Proposer {
       const deadline = clock.now() + limits.waitMs;
       const events = entryCountOf(request);
       // A system event is alone in its record.
-      const labels = request.kind === undefined ? labelCountOf(request) : Infinity;
+      const labels = request.kind === undefined ? undefined : Infinity;
       const bytes = requestBytes(request);
-      const waiter: Waiter = { request, events, bytes, labels, deadline, resolve, reject };
+      const waiter: Waiter = {
+        request,
+        writer: request.writer,
+        events,
+        bytes,
+        labels,
+        deadline,
+        resolve,
+        reject,
+      };
       if (!queue.offer(waiter)) {
         reject(
           new QedError('busy', `the append queue is full (${queue.events} events)`, {
@@ -191,9 +205,8 @@ export function createProposer(options: ProposerOptions): Proposer {
     }
   }
 
-  /** Requests of the current record came before all that wait in the queue. */
   function firstDeadline(): number {
-    return (inFlight?.waiters[0] ?? queue.first)?.deadline ?? Infinity;
+    return Math.min(inFlight?.waiters[0]?.deadline ?? Infinity, queue.first?.deadline ?? Infinity);
   }
 
   /** One timer serves all deadlines. It may fire early, but never late. */
@@ -223,9 +236,11 @@ export function createProposer(options: ProposerOptions): Proposer {
   }
 
   function begin(): Proposal {
-    const waiters = queue.takeRecord();
+    const waiters = queue.takeRecord((waiter) => (waiter.labels ??= countLabels(waiter.request)));
+    // A request above the limit is taken alone.
+    if (hasTooManyLabels(waiters[0]!)) rejectAll(waiters.splice(0), tooManyLabels);
     const requests = waiters.map(requestOf);
-    const isAdmitted = admit === undefined;
+    const isAdmitted = admit === undefined || waiters.length === 0;
     const next: Proposal = {
       waiters,
       requests,
@@ -234,7 +249,7 @@ export function createProposer(options: ProposerOptions): Proposer {
       submittedAt: 0,
       retry: initialRetryState,
     };
-    if (admit) void awaitAdmission(next, admit(requests));
+    if (!isAdmitted) void awaitAdmission(next, admit(requests));
     return next;
   }
 
@@ -328,6 +343,18 @@ function rejectAll(waiters: readonly Waiter[], makeError: () => unknown): void {
   if (waiters.length === 0) return;
   const error = makeError();
   for (const { reject } of waiters) reject(error);
+}
+
+function hasTooManyLabels({ request, labels = 0 }: Waiter): boolean {
+  return request.kind === undefined && labels > REQUEST_LABELS_MAX;
+}
+
+function tooManyLabels(): QedError {
+  return new QedError(
+    'batch-too-large',
+    `the request has more than ${REQUEST_LABELS_MAX} labels, including those that label rules derive`,
+    { hint: 'Send fewer events at once.' },
+  );
 }
 
 function notSubmittedError({ waitMs }: ProposerLimits, routeId: string | undefined): QedError {

@@ -83,8 +83,43 @@ it('matches a reference list', () => {
 });
 
 it('ends a record at the label limit, and isolates a request with unbounded labels', () => {
-  const queue = new RequestQueue({ eventsMax: 100, bytesMax: 100 });
+  const queue = new RequestQueue<Weight & { labels: number }>({ eventsMax: 100, bytesMax: 100 });
   for (const labels of [50_000, 50_000, 1, Infinity, Infinity, 0, 0])
     queue.offer({ events: 1, bytes: 1, labels });
-  expect(Array.from({ length: 5 }, () => queue.takeRecord().length)).toEqual([2, 1, 1, 1, 2]);
+  expect(Array.from({ length: 5 }, () => queue.takeRecord(({ labels }) => labels).length)).toEqual([
+    2, 1, 1, 1, 2,
+  ]);
+});
+
+describe('a queue that one writer has filled with bulk requests', () => {
+  const request = (writer: string, events: number): Weight => ({ writer, events, bytes: events });
+  const bulk = request('a', 10_000);
+  let queue: RequestQueue<Weight>;
+  beforeEach(() => {
+    queue = new RequestQueue({ eventsMax: 100_000, bytesMax: Infinity });
+    queue.offer(bulk);
+    queue.takeRecord();
+    while (queue.offer(bulk));
+  });
+
+  it('alternates between its small and its bulk requests', () => {
+    for (let i = 0; i < 3; i++) {
+      expect(queue.offer(request('a', 1))).toBe(true);
+      if (i > 0) expect(queue.takeRecord()).toEqual([bulk]);
+      expect(queue.takeRecord()).toEqual([request('a', 1)]);
+    }
+  });
+
+  it('alternates between writers', () => {
+    const other = request('b', 10_000);
+    for (let i = 0; i < 3; i++) {
+      expect(queue.offer(other)).toBe(true);
+      expect([queue.takeRecord(), queue.takeRecord()]).toEqual([[bulk], [other]]);
+    }
+  });
+
+  it('stays bounded with any number of writers', () => {
+    for (let i = 0; i < 100; i++) queue.offer(request(String(i), 1_000));
+    expect(queue.events).toBe(125_000);
+  });
 });

@@ -7,7 +7,7 @@ import { type LabelRule } from './rule.ts';
 import { compilePointers, DEPTH_MAX, scanJson, type CompiledPointers } from './scanner.ts';
 
 /** Maximum distinct labels of one rule for one event. */
-const RULE_LABELS_MAX = 16;
+export const RULE_LABELS_MAX = 16;
 /** Labels events whose payload is not stored or not JSON, while rules are in force. */
 export const UNPARSED_LABEL = 'qed:unparsed';
 

@@ -1,0 +1,80 @@
+// Counts the labels of a request before it is proposed. Each costs every node an index update, and
+// a committed record must be applied whatever it costs.
+//
+// Counting derives the labels. They are kept for the batch builder, so that the proposing node
+// scans each payload only once.
+import { type Hash } from '../crypto/hash.ts';
+import { candidateLabels, RULE_LABELS_MAX } from '../protocol/label-rules/derive.ts';
+import { LABEL_BYTES_MAX, labelDigest } from '../protocol/labels.ts';
+import { REQUEST_LABELS_MAX } from '../protocol/limits.ts';
+import { effectiveRules } from '../protocol/system-events/label-rules.ts';
+import { type LogView } from '../protocol/system-events/log-view.ts';
+import { type TenantOf } from '../protocol/tenant-cache.ts';
+import { tenantIdOf } from '../protocol/tenant.ts';
+import { entryCountOf, labelCountOf } from './request-codec.ts';
+import { isChecked, type AppendRequest } from './request.ts';
+
+interface LabelContext {
+  readonly hash: Hash;
+  readonly view: LogView;
+  readonly tenantOf: TenantOf;
+}
+
+/** The result of `candidateLabels` for each event. */
+type Candidates = readonly (readonly string[])[];
+
+/** With everything but the payloads on which they depend. */
+interface Derived extends Pick<AppendRequest, 'tenants' | 'gateway'> {
+  readonly view: LogView;
+  readonly candidates: Candidates;
+}
+
+/** By the digests of checked requests, which determine their payloads. */
+const derived = new WeakMap<Uint8Array, Derived>();
+
+/**
+ * At least the number of labels that a client request gives, or that rules derive from it. A long
+ * label counts once more for every 256 characters. Stops counting above REQUEST_LABELS_MAX, which
+ * no single event reaches.
+ */
+export function countLabels(context: LabelContext, request: AppendRequest): number {
+  const { view } = context;
+  const { events, tenants, gateway } = request;
+  let count = labelCountOf(request);
+  if (view.rules.size === 0) return count;
+  const length = entryCountOf(request);
+  let { rules, digestOf } = rulesOf(context, tenants?.[0]);
+  // Single appends are frequent, and even at this bound a record holds hundreds of them.
+  if (length === 1) return count + rules.length * (RULE_LABELS_MAX + weightOf(events?.[0] ?? ''));
+  const candidates: (readonly string[])[] = [];
+  for (let i = 0; i < length; i++) {
+    if (i > 0 && tenants?.[i] !== tenants?.[i - 1]) ({ rules, digestOf } = rulesOf(context, tenants?.[i]));
+    const names = candidateLabels(
+      { rules, payload: events?.[i] ?? undefined, range: gateway?.range },
+      digestOf,
+    );
+    for (const name of names) count += weightOf(name);
+    // A request that a node would accept must also be deliverable with a gateway's label.
+    if (gateway) count -= 1;
+    if (count > REQUEST_LABELS_MAX) return count;
+    candidates.push(names);
+  }
+  if (isChecked(request)) derived.set(request.eventDigests, { view, tenants, gateway, candidates });
+  return count;
+}
+
+/** What `countLabels` has derived for this request, unless the configuration has changed since. */
+export function countedLabels(view: LogView, request: AppendRequest): Candidates | undefined {
+  const known = derived.get(request.eventDigests);
+  const isValid =
+    known?.view === view && known.tenants === request.tenants && known.gateway === request.gateway;
+  return isValid ? known.candidates : undefined;
+}
+
+function rulesOf({ hash, view, tenantOf }: LabelContext, name: string | undefined) {
+  const tenant = tenantOf(name);
+  const digestOf = (label: string) => labelDigest(hash, label, tenant);
+  return { rules: effectiveRules(view, tenantIdOf(tenant)), digestOf };
+}
+
+const weightOf = ({ length }: string | Uint8Array): number => 1 + Math.floor(length / LABEL_BYTES_MAX);
