@@ -30,7 +30,28 @@ it('creates, rotates, lists and revokes keys', () =>
     expect(await qed('search --count', key)).toBe('1');
     await qed('key revoke backend');
     await qed('key confirm');
-    expect(await qed('key list')).toMatch(/app +read +acme +active\nbackend +append +- +revoked/);
+    expect(await qed('key list')).toMatch(/app +read +acme +active +never\nbackend +append +- +revoked/);
+  }));
+
+it('lists, audits and warns about the expiry of a key, until it is renewed', () =>
+  withTestServer(async (server) => {
+    const qed = commandsOf(server);
+    const status = async () =>
+      (await runQed(['status', '-e', server.url, '-k', API_KEY], { configHome: server.directory })).out;
+    await qed('key create app --scope read --expires soon', API_KEY, 64);
+    const created = await qed('key create app --scope read --expires 13d --json');
+    const { expiresAt } = JSON.parse(created) as { expiresAt: number };
+    expect((expiresAt - Date.now()) / 86_400_000).toBeCloseTo(13);
+    const time = new Date(expiresAt).toISOString();
+    expect(await qed('key list')).toContain(time);
+    expect(await status()).toContain(`the API key app expires at ${time}`);
+    await qed('key rotate app --expires 15d');
+    expect(await status()).not.toContain('expires');
+    const audit = await runQed(['audit', server.url, '--vkey', server.vkey, '-k', API_KEY, '--json'], {
+      configHome: server.directory,
+    });
+    expect(audit.out + audit.err).toContain(`It expires at ${time}`);
+    expect(audit.exitCode).toBe(0);
   }));
 
 it('reads and exports only the tenant of a bound key or token', () =>

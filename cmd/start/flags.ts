@@ -70,7 +70,7 @@ export const startOptions = {
   'store-events': {
     type: 'boolean',
     describe: 'Store the payloads that this node receives; --no-store-events logs only their digests',
-    defaultDescription: 'as at the last start or on the joined node, else true',
+    defaultDescription: 'as at the last start, in the joined cluster or in the restored log, else true',
   },
   ...logOption,
   ...inGroup('Addresses:', {
@@ -135,6 +135,10 @@ export const startOptions = {
     'log-access': {
       type: 'boolean',
       describe: 'Log reads, exports and denied requests per credential and minute',
+    },
+    'log-requests': {
+      type: 'boolean',
+      describe: 'Write the credential name, address, route, status and id of each request to standard error',
     },
     'cors-origin': {
       ...listOption,

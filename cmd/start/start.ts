@@ -126,6 +126,7 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
     httpLimits: { rateMax: readRateLimit(flags) },
     tenantRateMax: readTenantRateLimit(flags),
     logsAccess: flags['log-access'],
+    logsRequests: flags['log-requests'],
     corsOrigins: readOrigins(flags['cors-origin']),
     embedOrigins: readEmbedOrigins(flags),
     allowedHosts: readAllowedHosts(flags),

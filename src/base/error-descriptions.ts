@@ -133,12 +133,13 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
     'The gateway spool is full, usually after a long log outage. Nothing was accepted; retry later or raise --spool-max.',
   'snapshot-conflict':
     'The store has a different snapshot of that version, signed by the same log. It stores both as evidence of a fork.',
-  unauthorized: 'The API key or token is missing or invalid. Pass one with -k or in the Api-Key header.',
+  unauthorized:
+    'The API key or token is missing, invalid or expired. Pass one with -k or in the Api-Key header.',
   forbidden: 'The credential lacks the required scope or group, or a browser attempted a cross-origin write.',
   'host-unknown':
     'To prevent DNS rebinding, requests without an API key must use a loopback host name. Use localhost, send a key, or set --allowed-host.',
   'rate-limited':
-    'Too many requests from this address, or events for a tenant. Retry after the delay in Retry-After.',
+    'Too many requests or failed authentications from this address, or events for a tenant. Retry after the delay in Retry-After.',
   'request-timeout': 'The request did not arrive in time, or the connection was never used. Retry.',
   'option-malformed': 'A flag, environment variable or configuration file entry is invalid.',
   'node-mismatch': 'The data belongs to a log or node with a different origin, key or id.',

@@ -9,9 +9,12 @@ export const STORAGE_VERSION = 2;
  * Replicated records and peer requests. A release that adds or changes one raises this number, and
  * uses the change only once the cluster version has reached it (node/cluster-version.ts).
  */
-export const PEER_VERSION = 2;
+export const PEER_VERSION = 3;
 /** The oldest supported peer version, and the cluster version of a new log. */
 export const PEER_VERSION_MIN = 2;
+
+/** The cluster version from which each later addition may be used. */
+export const SINCE_VERSION = { keyExpiry: 3, conditionalRevocation: 3 } as const;
 
 export const peerProtocol = (version: number): string => `qed peer v${version}`;
 

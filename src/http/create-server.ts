@@ -35,6 +35,8 @@ import {
   type Credential,
   type Permission,
 } from './auth.ts';
+import { AuthFailures } from './auth-failures.ts';
+import { logRequests } from './request-log.ts';
 import { createTenantShare } from './tenant-resource-limit.ts';
 import { bodyBytesOf, createBodyMemoryLimit, type BodyMemoryLimit } from './body-memory-limit.ts';
 import { allowCrossOriginReads, rejectUnknownHost, rejectCrossOrigin } from './cors.ts';
@@ -54,6 +56,8 @@ declare module 'fastify' {
   interface FastifyInstance {
     /** The permission of every route, by method and path. */
     policies: Map<string, Permission>;
+    /** The failed authentications of this listener. */
+    authFailures: AuthFailures;
   }
   interface FastifyRequest {
     credential: Credential;
@@ -82,6 +86,8 @@ export interface AppOptions {
   readonly logger: FastifyBaseLogger;
   readonly tls?: Tls | undefined;
   readonly limits?: Partial<HttpLimits>;
+  /** Writes a line to `logger` for each request (request-log.ts). */
+  readonly logsRequests?: boolean | undefined;
   /** Origins that may send read requests (cors.ts). Default: none. */
   readonly corsOrigins?: readonly string[] | undefined;
   /** Non-loopback host names accepted without an API key, or `*` for all (cors.ts). */
@@ -114,6 +120,8 @@ export interface HttpLimits {
   readonly drainMs: number;
   /** Requests per second per address. 0 means no limit. */
   readonly rateMax: number;
+  /** Failed authentications per minute per address. Further ones get 429 instead of 401. */
+  readonly authFailuresMax: number;
 }
 
 const defaultLimits = (budget = memoryBudget()): HttpLimits => ({
@@ -129,6 +137,7 @@ const defaultLimits = (budget = memoryBudget()): HttpLimits => ({
   // Longer than the timeout of an append.
   drainMs: 15_000,
   rateMax: 0,
+  authFailuresMax: 100,
 });
 
 /** Maximum body size of requests that neither append nor administer. */
@@ -165,7 +174,7 @@ export async function createApp(options: AppOptions): Promise<App> {
     logController: new LogController({ disableRequestLogging: true }),
     // A child logger per request is too expensive, so log lines identify the request explicitly.
     childLoggerFactory: (parent) => parent,
-    // Request ids are unused.
+    // Only the request log needs ids, and generates its own.
     genReqId: () => '',
     bodyLimit: Math.min(QUERY_BYTES_MAX, limits.bodyBytesMax),
     // Route schemas are hidden from Fastify (see below), so compilers would only slow startup.
@@ -176,6 +185,12 @@ export async function createApp(options: AppOptions): Promise<App> {
   });
   const isReplica = options.access().barrier !== undefined;
   app.decorate('policies', new Map<string, Permission>());
+  app.decorate('authFailures', new AuthFailures(logger, limits.authFailuresMax));
+  app.addHook('onClose', (_app, done) => {
+    app.authFailures.flush();
+    done();
+  });
+  if (options.logsRequests) logRequests(app);
   // Routes validate raw bodies themselves (append-bodies.ts). Schemas are only for OpenAPI, and are
   // hidden so that Fastify does not validate each request again.
   app.addHook('onRoute', (route) => {
@@ -414,9 +429,14 @@ function sendError(error: unknown, request: FastifyRequest, reply: FastifyReply)
 /** Retrying clients would flood the log with these. */
 const UNLOGGED: readonly ErrorCode[] = ['busy', 'no-leader', 'key-unconfirmed'];
 
-/** The error to return to the client. Logs server errors and hides the details of bugs. */
+/**
+ * The error to return to the client. Logs server errors, hides the details of bugs, and throttles
+ * failed authentication.
+ */
 export function toPublicError(error: unknown, request: FastifyRequest): QedError {
   const known = toQedError(error);
+  if (known.code === 'unauthorized' && request.credential.rejection)
+    return request.server.authFailures.record(request.ip, known);
   if (errorTable[known.code].status >= 500 && !UNLOGGED.includes(known.code))
     request.log.error({ err: known, method: request.method, url: request.url }, 'request failed');
   if (known.kind !== 'bug') return known;

@@ -99,7 +99,8 @@ beforeAll(async () => {
   keys['expired-person'] = await sign({ exp: 1 });
   keys['outsider'] = await sign({ groups: ['other'] });
   const access = () => ({ ...administrators('root')(), oidc, ...settings });
-  api = await openTestApi({ storeEvents: true, now: Date.now, api: { access } });
+  const limits = { authFailuresMax: Infinity };
+  api = await openTestApi({ storeEvents: true, now: Date.now, api: { access, limits } });
   const addresses = () => ({
     httpAddr: null,
     mgmtAddr: null,
@@ -110,6 +111,7 @@ beforeAll(async () => {
   const options = {
     access,
     addresses,
+    limits,
     metrics: api.metrics,
     logger: silent,
     isTls: false,

@@ -1,9 +1,11 @@
 // What a node reports about itself for qed status. It needs no leader.
 import { z } from 'zod';
 import { PEER_VERSION } from '../base/versions.ts';
+import { keysExpiringSoon } from '../features/credentials/expiry.ts';
 import { damageWarning, type Warning } from '../node/health.ts';
 import { type Node, type ArchiveProgress } from '../node/node.ts';
 import { type AcceptedLoss } from '../node/maintenance/repair/losses.ts';
+import { EXPIRES_AT_MAX } from '../protocol/system-events/credential.ts';
 import { mergeGaps } from '../storage/sealed/gaps.ts';
 
 const problem = z.object({ code: z.string(), message: z.string(), hint: z.string().optional() });
@@ -20,6 +22,10 @@ export const nodeStatus = z.object({
   archivedEvents: z.int().nullable().describe('null without an archive'),
   error: problem.nullable().describe('why the node is not ready'),
   warnings: z.array(problem),
+  expiringKeys: z
+    .array(z.object({ name: z.string(), expiresAt: z.int().min(1).max(EXPIRES_AT_MAX) }))
+    .optional()
+    .describe('the next API keys that expire within 14 days, at most 10'),
   lost: z
     .object({ entries: ranges, payloads: ranges.describe('each lacks some payloads') })
     .optional()
@@ -77,6 +83,7 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
       message: `payloads are missing, the first at version ${withheld}`,
       hint: 'Start the other nodes, or run qed archive repair, with --from if you have a backup.',
     });
+  const expiringKeys = keysExpiringSoon(node);
   return {
     software: options.software,
     peerVersion: PEER_VERSION,
@@ -87,6 +94,7 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
     archivedEvents: options.archivedSize?.() ?? null,
     error: error ? problem.parse(error) : null,
     warnings,
+    ...(expiringKeys.length > 0 && { expiringKeys }),
     ...(lost.entries.length + lost.payloads.length > 0 && { lost }),
   };
 }

@@ -26,6 +26,7 @@ import { openPublishing, type Publishing, type PublishingOptions } from '../node
 import { type StatusOptions } from './node-status.ts';
 import { reportRoute } from './status/routes.ts';
 import { startAccessLog } from '../features/usage/access-log.ts';
+import { registerExpiryMetric } from '../features/credentials/expiry.ts';
 import { TABLES } from '../features/tables.ts';
 import { logThrottled } from '../base/logger.ts';
 import { Cleanup } from '../base/cleanup.ts';
@@ -35,7 +36,10 @@ export interface ServerOptions
   extends
     Omit<OpenNodeOptions, 'peerRoutes' | 'tables' | 'metrics' | 'listeners'>,
     Pick<PublishingOptions, 'gossip' | 'witnesses' | 'publishIntervalMs' | 'mirrors'>,
-    Pick<ApiOptions, 'access' | 'tls' | 'corsOrigins' | 'embedOrigins' | 'allowedHosts' | 'console'> {
+    Pick<
+      ApiOptions,
+      'access' | 'tls' | 'corsOrigins' | 'embedOrigins' | 'allowedHosts' | 'console' | 'logsRequests'
+    > {
   readonly http: ListenConfig;
   readonly management: ListenConfig;
   readonly metrics: ListenConfig;
@@ -176,6 +180,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   };
   reported = { node, options: shared };
   registerProcessMetrics(metrics.registry);
+  registerExpiryMetric(metrics.registry, node);
   registerHostMetrics(metrics.registry, { ...options, certificate: () => certificate });
 
   const { witnesses, gossip, publishIntervalMs } = options;
@@ -218,7 +223,11 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   recordAddress('raftAddr', ports.raft.config.address);
   const httpAddress = await start('httpAddr', api, ports.http);
   await start('mgmtAddr', await buildManagement(node, { ...shared, repair }), ports.management);
-  await start('metricsAddr', await buildMetrics(node, { ...shared, tls: undefined }), ports.metrics);
+  await start(
+    'metricsAddr',
+    await buildMetrics(node, { ...shared, tls: undefined, logsRequests: false }),
+    ports.metrics,
+  );
   if (gossip) {
     const gossipAddress = await publishing.join(gossip, httpAddress, tls ? 'https' : 'http');
     warnPortFallback(gossip, gossipAddress, logger);

@@ -41,12 +41,14 @@ export function admit(context: AdmissionContext, requests: readonly AppendReques
 
 function systemEventIn(
   { hash, view, versionFirst: version, time, tenantOf }: AdmissionContext,
-  { kind, events, tenants, readAtSize, scope }: AppendRequest,
+  { kind, events, tenants, readAtSize = Infinity, scope }: AppendRequest,
 ): ValidSystemEvent | string | undefined {
   const payload = events?.[0];
   if (!kind || !payload) return undefined;
   const tenantId = tenantIdOf(tenantOf(tenants?.[0]));
-  if (readAtSize !== undefined && (effectivePolicy(view, tenantId)?.version ?? -1) >= readAtSize)
+  if (kind === KIND.credential && view.adminRevokedAt >= readAtSize)
+    return 'another admin key was revoked concurrently';
+  if (kind === KIND.retention && (effectivePolicy(view, tenantId)?.version ?? -1) >= readAtSize)
     return 'the retention policy was changed concurrently';
   const event = { kind, version, time, tenantId, payload };
   const planned = planSystemEvent(hash, event, view, () => scope?.referencedTime ?? 0);

@@ -5,6 +5,7 @@
 //             ‖ for an erasure: (0 | 1 ‖ u64 referenced time ‖ u16 count ‖ u64 covered versions)
 //   source    0 ‖ idempotency key[16], zeros if none
 //           | 1 ‖ u64 range ‖ u64 offset ‖ salt key[32] ‖ u8 length ‖ owner
+//           | 2 ‖ u64 readAtSize, for a credential event, from cluster version 3
 //   content   u16 number of events ‖ digests ‖ flags(payload was sent)
 //             ‖ (0 | 1 ‖ names(tenants)) ‖ (0 | 1 ‖ u8 number of labels per event ‖ names(labels))
 //   flags     0 if none is set | 1 ‖ u8 per event
@@ -34,6 +35,7 @@ const LENGTH_BYTES = 4;
 /** Kind, writer length, seed, type of source, number of events and four optional sections. */
 const FIXED_BYTES = 1 + 1 + SEED_BYTES + 1 + 2 + 4;
 const GATEWAY_BYTES = 2 * U64_BYTES + DIGEST_BYTES + 1;
+const SOURCE = { client: 0, gateway: 1, conditional: 2 } as const;
 
 type Payload = Uint8Array | null | undefined;
 const isSent = (payload: Payload): boolean => payload !== undefined;
@@ -61,7 +63,8 @@ export function requestBytes({
   labels,
 }: AppendRequest): number {
   let bytes = FIXED_BYTES + writer.length + eventDigests.length;
-  bytes += gateway ? GATEWAY_BYTES + gateway.owner.length : REQUEST_KEY_BYTES;
+  if (kind === KIND.credential && readAtSize !== undefined) bytes += U64_BYTES;
+  else bytes += gateway ? GATEWAY_BYTES + gateway.owner.length : REQUEST_KEY_BYTES;
   if (kind === KIND.retention) bytes += readAtSize === undefined ? 1 : 1 + U64_BYTES;
   if (kind === KIND.erasure) bytes += scope ? 1 + U64_BYTES + 2 + scope.covered.length * U64_BYTES : 1;
   if (events?.some(isSent)) bytes += events.length;
@@ -89,20 +92,24 @@ function utf8Length(text: string): number {
 }
 
 export function writeRequest(out: ByteWriter, request: AppendRequest): void {
-  const { kind = KIND.client, writer, seed, key = NO_KEY, gateway } = request;
+  const { kind = KIND.client, writer, seed } = request;
   out.u8(kind).u8(writer.length);
   for (let i = 0; i < writer.length; i++) out.u8(writer.charCodeAt(i));
-  out.bytes(seed).flag(gateway !== undefined);
-  if (gateway) {
-    const { range, offset, saltKey, owner } = gateway;
-    out.u64(range).u64(offset).bytes(saltKey).u8(owner.length).bytes(owner);
-  } else out.bytes(key);
+  writeSource(out.bytes(seed), request);
   writeContent(out, request);
   writeFlags(out, request.events, isStored);
   if (kind === KIND.erasure) writeScope(out, request.scope);
   if (kind !== KIND.retention) return;
   out.flag(request.readAtSize !== undefined);
   if (request.readAtSize !== undefined) out.u64(request.readAtSize);
+}
+
+function writeSource(out: ByteWriter, { kind, key = NO_KEY, gateway, readAtSize }: AppendRequest): void {
+  if (gateway) {
+    const { range, offset, saltKey, owner } = gateway;
+    out.u8(SOURCE.gateway).u64(range).u64(offset).bytes(saltKey).u8(owner.length).bytes(owner);
+  } else if (kind === KIND.credential && readAtSize !== undefined) out.u8(SOURCE.conditional).u64(readAtSize);
+  else out.u8(SOURCE.client).bytes(key);
 }
 
 function writeScope(out: ByteWriter, scope: ErasureScope | undefined): void {
@@ -171,8 +178,12 @@ export function readRequest(reader: ByteReader): () => AppendRequest {
   if (kind && !kindName(kind)) throw upgradeRequired(`event kind ${kind}`);
   const writer = String.fromCharCode(...reader.bytes(reader.u8()));
   const seed = reader.bytes(SEED_BYTES);
-  const gateway = reader.flag() ? readGateway(reader) : undefined;
-  const keyBytes = gateway ? NO_KEY : reader.bytes(REQUEST_KEY_BYTES);
+  const source = reader.u8();
+  if (source > (kind === KIND.credential ? SOURCE.conditional : SOURCE.gateway))
+    reader.fail('unknown source');
+  const gateway = source === SOURCE.gateway ? readGateway(reader) : undefined;
+  const condition = source === SOURCE.conditional ? reader.u64() : undefined;
+  const keyBytes = source === SOURCE.client ? reader.bytes(REQUEST_KEY_BYTES) : NO_KEY;
   const key = equalBytes(keyBytes, NO_KEY) ? undefined : keyBytes;
   const count = reader.u16();
   const eventDigests = reader.bytes(count * DIGEST_BYTES);
@@ -181,7 +192,7 @@ export function readRequest(reader: ByteReader): () => AppendRequest {
   const labels = reader.flag() ? readLabels(reader, count) : undefined;
   const stored = readFlags(reader, count);
   if (stored?.some((isSet, i) => isSet && !sent?.[i])) reader.fail('a stored payload was not sent');
-  const readAtSize = kind === KIND.retention && reader.flag() ? reader.u64() : undefined;
+  const readAtSize = kind === KIND.retention && reader.flag() ? reader.u64() : condition;
   const scope = kind === KIND.erasure && reader.flag() ? readScope(reader) : undefined;
   return () => {
     const events = sent?.map((isSet, i) => (stored?.[i] ? reader.sized() : isSet ? null : undefined));
@@ -236,7 +247,8 @@ export function requestViolation(request: AppendRequest): string | undefined {
     return `a payload exceeds ${EVENT_BYTES_MAX} bytes`;
   if (gateway && (key || !isDelivery(gateway, count))) return 'invalid gateway delivery';
   if (request.kind && !isSystemRequest(request.kind, request)) return 'invalid system event';
-  if (request.readAtSize !== undefined && (request.kind !== KIND.retention || !isSize(request.readAtSize)))
+  const mayBeConditional = request.kind === KIND.retention || request.kind === KIND.credential;
+  if (request.readAtSize !== undefined && (!mayBeConditional || !isSize(request.readAtSize)))
     return 'invalid precondition';
   return namesViolation(request);
 }

@@ -26,8 +26,9 @@ export interface AppendRequest {
   /** Set only for a system event, which must be alone in its record. */
   readonly kind?: number | undefined;
   /**
-   * Only for a retention policy: a log size that covers the policy that was read. The request is
-   * rejected if the tenant's effective policy has changed since.
+   * A log size that covers the state on which the request is based. A retention policy is rejected
+   * if the tenant's effective policy has changed since, and a credential event if an admin key was
+   * revoked since. It is not logged, so replay does not depend on it.
    */
   readonly readAtSize?: number | undefined;
   /** Only for an erasure, which is rejected without it. See erasure-scope.ts. */

@@ -129,6 +129,8 @@ export class Deployment {
     const etcd = this.#etcdUrl && { endpoints: [this.#etcdUrl], prefix: 'qed' };
     for (const name of names) {
       const server = await this.#cluster.start(`${name}${this.#generation}`, {
+        // The model predicts 401 for every ended credential, however many it tries.
+        httpLimits: { authFailuresMax: Infinity },
         ...newKey(this.#cluster, this.#generation),
         archive: { store: openDirectory(this.archive), everyMs: 50 },
         segmentLength: SEGMENT_LENGTH,

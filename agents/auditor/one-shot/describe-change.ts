@@ -126,7 +126,7 @@ function wordRules({ tenant, rules }: RuleSet): Wording {
   return { topic: 'rules', description: `Fields indexed for ${scopeOf(tenant)}: ${fields || 'none'}.` };
 }
 
-function wordCredential({ action, name, scopes, tenant }: CredentialChange): Wording {
+function wordCredential({ action, name, scopes, tenant, expiresAt }: CredentialChange): Wording {
   const subject = name === null ? 'All logged keys were' : `The key “${name}” was`;
   const done = {
     create: `created for ${scopeOf(tenant)}, with the permissions: ${scopes.join(', ')}`,
@@ -135,7 +135,8 @@ function wordCredential({ action, name, scopes, tenant }: CredentialChange): Wor
     'suspend-all': 'suspended',
     confirm: 'confirmed for use, unless revoked',
   };
-  return { topic: 'credential', description: `${subject} ${done[action]}.` };
+  const expiry = expiresAt === undefined ? '' : ` It expires at ${new Date(expiresAt).toISOString()}.`;
+  return { topic: 'credential', description: `${subject} ${done[action]}.${expiry}` };
 }
 
 function scopeOf(tenant: string | null): string {

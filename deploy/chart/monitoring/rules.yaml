@@ -92,6 +92,13 @@ groups:
         annotations:
           summary: 'A TLS certificate of {{ $labels.instance }} expires within 14 days'
           runbook: docs/guides/operations.md#qedcertificateexpiring
+      - alert: QedApiKeyExpiring
+        expr: min by (log) (qed_api_key_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'An API key expires within 14 days'
+          runbook: docs/guides/operations.md#qedapikeyexpiring
       - alert: QedMixedVersions
         expr: count by (log) (count by (log, version) (qed_build_info)) > 1
         for: 30m

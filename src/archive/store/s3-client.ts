@@ -53,8 +53,13 @@ const HINTS = new Map<string | number | undefined, string>([
   ['RequestTimeTooSkewed', 'Correct the system clock.'],
   ['InvalidObjectState', 'Move the object to a storage class with immediate access.'],
   ['AuthorizationHeaderMalformed', WRONG_REGION],
+  ['KMS.NotFoundException', 'Check kms-key in the URL. The KMS key must be in the region of the bucket.'],
+  ['KMS.DisabledException', 'Enable the KMS key.'],
   [301, WRONG_REGION],
-  [403, 'Check the AWS credentials and the bucket policy. Without credentials, requests are anonymous.'],
+  [
+    403,
+    'Check the AWS credentials and the bucket policy, and the policy of any KMS key. Without credentials, requests are anonymous.',
+  ],
   [404, 'Check that the bucket exists. For a non-AWS store, set AWS_ENDPOINT_URL.'],
 ]);
 
@@ -152,7 +157,7 @@ function isTransient({ status, code }: Pick<S3Response, 'status' | 'code'>): boo
 }
 
 function errorCodeIn(bytes: Uint8Array): string | undefined {
-  return /<Code>(\w{1,80})<\/Code>/.exec(decodeUtf8(bytes.subarray(0, 4_096)) ?? '')?.[1];
+  return /<Code>([\w.]{1,80})<\/Code>/.exec(decodeUtf8(bytes.subarray(0, 4_096)) ?? '')?.[1];
 }
 
 /** Bucket names with dots do not match AWS's wildcard certificates, so they use path-style URLs. */

@@ -14,6 +14,8 @@ export interface Bucket {
   readonly prefix: string;
   /** How long Object Lock retains a sealed object after its upload. */
   readonly lockMs: Readonly<Partial<Record<LockClass, number>>>;
+  /** The ID, ARN or alias of the KMS key for uploads. Default: as the bucket is configured. */
+  readonly kmsKey?: string | undefined;
   readonly region: string;
   /** Undefined for AWS itself. */
   readonly endpoint: string | undefined;
@@ -28,6 +30,7 @@ export interface Credentials {
 }
 
 const BUCKET = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
+const KMS_KEY = /^[\w:/.-]{1,2048}$/;
 
 /** If one of these is set, a failed lookup is an error and never falls back to anonymous access. */
 const CREDENTIAL_SOURCES = [
@@ -51,27 +54,30 @@ export async function resolveBucket(url: string): Promise<Bucket> {
     throw usage(`invalid S3 URL ${JSON.stringify(url.slice(0, 200))}`, {
       hint: 'Use s3://bucket/prefix, with letters, digits, dots, dashes and underscores.',
     });
-  const lockMs = parseLockPeriods(query);
+  const parameters = parseParameters(query);
   const { env } = process;
   const profile = (await parseKnownFiles({}))[getProfileName({})] ?? {};
   const endpoint = env['AWS_ENDPOINT_URL_S3'] ?? env['AWS_ENDPOINT_URL'] ?? profile['endpoint_url'];
   if (endpoint !== undefined) checkEndpoint(endpoint);
   const region = env['AWS_REGION'] ?? env['AWS_DEFAULT_REGION'] ?? profile['region'] ?? 'us-east-1';
   const credentials = credentialProvider(url, region);
-  return { bucket, prefix, lockMs, region, endpoint: endpoint?.replace(/\/+$/, ''), credentials };
+  return { bucket, prefix, ...parameters, region, endpoint: endpoint?.replace(/\/+$/, ''), credentials };
 }
 
-function parseLockPeriods(query: string): Bucket['lockMs'] {
-  const periods: Partial<Record<LockClass, number>> = {};
+function parseParameters(query: string): Pick<Bucket, 'lockMs' | 'kmsKey'> {
+  const lockMs: Partial<Record<LockClass, number>> = {};
+  let kmsKey: string | undefined;
   for (const [name, value] of new URLSearchParams(query)) {
     const period = parseDuration(value);
-    if ((name !== 'lock' && name !== 'lock-payloads') || !period)
+    if (name === 'lock' && period) lockMs.entries = period;
+    else if (name === 'lock-payloads' && period) lockMs.payloads = period;
+    else if (name === 'kms-key' && KMS_KEY.test(value)) kmsKey = value;
+    else
       throw usage(`invalid S3 URL parameter ${JSON.stringify(`${name}=${value}`)}`, {
-        hint: 'The parameters are Object Lock periods, such as ?lock=365d&lock-payloads=30d.',
+        hint: 'The parameters are Object Lock periods and a KMS key, such as ?lock=365d&lock-payloads=30d&kms-key=alias/qed.',
       });
-    periods[name === 'lock' ? 'entries' : 'payloads'] = period;
   }
-  return periods;
+  return { lockMs, kmsKey };
 }
 
 /** Objects hold payloads, and S3 does not sign the responses that acknowledge writes. */

@@ -22,6 +22,7 @@ const ASSUMED_ROLE = `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdent
 async function withBucket(
   environment: (url: string, directory: string) => Record<string, string>,
   work: (put: () => Promise<IncomingHttpHeaders>) => Promise<void>,
+  { query = 'lock=2d', responseHeaders = {} } = {},
 ): Promise<void> {
   let headers: IncomingHttpHeaders = {};
   let issued = 0;
@@ -31,9 +32,9 @@ async function withBucket(
     if (request.url !== '/role') headers = request.headers;
     else issued++;
     const Expiration = new Date(Date.now() + 1_000).toISOString();
-    response.end(
-      JSON.stringify({ AccessKeyId: `ROLE${issued}`, SecretAccessKey: 's', Token: 't', Expiration }),
-    );
+    response
+      .writeHead(200, responseHeaders)
+      .end(JSON.stringify({ AccessKeyId: `ROLE${issued}`, SecretAccessKey: 's', Token: 't', Expiration }));
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -42,7 +43,7 @@ async function withBucket(
   try {
     await withTempDir(async (HOME) => {
       process.env = { HOME, AWS_EC2_METADATA_DISABLED: 'true', ...environment(url, HOME) };
-      const bucket = (store = openBucket(await resolveBucket('s3://bucket/log?lock=2d')));
+      const bucket = (store = openBucket(await resolveBucket(`s3://bucket/log?${query}`)));
       await work(() => bucket.create('file', BODY, 'entries').then(() => headers));
     });
   } finally {
@@ -70,6 +71,39 @@ it('reaches S3 and STS through the proxy', async () => {
     async (put) => expect((await put()).authorization).toContain('Credential=ASSUMED/'),
   ).finally(proxy.close);
   expect(proxy.requests.join()).toMatch(/^POST http:\/\/sts\.test.*PUT http:\/\/s3\.test/);
+});
+
+describe('with a KMS key', () => {
+  const arn = 'arn:aws:kms:eu-west-1:111122223333:key/1234abcd-12ab';
+  const query = `lock=2d&kms-key=${arn}`;
+  const responseHeaders = { 'x-amz-server-side-encryption': 'aws:kms' };
+  const environment = (url: string) => ({
+    AWS_ENDPOINT_URL: url,
+    AWS_ACCESS_KEY_ID: 'STATIC',
+    AWS_SECRET_ACCESS_KEY: 's',
+  });
+
+  it('requests encryption in signed headers', () =>
+    withBucket(
+      environment,
+      async (put) => {
+        const headers = await put();
+        expect(headers).toMatchObject({
+          ...responseHeaders,
+          'x-amz-server-side-encryption-aws-kms-key-id': arn,
+        });
+        expect(headers.authorization).toContain('kms-key-id');
+      },
+      { query, responseHeaders },
+    ));
+
+  it('fails if the store ignores them', () =>
+    withBucket(environment, (put) => expect(put()).rejects.toThrow('did not confirm the encryption'), {
+      query,
+    }));
+
+  it('rejects an empty key ID', () =>
+    expect(resolveBucket('s3://bucket?kms-key=')).rejects.toThrow('invalid S3 URL parameter'));
 });
 
 it('sends the signed checksum that Object Lock requires', () =>

@@ -20,6 +20,8 @@ import { listKeys, listVersions } from './s3-list.ts';
 const VERBS = { GET: 'read', HEAD: 'read', PUT: 'write', DELETE: 'delete' };
 const LOCK_MODE = 'x-amz-object-lock-mode';
 const RETAIN_UNTIL = 'x-amz-object-lock-retain-until-date';
+const ENCRYPTION = 'x-amz-server-side-encryption';
+const KMS_KEY_ID = 'x-amz-server-side-encryption-aws-kms-key-id';
 
 export function openBucket(bucket: Bucket): ObjectStore {
   const client = createS3Client(bucket);
@@ -64,9 +66,16 @@ export function openBucket(bucket: Bucket): ObjectStore {
     lock?: LockClass,
   ): Promise<string | undefined> {
     const condition = tag === undefined ? { 'if-none-match': '*' } : { 'if-match': tag };
-    const headers = { ...condition, ...lockHeaders(body, lock && bucket.lockMs[lock]) };
+    const headers = {
+      ...condition,
+      ...encryptionHeaders(bucket),
+      ...lockHeaders(body, lock && bucket.lockMs[lock]),
+    };
     const response = await send('PUT', name, { headers, body });
-    if (response.status === 200) return tagOf(response);
+    if (response.status === 200) {
+      if (bucket.kmsKey !== undefined) checkEncrypted(response, client.name);
+      return tagOf(response);
+    }
     if (response.status === 412 || isAbsent(response)) return undefined;
     throw response.status === 501 ? noConditionalWrites() : response.toError();
   }
@@ -225,6 +234,18 @@ export function openBucket(bucket: Bucket): ObjectStore {
     checkWritable: () => checkObjectLock().then(checkConditionalWrites),
     close: client.close,
   };
+}
+
+function encryptionHeaders({ kmsKey }: Bucket): Record<string, string> {
+  return kmsKey === undefined ? {} : { [ENCRYPTION]: 'aws:kms', [KMS_KEY_ID]: kmsKey };
+}
+
+/** Some stores accept the headers and ignore them. The probe of `checkWritable` then fails. */
+function checkEncrypted({ headers }: S3Response, store: string): void {
+  if (headers[ENCRYPTION] === 'aws:kms') return;
+  throw new QedError('store-failed', `${store} did not confirm the encryption with the KMS key`, {
+    hint: 'Use a store that supports SSE-KMS, or remove kms-key from the URL.',
+  });
 }
 
 function lockHeaders(body: Uint8Array, periodMs: number | undefined): Record<string, string> {

@@ -1,6 +1,7 @@
 // Key layout and value encoding in etcd. All keys are under <prefix>/<origin>/:
 //
 //   log                              the current epoch: JSON with a MAC
+//   digests-only                     a MAC of the epoch, while new nodes are to store no payloads
 //   <epoch>/records/<id>.<n>         a record whose first n chunks are under parts/
 //   <epoch>/parts/<id>.<n>/<i>       chunk i of a record too large for one request
 //   <epoch>/last                     written with each record, to track the latest revision
@@ -37,11 +38,13 @@ const CHUNK_BYTES = 1024 * 1024;
 
 export class LogKeys {
   readonly log: string;
+  readonly digestsOnly: string;
   readonly #root: string;
 
   constructor(prefix: string, origin: string) {
     this.#root = `${prefix}/${encodeURIComponent(origin)}/`;
     this.log = `${this.#root}log`;
+    this.digestsOnly = `${this.#root}digests-only`;
   }
 
   of({ id }: Pick<Epoch, 'id'>) {
@@ -120,6 +123,10 @@ export function parseEpoch(value: Uint8Array, mac: MacFunction): Epoch | undefin
   const { id, base } = parsed.data;
   const epoch = { id, base };
   return formatEpoch(epoch, mac) === decodeUtf8(value) ? epoch : undefined;
+}
+
+export function formatDigestsOnly({ id }: Pick<Epoch, 'id'>, mac: MacFunction): string {
+  return encodeHex(mac('digests-only', encodeUtf8(id)));
 }
 
 // --- members

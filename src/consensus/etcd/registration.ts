@@ -14,6 +14,7 @@ import { checkRemoval, fetchPosition, removeMember } from './removal.ts';
 import { type Registration, type EtcdConfig } from './etcd-engine.ts';
 import { openEtcdClient, type EtcdClient } from './client.ts';
 import {
+  formatDigestsOnly,
   formatEpoch,
   formatNode,
   isAbsent,
@@ -24,6 +25,7 @@ import {
   put,
   range,
   remove,
+  textOf,
   under,
   type Epoch,
   type MacFunction,
@@ -67,6 +69,28 @@ export function inspectEtcd(
   return withClient(options, async (client, keys) => {
     const epoch = await readEpoch(client, keys, options.mac);
     return epoch && readClusterView(client, keys.log, epoch, keys.of(epoch), options.mac);
+  });
+}
+
+/** Whether a holder of the log key has told the new nodes of this epoch to store no payloads. */
+export function readDigestsOnly(
+  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
+  epoch: Epoch,
+): Promise<boolean> {
+  return withClient(options, async (client, { digestsOnly }) => {
+    const { responses } = await client.txn({ success: [range(one(digestsOnly))] });
+    return textOf(responses[0]?.kvs[0]) === formatDigestsOnly(epoch, options.mac);
+  });
+}
+
+export function writeDigestsOnly(
+  options: Pick<RegistrationOptions, 'etcd' | 'origin' | 'mac'>,
+  epoch: Epoch,
+  isSet: boolean,
+): Promise<void> {
+  return withClient(options, async (client, { digestsOnly }) => {
+    const change = isSet ? put(digestsOnly, formatDigestsOnly(epoch, options.mac)) : remove(one(digestsOnly));
+    await client.txn({ success: [change] });
   });
 }
 

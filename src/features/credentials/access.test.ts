@@ -54,7 +54,7 @@ it('creates, rotates and revokes a key, and never reuses its name', () =>
     expect(await status(api, 'root', '/keys', { name: '..', scopes: ['read'] })).toBe(400);
     expect(await status(api, 'root', '/keys', { name: 'b', scopes: ['admin'], tenant: 'acme' })).toBe(400);
     expect((await api.app.inject({ url: '/keys', headers: { 'api-key': 'root' } })).json()).toEqual({
-      keys: [{ name: 'app', scopes: ['read'], tenant: 'acme', status: 'revoked' }],
+      keys: [{ name: 'app', scopes: ['read'], tenant: 'acme', status: 'revoked', expiresAt: null }],
     });
   }));
 

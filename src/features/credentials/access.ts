@@ -20,12 +20,19 @@ import { type Node } from '../../node/node.ts';
 import { createReadBarrier } from '../../node/read/read-barrier.ts';
 import { credentialOfKey, credentialStatus } from '../../protocol/system-events/credential.ts';
 import { type LoggedCredential } from '../../protocol/system-events/log-view.ts';
+import { hasExpired } from './expiry.ts';
 import { KEY_PATTERN } from './service.ts';
 import { isViewerToken, verifyToken } from '../viewer-tokens/token.ts';
 
 const TOKEN_PATTERN = /^[\w-]+\.[\w-]+\.[\w-]*$/;
 
 const REVOKED = rejected(() => new QedError('unauthorized', 'the API key was revoked or rotated'));
+const EXPIRED = rejected(
+  () =>
+    new QedError('unauthorized', 'the API key has expired', {
+      hint: 'An administrator can renew it with qed key rotate NAME --expires DURATION.',
+    }),
+);
 const INVALID_TOKEN = rejected(() => new QedError('unauthorized', 'the token is invalid or has expired'));
 const SUSPENDED = rejected(
   () =>
@@ -79,6 +86,7 @@ function createResolver(node: Node, local: () => Access, barrier: ReadBarrier): 
     const logged = reader.view.credentials.get(credential.name);
     if (!logged) return credential;
     if (local().deniedKeys?.has(logged.name)) return REVOKED;
+    if (hasExpired(logged, node.clock)) return credential.isToken ? INVALID_TOKEN : EXPIRED;
     // A read-only restore can log neither lost revocations nor a suspension.
     if (node.isReadOnly) return SUSPENDED;
     return credentialStatus(reader.view, logged) === 'active' ? credential : SUSPENDED;
@@ -111,7 +119,9 @@ function createResolver(node: Node, local: () => Access, barrier: ReadBarrier): 
         () => (isKey ? findKey : findToken)(presented),
         () => NO_LEADER,
       );
-    const isDefinite = (found: Credential) => found === REVOKED || !(found.rejection || isLinearizable);
+    // An expiry is as final as a revocation, because only a new secret can get a later one.
+    const isDefinite = (found: Credential) =>
+      found === REVOKED || found === EXPIRED || !(found.rejection || isLinearizable);
     const confirm = (found: Credential) => (isDefinite(found) ? found : retry());
     return isKey ? confirm(findKey(presented)) : findToken(presented).then(confirm);
   };

@@ -2,18 +2,20 @@
 // no key can grant more than it has.
 import { type FastifyRequest, type FastifySchema } from 'fastify';
 import { z } from 'zod';
-import { QedError } from '../../base/errors.ts';
+import { hasCode, QedError } from '../../base/errors.ts';
 import { Mutex } from '../../base/mutex.ts';
+import { SINCE_VERSION } from '../../base/versions.ts';
 import { hasKeys, type Access } from '../../http/auth.ts';
 import { type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
 import { tenant, version } from '../../http/schemas.ts';
 import { validate } from '../../http/validation.ts';
 import { type Node } from '../../node/node.ts';
-import { credentialStatus } from '../../protocol/system-events/credential.ts';
-import { SCOPES, type LogView } from '../../protocol/system-events/log-view.ts';
+import { credentialStatus, EXPIRES_AT_MAX } from '../../protocol/system-events/credential.ts';
+import { SCOPES, type LoggedCredential } from '../../protocol/system-events/log-view.ts';
 import { isName, LOCAL_PREFIX } from '../../protocol/writer-identity.ts';
 import { nonceQuery, saltFor } from '../change-nonce.ts';
+import { hasExpired } from './expiry.ts';
 import { issueKey, logChange } from './service.ts';
 
 // URL parsers remove "." and ".." from a path, so such a key could not be revoked.
@@ -26,10 +28,19 @@ const keyName = z
   .meta({ examples: ['backend'] });
 const scopeList = z.array(z.enum(SCOPES));
 const params = z.object({ name: keyName });
+const expiry = z.int().min(1).max(EXPIRES_AT_MAX);
 
 const createBody = z
-  .strictObject({ name: keyName, scopes: scopeList.min(1), tenant })
+  .strictObject({
+    name: keyName,
+    scopes: scopeList.min(1),
+    tenant,
+    expiresAt: expiry.optional().describe('Unix time in milliseconds; default: never'),
+  })
   .meta({ id: 'KeyRequest', examples: [{ name: 'operator', scopes: ['admin'] }] });
+const rotateBody = z
+  .strictObject({ expiresAt: expiry.optional().describe('Unix time in milliseconds; default: unchanged') })
+  .meta({ id: 'KeyRotation', examples: [{}] });
 const confirmBody = z
   .strictObject({ name: keyName.optional().describe('default: all suspended keys') })
   .meta({ id: 'KeyConfirmation', examples: [{}] });
@@ -38,7 +49,12 @@ const changed = z.strictObject({ name: z.string().nullable(), version });
 const issued = changed.extend({ key: z.string().describe('returned only once') });
 const described = z.strictObject({ name: z.string(), scopes: scopeList, tenant: z.string().nullable() });
 const keyList = z.strictObject({
-  keys: z.array(described.extend({ status: z.enum(['active', 'suspended', 'revoked', 'denied']) })),
+  keys: z.array(
+    described.extend({
+      status: z.enum(['active', 'suspended', 'expired', 'revoked', 'denied']),
+      expiresAt: expiry.nullable().describe('Unix time in milliseconds; null for never'),
+    }),
+  ),
 });
 
 function route(summary: string, response: object, schema: FastifySchema = {}) {
@@ -50,7 +66,7 @@ function route(summary: string, response: object, schema: FastifySchema = {}) {
 
 export function keyRoutes(app: App, node: Node, access: () => Access): void {
   const { reader } = node;
-  // The last-admin check must see the previous revocation. Other nodes can still race with it.
+  // Orders the revocations of this node, even before the cluster supports conditional ones.
   const revocations = new Mutex();
   readRoutes(app, node, access);
 
@@ -89,11 +105,20 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
     route(
       'Replace the secret of a key, and end its tokens',
       { 200: issued },
-      { params, querystring: nonceQuery },
+      { params, body: rotateBody, querystring: nonceQuery },
     ),
     async (request) => {
       const name = await existingName(request);
-      return issueKey(node, { action: 'rotate', name, salt: saltFor(request) }, request.credential.name);
+      const expiresAt = request.body === undefined ? undefined : jsonBody(rotateBody, request).expiresAt;
+      if (expiresAt === undefined && statusOf(node, reader.view.credentials.get(name)!) === 'expired')
+        throw new QedError('bad-request', `cannot rotate ${name} without a new expiry: it has expired`, {
+          hint: `Run qed key rotate ${name} --expires 90d.`,
+        });
+      return issueKey(
+        node,
+        { action: 'rotate', name, expiresAt, salt: saltFor(request) },
+        request.credential.name,
+      );
     },
   );
   app.post(
@@ -101,10 +126,7 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
     route('Revoke a key and its tokens', { 200: changed }, { params, querystring: nonceQuery }),
     async (request) => {
       const name = await existingName(request);
-      return revocations.run(() => {
-        checkRevocable(node, access(), name);
-        return logChange(node, { action: 'revoke', name, salt: saltFor(request) }, request.credential.name);
-      });
+      return revocations.run(() => revoke(node, access(), name, request));
     },
   );
   app.post(
@@ -126,9 +148,9 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
   );
 }
 
-function readRoutes(app: App, { reader }: Node, access: () => Access): void {
+function readRoutes(app: App, node: Node, access: () => Access): void {
   app.get('/keys', route('List logged keys', { 200: keyList }), () => ({
-    keys: listKeys(reader.view, access()),
+    keys: listKeys(node, access()),
   }));
   app.get(
     '/whoami',
@@ -142,18 +164,51 @@ function readRoutes(app: App, { reader }: Node, access: () => Access): void {
   );
 }
 
-function listKeys(view: LogView, { deniedKeys }: Access) {
-  return view.credentials
+function statusOf({ reader, clock }: Node, key: LoggedCredential) {
+  const status = credentialStatus(reader.view, key);
+  return status !== 'revoked' && hasExpired(key, clock) ? 'expired' : status;
+}
+
+function listKeys(node: Node, { deniedKeys }: Access) {
+  return node.reader.view.credentials
     .values()
     .map((key) => {
-      const { name, scopes, tenant } = key;
-      return { name, scopes, tenant, status: deniedKeys?.has(name) ? 'denied' : credentialStatus(view, key) };
+      const { name, scopes, tenant, expiresAt = null } = key;
+      return {
+        name,
+        scopes,
+        tenant,
+        status: deniedKeys?.has(name) ? 'denied' : statusOf(node, key),
+        expiresAt,
+      };
     })
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function checkRevocable({ reader }: Node, access: Access, name: string): void {
-  const active = listKeys(reader.view, access).filter(({ status }) => status === 'active');
+/**
+ * Revokes a key unless it is the last admin key. That check depends on this node's local keys and
+ * clock, so other nodes cannot repeat it. Instead, the revocation applies only if no admin key was
+ * revoked since the check. Each retry follows such a revocation, so the loop ends.
+ */
+async function revoke(node: Node, access: Access, name: string, request: FastifyRequest) {
+  const { reader, cluster } = node;
+  const change = { action: 'revoke', name, salt: saltFor(request) } as const;
+  for (;;) {
+    checkRevocable(node, access, name);
+    const { adminRevokedAt } = reader.view;
+    const readAtSize =
+      cluster.version() >= SINCE_VERSION.conditionalRevocation ? adminRevokedAt + 1 : undefined;
+    try {
+      return await logChange(node, change, request.credential.name, readAtSize);
+    } catch (error) {
+      if (!hasCode(error, 'system-event-rejected') || reader.view.adminRevokedAt === adminRevokedAt)
+        throw error;
+    }
+  }
+}
+
+function checkRevocable(node: Node, access: Access, name: string): void {
+  const active = listKeys(node, access).filter(({ status }) => status === 'active');
   if ([...access.keys, ...active].some((key) => key.name !== name && key.scopes.includes('admin'))) return;
   throw new QedError('bad-request', `cannot revoke ${name}: it is the last admin key`, {
     hint: 'Rotate it, or create another admin key first.',

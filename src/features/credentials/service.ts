@@ -6,6 +6,7 @@ import { type Salted } from '../../protocol/system-events/codec.ts';
 import { credentialEvent, type CredentialChange } from '../../protocol/system-events/credential.ts';
 import { BOUND_KEY_PREFIX } from '../../protocol/tenant.ts';
 import { randomSeed } from '../../state/request.ts';
+import { checkExpiry } from './expiry.ts';
 
 const KEY_BYTES = 32;
 /** Leaves 222 random bits after the longer prefix. */
@@ -14,12 +15,20 @@ export const KEY_PATTERN = /^qed_[\w-]{43}$/;
 
 type Change = Pick<CredentialChange, 'action' | 'name'> & Partial<Salted<CredentialChange>>;
 
-export async function logChange(node: Node, change: Change, writer: string) {
+/** With `readAtSize`, the change is rejected if an admin key was revoked since that log size. */
+export async function logChange(node: Node, change: Change, writer: string, readAtSize?: number) {
   const value = { keyHash: null, scopes: [], tenant: null, salt: randomSeed(), ...change };
   // Validates first, because the tenant secret permanently makes events private.
   credentialEvent.encode(value);
+  if (value.expiresAt !== undefined) await checkExpiry(node, value.expiresAt);
   if (value.tenant !== null) await node.writer.ensureTenantSecret(writer);
-  const { versionFirst } = await node.writer.addSystemEvent(credentialEvent, value, writer);
+  const { versionFirst } = await node.writer.addSystemEvent(
+    credentialEvent,
+    value,
+    writer,
+    undefined,
+    readAtSize,
+  );
   return { name: change.name, version: versionFirst };
 }
 

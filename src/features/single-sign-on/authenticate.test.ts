@@ -32,7 +32,8 @@ const inSeconds = (seconds: number): number => Date.now() / 1000 + seconds;
 describe('claims', () => {
   it.each([
     {},
-    { aud: ['other', 'qed'] },
+    { aud: ['other', 'qed'], azp: 'qed' },
+    { aud: ['qed'], azp: 'other' },
     { groups: 'auditors' },
     { groups: ['a', 'cn=security,dc=example'] },
     { exp: inSeconds(-5), nbf: inSeconds(50) },
@@ -44,6 +45,8 @@ describe('claims', () => {
   it.each([
     [{ iss: `${ISSUER}/` }, 'unauthorized.*--oidc-issuer'],
     [{ aud: 'other' }, 'unauthorized.*--oidc-audience'],
+    [{ aud: ['other', 'qed'] }, 'unauthorized.*azp'],
+    [{ aud: ['other', 'qed'], azp: 'other' }, 'unauthorized.*azp'],
     [{ aud: undefined }, 'unauthorized.*--oidc-audience'],
     [{ exp: inSeconds(-70) }, 'unauthorized.*has expired'],
     [{ exp: undefined }, 'unauthorized.*no valid expiry'],

@@ -66,7 +66,13 @@ export function createOidcAuthenticator(options: OidcOptions): OidcAuthenticator
       clockTolerance: SKEW_SECONDS,
       currentDate: new Date(now()),
     });
-    const { sub } = payload;
+    const { sub, aud, azp } = payload;
+    // Otherwise, any client that the issuer lets name this audience could read as its users.
+    if (Array.isArray(aud) && aud.length > 1 && azp !== audience)
+      throw refusal(
+        'has several audiences, and its authorized party (azp) is not --oidc-audience',
+        'Sign in through the client that --oidc-audience names, or request a token with only that audience.',
+      );
     if (typeof sub !== 'string' || sub === '' || sub.length > SUBJECT_CHARS_MAX)
       throw refusal(`has no subject of 1 to ${SUBJECT_CHARS_MAX} characters`);
     const name = nameOf(sub, logKey);
@@ -102,6 +108,6 @@ function explain(error: unknown): QedError {
   return refusal(`is invalid: ${reasonOf(error).slice(0, 200)}`);
 }
 
-function refusal(problem: string): QedError {
-  return new QedError('unauthorized', `the OIDC token ${problem}`, { hint: 'Sign in again.' });
+function refusal(problem: string, hint = 'Sign in again.'): QedError {
+  return new QedError('unauthorized', `the OIDC token ${problem}`, { hint });
 }

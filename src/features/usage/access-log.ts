@@ -1,8 +1,9 @@
 // --log-access: counts reads, exports and denied requests, and appends them as access events.
-import { type FastifyBaseLogger, type FastifyRequest } from 'fastify';
+import { type FastifyBaseLogger } from 'fastify';
 import { waitAtMost } from '../../base/clock.ts';
 import { reasonOf } from '../../base/errors.ts';
 import { type App } from '../../http/create-server.ts';
+import { credentialName } from '../../http/request-log.ts';
 import { type Node } from '../../node/node.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { accessEvent } from '../../protocol/system-events/activity.ts';
@@ -74,11 +75,13 @@ export function startAccessLog(node: Node, now: () => number, logger: Pick<Fasti
   return {
     /** Call before the listener is ready. */
     watch: (app: App) => {
-      app.countRead = (request, type, result) => counter.read(now(), nameOf(request), type, identify(result));
-      app.countDenied = (request) => counter.denied(now(), nameOf(request));
+      app.countRead = (request, type, result) =>
+        counter.read(now(), credentialName(request), type, identify(result));
+      app.countDenied = (request) => counter.denied(now(), credentialName(request));
       // Unlike onResponse, this also runs if the caller has disconnected.
       app.addHook('onSend', (request, { statusCode }, _payload, done) => {
-        if (statusCode === 401 || statusCode === 403) app.countDenied?.(request);
+        const isThrottledFailure = statusCode === 429 && request.credential.rejection !== undefined;
+        if (statusCode === 401 || statusCode === 403 || isThrottledFailure) app.countDenied?.(request);
         done();
       });
     },
@@ -91,11 +94,6 @@ export function startAccessLog(node: Node, now: () => number, logger: Pick<Fasti
         logger.warn(summary, 'cannot append these access counts');
     },
   };
-}
-
-/** A request can be rejected before it has a credential. */
-function nameOf({ credential }: Partial<Pick<FastifyRequest, 'credential'>>): string {
-  return credential?.rejectedName ?? credential?.name ?? '';
 }
 
 function identify(result: Result): string {

@@ -45,7 +45,7 @@ export function tokenRoute(app: App, node: Node): void {
         summary: 'Create a viewer token',
         description:
           'Needs a key with the scope `read`. The token reads one tenant until it expires ' +
-          'or that key is rotated or revoked.',
+          'or that key is rotated or revoked. It expires no later than that key.',
         body: tokenBody,
         response: { 201: tokenResponse },
       },
@@ -59,8 +59,9 @@ export function tokenRoute(app: App, node: Node): void {
       if (label !== undefined) checkLabelText(label);
       if (tenant !== undefined) await node.writer.ensureTenantSecret(credential.name);
       const key = macKey(node, parent, tenant);
-      const exp = Math.floor(Date.now() / 1000) + ttlSeconds;
-      const { tenantSecret } = node.reader.view;
+      const { tenantSecret, credentials } = node.reader.view;
+      const keyExpiresAt = credentials.get(credential.name)?.expiresAt ?? Infinity;
+      const exp = Math.floor(Math.min(Date.now() + ttlSeconds * 1000, keyExpiresAt) / 1000);
       const tenantId =
         tenant === undefined || !tenantSecret
           ? undefined

@@ -11,6 +11,8 @@ import {
   deregister,
   registerInEtcd,
   inspectEtcd,
+  readDigestsOnly,
+  writeDigestsOnly,
   type RegistrationOptions,
 } from '../../consensus/etcd/registration.ts';
 import { openEtcdEngine, type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-engine.ts';
@@ -50,6 +52,10 @@ export async function prepareEtcd(context: StartupContext): Promise<EngineOpener
   return {
     folder,
     isNew: !isResumed,
+    digestsOnly: {
+      read: () => readDigestsOnly(target, entered.life),
+      write: (isSet) => writeDigestsOnly(target, entered.life, isSet),
+    },
     async peers() {
       // The engine reports why etcd is unavailable.
       const view = await inspectEtcd(target).catch(() => undefined);

@@ -62,6 +62,7 @@ import {
   stateOnDisk,
 } from './data-directory.ts';
 import { prepareEmbedded } from './open-embedded.ts';
+import { resolveStoreEvents } from './store-events.ts';
 import { checkStopped, REQUEST_FILE, setAside, startCleanup } from './rebuild.ts';
 import { checkLocation, checkOwnLocation, STARTUP_CHECK_MS } from '../archive/startup-checks.ts';
 import { waitAtMost } from '../../base/clock.ts';
@@ -101,7 +102,7 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions, Omit<Stat
   readonly bootstrapFrom?: ObjectStore | undefined;
   /** Ends the wait for a cluster to join. */
   readonly signal?: AbortSignal | undefined;
-  /** See `Identity.keepsEvents`. Default: as at the last start or on the joined node, else true. */
+  /** See `Identity.keepsEvents`. For the default, see store-events.ts. */
   readonly storeEvents?: boolean | undefined;
   /** Limits the disk reserve. */
   readonly reserveBytes?: number | undefined;
@@ -153,11 +154,6 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
     // After the first start, a recovery can no longer be repeated to take over the archive.
     if (options.archive && stateOf(path) === 'recovered')
       await waitAtMost(STARTUP_CHECK_MS, checkOwnLocation(options.archive.store, identity.signer.verifier));
-    // On etcd, no join confirms the setting, and a forged one would discard payloads.
-    if (engine === 'etcd' && identity.inheritedKeepsEvents === false)
-      throw usage('cannot verify that the cluster stores no payloads', {
-        hint: 'Pass --no-store-events or --store-events.',
-      });
     const { release, config } = options.listeners.raft;
     const context: StartupContext = {
       path,
@@ -179,9 +175,11 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
       : prepareEmbedded(context));
     const state = await keep(openState(store, opener, identity, options));
     checkArchiveGiven(state, options);
+    const ownEntries = context.position > 0 ? state.entries : undefined;
+    const keepsEvents = await resolveStoreEvents(identity, opener, ownEntries, options);
     async function openLog(hooks: NodeHooks): Promise<ClusterEngine> {
       const log = await opener.openLog(hooks, state);
-      saveIdentity(path, identity);
+      saveIdentity(path, parts.identity);
       if (!isReadOnly) await clearState(path);
       return log;
     }
@@ -201,7 +199,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
         ? undefined
         : await keep(openTracing(options.tracePath, identity.nodeId, logger));
     const parts: NodeParts = {
-      identity,
+      identity: { ...identity, keepsEvents },
       state,
       tracing,
       openLog,

@@ -4,12 +4,23 @@ import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { KIND } from '../entry-kinds.ts';
 import { isName } from '../writer-identity.ts';
-import { invalid, readBytes, readList, readOneOf, readTenant, saltedCodec, type Salted } from './codec.ts';
+import {
+  invalid,
+  readBytes,
+  readList,
+  readNumber,
+  readOneOf,
+  readTenant,
+  saltedCodec,
+  type Salted,
+} from './codec.ts';
 import { type SystemEvent } from './system-event.ts';
 import { SECRET_MISSING } from './tenant-secret.ts';
 import { SCOPES, type LoggedCredential, type LogView, type Scope } from './log-view.ts';
 
 const ACTIONS = ['create', 'rotate', 'revoke', 'suspend-all', 'confirm'] as const;
+/** The end of the year 9999, so that every expiry has an RFC 3339 form. */
+export const EXPIRES_AT_MAX = 253_402_300_799_999;
 
 export interface CredentialChange {
   readonly action: (typeof ACTIONS)[number];
@@ -21,6 +32,11 @@ export interface CredentialChange {
   readonly scopes: readonly Scope[];
   /** Null except for the `create` of a bound key. */
   readonly tenant: string | null;
+  /**
+   * When nodes stop accepting the key, in Unix milliseconds. Only for `create`, and for a `rotate`
+   * that replaces the expiry. No rule of the log depends on it.
+   */
+  readonly expiresAt?: number | undefined;
 }
 
 export const credentialEvent: SystemEvent<Salted<CredentialChange>> = {
@@ -37,13 +53,17 @@ export const credentialEvent: SystemEvent<Salted<CredentialChange>> = {
     // A restored log may have lost the creation of a name that must stay revoked.
     return known || action === 'revoke' ? undefined : `names the unknown key ${name}`;
   },
-  apply({ action, name, keyHash, scopes, tenant }, { version }, before) {
+  apply({ action, name, keyHash, scopes, tenant, expiresAt }, { version }, before) {
     if (name === null) return { ...before, suspendedAt: action === 'confirm' ? 0 : version };
     const known = before.credentials.get(name) ?? { name, keyHash, scopes, tenant, confirmedAt: version };
     const changed = action === 'confirm' ? { ...known, confirmedAt: version } : { ...known, keyHash };
     return {
       ...before,
-      credentials: before.credentials.with(name, changed),
+      credentials: before.credentials.with(
+        name,
+        expiresAt === undefined ? changed : { ...changed, expiresAt },
+      ),
+      adminRevokedAt: action === 'revoke' && known.scopes.includes('admin') ? version : before.adminRevokedAt,
       credentialNames: keyHash
         ? before.credentialNames.with(encodeHex(keyHash), name)
         : before.credentialNames,
@@ -72,7 +92,7 @@ export function credentialOfKey(view: LogView, keyHash: Uint8Array): LoggedCrede
   return credential?.keyHash && equalBytes(credential.keyHash, keyHash) ? credential : undefined;
 }
 
-function readChange({ action, name, keyHash, scopes, tenant }: Fields): CredentialChange {
+function readChange({ action, name, keyHash, scopes, tenant, expiresAt }: Fields): CredentialChange {
   if (name !== null && !isName(name)) throw invalid('a key name', 'must match [A-Za-z0-9._-]{1,64}');
   const listed = readList(scopes, 'scopes', SCOPES.length).map((scope) =>
     readOneOf(scope, 'a scope', SCOPES),
@@ -83,6 +103,7 @@ function readChange({ action, name, keyHash, scopes, tenant }: Fields): Credenti
     keyHash: keyHash === null ? null : readBytes(keyHash, 'keyHash', DIGEST_BYTES),
     scopes: SCOPES.filter((scope) => listed.includes(scope)),
     tenant: readTenant(tenant),
+    ...(expiresAt !== undefined && { expiresAt: readExpiry(expiresAt) }),
   };
   if (tenant !== null && listed.includes('admin'))
     throw invalid('a key bound to a tenant', 'cannot have the admin scope');
@@ -90,7 +111,14 @@ function readChange({ action, name, keyHash, scopes, tenant }: Fields): Credenti
   return change;
 }
 
-function fitsAction({ action, name, keyHash, scopes, tenant }: CredentialChange): boolean {
+function readExpiry(json: unknown): number {
+  const time = readNumber(json, 'expiresAt');
+  if (time < 1 || time > EXPIRES_AT_MAX) throw invalid('expiresAt', `must be 1 to ${EXPIRES_AT_MAX}`);
+  return time;
+}
+
+function fitsAction({ action, name, keyHash, scopes, tenant, expiresAt }: CredentialChange): boolean {
+  if (expiresAt !== undefined && keyHash === null) return false;
   if (action === 'create') return name !== null && keyHash !== null && scopes.length > 0;
   if (scopes.length > 0 || tenant !== null || (keyHash !== null) !== (action === 'rotate')) return false;
   return action === 'confirm' || (name === null) === (action === 'suspend-all');

@@ -39,6 +39,8 @@ export interface LoggedCredential {
   readonly tenant: string | null;
   /** The version of its creation or latest confirmation. */
   readonly confirmedAt: number;
+  /** When nodes stop accepting the key, in Unix milliseconds. Absent if it never expires. */
+  readonly expiresAt?: number;
 }
 
 export interface RangeClaim {
@@ -61,6 +63,8 @@ export interface LogView {
   readonly credentialNames: ImmutableMap<string>;
   /** Credentials last confirmed before this version are suspended. */
   readonly suspendedAt: number;
+  /** The version of the latest revocation of an admin key, or -1. */
+  readonly adminRevokedAt: number;
   /** By range in decimal. */
   readonly claims: ImmutableMap<RangeClaim & { readonly version: number }>;
 }
@@ -72,6 +76,7 @@ export const EMPTY_VIEW: LogView = {
   credentials: new ImmutableMap(),
   credentialNames: new ImmutableMap(),
   suspendedAt: 0,
+  adminRevokedAt: -1,
   claims: new ImmutableMap(),
 };
 

@@ -99,7 +99,7 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
     nodes,
     problems: all,
     ...agents,
-    warnings: [...nodes.flatMap(lossWarnings), ...agents.warnings],
+    warnings: [...nodes.flatMap(lossWarnings), ...expiryWarnings(status), ...agents.warnings],
   };
 }
 
@@ -112,6 +112,14 @@ function lossWarnings({ nodeId, status }: NodeSummary): Finding[] {
   ];
   const next = `The loss was accepted. If you find a backup, run qed archive repair --from BACKUP on ${nodeId}.`;
   return losses.map((message) => ({ code: 'events-lost', message: `${nodeId}: ${message}`, next }));
+}
+
+function expiryWarnings({ expiringKeys = [] }: NodeStatus): Finding[] {
+  return expiringKeys.map(({ name, expiresAt }) => ({
+    code: 'key-expiring',
+    message: `the API key ${name} expires at ${new Date(expiresAt).toISOString()}`,
+    next: `Move its clients to a new key and run qed key revoke ${name}, or run qed key rotate ${name} --expires 90d.`,
+  }));
 }
 
 const NO_LEADER: Problem = {

@@ -1,0 +1,72 @@
+// The expiry of logged keys. Each node judges it by its own clock when it authenticates a request.
+import { type Registry } from 'prom-client';
+import { QedError } from '../../base/errors.ts';
+import { gauge } from '../../base/metrics.ts';
+import { sleep } from '../../base/sleep.ts';
+import { SINCE_VERSION } from '../../base/versions.ts';
+import { type Node } from '../../node/node.ts';
+import { type LoggedCredential } from '../../protocol/system-events/log-view.ts';
+
+type KeyState = Pick<Node, 'reader' | 'clock'>;
+
+export interface KeyExpiry {
+  readonly name: string;
+  /** In Unix milliseconds. */
+  readonly expiresAt: number;
+}
+
+const WARNING_MS = 14 * 86_400_000;
+const WARNINGS_MAX = 10;
+/** The leader of a new or just upgraded cluster takes about a second to raise its version. */
+const UPGRADE_WAIT_MS = 2_000;
+const UPGRADE_POLL_MS = 50;
+
+export function hasExpired(
+  { expiresAt }: Pick<LoggedCredential, 'expiresAt'>,
+  clock: Node['clock'],
+): boolean {
+  return expiresAt !== undefined && expiresAt <= clock.now();
+}
+
+/** Throws unless this expiry may be logged. An older member would reject the event and diverge. */
+export async function checkExpiry({ cluster, clock }: Node, expiresAt: number): Promise<void> {
+  if (hasExpired({ expiresAt }, clock))
+    throw new QedError('bad-request', `the expiry ${new Date(expiresAt).toISOString()} is in the past`, {
+      hint: 'Choose a later time, and check the clocks. Over HTTP, expiresAt is in milliseconds.',
+    });
+  for (let waited = 0; cluster.version() < SINCE_VERSION.keyExpiry; waited += UPGRADE_POLL_MS) {
+    if (waited >= UPGRADE_WAIT_MS)
+      throw new QedError(
+        'system-event-rejected',
+        `cannot set an expiry: it needs cluster version ${SINCE_VERSION.keyExpiry}, but the cluster has ${cluster.version()}`,
+        { hint: 'Upgrade all agents and nodes, and start every node. qed status shows the progress.' },
+      );
+    await sleep(UPGRADE_POLL_MS);
+  }
+}
+
+/** The unrevoked keys that have yet to expire, the next first. */
+function upcomingExpiries({ reader, clock }: KeyState): KeyExpiry[] {
+  const now = clock.now();
+  return reader.view.credentials
+    .values()
+    .flatMap(({ name, keyHash, expiresAt = 0 }) => (keyHash && expiresAt > now ? { name, expiresAt } : []))
+    .sort((a, b) => a.expiresAt - b.expiresAt);
+}
+
+/** The keys that qed status warns about. */
+export function keysExpiringSoon(node: KeyState): KeyExpiry[] {
+  return upcomingExpiries(node)
+    .slice(0, WARNINGS_MAX)
+    .filter(({ expiresAt }) => expiresAt <= node.clock.now() + WARNING_MS);
+}
+
+/** The metric names no key: metrics need no credential, and a name can identify a tenant. */
+export function registerExpiryMetric(registry: Registry, node: KeyState): void {
+  gauge(
+    registry,
+    'qed_api_key_expiry_timestamp_seconds',
+    'When the next API key expires, in seconds since 1970; +Inf if none will.',
+    () => (upcomingExpiries(node)[0]?.expiresAt ?? Infinity) / 1000,
+  );
+}
