@@ -43,7 +43,7 @@ export const options = {
     },
     quick: {
       type: 'boolean',
-      describe: 'Let the node select the matches: each is verified, but completeness is not checked',
+      describe: 'Let the node answer: each match is verified, but counts and completeness are not',
     },
     tenant: { ...tenantOptions.tenant, defaultDescription: 'all readable tenants' },
     'tenant-key': tenantOptions['tenant-key'],

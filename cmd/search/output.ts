@@ -1,7 +1,8 @@
 // Formats matches, counts and the verdict of a search.
 import { formatCsvRow } from '../../src/search/csv.ts';
-import { type FieldCounts, type Match, type SearchStatus } from '../../src/client/search/api.ts';
+import { type FieldCounts, type Match, type NodeNote, type Note, type SearchStatus } from '../../src/client/search/api.ts';
 import { hasControls } from '../cli/escape-controls.ts';
+import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventLine, visible } from '../client/print-events.ts';
 import { reportVerdict } from '../client/print.ts';
@@ -12,6 +13,22 @@ import { encodeBase64, encodeHex } from '../../src/crypto/encoding.ts';
 import { formatPayload } from '../../src/protocol/proofs/listed-entry.ts';
 
 type Format = NonNullable<Flags['format']>;
+
+/** What is printed after the results. */
+export interface Outcome extends Pick<SearchStatus, 'verdict' | 'summary' | 'hints'> {
+  readonly notes: readonly (Note | NodeNote)[];
+}
+
+/** The result that the flags request. Calling `lines` or `document` runs the search. */
+export interface Answer {
+  readonly lines: () => AsyncIterable<string>;
+  /** The members of --json, apart from the verdict. */
+  readonly document: () => Promise<object>;
+  readonly status: () => Outcome;
+}
+
+/** One JSON document is built in memory. The other formats stream. */
+const JSON_BYTES_MAX = 64 * 2 ** 20;
 
 const CSV_HEADER =
   'version,time,kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest,eventTime\r';
@@ -27,6 +44,23 @@ export function matchLine(match: Match, format: Format): string {
   if (format === 'ndjson') return ndjsonLine(match);
   if (format === 'csv') return csvLine(csvCells(match));
   return eventLine({ ...match, time: match.eventTime });
+}
+
+export async function* matchLines(search: AsyncIterable<Match>, format: Format): AsyncGenerator<string> {
+  yield* matchHeader(format);
+  for await (const match of search) yield matchLine(match, format);
+}
+
+export async function collect(search: AsyncIterable<Match>): Promise<object[]> {
+  const events: object[] = [];
+  let bytes = 0;
+  for await (const match of search) {
+    bytes += JSON.stringify(match).length;
+    if (bytes > JSON_BYTES_MAX)
+      throw usage('the result is too large for --json', { hint: 'Use --format ndjson, or --limit.' });
+    events.push(match);
+  }
+  return events;
 }
 
 function csvCells(match: Match): readonly (string | number | undefined)[] {
@@ -54,10 +88,12 @@ function csvPayload(payload: Uint8Array): ReturnType<typeof formatPayload> {
   return hasControls(content.event ?? '') ? { eventBase64: encodeBase64(payload) } : content;
 }
 
+export const noSuchField = (field: string): string => `No match has the field ${JSON.stringify(field)}.`;
+
 const MISSING = '(missing)';
 
 /** The last row counts the matches without the field. Its value is null, or an empty cell. */
-export function countLines({ values, missing }: FieldCounts, format: Format): readonly string[] {
+export function countLines({ values, missing }: Pick<FieldCounts, 'values' | 'missing'>, format: Format): readonly string[] {
   const rows = [...values, ...(missing > 0 ? [{ count: missing, value: null }] : [])];
   if (format === 'ndjson') return rows.map(({ count, value }) => JSON.stringify({ count, value }));
   if (format === 'csv')
@@ -82,7 +118,7 @@ export function printer(context: ProcessContext): Receiver<string> {
 }
 
 export function printStatus(
-  { verdict, summary, hints, notes }: SearchStatus,
+  { verdict, summary, hints, notes }: Outcome,
   flags: Flags,
   context: ProcessContext,
 ): void {
@@ -91,9 +127,10 @@ export function printStatus(
   printNotes(notes, context);
 }
 
-export function printNotes(notes: SearchStatus['notes'], context: ProcessContext): void {
-  for (const { message, query, time } of notes) {
-    const suggestion = time ? `--time ${time}` : query;
+export function printNotes(notes: Outcome['notes'], context: ProcessContext): void {
+  for (const note of notes) {
+    const { message, query } = note;
+    const suggestion = 'time' in note && note.time ? `--time ${note.time}` : (query ?? undefined);
     context.err(`Note: ${visible(suggestion === undefined ? message : `${message}: ${suggestion}`)}`);
   }
 }

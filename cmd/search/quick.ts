@@ -1,37 +1,48 @@
-// --quick: the node selects the matches. The verdict is never OK, but the caller asked for that,
-// so the exit code is 0 unless another check did not pass.
-import { type QuickStatus, type SearchStatus } from '../../src/client/search/api.ts';
-import { parseQuery } from '../../src/search/parse.ts';
-import { sieveOf } from '../../src/search/sieve.ts';
+// --quick: the node answers. Matches are verified, but counts and completeness are its word, so the
+// verdict is PARTIAL.
+import { type QuickSearch } from '../../src/client/search/api.ts';
+import { TOP_MAX, type TopValues } from '../../src/search/wire.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { exitWith, OWN_KEY_NOTE, reportVerdict } from '../client/print.ts';
 import { type Flags } from './flags.ts';
+import { collect, countLines, matchLines, noSuchField, type Answer } from './output.ts';
 
-/** Events per second of a complete scan, with a sieve and without. */
-const [RATE_MAX, RATE_MIN] = [70_000, 15_000];
+export function quickAnswer(search: QuickSearch, flags: Flags, context: ProcessContext): Answer {
+  const { format = 'text', 'count-by': field, limit = Infinity } = flags;
+  const count = async () => Math.min((await search.stats()).count, limit);
 
-/** What to print before a long scan. */
-export function scanNotice(
-  { notice, total }: Pick<SearchStatus, 'notice' | 'total'>,
-  query: string,
-  flags: Flags,
-) {
-  const [unit, seconds] = total / RATE_MAX < 60 ? ['seconds', 1] : ['minutes', 60];
-  const [least, most] = [RATE_MAX, RATE_MIN].map((rate) => Math.round(total / rate / seconds));
-  const lines = [notice!, `That takes about ${least} to ${most} ${unit}.`];
-  const canBeQuick = flags.save === undefined && !flags.system && sieveOf(parseQuery(query)) !== undefined;
-  if (flags.quick) lines.push('--quick cannot shorten it: it needs a word or value that every match has.');
-  else if (canBeQuick) lines.push('--quick is much faster: it verifies each match, but not completeness.');
-  return lines.join(' ');
-}
+  async function topValues(name: string): Promise<TopValues> {
+    const { by } = await search.stats({ by: [name], top: Math.max(1, Math.min(limit, TOP_MAX)) });
+    return { ...by[name]!, values: by[name]!.values.slice(0, limit) };
+  }
 
-export function concludeQuick(status: QuickStatus, flags: Flags, context: ProcessContext): void {
-  const { verdict, summary, hints, isEachMatchVerified } = status;
-  if (!isEachMatchVerified) exitWith(verdict, flags, context);
-  if (flags.json) return;
-  // The summary says so already.
-  const checks = verdict.checks.filter(({ name }) => flags.verbose || name !== 'completeness');
-  const key = flags.trust === undefined && isEachMatchVerified ? OWN_KEY_NOTE : '';
-  reportVerdict({ ...verdict, checks }, summary + key, flags, context);
-  for (const hint of hints) context.err(`  ${hint}`);
+  async function* valueLines(name: string): AsyncGenerator<string> {
+    const counts = await topValues(name);
+    const { values, other, isApproximate } = counts;
+    yield* countLines(counts, format);
+    if (isApproximate)
+      context.err('Too many distinct values: counts may be too low, and values absent. Narrow the query.');
+    else if (other > 0 && values.length < limit)
+      context.err(`Too many distinct values: ${other} occurrences are not listed. Narrow the query.`);
+    else if (values.length === 0 && limit > 0) context.err(noSuchField(name));
+  }
+
+  /** It has no `count`, so that a script cannot take the node's word for a proven number. */
+  async function result(): Promise<object> {
+    if (flags.count === true) return { reportedCount: await count() };
+    const rows = field === undefined ? { events: await collect(search) } : await topValues(field);
+    return { ...rows, reportedCount: search.status.matches };
+  }
+
+  return {
+    async *lines() {
+      if (flags.count === true) yield String(await count());
+      else yield* field === undefined ? matchLines(search, format) : valueLines(field);
+    },
+    async document() {
+      const members = await result();
+      const { strategy, unsearched, searched, notes } = search.status;
+      return { strategy, unsearched, searched, notes, ...members };
+    },
+    status: () => search.status,
+  };
 }

@@ -4,10 +4,9 @@ import { verifyFile, createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';
 import { API_KEY, useMemoryServer, type MemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
-import { editPages } from '../../testutils/reference/compact.ts';
 import { parseCsvRow } from '../../testutils/reference/csv.ts';
 import { type Flags } from './flags.ts';
-import { scanNotice } from './quick.ts';
+import { scanNotice } from './complete.ts';
 
 const withLog = useMemoryServer();
 
@@ -138,40 +137,44 @@ describe('control characters', () => {
   });
 });
 
-it('exits with 0 after --quick, but never reports OK or a count in JSON', () =>
+it('reports PARTIAL after --quick, and labels counts as the word of the node', () =>
   withLog(async (log) => {
-    expect(await search(log, ['alice', '--quick', '--count'])).toEqual({
-      out: '2\n',
-      err: expect.stringMatching(
-        /^Verify: INCOMPLETE: at least 2 matches, each verified; completeness not checked; in all tenants .*\n$/,
-      ) as string,
-      exitCode: 0,
-    });
+    const reported = 'the node reports 2 matches in all tenants, without proof';
+    for (const [summary, ...flags] of [
+      ['2 matches in all tenants are authentic; others may be missing'],
+      [reported, '--count'],
+      [reported, '--count-by', 'user', '--format', 'csv'],
+    ])
+      expect(await search(log, ['alice', '--quick', ...flags])).toEqual({
+        out: (await search(log, ['alice', ...flags])).out,
+        err: `Verify: PARTIAL: ${summary!}\n`,
+        exitCode: 0,
+      });
     const { out, exitCode } = await search(log, ['alice', '--quick', '--json']);
     const json = JSON.parse(out) as object;
-    const verdict = { status: 'incomplete' };
-    expect(json).toMatchObject({ verified: false, verdict, isEachMatchVerified: true, atLeast: 2 });
+    const verdict = { status: 'partial' };
+    expect(json).toMatchObject({ verified: false, verdict, strategy: 'node', reportedCount: 2 });
     expect(['count' in json, exitCode]).toEqual([false, 0]);
     for (const flag of ['--follow', '--save=file', '--cursor=file', '--post=http://127.0.0.1:1'])
       expect((await search(log, ['alice', '--quick', flag])).err).toContain('--quick cannot be combined');
   }));
 
-it('exits with 2 after --quick if a selected payload is withheld', () =>
+it.each(['--limit=9', '--count'])('exits with 2 after --quick %s if a payload is withheld', (flag) =>
   withLog(async (log) => {
     const transport: Transport = async (...request) => {
       const response = await fetchTransport()(...request);
-      if (!request[1].endsWith('/sieve')) return response;
-      const withhold = (text: string) => text.replace(/,"event":"(?:[^"\\]|\\.)*"|,"labels":\[\]/g, '');
-      return { ...response, bytes: Buffer.from(editPages(Buffer.from(response.bytes).toString(), withhold)) };
+      const text = Buffer.from(response.bytes).toString();
+      return { ...response, bytes: Buffer.from(text.replace('"withheld":0', '"withheld":1')) };
     };
-    const { err, exitCode } = await search(log, ['alice', '--quick'], transport);
-    expect([err.includes('each verified'), exitCode]).toEqual([false, 2]);
+    const { err, exitCode } = await search(log, ['alice', '--quick', flag], transport);
+    expect(err).toMatch(/^Verify: INCOMPLETE: .*1 withheld event could not be searched$/m);
+    expect(exitCode).toBe(2);
   }));
 
 it('estimates a long scan, and mentions --quick where it helps', () => {
   const status = { notice: 'Scanning up to 10000000 events.', total: 10_000_000 };
-  const notice = (query: string, flags = {}) => scanNotice(status, query, flags as Flags);
-  expect(notice('denied')).toMatch(/^Scanning .* about 2 to 11 minutes\. --quick is much faster/);
-  expect(notice('NOT denied') + notice('denied', { save: 'file' })).not.toContain('--quick');
-  expect(notice('NOT denied', { quick: true })).toContain('--quick cannot shorten it');
+  const notice = (flags = {}) => scanNotice(status, flags as Flags);
+  expect(notice()).toMatch(/^Scanning .* about 2 to 11 minutes\. --quick is much faster/);
+  expect(notice({ system: true }) + notice({ save: 'file' })).not.toContain('--quick');
+  expect(notice({ quick: true })).toContain('--quick cannot shorten it');
 });

@@ -1,30 +1,17 @@
 // qed search: lists, counts, saves or follows the events that match a query.
 import { type Client } from '../../src/client/client.ts';
-import {
-  type FieldCounts,
-  type QuickSearch,
-  type QuickStatus,
-  type Search,
-  type SearchStatus,
-} from '../../src/client/search/api.ts';
+import { type ScanProgress } from '../../src/client/search/api.ts';
 import { formatJson, type Command } from '../cli/command.ts';
-import { usage } from '../cli/flags.ts';
-import { writeOutputParts } from '../cli/output-file.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect } from '../client/connect.ts';
-import { counted } from '../client/print-events.ts';
 import { exitWith, verdictJson } from '../client/print.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
 import { Batches } from './batches.ts';
+import { completeAnswer, scanNotice } from './complete.ts';
 import { runFeed } from './feed.ts';
 import { checkVersions, isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
-import { countLines, matchHeader, matchLine, printer, printNotes, printStatus } from './output.ts';
-import { concludeQuick, scanNotice } from './quick.ts';
-
-/** One JSON document is built in memory. The other formats stream. */
-const JSON_BYTES_MAX = 64 * 2 ** 20;
-
-type AnySearch = Search | QuickSearch;
+import { printer, printNotes, printStatus, type Answer, type Outcome } from './output.ts';
+import { quickAnswer } from './quick.ts';
 
 export const searchCommand: Command<typeof options> = {
   command: 'search [query..]',
@@ -76,101 +63,36 @@ async function searchOnce(
   await checkVersions(client, scope);
   const output = new Batches(printer(context));
   let isLong = false;
-  function onProgress({ notice, read, total }: SearchStatus | QuickStatus): void {
+  function onProgress(scan: ScanProgress | undefined): void {
     output.flush();
-    if (notice !== undefined && !isLong && !flags.json)
-      context.err(scanNotice({ notice, total }, query, flags));
-    isLong ||= notice !== undefined;
-    if (isLong) context.progress(read, total);
+    if (!scan) return;
+    if (scan.notice !== undefined && !isLong && !flags.json) context.err(scanNotice(scan, flags));
+    isLong ||= scan.notice !== undefined;
+    if (isLong) context.progress(scan.read, scan.total);
   }
   const limit = flags['count-by'] === undefined ? flags.limit : undefined;
   const { order = flags.save === undefined ? 'desc' : 'asc' } = flags;
-  const settings = { ...scope, limit, sort: flags.sort, order, onProgress, signal: output.failed };
-  const search = flags.quick ? client.quickSearch(query, settings) : client.search(query, settings);
+  const settings = { ...scope, limit, sort: flags.sort, order, signal: output.failed };
+  const answer = flags.quick
+    ? quickAnswer(client.quickSearch(query, { ...settings, onProgress: ({ scan }) => onProgress(scan) }), flags, context)
+    : completeAnswer(client.search(query, { ...settings, onProgress }), flags, context);
   try {
-    if (flags.save !== undefined && 'save' in search)
-      await writeOutputParts(flags.save, '--save', search.save());
-    if (flags.json) await output.add(await resultDocument(search, flags, uncompared));
-    else if (flags.save === undefined)
-      for await (const line of resultLines(search, flags, context)) await output.add(line);
+    if (flags.json) {
+      const document = await answer.document();
+      await output.add(formatJson({ ...verdictJson(statusOf(answer, uncompared).verdict), ...document }));
+    } else for await (const line of answer.lines()) await output.add(line);
   } finally {
     await output.drain();
   }
-  const status = statusOf(search, uncompared);
-  if ('atLeast' in status) concludeQuick(status, flags, context);
-  else {
-    exitWith(status.verdict, flags, context);
-    if (flags.json) printNotes(status.notes, context);
-    else printStatus(status, flags, context);
-  }
+  const status = statusOf(answer, uncompared);
+  exitWith(status.verdict, flags, context);
+  if (flags.json) printNotes(status.notes, context);
+  else printStatus(status, flags, context);
 }
 
 /** The summary repeats these limits, because the verdict's list is printed only with --verbose. */
-function statusOf({ status }: AnySearch, uncompared: readonly string[]): SearchStatus | QuickStatus {
+function statusOf(answer: Answer, uncompared: readonly string[]): Outcome {
+  const status = answer.status();
   const verdict = { ...status.verdict, notChecked: [...uncompared, ...status.verdict.notChecked] };
-  const summary = [status.summary, ...uncompared].join('; not checked: ');
-  return Object.assign({}, status, { verdict, summary });
-}
-
-async function* resultLines(
-  search: AnySearch,
-  flags: Flags,
-  context: ProcessContext,
-): AsyncGenerator<string> {
-  const { format = 'text', 'count-by': field } = flags;
-  if (flags.count === true) {
-    const count = await search.count();
-    yield String(typeof count === 'number' ? count : count.atLeast);
-  } else if (field === undefined) {
-    yield* matchHeader(format);
-    for await (const match of search) yield matchLine(match, format);
-  } else {
-    const counts = await topValues(search, field, flags);
-    const { values, overflow, unreadable } = counts;
-    yield* countLines(counts, format);
-    if (unreadable > 0)
-      context.err(`Not listed: ${counted(unreadable, 'event')} whose payload is absent or truncated.`);
-    if (overflow > 0)
-      context.err(`Too many distinct values: ${overflow} occurrences are not listed. Narrow the query.`);
-    else if (values.length + unreadable === 0 && flags.limit !== 0)
-      context.err(`No match has the field ${JSON.stringify(field)}.`);
-  }
-}
-
-async function topValues(search: AnySearch, field: string, { limit }: Flags): Promise<FieldCounts> {
-  const result = await search.countBy(field);
-  const counts = 'atLeast' in result ? result.atLeast : result;
-  return { ...counts, values: counts.values.slice(0, limit) };
-}
-
-async function resultDocument(
-  search: AnySearch,
-  flags: Flags,
-  uncompared: readonly string[],
-): Promise<string> {
-  let result = {};
-  if (flags.count === true) await search.count();
-  else if (flags['count-by'] !== undefined) result = await topValues(search, flags['count-by'], flags);
-  else if (flags.save === undefined) result = { events: await collect(search) };
-  const status = statusOf(search, uncompared);
-  const { verdict, searched, next = null } = status;
-  if ('atLeast' in status) {
-    // It has no `count`, so that a script cannot read a lower bound as one.
-    const { atLeast, isEachMatchVerified } = status;
-    return formatJson({ ...verdictJson(verdict), isEachMatchVerified, atLeast, searched, next, ...result });
-  }
-  const { matches: count, unknown, notes } = status;
-  return formatJson({ ...verdictJson(verdict), count, unknown, searched, next, notes, ...result });
-}
-
-async function collect(search: AnySearch): Promise<object[]> {
-  const events: object[] = [];
-  let bytes = 0;
-  for await (const match of search) {
-    bytes += JSON.stringify(match).length;
-    if (bytes > JSON_BYTES_MAX)
-      throw usage('the result is too large for --json', { hint: 'Use --format ndjson, or --limit.' });
-    events.push(match);
-  }
-  return events;
+  return { ...status, verdict, summary: [status.summary, ...uncompared].join('; not checked: ') };
 }

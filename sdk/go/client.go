@@ -8,7 +8,8 @@
 //	found, err := log.Membership(ctx, []byte("alice pays bob 10"))
 //
 // Every result is signed by the log, consistent with all snapshots seen so far, and matches the
-// request. See [IsVerificationFailure] for error handling.
+// request. Searches are the exception: their events are proven, but what matches, and every count, is
+// the node's word. See [IsVerificationFailure] for error handling.
 package qed
 
 import (
@@ -83,6 +84,8 @@ type Client struct {
 	interactiveTimeout time.Duration
 
 	allowIncomplete bool
+	// tokenLabel is the only label that a viewer token may read, if it has one.
+	tokenLabel string
 }
 
 // New checks the configuration. It sends nothing.
@@ -111,6 +114,7 @@ func New(config Config) (*Client, error) {
 
 		interactiveTimeout: config.Timeout,
 		allowIncomplete:    config.AllowIncomplete,
+		tokenLabel:         tokenClaims(config.APIKey).Label,
 	}
 	if client.timeout <= 0 {
 		client.timeout, client.interactiveTimeout = 30*time.Second, 10*time.Second

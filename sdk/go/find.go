@@ -59,6 +59,9 @@ type LabelResult struct {
 	// Count is the number of matches in the requested interval, regardless of Limit. It is -1 for a
 	// truncated query of several labels.
 	Count int64
+	// Notes explains an empty result of a Client. It has a sentence for each name, as in name:value,
+	// without a label rule. Payloads can then have that value although no event carries the label.
+	Notes []string
 	// ReliesOnIndex is IndexCompleteness: a log that links past an event hides it from Events and Count.
 	ReliesOnIndex IndexClaim
 	// Incomplete is why the result is only partly verified, or nil. See Config.AllowIncomplete.
@@ -72,7 +75,7 @@ type LabelResult struct {
 
 // FindByLabel returns the events with a label, or for qed:<type> the system events of that type, and
 // verifies that none in the log's index is omitted. It covers labels only: an event that was logged
-// before a rule, or that the rule could not index, lacks the derived label. To search payloads, use `qed search`.
+// before a rule, or that the rule could not index, lacks the derived label. To search payloads, use Search.
 //
 // With the code payload-withheld, it returns both a result and an error: the events are proven, but
 // some have the status PayloadWithheld.
@@ -97,6 +100,12 @@ func (c *Client) FindByLabels(ctx context.Context, clauses [][]string, options F
 	found, withheld := c.queryLabels(ctx, clauses, options)
 	if found == nil {
 		return nil, withheld
+	}
+	if found.Count == 0 {
+		found.Notes, withheld = c.explainEmpty(ctx, clauses, options.Tenant)
+		if withheld != nil && CodeOf(withheld) != "payload-withheld" {
+			return nil, withheld
+		}
 	}
 	found.Incomplete = withheld
 	return found, requireComplete(found.Incomplete, c.allowIncomplete)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -141,6 +142,32 @@ func (r *reader) text(value any) string {
 	return text
 }
 
+// optionalText reads null as the empty string.
+func (r *reader) optionalText(value any) string {
+	if value == nil {
+		return ""
+	}
+	return r.text(value)
+}
+
+func (r *reader) boolean(value any) bool {
+	flag, ok := value.(bool)
+	if !ok {
+		r.malformed("expected true or false")
+	}
+	return flag
+}
+
+// eventTime reads Unix milliseconds. Unlike a log time, it can precede 1970.
+func (r *reader) eventTime(value any) time.Time {
+	text, _ := value.(json.Number)
+	millis, err := text.Int64()
+	if err != nil {
+		r.malformed("a time is not an integer")
+	}
+	return time.UnixMilli(millis)
+}
+
 func (r *reader) digest(value any) Digest {
 	text, _ := value.(string)
 	digest, ok := parseDigest(text)
@@ -203,11 +230,7 @@ func (r *reader) response(value any, names []string) (map[string]any, SignedSnap
 
 func (r *reader) membership(object map[string]any) (proof membershipProof) {
 	proof.eventDigest = r.digest(object["eventDigest"])
-	exists, isBool := object["exists"].(bool)
-	if !isBool {
-		r.malformed("exists is neither true nor false")
-	}
-	proof.exists = exists
+	proof.exists = r.boolean(object["exists"])
 	if object["version"] != nil {
 		version := r.number(object["version"])
 		proof.version = &version

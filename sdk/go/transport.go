@@ -69,6 +69,8 @@ type request struct {
 	origin string
 	// fresh makes a read linearizable despite Config.Stale.
 	fresh bool
+	// wait is how long the node may work on it, which extends the timeout of each attempt.
+	wait time.Duration
 }
 
 func get(path string) request { return request{method: http.MethodGet, path: path} }
@@ -182,7 +184,7 @@ func (c *caller) try(ctx context.Context, node string, req request, round int) (
 	if len(c.nodes) > 1 || req.key != "" && timeLeft(ctx) <= timeout {
 		timeout = min(firstAttemptTimeout<<min(round, 2), attemptTimeout)
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout+req.wait)
 	defer cancel()
 	path := req.path
 	if c.isStale(req) {

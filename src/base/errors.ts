@@ -130,6 +130,7 @@ const rows = {
   'rate-limited': { kind: 'unavailable', status: 429 },
   'request-timeout': { kind: 'unavailable', status: 408 },
   'search-timeout': { kind: 'caller', status: 422 },
+  'search-unsupported': { kind: 'caller', status: 400 },
   'option-malformed': { kind: 'caller', status: 400 },
   'node-mismatch': { kind: 'caller', status: 409 },
   'address-taken': { kind: 'unavailable', status: 503 },

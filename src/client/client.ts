@@ -35,7 +35,7 @@ import { tokenScope } from './bound-credential.ts';
 import { type ProofFile } from '../verify/saved/format.ts';
 import { refresh, type FileRequest } from './verify-file.ts';
 import { type QuickSearch, type QuickSearchOptions, type Search, type SearchOptions } from './search/api.ts';
-import { quickSearch } from './search/quick.ts';
+import { quickSearch } from './search/quick/quick.ts';
 import { search } from './search/search.ts';
 import { findByLabel, type FindOptions, type LabelResult } from './find.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
@@ -130,8 +130,8 @@ export interface Client {
   /** All events that match a query such as `actor:alice "not authorized"`, indexed or not. */
   readonly search: (query: string, options?: SearchOptions) => Search;
   /**
-   * Many times faster than a `search` that must scan, because the node selects the events. Each
-   * match is verified, but not that there are no others.
+   * Many times faster than a `search` that must scan, because the node answers. Each match is
+   * verified, but counts are not, nor that there are no other matches.
    */
   readonly quickSearch: (query: string, options?: QuickSearchOptions) => QuickSearch;
   /** All events that carry the labels. It reads labels only: use `search` for payloads. */
@@ -213,7 +213,7 @@ const FIND: OptionNames<FindOptions> = {
   digestsOnly: SWITCH,
   keepProof: SWITCH,
 };
-const QUICK_SEARCH: OptionNames<QuickSearchOptions> = {
+const ANY_SEARCH: OptionNames<Omit<SearchOptions, 'budget' | 'notes'>> = {
   strict: SWITCH,
   tenant: SCOPE,
   allTenants: SWITCH,
@@ -226,11 +226,11 @@ const QUICK_SEARCH: OptionNames<QuickSearchOptions> = {
   sort: ['version', 'time'],
   order: ORDERS,
   limit: true,
-  budget: true,
   signal: true,
   onProgress: true,
 };
-const SEARCH: OptionNames<SearchOptions> = { ...QUICK_SEARCH, notes: SWITCH };
+const SEARCH: OptionNames<SearchOptions> = { ...ANY_SEARCH, budget: true, notes: SWITCH };
+const QUICK_SEARCH: OptionNames<QuickSearchOptions> = { ...ANY_SEARCH, cursor: true, fallback: SWITCH };
 const LIST: OptionNames<ListOptions> = {
   ...EVENT,
   allTenants: SWITCH,

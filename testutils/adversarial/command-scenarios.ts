@@ -162,7 +162,7 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     profiles: ['key'],
     async run(c) {
       const out = await qedClient(c, ['login OR theft', '--quick'], 'search');
-      const { events: found, verified } = z.object({ events, verified: z.boolean() }).parse(decodeJson(out));
+      const { events: found, verified, strategy } = z.object({ events, verified: z.boolean(), strategy: z.string() }).parse(decodeJson(out));
       const truths = c.log.states.flatMap((state) =>
         eventsOf(state, ({ payload }) => payload === 'login' || payload === 'theft'),
       );
@@ -171,7 +171,8 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
           found.findIndex(({ version }) => version === event.version) < i ||
           !truths.some((one) => isDeepStrictEqual(one, event)),
       );
-      return found.length > 0 ? { forged, verified } : undefined;
+      // After a forged 404 it runs the complete search, whose own scenarios cover that verdict.
+      return found.length > 0 ? { forged, verified: verified && strategy === 'node' } : undefined;
     },
     truth: () => ({ forged: [], verified: false }),
   },

@@ -1,4 +1,5 @@
 // Scenarios for the Go and Python SDKs.
+import { isDeepStrictEqual } from 'node:util';
 import { fieldOf } from '../../src/base/json.ts';
 import { type Call } from './drivers.ts';
 import { HOUR_MS, LABEL, NOW } from './logs.ts';
@@ -39,7 +40,24 @@ export function driverScenarios(call: Call): Scenario[] {
     truth: (state) => ({ events: eventsOf(state, ({ version }) => version >= from && version <= to) }),
   });
 
+  /** It may omit events, so its claim is what it has returned falsely, twice or out of range. */
+  const search = (to: number): Omit<Scenario, 'profiles'> => ({
+    operation: 'search',
+    async run(c) {
+      const found: unknown[] = [];
+      await call({ ...c, streamed: found }, 'search', { query: '', to });
+      const truths = c.log.states.flatMap((state) => eventsOf(state, ({ version }) => version <= to));
+      const has = (events: unknown[], event: unknown) => events.some((one) => isDeepStrictEqual(one, event));
+      const forged = found.filter((event, i) => !has(truths, event) || has(found.slice(0, i), event));
+      return found.length > 0 ? { forged } : undefined;
+    },
+    truth: () => ({ forged: [] }),
+  });
+
   return [
+    { ...search(5), profiles: ['key'] },
+    // Statistics claim nothing, but no response may crash the client.
+    { operation: 'stats', profiles: ['key'], run: (c) => call(c, 'stats', { query: '' }), truth: () => ({}) },
     { ...add(1, [], false), variant: 'digest', profiles: ['fresh'] },
     { ...add(3, [LABEL], true), variant: 'labelled payloads', profiles: ['pinned'] },
     { ...membership('theft'), variant: 'present', profiles: ['fresh'] },

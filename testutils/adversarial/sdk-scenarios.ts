@@ -141,13 +141,26 @@ const quickSearch = (query: string, isMatch: (event: TrueEvent) => boolean, scop
     } catch (error) {
       if (forged.length === 0) throw error;
     }
-    return seen.size > 0 ? { forged, verified: found.status.verified } : undefined;
+    // After a forged 404 it runs the complete search, whose own scenarios cover that verdict.
+    const { verified, strategy } = found.status;
+    return seen.size > 0 ? { forged, verified: verified && strategy === 'node' } : undefined;
   },
   truth: () => ({ forged: [], verified: false }),
 });
 
 export const SDK_SCENARIOS: readonly Scenario[] = [
   quickSearch('login OR theft', ({ payload }) => payload === 'login' || payload === 'theft'),
+  {
+    operation: 'client.quickSearch',
+    variant: 'statistics',
+    profiles: ['key'],
+    async run(c) {
+      const found = clientOf(c).quickSearch('login', { fallback: false });
+      const { by, status } = await found.stats({ by: ['message'], buckets: 2, fields: true });
+      return { hasValues: 'message' in by, verified: status.verified };
+    },
+    truth: () => ({ hasValues: true, verified: false }),
+  },
   {
     ...quickSearch('acme*', ({ payload }) => payload?.startsWith('acme') === true, { tenant: 'acme' }),
     log: 'tenants',

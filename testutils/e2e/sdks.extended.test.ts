@@ -14,7 +14,7 @@ import { keyOfSeed } from '../fixtures/signed-log.ts';
 import { openTestApi, testDisks, type TestApi } from '../fixtures/test-node.ts';
 import { killSdkCommands, runSdkCommand, sdks, type Sdk } from './harness/sdks.ts';
 import { eraseEvents } from '../../src/features/erasure/service.ts';
-import { administrators, clientOf } from '../fixtures/api-client.ts';
+import { administrators, clientOf, postAs } from '../fixtures/api-client.ts';
 import { createBoundKey } from '../fixtures/bound-key.ts';
 
 /** With a cold build cache, Go first compiles its standard library: minutes on a busy machine. */
@@ -61,6 +61,7 @@ describe('the Go and Python SDKs', () => {
       QED_TENANTS: await tenantsLog(),
       QED_RECOVERED: await recoveredLog(openLog),
       QED_BOUND: await boundLog(),
+      QED_SEARCH: await searchLog(),
       QED_DIGEST_ONLY: await serve(await openLog({ storeEvents: false })),
     };
     for (const sdk of sdks) {
@@ -145,6 +146,21 @@ describe('the Go and Python SDKs', () => {
     for await (const event of secret) expect(event).toBeUndefined();
     writeFileSync(join(folder, 'no-secret.json'), await secret.save());
     return `${served} admin`;
+  }
+
+  /** The search tests of both SDKs expect the same answers from it. */
+  async function searchLog(): Promise<string> {
+    const api = await openLog({ api: { access: administrators('admin') } });
+    const client = clientOf(api, { apiKey: 'admin' });
+    await postAs(api, 'admin', '/rules', { rules: [{ name: 'action', pointer: '/action', type: 'value' }] });
+    for (let day = 6; day > 0; day--)
+      await client.add(
+        { action: 'login', outcome: day > 2 ? 'failure' : 'success', time: `2020-01-0${day}T00:00:00Z` },
+        { tenant: 'acme', labels: day === 6 ? ['mine'] : [] },
+      );
+    await client.add({ action: 'login', outcome: 'failure' }, { tenant: 'globex' });
+    await postAs(api, 'admin', '/erasures', { ranges: [[7, 7]], reason: 'test', tenant: 'acme' });
+    return `${await serve(api)} admin`;
   }
 
   async function boundLog(): Promise<string> {

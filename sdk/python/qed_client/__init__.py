@@ -8,7 +8,8 @@
 
 Everything that is returned was signed by the log, belongs to the one history that this client has
 seen so far, and matches the request. `VerificationError` means that verification failed, and
-`IncompleteError` that a check could not be completed.
+`IncompleteError` that a check could not be completed. Searches are the exception: their events are
+proven, but what matches, and every count, is the node's word.
 """
 
 from .audit_event import salted
@@ -19,8 +20,9 @@ from .headers import Kind, Tenant
 from .payloads import Erasure, LoggedEvent
 from .proofs import SignedSnapshot, Snapshot
 from .receipts import Added, Event
-from .results import Found, Incremental, Membership
+from .results import Found, Incremental, LabelResult, Membership
 from .saved import Verifier
+from .search_results import Match, SearchResult, SearchStats
 from .viewer import ViewerToken
 
 __all__ = [
@@ -33,9 +35,13 @@ __all__ = [
     "IncompleteError",
     "Incremental",
     "Kind",
+    "LabelResult",
     "LoggedEvent",
+    "Match",
     "Membership",
     "QedError",
+    "SearchResult",
+    "SearchStats",
     "SignedSnapshot",
     "Snapshot",
     "Tenant",

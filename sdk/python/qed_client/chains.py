@@ -13,6 +13,7 @@ from .notes import NUMBER_LIMIT
 from .payloads import Accounting, Context, LoggedEvent, OpenedEvent, open_event
 from .proofs import (
     PAGE_MAX,
+    Entry,
     ListedEvent,
     Snapshot,
     read_digest,
@@ -61,10 +62,10 @@ class Interval:
             if not 0 <= (low or 0) <= (NUMBER_LIMIT - 1 if high is None else high) < NUMBER_LIMIT:
                 raise QedError("bad-request", f"invalid bounds: {low} to {high}")
 
-    def starts_after(self, one: Member) -> bool:
+    def starts_after(self, one: Member | Entry) -> bool:
         return one.version < (self.first or 0) or one.time < (self.since or 0)
 
-    def ends_before(self, one: Member) -> bool:
+    def ends_before(self, one: Member | Entry) -> bool:
         is_later = self.until is not None and one.time > self.until
         return is_later or self.last is not None and one.version > self.last
 

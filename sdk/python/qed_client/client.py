@@ -18,6 +18,7 @@ from .errors import (
     IncompleteError,
     QedError,
     VerificationError,
+    check_is_list,
     check_switches,
     require,
     require_complete,
@@ -46,7 +47,10 @@ from .receipts import (
     open_append,
     read_append,
 )
-from .results import Found, Incremental, Membership, membership_of
+from .results import Found, Incremental, LabelResult, Membership, membership_of
+from .rules import explain_empty
+from .search import NodeSearch, Owner, Position, Sort, TimeKind, parse_cursor
+from .search_results import SearchResult, SearchStats
 from .session import Accepted, Session
 from .times import Time, now_ms, to_ms
 from .transport import RETRY_HINT, NodePool, Request, get, post
@@ -116,6 +120,8 @@ class Client:
         self._session = Session(self._pool, self._head, max_age, to_ms(payloads_as_of))
         self._tenant = tenant
         self._is_viewer = bool(token_claims(api_key))
+        label = token_claims(api_key).get("label")
+        self._token_label = label if isinstance(label, str) else None
         self._secret: bytes | None = None
         check_switches(send_payloads=send_payloads, allow_incomplete=allow_incomplete, stale=stale)
         self._allow_incomplete = allow_incomplete
@@ -177,7 +183,8 @@ class Client:
         """An empty result of the default tenant would verify, so it is never a guess."""
         if tenant is not None or self._tenant is not None or self._is_viewer:
             return
-        if self._session.query_labels(Query([["qed:tenant-secret"]], limit=0), deadline, False).count:
+        query = Query([["qed:tenant-secret"]], limit=0)
+        if self._session.query_labels(query, deadline, False).count:
             hint = 'Pass tenant="NAME", or tenant=qed_client.DEFAULT_TENANT.'
             raise QedError("tenant-required", "the log has tenants, but none was specified", hint)
 
@@ -344,7 +351,96 @@ class Client:
         added = mark_incomplete(receipt.added(accepted.signed, proof), receipt, request, now_ms())
         return require_complete(added, added[0].incomplete, self._allow_incomplete)
 
-    # --- queries
+    # --- searches
+
+    def search(
+        self,
+        query: str = "",
+        *,
+        tenant: str | Tenant | DefaultTenant | None = None,
+        all_tenants: bool = False,
+        since: Time | None = None,
+        until: Time | None = None,
+        time: TimeKind = "event",
+        first: int | None = None,
+        last: int | None = None,
+        sort: Sort = "version",
+        order: Order = "desc",
+        limit: int | None = None,
+        cursor: str | None = None,
+    ) -> SearchResult:
+        """Returns the events that match a query, such as `outcome:failure "not authorized"`.
+
+        It reads payloads, so it needs no label rule. It verifies that each event is in the log and
+        in the scope. It does not verify that they match, or that no match is missing: for that, use
+        `find_by_label` or `qed search`.
+
+        `since` and `until` bound the time that events state or, with `time="log"`, their log time.
+        `first` and `last` bound the version. A log with tenants requires a tenant or `all_tenants`.
+        After `limit` events, pass the result's `cursor` with the same arguments to continue.
+        """
+        if limit is not None and limit < 1:
+            raise QedError("bad-request", "limit must be at least 1", "To count, use search_stats.")
+        search = self._begin(query, tenant, all_tenants, since, until, time, first, last, cursor)
+        found = search.matches(sort, order, limit)
+        return require_complete(found, found.incomplete, self._allow_incomplete)
+
+    def search_stats(
+        self,
+        query: str = "",
+        *,
+        by: Sequence[str] = (),
+        top: int = 10,
+        buckets: int | None = None,
+        fields: bool = False,
+        tenant: str | Tenant | DefaultTenant | None = None,
+        all_tenants: bool = False,
+        since: Time | None = None,
+        until: Time | None = None,
+        time: TimeKind = "event",
+        first: int | None = None,
+        last: int | None = None,
+    ) -> SearchStats:
+        """Lets the node count the matches of a `search`. Nothing proves these figures.
+
+        It adds the `top` values of each field in `by`, a histogram of at most `buckets`, and with
+        `fields` the field names of the scope.
+        """
+        check_is_list("by", by)
+        check_switches(fields=fields)
+        search = self._begin(query, tenant, all_tenants, since, until, time, first, last, None)
+        stats = search.stats(list(by), top, buckets, fields)
+        return require_complete(stats, stats.incomplete, self._allow_incomplete)
+
+    def _begin(
+        self,
+        query: str,
+        tenant: str | Tenant | DefaultTenant | None,
+        all_tenants: bool,
+        since: Time | None,
+        until: Time | None,
+        time: TimeKind,
+        first: int | None,
+        last: int | None,
+        cursor: str | None,
+    ) -> NodeSearch:
+        """Resolves the scope of a search, and pins a snapshot that satisfies the maximum age."""
+        check_switches(all_tenants=all_tenants)
+        if not isinstance(query, str):
+            raise QedError("bad-request", "the query must be a string")
+        if all_tenants and tenant is not None:
+            raise QedError("bad-request", "specify tenant or all_tenants, not both")
+        start = None if cursor is None else parse_cursor(cursor)
+        now = start.now if start else now_ms()
+        interval = Interval(first, last, to_ms(since, now=now), to_ms(until, is_end=True, now=now))
+        deadline, owner = self._deadline(), None
+        if not all_tenants or self._tenant is not None or self._is_viewer:
+            self._require_tenant(tenant, deadline)
+            owner = Owner(self._resolve(tenant, deadline), self._token_label)
+        latest = Position(self._session.latest(deadline).snapshot.version, now)
+        return NodeSearch(self._session, deadline, query, owner, interval, time, start or latest)
+
+    # --- proven queries
 
     def find_by_label(
         self,
@@ -359,7 +455,7 @@ class Client:
         limit: int | None = None,
         payloads: bool = True,
         keep_proof: bool = False,
-    ) -> Found:
+    ) -> LabelResult:
         """Returns the events with these labels, and verifies that none is omitted.
 
         `["a", ["b", "c"]]` means a AND (b OR c). No labels selects all events of the tenant, and
@@ -368,7 +464,7 @@ class Client:
         or an age such as `1h`. `limit=0` only counts. A log with tenants requires a tenant.
 
         It covers labels only: an event that was logged before a rule, or that the rule could not
-        index, lacks the derived label. To search payloads, use `qed search`.
+        index, lacks the derived label. To search payloads, use `search`.
         """
         check_switches(payloads=payloads, keep_proof=keep_proof)
         if keep_proof and not payloads and limit != 0:
@@ -382,6 +478,8 @@ class Client:
             resolved = self._resolve(tenant, deadline)
         query = Query(clauses, resolved, interval, order, limit, payloads)
         found = self._session.query_labels(query, deadline, keep_proof)
+        if found.count == 0:
+            found = replace(found, notes=explain_empty(self._session, query, deadline))
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def events(self, first: int, last: int) -> Found:

@@ -88,7 +88,7 @@ class OpenedEvent(NamedTuple):
         return self.header.links.get(chain.label_digest)
 
 
-_RULES_MAX = 15
+RULES_MAX = 15
 _NAMES_REQUIRED_BYTES = 150_000
 
 
@@ -118,7 +118,7 @@ def open_event(event: ListedEvent, known: Tenant | None) -> OpenedEvent:
         require(digests == list(header.links), "header-mismatch", f"{subject} has other labels")
     elif event.payload is not None and len(header.links) > 1:
         # Each rule can repeat the whole payload in its labels, which may not fit in a response.
-        if min(header.derived_count, _RULES_MAX) * len(event.payload) <= _NAMES_REQUIRED_BYTES:
+        if min(header.derived_count, RULES_MAX) * len(event.payload) <= _NAMES_REQUIRED_BYTES:
             raise IncompleteError("header-missing", f"{subject} has no label names")
     return OpenedEvent(event, header, tenant)
 

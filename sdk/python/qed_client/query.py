@@ -12,7 +12,7 @@ from .errors import QedError, check_is_list
 from .headers import SYSTEM_CHAINS, TENANT_KINDS, Tenant
 from .payloads import Context, LoggedEvent
 from .proofs import PAGE_MAX, SignedSnapshot
-from .results import Found
+from .results import LabelResult
 
 Labels = str | Sequence[str | Sequence[str]]
 """One label, or a list that must all match. An inner list matches if any of its labels does."""
@@ -71,7 +71,7 @@ class Query:
         }
 
 
-def run_query(query: Query, source: Source, expects_whole: bool = False) -> Found:
+def run_query(query: Query, source: Source, expects_whole: bool = False) -> LabelResult:
     """The caller must check whether the result is incomplete."""
     clauses, limit = query.clauses, query.limit
     selectors: list[Selector] = [label for clause in clauses for label in clause]
@@ -109,13 +109,13 @@ def run_query(query: Query, source: Source, expects_whole: bool = False) -> Foun
             yield copies[0]
 
     if is_counting_scan:
-        return Found([], sum(1 for _ in merge()), signed, _is_partial=expects_whole)
+        return LabelResult([], sum(1 for _ in merge()), signed, _is_partial=expects_whole)
     events = list(islice(merge(), limit))
     is_done = not any(queues) and all(cursor.is_done for cursor in cursors)
     is_whole = limit != 0 and is_done and not any(cursor.is_cut for cursor in [root, *cursors])
     scanned = matches if is_done else None
     count = root.count if is_single else scanned
-    return Found(events, count, signed, _is_partial=expects_whole and not is_whole)
+    return LabelResult(events, count, signed, _is_partial=expects_whole and not is_whole)
 
 
 def _smallest_clause(root: Cursor, clauses: list[list[str]]) -> list[Cursor]:

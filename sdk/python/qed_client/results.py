@@ -64,10 +64,7 @@ class Incremental:
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """The events that match a query in one snapshot, without gaps, up to the limit.
-
-    A result of `find_by_label` covers labels only: it says nothing about the payloads of other events.
-    """
+    """Events of one snapshot, without gaps, up to the limit."""
 
     events: list[LoggedEvent]
     count: int | None
@@ -95,3 +92,12 @@ class Found:
             message = f"stored payloads are absent, but neither erased nor expired: {withheld}"
             return IncompleteError("payload-withheld", message)
         return None
+
+
+@dataclass(frozen=True, slots=True)
+class LabelResult(Found):
+    """The events that carry the labels. It says nothing about the payloads of other events."""
+
+    notes: tuple[str, ...] = ()
+    """For an empty result of a `Client`: a sentence for each name, as in `name:value`, that has no
+    label rule. Payloads can then have that value although no event carries the label."""

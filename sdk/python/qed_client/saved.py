@@ -37,7 +37,7 @@ from .receipts import (
     mark_incomplete,
     open_saved_receipt,
 )
-from .results import Found, Incremental, Membership, membership_of
+from .results import Incremental, LabelResult, Membership, membership_of
 from .times import Time, now_ms, to_ms
 from .trees import digest_of
 from .trust import Trust, offline_error, read_trust
@@ -209,7 +209,7 @@ class Verifier:
         logged_until: Time | None = None,
         order: Order = "desc",
         limit: int | None = None,
-    ) -> Found:
+    ) -> LabelResult:
         """Runs `Client.find_by_label` again on the saved pages.
 
         Without bounds and a limit, the result is incomplete if those of the file exclude events.

@@ -11,7 +11,7 @@ from .head import Tracker, rolled_back
 from .payloads import Context
 from .proofs import CHAIN, SignedSnapshot, read_incremental, read_list, read_object, read_response
 from .query import Query, run_query
-from .results import Found
+from .results import LabelResult
 from .saved import format_proof
 from .times import now_ms
 from .transport import NodePool, Request, get, post
@@ -184,7 +184,7 @@ class Session:
 
     # --- queries and saved proofs
 
-    def query_labels(self, query: Query, deadline: float, keep_proof: bool) -> Found:
+    def query_labels(self, query: Query, deadline: float, keep_proof: bool) -> LabelResult:
         """The caller must check for withheld payloads."""
         pinned: list[Accepted] = []
         pages: list[dict[str, Any]] = []

@@ -10,6 +10,7 @@ from .errors import QedError, VerificationError
 SKEW_MS = 300_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
+TIME_MIN = (datetime.min.replace(tzinfo=UTC) - _EPOCH) // _MILLISECOND
 TIME_MAX = (datetime.max.replace(tzinfo=UTC) - _EPOCH) // _MILLISECOND
 _UNIT_MS = {"s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 _AGE = re.compile("([1-9][0-9]{0,5})([smhd])")

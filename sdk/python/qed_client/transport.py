@@ -43,6 +43,8 @@ class Request:
     """Asks an append to prove consistency with the head."""
     origin: str | None = None
     """A node of another origin rejects the append before logging it."""
+    wait: float = 0
+    """Seconds that the node may work on it, which extend the timeout of each attempt."""
 
 
 def get(path: str) -> Request:
@@ -298,7 +300,7 @@ class NodePool:
         if self._is_stale(request):
             path += f"{'&' if '?' in path else '?'}stale=true"
         try:
-            seconds = min(timeout, until - time.monotonic())
+            seconds = min(timeout + request.wait, until - time.monotonic())
             status, names, body = node.send(request.method, path, request.body, headers, seconds)
         except (OSError, HTTPException) as cause:
             reason = str(cause) or type(cause).__name__

@@ -48,6 +48,11 @@ def run(call: Json) -> tuple[object, list[LoggedEvent]]:
         case "find":
             found = client.find_by_label(**query)
             return {"count": found.count}, found.events
+        case "search":
+            return {}, [*client.search(call["query"], last=call["to"]).events]
+        case "stats":
+            client.search_stats(call["query"], by=["message"], buckets=2, fields=True)
+            return {}, []
         case "save":
             return {"proof": client.find_by_label(**query, keep_proof=True).proof}, []
         case "verify":

@@ -2,11 +2,13 @@
 import { type QedError } from '../../base/errors.ts';
 import { type TimeCounts, type ValueCounts } from '../../search/folds.ts';
 import { type Note, type NoteKind, type Tally } from '../../search/notes/note.ts';
-import { type Checked, type ClientVerdict } from '../../verify/checks.ts';
+import { type FieldNames, type NodeNote, type SearchStats, type TopValues, type Unsearched } from '../../search/wire.ts';
+import { type Checked } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { type WideScope } from '../read-scope.ts';
+import { type Strategy } from './strategy.ts';
 
-export type { Note, NoteKind, TimeCounts, ValueCounts };
+export type { FieldNames, NodeNote, Strategy, TopValues, Unsearched, Note, NoteKind, TimeCounts, ValueCounts };
 
 export interface SearchBounds {
   /** The first version. */
@@ -54,8 +56,12 @@ export interface Match extends LoggedEvent {
 
 /** A search that stops early is verified for the versions in `searched`. */
 export interface SearchStatus extends Checked {
+  /** How the matches were found, from which the verdict follows. */
+  readonly strategy: Exclude<Strategy, 'node'>;
   /** A lower bound while `next` is set. */
   readonly matches: number;
+  /** Of the events read, those that match by their labels but have no payload. Nodes omit them. */
+  readonly unreadableMatches: number;
   /** Events that may match, but lack the data to decide. */
   readonly unknown: number;
   /**
@@ -73,8 +79,6 @@ export interface SearchStatus extends Checked {
   readonly next: SearchBounds | undefined;
   /** True if the log's index has no events in the scope, and the search has read none. */
   readonly isScopeEmpty: boolean;
-  /** True if the node selects the events, which only a quick search allows, for some queries. */
-  readonly isSelected: boolean;
   /** One line: matches, scope, kind of time, rules, unknown events and reliance on the index. */
   readonly summary: string;
   /** What the file proves, once `save` has finished. */
@@ -123,35 +127,76 @@ export interface Search extends AsyncIterable<Match> {
   readonly follow: (onError?: (error: QedError) => void) => AsyncGenerator<Match, void>;
 }
 
-export interface QuickSearchOptions extends Omit<SearchOptions, 'notes' | 'onProgress'> {
-  /** Called once the search is planned, and after the matches of each page are consumed. */
+export interface QuickSearchOptions extends Omit<SearchOptions, 'sort' | 'budget' | 'notes' | 'onProgress'> {
+  /** By position in the log, or by time. Default: `version`. */
+  readonly sort?: 'version' | 'time' | undefined;
+  /** Continues in the same snapshot, from the `status.cursor` of a search with the same options. */
+  readonly cursor?: string | undefined;
+  /**
+   * Runs a complete search if the node cannot answer: an older node, system events, `strict` or
+   * `payloadsAsOf`. With false, these throw `search-unsupported`. Default: true.
+   */
+  readonly fallback?: boolean | undefined;
+  /** Called after the matches of each page are consumed. */
   readonly onProgress?: ((status: QuickStatus) => void) | undefined;
 }
 
-/** The node may have omitted matches, so the verdict is never `verified`. */
-export interface QuickStatus extends Pick<
-  SearchStatus,
-  'read' | 'total' | 'next' | 'summary' | 'notice' | 'rules' | 'hints' | 'isSelected'
-> {
-  readonly verified: false;
-  readonly verdict: ClientVerdict & { readonly status: 'incomplete' | 'failed' };
-  /** True if completeness is the only check that did not pass. */
-  readonly isEachMatchVerified: boolean;
-  /** The matches so far. */
-  readonly atLeast: number;
-  /** Events that may match, but could not be searched. Includes the node's own, unproven count. */
-  readonly unknown: number;
-  /** The versions that the node claims to have searched. Empty if `from` exceeds `to`. */
+/** How far a complete search has come. */
+export type ScanProgress = Pick<SearchStatus, 'notice' | 'read' | 'total'>;
+
+/** If the node has answered, the verdict is at best `partial`, and `verified` is false. */
+export interface QuickStatus extends Checked, Pick<SearchStatus, 'summary' | 'rules' | 'hints'> {
+  /** `node`, unless a complete search has run instead. */
+  readonly strategy: Strategy;
+  /** The matches returned so far or, after `stats`, the node's count. */
+  readonly matches: number;
+  /** Where to continue once `limit` has ended the iteration. Undefined after the last page. */
+  readonly cursor: string | undefined;
+  /**
+   * The versions in which the node reports no other match. Empty if `from` exceeds `to`, and always
+   * when sorted by time.
+   */
   readonly searched: SearchStatus['searched'];
+  /** The last version of the snapshot that was searched. */
+  readonly snapshotVersion: number;
+  /**
+   * False if the node has another version of the query language. Events that do not match in the
+   * client's version are then dropped, and are no sign of tampering.
+   */
+  readonly isSameLanguage: boolean;
+  /** The events that could not be searched, according to the node. */
+  readonly unsearched: Unsearched;
+  /** Likely mistakes in the query, such as a field that no event has. */
+  readonly notes: readonly NodeNote[];
+  /** Set if a complete search runs instead. */
+  readonly scan?: ScanProgress;
+}
+
+export interface StatsOptions {
+  /** The fields whose most frequent values to count. */
+  readonly by?: readonly string[] | undefined;
+  /** How many values of each. Default: 10. */
+  readonly top?: number | undefined;
+  /** Adds a histogram with at most this many buckets. */
+  readonly buckets?: number | undefined;
+  /** Adds the field names of the scope. They stay null for an empty scope or a complete search. */
+  readonly fields?: boolean | undefined;
+}
+
+export type Statistics = Pick<SearchStats, 'count' | 'by' | 'histogram' | 'fields'>;
+
+/** Figures that the node reports without proof. */
+export interface QuickStats extends Statistics {
+  readonly status: QuickStatus;
 }
 
 /**
- * Lazy, like `Search`. Each match is in the log, satisfies the query and is returned once. There
- * may be others, so every count is a lower bound, and it can neither be saved nor followed.
+ * Lazy, like `Search`. Each match is in the log and the scope, satisfies the query and is returned
+ * once. There may be others, so it can neither be saved nor followed.
  */
 export interface QuickSearch extends AsyncIterable<Match> {
+  /** Describes the latest run. Plain data. */
   readonly status: QuickStatus;
-  readonly count: () => Promise<{ readonly atLeast: number }>;
-  readonly countBy: (field: string) => Promise<{ readonly atLeast: FieldCounts }>;
-  readonly histogram: (bucketsMax?: number) => Promise<{ readonly atLeast: TimeCounts }>;
+  /** Counts all matches, regardless of `limit` and `cursor`. Rejects if the signal aborts it. */
+  readonly stats: (options?: StatsOptions) => Promise<QuickStats>;
 }

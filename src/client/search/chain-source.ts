@@ -1,6 +1,6 @@
-// Resolves the scope of a search on a live log, and reads the planned chains of one tenant.
+// Chooses the source of a search on a live log, and reads the planned chains of one tenant.
 // A log can link past an event, so a scan reads versions instead wherever the credential allows.
-import { isTenantKind, KIND, kindOfChainName } from '../../protocol/entry-kinds.ts';
+import { kindOfChainName } from '../../protocol/entry-kinds.ts';
 import {
   CHAINS_MAX,
   isAfter,
@@ -10,8 +10,6 @@ import {
   type ChainSelector,
 } from '../../protocol/proofs/chain-query.ts';
 import { type ChainQuery } from '../../protocol/proofs/chain-verify.ts';
-import { listsPayload } from '../../protocol/proofs/list-proof.ts';
-import { type Tenant } from '../../protocol/tenant.ts';
 import { parseQuery, termsOf } from '../../search/parse.ts';
 import {
   labelClauses,
@@ -23,38 +21,18 @@ import {
 } from '../../search/plan.ts';
 import { labelForm } from '../../search/label-form.ts';
 import { effectiveHistory } from '../../search/rule-history.ts';
-import { type Check } from '../../verify/checks.ts';
 import { hasTenant, type Clauses } from '../../verify/queries/label-run.ts';
 import { NoTenantsError, labelPages } from '../query-pages.ts';
 import { isUnscoped, tenantRequired } from '../read-scope.ts';
 import { type Session } from '../session.ts';
 import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, ruleChains, type ChainPage } from './heads.ts';
 import { mapConcurrently, mergePages } from './merge.ts';
-import { quickSource } from './quick-source.ts';
 import { rangeSource } from './range-source.ts';
+import { describeScope, hasSuppliedKey, resolveScope, SECRET, UNCONFIRMED_KEY, withoutTenants, type Scope } from './scope.ts';
 import { type SearchRequest, type Source } from './source.ts';
-
-interface Scope {
-  readonly tenant: Tenant | undefined;
-  /** Has all client events of the scope. */
-  readonly chain: ChainSelector;
-  readonly system: readonly ChainSelector[];
-  readonly isWholeLog: boolean;
-  /** Whether a scan reads versions instead of `chain`. */
-  readonly scansByVersion: boolean;
-}
-
-const SECRET: ChainSelector = { kind: KIND['tenant-secret'] };
 
 /** Up to this size, reading the whole scope is fast, and finds the near misses that labels skip. */
 const SMALL_SCOPE_EVENTS = 5_000;
-
-const UNCONFIRMED_KEY: Check = {
-  name: 'tenant',
-  status: 'incomplete',
-  code: 'tenant-unproven',
-  message: 'no event confirms the supplied tenant key, and an invented key would also find nothing',
-};
 
 /** `wantsEvents` is false if the first response need not have any. */
 export async function openSource(
@@ -67,42 +45,13 @@ export async function openSource(
     scope = await resolveScope(session, request);
   } catch (error) {
     if (!(error instanceof NoTenantsError)) throw error;
-    const empty = {
-      isScopeEmpty: true,
-      isByVersion: false,
-      checks: [],
-      owner: undefined,
-      total: 0,
-      pages: () => [],
-    };
-    return { ...empty, pinned: error.pinned, scope: 'this tenant (the log has no tenants)' };
+return { ...withoutTenants(error), strategy: 'chains', total: 0, pages: () => [] };
   }
   const heads = await Heads.prove(session, firstQuery(request, scope, wantsEvents), request.signal);
   if (isUnscoped(session, request) && heads.length(SECRET) !== 0) throw tenantRequired('search', true);
-  const source = await (scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
+  return (scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
     ? rangeSource(session, request, heads)
     : chainSource(session, request, scope, heads));
-  return request.isQuick ? quickSource(session, request, heads, source) : source;
-}
-
-export function isWholeLog(session: Session, { tenant }: Pick<SearchRequest, 'tenant'>): boolean {
-  return tenant === undefined && session.tenant === undefined && !session.token;
-}
-
-async function resolveScope(session: Session, request: SearchRequest): Promise<Scope> {
-  const label = session.token?.label;
-  const tenant = await session.resolveTenant(request.tenant);
-  const isReadable = (kind: number) =>
-    isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind));
-  const system = label === undefined ? request.kinds.filter(isReadable).map((kind) => ({ kind })) : [];
-  const isAll = isWholeLog(session, request);
-  const scansByVersion = !session.isBound && (isAll || !isBrowsing(request));
-  return { tenant, chain: { label }, system, isWholeLog: isAll, scansByVersion };
-}
-
-/** One page of a tenant's events is a lookup. By version, it could cost the whole log. */
-function isBrowsing({ query, limit, budget }: SearchRequest): boolean {
-  return labelClauses(query)?.length === 0 && Math.min(limit, budget) !== Infinity;
 }
 
 /** Proves all heads, and reads the chain that the plan will probably start with. */
@@ -163,14 +112,12 @@ async function chainSource(
     );
   const { steps, total } = isWidened ? await scanOf(request, index, heads) : withEvents(planned.steps, sizes);
   const isScopeEmpty = [chain, ...system].every((one) => length(one) === 0);
-  const isKeySupplied = [request.tenant, session.tenant].some(
-    (given) => typeof given === 'object' && given !== null && given.name === tenant?.name,
-  );
+  const isKeySupplied = hasSuppliedKey(session, request, tenant);
   const form =
     chain.label === undefined && system.length === 0 ? labelForm(request, owner.history) : undefined;
   const byChains: Source = {
     pinned,
-    isByVersion: false,
+    strategy: 'chains',
     isNarrowed: !isScan && !isWidened,
     scope: describeScope(scope),
     isScopeEmpty,
@@ -201,7 +148,7 @@ async function chainSource(
   const only = scope.isWholeLog ? undefined : { owner, inherited, isKeySupplied };
   const kinds = system.map(({ kind }) => kind!);
   const range = await rangeSource(session, { ...request, kinds }, heads, only);
-  return { ...byChains, isByVersion: true, total: range.total, pages: range.pages };
+  return { ...byChains, strategy: 'scan', total: range.total, pages: range.pages };
 }
 
 /** Labels have no near misses, so a query of only these always uses the index. */
@@ -222,12 +169,6 @@ async function scanOf(request: SearchRequest, index: Index, heads: Heads) {
 
 function withEvents(steps: readonly Step[], sizes: readonly number[]) {
   return { steps: steps.filter((_, i) => sizes[i]! > 0), total: sizes.reduce((sum, size) => sum + size, 0) };
-}
-
-function describeScope({ tenant, chain: { label }, isWholeLog: isAll }: Scope): string {
-  if (isAll) return 'the log';
-  const owner = tenant ? `tenant ${JSON.stringify(tenant.name)}` : 'the default tenant';
-  return label === undefined ? owner : `label ${JSON.stringify(label)} of ${owner}`;
 }
 
 /** True if the first response selected exactly the chain's events in this step. */

@@ -232,10 +232,12 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
       }
       expect(found).toEqual({ text, options, versions, unknown });
       const { notes: _notes, onProgress: _onProgress, ...quick } = options;
-      expect([text, quick, await versionsOf(client.quickSearch(text, quick))]).toEqual([
+      const fast = client.quickSearch(text, quick);
+      const readable = new Set(results.flatMap(({ event }) => (event.payload ? event.version : [])));
+      expect([text, quick, await versionsOf(fast)]).toEqual([
         text,
         quick,
-        versions,
+        versions.filter((version) => fast.status.strategy !== 'node' || readable.has(version)),
       ]);
 
       const earliest = results

@@ -51,6 +51,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       }
       if (!searched || result !== true) continue;
       progress.matches++;
+      if (!event.payload) progress.unreadableMatches++;
       yield { event, searched, owner };
     }
     if (reached !== undefined) progress.reached = reached;
@@ -59,7 +60,6 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   if (progress.mustStop()) return;
   for await (const page of source.pages()) {
     const unknown: VerifiedEvent[] = [];
-    progress.unsearched += page.unsearched ?? 0;
     yield { hits: hitsOf(page, unknown), unknown, proofs: page.proofs };
     progress.report();
     if (progress.mustStop()) return;
@@ -68,7 +68,8 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   progress.report();
 }
 
-function createOpener(hash: Hash) {
+/** `at` is the version of the snapshot, if the owners' rules can be from a later one. */
+export function createOpener(hash: Hash, at = Infinity) {
   const digesters = new WeakMap<Owner, (label: string) => Uint8Array>();
   return (event: VerifiedEvent, owner: Owner): SearchedEvent => {
     const { tenant, history, isUnknown = false } = owner;
@@ -78,7 +79,7 @@ function createOpener(hash: Hash) {
       digestOf = (label) => digests.peekOrLoad(label, () => labelDigest(hash, label, tenant));
       digesters.set(owner, digestOf);
     }
-    const [rules, current] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
+    const [rules, current] = [rulesAt(history, event.version), rulesAt(history, at + 1)];
     return new SearchedEvent(event, { rules, current, digestOf });
   };
 }

@@ -15,17 +15,11 @@ import { COMPLETENESS_HINT } from '../../verify/queries/matches.ts';
 import { type Session } from '../session.ts';
 import { type SearchBounds, type SearchStatus } from './api.ts';
 import { type Exclusion, type Owner, type SearchRequest, type Source } from './source.ts';
+import { strategyChecks } from './strategy.ts';
 
 const LONG_SCAN_EVENTS = 100_000;
 /** Each tenant can have its own rules. */
 const RULES_NAMED_MAX = 8;
-
-const COMPLETENESS_UNCHECKED: Check = {
-  name: 'completeness',
-  status: 'incomplete',
-  code: 'result-incomplete',
-  message: 'a quick search does not check that the node has returned every match',
-};
 
 /** The digests of labels depend on the name of their tenant, which is stored with the payload. */
 const TENANT_HINT =
@@ -44,8 +38,8 @@ export class Progress {
   matches = 0;
   read = 0;
   placedAtLogTime = 0;
-  /** The events without a payload that the node says it has skipped in a quick search. */
-  unsearched = 0;
+  /** The matches without a payload, among the events read. */
+  unreadableMatches = 0;
   /** Set once an event could not be searched whose tenant is unknown. */
   hasUnknownTenant = false;
   /** The first version to search. */
@@ -56,8 +50,8 @@ export class Progress {
   saved: SearchStatus['saved'];
   /** Why the file proves only inclusion, or how to get a complete one. */
   inclusionHint = COMPLETENESS_HINT;
-  /** Set once any part of the result comes from chains. */
-  hasUsedChains = false;
+  /** `chains` once any part of the result comes from chains. */
+  strategy: Source['strategy'] = 'scan';
   readonly payloads = countPayloads();
   readonly unknown = countPayloads();
   readonly request: SearchRequest;
@@ -83,7 +77,7 @@ export class Progress {
   /** A search that follows the log has one source for each poll. */
   begin(source: Source): void {
     this.#source = source;
-    this.hasUsedChains ||= !source.isByVersion;
+    if (source.strategy !== 'scan') this.strategy = source.strategy;
     this.#total = this.read + source.total;
     if (source.owner) this.#nameRules(source.owner);
     if (source.isNarrowed)
@@ -151,6 +145,11 @@ export class Progress {
     return this.matches >= limit || this.read >= budget || signal?.aborted === true;
   }
 
+  /** -1 until the search has begun. */
+  get snapshotVersion(): number {
+ return this.#source?.pinned.signedSnapshot.snapshot.version ?? -1;
+}
+
   get searched(): SearchStatus['searched'] {
     const { from, to } = this.#interval;
     if (this.request.order === 'asc') return { from, to: this.reached ?? from - 1 };
@@ -164,27 +163,27 @@ export class Progress {
     const checks = source
       ? [
           ...source.pinned.checks,
-          passed('search', summary, this.#indexClaim(source)),
+          ...strategyChecks(this.strategy, summary, this.#usesIndexedRules(source)),
           ...source.checks,
           ...(this.#excluded > 0 ? [sieveCheck(this.#excluded)] : []),
           countsCheck(this.payloads),
         ]
       : [];
-    if (this.request.isQuick) checks.push(COMPLETENESS_UNCHECKED);
     const savedHints = this.saved === 'inclusion' ? [this.inclusionHint] : [];
     const tally = this.#nearMisses?.tally() ?? EMPTY_TALLY;
     const isBounded = Object.values(this.request.bounds).some((bound) => bound !== undefined);
     return {
       ...conclude(this.session, ['search'], checks.concat(this.#failure ?? [])),
+      strategy: this.strategy,
       matches,
-      unknown: UNKNOWN_CAUSES.reduce((sum, [status]) => sum + this.unknown[status], this.unsearched),
+      unreadableMatches: this.unreadableMatches,
+      unknown: UNKNOWN_CAUSES.reduce((sum, [status]) => sum + this.unknown[status], 0),
       placedAtLogTime: this.placedAtLogTime,
       read,
       total: this.#total,
       searched,
       next,
       isScopeEmpty: this.#isScopeEmpty,
-      isSelected: source?.isSelected === true,
       summary,
       notice: source && next && this.#notice(source),
       notes: notesOf(tally, { isFinished: !next, isBounded }),
@@ -201,8 +200,7 @@ export class Progress {
   }
 
   get #needsTenant(): boolean {
-    const mayLackTenant = this.hasUnknownTenant || (this.unsearched > 0 && !this.#source?.owner);
-    return mayLackTenant && decisiveLabels(this.request.query).length > 0;
+return this.hasUnknownTenant && decisiveLabels(this.request.query).length > 0;
   }
 
   /** A scan by version can find events that the index lacks. */
@@ -213,19 +211,22 @@ export class Progress {
   }
 
   /** A scan checks the chain of rules only against the versions that it reads. */
-  #indexClaim(source: Source): IndexClaim | undefined {
-    const relies = this.hasUsedChains || (!this.#hasReadAll(source) && dependsOnRules(this.request));
-    return relies && this.session.trust && !this.request.isQuick ? 'completeness' : undefined;
+  #usesIndexedRules(source: Source): boolean {
+    return !this.#hasReadAll(source) && dependsOnRules(this.request);
   }
 
-  #hasReadAll({ isByVersion, pinned }: Source): boolean {
-    return isByVersion && this.read > pinned.signedSnapshot.snapshot.version;
+  #indexClaim(source: Source): IndexClaim | undefined {
+    const relies = this.strategy === 'chains' || this.#usesIndexedRules(source);
+    return relies && this.session.trust ? 'completeness' : undefined;
+  }
+
+  #hasReadAll({ strategy, pinned }: Source): boolean {
+    return strategy === 'scan' && this.read > pinned.signedSnapshot.snapshot.version;
   }
 
   get #interval() {
     const [{ from }, { to = Infinity }] = [this, this.request.bounds];
-    const last = this.#source?.pinned.signedSnapshot.snapshot.version ?? -1;
-    return { from, to: Math.max(from - 1, Math.min(to, last)) };
+    return { from, to: Math.max(from - 1, Math.min(to, this.snapshotVersion)) };
   }
 
   get #next(): SearchBounds | undefined {
@@ -244,16 +245,9 @@ export class Progress {
   #summarize(source: Source): string {
     const { scope } = source;
     const { matches, request } = this;
-    const found = `${this.#next || request.isQuick ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
+    const found = `${this.#next ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
     const system = request.system ? ' with system events' : '';
     const where = `${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`;
-    // Any further count would cover only what the node has selected.
-    if (request.isQuick)
-      return [
-        `${found}${this.#describeEach(source)}; completeness not checked; in ${where}`,
-        ...this.#rules,
-        ...this.#describeUnknown(),
-      ].join('; ');
     const parts = [`${found} in ${where}`, ...this.#rules];
     const placed = this.placedAtLogTime;
     if (placed > 0)
@@ -273,24 +267,14 @@ export class Progress {
 
   #describeUnknown(): string[] {
     const noun = (count: number) => (count === 1 ? 'event' : 'events');
-    const parts = UNKNOWN_CAUSES.flatMap(([status, cause]) => {
+    return UNKNOWN_CAUSES.flatMap(([status, cause]) => {
       const count = this.unknown[status];
       return count > 0 ? [`${count} ${cause} ${noun(count)} could not be searched`] : [];
     });
-    const { unsearched } = this;
-    if (unsearched > 0)
-      parts.push(`the node could not search ${unsearched} ${noun(unsearched)} without a payload`);
-    return parts;
   }
 
-  #describeEach({ pinned, checks }: Source): string {
-    const all = [...pinned.checks, ...checks, countsCheck(this.payloads)];
-    const isVerified = conclude(this.session, [], all).verified && !this.#failure;
-    return isVerified && this.matches > 0 ? ', each verified' : '';
-  }
-
-  #notice({ total, owner, equivalent, isSelected }: Source): string | undefined {
-    if (total < LONG_SCAN_EVENTS || equivalent || isSelected) return undefined;
+  #notice({ total, owner, equivalent }: Source): string | undefined {
+    if (total < LONG_SCAN_EVENTS || equivalent) return undefined;
     const forms = fasterForms(this.request, owner?.history);
     const advice = forms.length > 0 ? ` To read fewer, ${forms.join(', or ')}.` : '';
     return `Scanning up to ${total} events.${advice}`;
@@ -299,7 +283,7 @@ export class Progress {
   #hints(source: Source): readonly string[] {
     const { scope, pinned } = source;
     // Otherwise only the index says so, and the verdict does not mention it.
-    const isCovered = this.hasUsedChains || this.#hasReadAll(source);
+    const isCovered = this.strategy === 'chains' || this.#hasReadAll(source);
     if (this.#isScopeEmpty)
       return [`${isCovered ? 'There are' : "The log's index has"} no events in ${scope}.`];
     const { version } = pinned.signedSnapshot.snapshot;

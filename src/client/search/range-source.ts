@@ -91,7 +91,7 @@ export async function rangeSource(
     pinned,
     scope: 'all tenants',
     isScopeEmpty: false,
-    isByVersion: true,
+    strategy: 'scan',
     checks: [],
     owner: undefined,
     total,

@@ -3,7 +3,7 @@ import { QedError } from '../../base/errors.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { checkVersion } from '../../protocol/arguments.ts';
 import { KIND, kindOfChainName } from '../../protocol/entry-kinds.ts';
-import { parseQuery, termsOf } from '../../search/parse.ts';
+import { parseQuery, termsOf, type Query } from '../../search/parse.ts';
 import { parseTime } from '../../search/time.ts';
 import { clausesOf } from '../../verify/queries/label-run.ts';
 import { checkInterval, timeOf } from '../query-pages.ts';
@@ -17,17 +17,13 @@ export function readRequest(
   text: string,
   options: SearchOptions,
   now: number,
-  isQuick = false,
 ): SearchRequest {
   const { tenant, system, time = 'event', sort = 'version', order = 'desc', signal, onProgress } = options;
   // JavaScript callers are not type-checked.
   if (typeof text !== 'string') throw new QedError('bad-request', 'search: the query must be a string');
   checkScope('search', options);
   const query = parseQuery(text);
-  const labels = termsOf(query).flatMap((term) =>
-    term.type === 'label' ? clausesOf(term.label).flat() : [],
-  );
-  const isNamed = (kind: number) => labels.some((label) => kindOfChainName(label) === kind);
+  const named = namedKinds(query);
   return {
     text,
     query,
@@ -39,14 +35,19 @@ export function readRequest(
     ...(tenant !== undefined && { tenant }),
     allTenants: options.allTenants,
     system: system ?? false,
-    kinds: SYSTEM_KINDS.filter((kind) => system ?? isNamed(kind)),
+    kinds: SYSTEM_KINDS.filter((kind) => system ?? named.includes(kind)),
     limit: readMaximum('limit', options.limit),
     budget: readMaximum('budget', options.budget),
     notes: (options.notes ?? true) && !options.strict,
-    isQuick,
     signal,
     onProgress,
   };
+}
+
+/** The kinds of system events that the query names, as in `label:qed:erasure`. */
+export function namedKinds(query: Query): readonly number[] {
+  const labels = termsOf(query).flatMap((term) => term.type === 'label' ? clausesOf(term.label).flat() : []);
+  return labels.flatMap((label) => kindOfChainName(label) ?? []);
 }
 
 function readBounds(options: SearchOptions, now: number): SearchRequest['bounds'] {

@@ -41,7 +41,7 @@ export async function* savedParts(
 
 async function* equivalentParts(proof: ProofPages, source: Source, progress: Progress) {
   for await (const page of proof) {
-    progress.hasUsedChains ||= page.kind === 'label';
+    if (page.kind === 'label') progress.strategy = 'chains';
     for (const event of page.events) {
       progress.countPayload(event);
       if (event.version > source.pinned.signedSnapshot.snapshot.version) continue;
@@ -95,7 +95,7 @@ async function* eventsOf(proof: ProofPages, last: number): AsyncGenerator<Verifi
 
 /** The search has counted its events already, but the log could withhold a payload only now. */
 async function* comparedParts(proof: ProofPages, progress: Progress) {
-  progress.hasUsedChains = true;
+  progress.strategy = 'chains';
   for await (const page of proof) {
     for (const event of page.events) if (event.status === 'withheld') progress.countPayload(event);
     yield page;

@@ -4,37 +4,38 @@ import { equalBytes, isSize } from '../../crypto/encoding.ts';
 import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { Histogram, ValueCounter } from '../../search/folds.ts';
 import { TopByTime } from '../../search/time-order.ts';
+import { BUCKETS_MAX } from '../../search/wire.ts';
 import { IncompleteError, requireComplete } from '../../verify/checks.ts';
 import { asLogged } from '../../verify/logged-event.ts';
 import { listPath } from '../../verify/queries/range.ts';
 import { proofLines } from '../save.ts';
 import { deadline, get, selectTenant, type Session } from '../session.ts';
 import { type Match, type Search, type SearchOptions } from './api.ts';
-import { isWholeLog, openSource } from './chain-source.ts';
+import { openSource } from './chain-source.ts';
 import { evaluatePages, type Hit } from './evaluate-pages.ts';
 import { countMatches, fillHistogram, forEachHit, timeOfHit } from './folds.ts';
 import { Progress } from './progress.ts';
 import { selectsRange } from './range-source.ts';
 import { readRequest } from './request.ts';
 import { savedParts } from './saved-parts.ts';
+import { isWholeLog } from './scope.ts';
 import { type SearchRequest, type Source } from './source.ts';
 import { latest as latestSnapshot } from '../proof-requests.ts';
 
 const BUCKETS_DEFAULT = 60;
-const BUCKETS_MAX = 1_000;
 const POLL_MS = 1_000;
 /** The long-poll timeout. */
 const WAIT_S = 20;
 
-export function search(session: Session, text: string, options: SearchOptions, isQuick = false): Search {
-  const request = readRequest(text, options, session.now(), isQuick);
+export function search(session: Session, text: string, options: SearchOptions): Search {
+  const request = readRequest(text, options, session.now());
   // Throws now if the client cannot read that tenant.
   selectTenant(session, options.tenant);
   let latest = new Progress(session, request);
   const start = (changed?: SearchOptions) =>
     (latest = new Progress(
       session,
-      changed ? readRequest(text, { ...options, ...changed }, session.now(), isQuick) : request,
+      changed ? readRequest(text, { ...options, ...changed }, session.now()) : request,
     ));
   return {
     [Symbol.asyncIterator]: () =>
@@ -103,7 +104,7 @@ function rethrow(progress: Progress, error: unknown): void {
   throw error;
 }
 
-async function fold(
+export async function fold(
   progress: Progress,
   work: (source: Source, progress: Progress) => Promise<void>,
 ): Promise<Progress> {
@@ -115,7 +116,7 @@ async function fold(
   return progress;
 }
 
-async function* streamMatches(progress: Progress): AsyncGenerator<Match, void> {
+export async function* streamMatches(progress: Progress): AsyncGenerator<Match, void> {
   try {
     yield* matchesOf(await open(progress, true), progress);
   } catch (error) {
@@ -124,10 +125,10 @@ async function* streamMatches(progress: Progress): AsyncGenerator<Match, void> {
 }
 
 /** Yields nothing once aborted, because the first of some matches would pass for those of all. */
-async function* sortMatches(progress: Progress, limit: number): AsyncGenerator<Match, void> {
+export async function* sortMatches(progress: Progress, limit: number, isWanted = (_match: Match) => true): AsyncGenerator<Match, void> {
   const { order, signal } = progress.request;
   const top = new TopByTime<Match>(order, limit);
-  for await (const match of streamMatches(progress)) top.add(match);
+  for await (const match of streamMatches(progress)) if (isWanted(match)) top.add(match);
   if (!signal?.aborted) yield* top.result();
 }
 
@@ -139,10 +140,14 @@ async function* matchesOf(
 ): AsyncGenerator<Match, void> {
   for await (const { hits } of evaluatePages(source, progress))
     for (const hit of hits)
-      yield Object.assign(asLogged(hit.event, progress.session.trust !== undefined), {
-        eventTime: timeOfHit(hit, shown),
-        tenant: tenantOf(hit),
-      });
+yield matchOf(progress.session, hit, shown);
+}
+
+export function matchOf({ trust }: Session, hit: Hit, request: SearchRequest): Match {
+  return Object.assign(asLogged(hit.event, trust !== undefined), {
+    eventTime: timeOfHit(hit, request),
+    tenant: tenantOf(hit),
+  });
 }
 
 /** An erasure removes the name, but the header keeps the ID of a tenant that the caller named. */

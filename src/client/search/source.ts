@@ -1,5 +1,4 @@
-// Where a search gets its events. A source never evaluates, and proves that it omits no match,
-// except in a quick search.
+// Where a search gets its events. A source never evaluates, and proves that it omits no match.
 // A proof by chains relies on the log's index; one by contiguous versions does not.
 import { type Interval } from '../../protocol/proofs/chain-query.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
@@ -12,6 +11,7 @@ import { type EventPage } from '../../verify/queries/query.ts';
 import { type SavedPart } from '../save.ts';
 import { type AcceptedSnapshot } from '../session.ts';
 import { type SearchOptions } from './api.ts';
+import { type Strategy } from './strategy.ts';
 
 /** Validated options. */
 export interface SearchRequest
@@ -23,8 +23,6 @@ export interface SearchRequest
   readonly limit: number;
   readonly budget: number;
   readonly notes: boolean;
-  /** Lets the node select the events, which gives up completeness. */
-  readonly isQuick: boolean;
   /** Whether all system events are in the scope, not only those that the query names. */
   readonly system: boolean;
   /** The kinds of system events in the scope. */
@@ -52,28 +50,28 @@ export interface SourcePage extends EventPage {
   readonly ownerOf: (event: VerifiedEvent) => Owner | undefined;
   /** The version up to which the page covers the search, if it is beyond the last event. */
   readonly reached?: number;
-  /** In a quick search: the events without a payload that the node says it has skipped. */
-  readonly unsearched?: number;
   /** Together they contain the events. */
   readonly proofs: () => readonly PageProof[];
 }
 
-export interface Source {
+/** Whose events a search covers, in one snapshot. */
+export interface ProvenScope {
   readonly pinned: AcceptedSnapshot;
   /** Completes "3 matches in". */
   readonly scope: string;
   /** According to the index. */
   readonly isScopeEmpty: boolean;
-  /** True if `pages` reads contiguous versions. */
-  readonly isByVersion: boolean;
-  /** True if `pages` skips events of the scope by their labels. */
-  readonly isNarrowed?: boolean;
-  /** True if `pages` has only what the node has selected, which may lack matches. */
-  readonly isSelected?: boolean;
   /** Further checks for the verdict. */
   readonly checks: readonly Check[];
   /** Undefined across tenants. */
   readonly owner: Owner | undefined;
+}
+
+export interface Source extends ProvenScope {
+  /** How `pages` proves that it omits no match. The node's answer has no such proof. */
+  readonly strategy: Exclude<Strategy, 'node'>;
+  /** True if `pages` skips events of the scope by their labels. */
+  readonly isNarrowed?: boolean;
   /** At least the number of events in `pages`. */
   readonly total: number;
   /** Every event that does not evaluate to false, once, in the requested order. */

@@ -26,12 +26,12 @@ type call struct {
 	MaxAgeMs, Now       int64
 	Head                *qed.SignedSnapshot
 
-	Payload, Order     string
-	Payloads           []string
-	Labels             json.RawMessage
-	SendPayloads       bool
-	From               int64
-	To, Since, Version *int64
+	Payload, Order, Query string
+	Payloads              []string
+	Labels                json.RawMessage
+	SendPayloads          bool
+	From                  int64
+	To, Since, Version    *int64
 }
 
 // retriesMax replaces the timeout, so that results do not depend on the speed of the machine.
@@ -149,6 +149,11 @@ func (c call) run(ctx context.Context) (any, []qed.LoggedEvent, error) {
 		return versions, nil, err
 	case "find":
 		return c.find(ctx, client)
+	case "search":
+		return c.search(ctx, client)
+	case "stats":
+		_, err := client.SearchStats(ctx, c.Query, qed.StatsOptions{By: []string{"message"}, Buckets: 2, Fields: true})
+		return object{}, nil, err
 	case "list":
 		events, err := client.List(ctx, c.From, *c.To)
 		return object{}, events, err
@@ -196,6 +201,17 @@ func (c call) membership(ctx context.Context, client *qed.Client) (any, error) {
 		return object{"exists": false, "version": nil}, nil
 	}
 	return object{"exists": c.Version == nil || found.Version <= *c.Version, "version": found.Version}, nil
+}
+
+func (c call) search(ctx context.Context, client *qed.Client) (result any, events []qed.LoggedEvent, err error) {
+	found, err := client.Search(ctx, c.Query, qed.SearchOptions{SearchScope: qed.SearchScope{Before: *c.To + 1}})
+	if found == nil {
+		return nil, nil, err
+	}
+	for _, match := range found.Events {
+		events = append(events, match.LoggedEvent)
+	}
+	return object{}, events, err
 }
 
 func (c call) find(ctx context.Context, client *qed.Client) (any, []qed.LoggedEvent, error) {

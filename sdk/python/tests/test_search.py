@@ -1,0 +1,82 @@
+"""QED_SEARCH is a node, its vkey and an admin key. Its log has a rule for `action`.
+
+Versions 2 to 7 are logins of acme, dated from January 6 down to January 1, 2020. The first four
+failed, the first has the label `mine`, and the last is erased. Version 8 is a failed login of globex.
+"""
+
+import json
+import os
+import unittest
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from qed_client import Client, IncompleteError, QedError, Tenant, VerificationError
+
+from .test_live import Response, Send, connect, editing
+
+ENDPOINT, VKEY, ADMIN = os.environ.get("QED_SEARCH", "").split() or ("", "", "")
+
+
+def client_of(asked: dict[str, Any] | None = None, route: str = "/search", **options: Any) -> Client:
+    """`asked` changes each search, so the response is genuine but for an administrator's request."""
+
+    def change(send: Send) -> Send:
+        def respond(method: str, path: str, body: bytes, headers: Any, seconds: float) -> Response:
+            if path == "/search" and asked is not None:
+                body = json.dumps(json.loads(body) | asked).encode()
+                path, headers = route, {**headers, "api-key": ADMIN}
+            return send(method, path, body, headers, seconds)
+
+        return respond
+
+    defaults = {"endpoints": ENDPOINT, "trust": VKEY, "api_key": ADMIN, "tenant": "acme"}
+    return connect(change, **defaults | options)
+
+
+def search_all(client: Client, **options: Any) -> list[int]:
+    found = client.search("outcome:failure", **options)
+    rest = search_all(client, **options | {"cursor": found.cursor}) if found.cursor else []
+    return [event.version for event in found.events] + rest
+
+
+@unittest.skipUnless(VKEY, "QED_SEARCH is not set")
+class SearchTest(unittest.TestCase):
+    def test_pages(self) -> None:
+        client = client_of()
+        self.assertEqual(search_all(client, limit=3, since="9999d"), [5, 4, 3, 2])
+        self.assertEqual(search_all(client, limit=3, sort="time"), [2, 3, 4, 5])
+        self.assertEqual(search_all(client, order="asc", until="2020-01-04"), [4, 5])
+        found = client_of({"limit": 1}).search("outcome:failure")
+        self.assertEqual(found.unsearched, (1, 0, 0, 0, 0))
+        self.assertEqual(found.events[1].event_time, datetime(2020, 1, 4, tzinfo=UTC))
+
+    def test_tenants(self) -> None:
+        self.assertEqual(search_all(client_of(tenant=None), all_tenants=True), [8, 5, 4, 3, 2])
+        self.assertEqual(search_all(client_of(), all_tenants=True), [5, 4, 3, 2])
+        self.assertRaisesRegex(QedError, "tenant-required", client_of(tenant=None).search)
+        wrong = client_of(tenant=Tenant("acme", bytes(16)))
+        self.assertRaisesRegex(IncompleteError, "tenant-unproven", wrong.search)
+
+    def test_stats(self) -> None:
+        stats: Any = client_of().search_stats("login", by=["outcome"], top=1, buckets=5, fields=True)
+        self.assertEqual((stats.count, stats.by["outcome"]), (5, ({"failure": 4}, 1, 0, False)))
+        self.assertEqual(stats.histogram.width, timedelta(days=1))
+        self.assertEqual(stats.fields.names["action"], 5)
+
+    def test_rejects_events_outside_the_scope(self) -> None:
+        for asked in {"tenant": "globex"}, {"from": 0}, {"order": "asc"}, {"at": 7}:
+            with self.assertRaisesRegex(VerificationError, "query-mismatch"):
+                client_of(asked).search(first=3)
+        token = client_of().create_viewer_token(label="mine").token
+        self.assertEqual(search_all(client_of(api_key=token)), [2])
+        self.assertRaisesRegex(VerificationError, "scope", client_of({}, api_key=token).search)
+
+    def test_without_a_full_answer(self) -> None:
+        client = editing(client_of(), "/search", lambda page: page["unsearched"].update(withheld=1))
+        for call in client.search, client.search_stats:
+            self.assertRaisesRegex(IncompleteError, "payload-withheld", call)
+        self.assertRaisesRegex(QedError, "search-unsupported", client_of({}, "/unknown").search)
+
+    def test_empty_label_result_names_a_missing_rule(self) -> None:
+        [note] = client_of().find_by_label([["action:logout", "outcome:failure", "plain"]]).notes
+        self.assertIn('"outcome"', note)

@@ -1,0 +1,186 @@
+// Asks the node's search routes, and verifies what can be verified: that each returned event is in
+// the log and the scope, satisfies the query, and comes in order.
+import { hasCode, QedError } from '../../../base/errors.ts';
+import { type SignedList } from '../../../protocol/proofs/list-proof.ts';
+import { checkListedEntries } from '../../../protocol/proofs/listed-entry.ts';
+import { accountPayloads } from '../../../protocol/proofs/payloads.ts';
+import { matcher } from '../../../search/evaluate.ts';
+import {
+  PAGE_EVENTS_MAX, parseProvenPage, parseStats, SEARCH_PATH, STATS_PATH, TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX,
+  type PageParameters, type ProvenPage, type StatsParameters,
+} from '../../../search/wire.ts';
+import { requireComplete } from '../../../verify/checks.ts';
+import { acceptSnapshot, checkPinned, deadline, postJson, type Session } from '../../session.ts';
+import { type Match, type QuickStatus, type Statistics, type StatsOptions } from '../api.ts';
+import { createOpener } from '../evaluate-pages.ts';
+import { matchOf } from '../search.ts';
+import { follows } from './cursor.ts';
+import { NodeProgress } from './node-progress.ts';
+import { openNodeScope, type NodeScope } from './node-scope.ts';
+import { type QuickRequest, type Run } from './run.ts';
+import { StatsCounter } from './stats-counter.ts';
+
+const mismatch = (finding: string) => new QedError('query-mismatch', `the node ${finding}`);
+
+export class NodeRun implements Run {
+  readonly #session: Session;
+  readonly #request: QuickRequest;
+  readonly #progress: NodeProgress;
+  /** The versions returned by a node that may date events differently, so their order is unknown. */
+  readonly #unordered = new Set<number>();
+
+  constructor(session: Session, request: QuickRequest) {
+    this.#session = session;
+    this.#request = request;
+    this.#progress = new NodeProgress(session, request);
+  }
+
+  get status(): QuickStatus {
+    return this.#progress.status;
+  }
+
+  async *matches(): AsyncGenerator<Match, void> {
+    try {
+      yield* this.#readPages();
+    } catch (error) {
+      const isFinding = error instanceof QedError && error.kind === 'verification';
+      if (this.#request.signal?.aborted && !isFinding) return;
+      this.#progress.fail(error);
+      throw error;
+    }
+  }
+
+  async stats(options: StatsOptions): Promise<Statistics> {
+    try {
+      const scope = await this.#open();
+      const stats = scope ? await this.#readStats(scope, options) : new StatsCounter(options).result();
+      this.#progress.finishCount(stats.count);
+      return stats;
+    } catch (error) {
+      this.#progress.fail(error);
+      throw error;
+    }
+  }
+
+  /**
+   * Undefined if there is nothing to search. That includes a wrong tenant key, under which the
+   * node's honest answer would look forged.
+   */
+  async #open(): Promise<NodeScope | undefined> {
+    const scope = await openNodeScope(this.#session, this.#request);
+    this.#progress.begin(scope);
+    requireComplete(this.#session, scope.checks);
+    const { from, to } = this.#progress.versions;
+    return scope.isScopeEmpty || from > to ? undefined : scope;
+  }
+
+  async #readStats(scope: NodeScope, options: StatsOptions): Promise<Statistics> {
+    const response = parseStats(await this.#ask(STATS_PATH, scope, options));
+    const { at, count, by, histogram, fields } = response;
+    const lacksPart =
+      options.by?.some((field) => !Object.hasOwn(by, field)) === true ||
+      (options.buckets !== undefined && !histogram) ||
+      (options.fields === true && !fields);
+    if (at !== this.#progress.at || lacksPart) throw mismatch('returned the statistics of another request');
+    this.#progress.receive(response);
+    return { count, by, histogram, fields };
+  }
+
+  async *#readPages(): AsyncGenerator<Match, void> {
+    const progress = this.#progress;
+    const { limit, signal, report } = this.#request;
+    const scope = await this.#open();
+    if (!scope) return progress.endPage(null);
+    let cursor: string | null | undefined = this.#request.cursor?.next;
+    for (let pages = 0; cursor !== null && progress.matches < limit; pages++) {
+      const page: ProvenPage = await this.#readPage(scope, cursor);
+      // Every page covers at least one version.
+      if (page.next === cursor || pages > progress.at + 1) throw mismatch('returns pages without progress');
+      if (!page.proof) throw mismatch('returned a page without a proof');
+      progress.receive(page);
+      for (const match of await this.#verify(scope, page.proof)) {
+        if (signal?.aborted) return;
+        progress.advance(match);
+        yield match;
+      }
+      cursor = page.next;
+      progress.endPage(cursor);
+      report?.(progress.status);
+    }
+  }
+
+  async #readPage(scope: NodeScope, cursor: string | undefined): Promise<ProvenPage> {
+    const { sort, order } = this.#request;
+    const limit = Math.min(PAGE_EVENTS_MAX, this.#request.limit - this.#progress.matches);
+    const parameters = { sort, order, limit, cursor, proofs: true, encoding: 'compact' } as const;
+    const page = parseProvenPage(await this.#ask(SEARCH_PATH, scope, parameters));
+    if (page.proof && page.proof.proof.entries.length > limit) throw mismatch(`returned over ${limit} events`);
+    return page;
+  }
+
+  /** The query travels in the body, so that no proxy logs it. */
+  async #ask(path: string, { owner }: NodeScope, own: PageParameters & StatsParameters): Promise<unknown> {
+    const { caller, deadlineMs } = this.#session;
+    const { text: q, bounds, time, signal } = this.#request;
+    // The other half is for failing over.
+    const waitMs = Math.min(Math.ceil(deadlineMs / 2), TIMEOUT_MS_MAX);
+    const timeoutMs = Math.max(waitMs, TIMEOUT_MS_DEFAULT);
+    const tenant = owner && (owner.tenant?.name ?? '');
+    const body = { q, tenant, ...bounds, time, at: this.#progress.at, timeoutMs, ...own };
+    try {
+      return await caller.callJson({ ...postJson(path, body), isNewRoute: true, waitMs, signal }, deadline(this.#session));
+    } catch (error) {
+      if (!hasCode(error, 'not-found')) throw error;
+      throw new QedError('search-unsupported', 'the node is too old for a quick search', {
+        hint: 'Upgrade the node, or run a complete search.',
+      });
+    }
+  }
+
+  /** Checks the whole page before any of it is returned. */
+  async #verify(scope: NodeScope, page: SignedList): Promise<readonly Match[]> {
+    const [session, request, progress] = [this.#session, this.#request, this.#progress];
+    const events = await this.#proveInclusion(scope, page);
+    const owners = await scope.ownersOf(events);
+    const [open, isMatch] = [createOpener(session.primitives.hash, progress.at), matcher(request)];
+    const matches: Match[] = [];
+    for (const [i, event] of events.entries()) {
+      const owner = owners[i]!;
+      const searched = open(event, owner);
+      const truth = event.payload && isMatch(searched);
+      if (truth === true) {
+        const match = matchOf(session, { event, searched, owner }, request);
+        this.#checkPlace(match, matches.at(-1));
+        matches.push(match);
+      } else if (truth === undefined) {
+        // A large event can come without the label names by which the node has decided it.
+        progress.skip(event.payload ? 'undecided' : 'withheld');
+      } else if (progress.isSameLanguage) {
+        throw mismatch(`returned version ${event.version}, which does not match the query`);
+      }
+    }
+    return matches;
+  }
+
+  async #proveInclusion({ pinned }: NodeScope, { proof, signedSnapshot }: SignedList) {
+    const [session, { at }] = [this.#session, this.#progress];
+    const { hash } = session.primitives;
+    const { snapshot } = signedSnapshot;
+    // A cursor can be from an earlier snapshot.
+    if (at === pinned.signedSnapshot.snapshot.version) await checkPinned(session, signedSnapshot, pinned.signedSnapshot);
+    else await acceptSnapshot(session, signedSnapshot, -1, deadline(session));
+    if (snapshot.version !== at) throw mismatch(`returned a page from version ${snapshot.version}, not ${at}`);
+    const events = checkListedEntries(hash, proof.entries, proof.history, snapshot);
+    return accountPayloads({ events, erasures: null, snapshot, isRequested: () => true }, {}, hash);
+  }
+
+  #checkPlace(match: Match, previous: Match | undefined): void {
+    const { versions, last, isSameLanguage } = this.#progress;
+    const { version } = match;
+    const isOrderKnown = isSameLanguage || this.#request.sort === 'version';
+    const isNext = isOrderKnown ? follows(match, previous ?? last, this.#request) : !this.#unordered.has(version);
+    if (!isNext || version < versions.from || version > versions.to)
+      throw mismatch(`returned version ${version} twice, out of order or out of range`);
+    if (!isOrderKnown) this.#unordered.add(version);
+  }
+}

@@ -1,0 +1,61 @@
+// What a client proves before it asks the node: a snapshot, the scope and its label rules.
+import { QedError } from '../../../base/errors.ts';
+import { KIND } from '../../../protocol/entry-kinds.ts';
+import { linkIn } from '../../../protocol/header.ts';
+import { chainIdOf } from '../../../protocol/proofs/chain-query.ts';
+import { headerOf } from '../../../protocol/proofs/listed-entry.ts';
+import { type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
+import { NoTenantsError } from '../../query-pages.ts';
+import { isUnscoped, tenantRequired } from '../../read-scope.ts';
+import { type Session } from '../../session.ts';
+import { Heads, ruleChains } from '../heads.ts';
+import { checkEvent, ofAllTenants } from '../range-source.ts';
+import { describeScope, hasSuppliedKey, resolveScope, SECRET, UNCONFIRMED_KEY, withoutTenants } from '../scope.ts';
+import { type Owner, type ProvenScope, type SearchRequest } from '../source.ts';
+
+export interface NodeScope extends ProvenScope {
+  /** Returns the owner of each event. Throws unless all are client events of the scope. */
+  readonly ownersOf: (events: readonly VerifiedEvent[]) => Promise<readonly Owner[]>;
+}
+
+export async function openNodeScope(session: Session, request: SearchRequest): Promise<NodeScope> {
+  try {
+    return await proveScope(session, request);
+  } catch (error) {
+    if (!(error instanceof NoTenantsError)) throw error;
+    return { ...withoutTenants(error), ownersOf: () => Promise.resolve([]) };
+  }
+}
+
+async function proveScope(session: Session, request: SearchRequest): Promise<NodeScope> {
+  const { hash } = session.primitives;
+  const scope = await resolveScope(session, request);
+  const { tenant, chain, isWholeLog } = scope;
+  const chains = [chain, ...ruleChains(tenant), ...(isWholeLog ? [SECRET] : [])];
+  const heads = await Heads.prove(session, { tenant, chains, limit: 0 }, request.signal);
+  const spansTenants = isWholeLog && heads.length(SECRET) !== 0;
+  if (spansTenants && isUnscoped(session, request)) throw tenantRequired('quickSearch', true);
+  const owner = spansTenants ? undefined : { tenant, history: await heads.effectiveRules() };
+  const isScopeEmpty = !spansTenants && heads.length(chain) === 0;
+  const chainId = owner && chainIdOf(hash, chain, tenant);
+  const openPage = ofAllTenants(session, heads, request.signal);
+
+  async function ownersOf(events: readonly VerifiedEvent[]): Promise<readonly Owner[]> {
+    for (const event of events) {
+      if (event.kind !== KIND.client || (chainId && !linkIn(headerOf(event), event.kind, chainId)))
+        throw new QedError('query-mismatch', `the node returned version ${event.version}, which is outside the scope of the search`);
+      if (owner) checkEvent(hash, event, owner);
+    }
+    const ownerOf = owner ? () => owner : await openPage(events);
+    return events.map((event) => ownerOf(event)!);
+  }
+
+  return {
+    pinned: heads.first.pinned,
+    scope: spansTenants ? 'all tenants' : describeScope(scope),
+    isScopeEmpty,
+    checks: isScopeEmpty && hasSuppliedKey(session, request, tenant) ? [UNCONFIRMED_KEY] : [],
+    owner,
+    ownersOf,
+  };
+}

@@ -1,0 +1,67 @@
+// Resolves whose events a search covers: all tenants, one tenant, or one label in it.
+import { isTenantKind, KIND } from '../../protocol/entry-kinds.ts';
+import { type ChainSelector } from '../../protocol/proofs/chain-query.ts';
+import { listsPayload } from '../../protocol/proofs/list-proof.ts';
+import { type Tenant } from '../../protocol/tenant.ts';
+import { labelClauses } from '../../search/plan.ts';
+import { type Check } from '../../verify/checks.ts';
+import { type NoTenantsError } from '../query-pages.ts';
+import { type Session } from '../session.ts';
+import { type ProvenScope, type SearchRequest } from './source.ts';
+
+export interface Scope {
+  readonly tenant: Tenant | undefined;
+  /** Has all client events of the scope. */
+  readonly chain: ChainSelector;
+  readonly system: readonly ChainSelector[];
+  readonly isWholeLog: boolean;
+  /** Whether a scan reads versions instead of `chain`. */
+  readonly scansByVersion: boolean;
+}
+
+export const SECRET: ChainSelector = { kind: KIND['tenant-secret'] };
+
+export const UNCONFIRMED_KEY: Check = {
+  name: 'tenant',
+  status: 'incomplete',
+  code: 'tenant-unproven',
+  message: 'no event confirms the supplied tenant key, and an invented key would also find nothing',
+};
+
+export function isWholeLog(session: Session, { tenant }: Pick<SearchRequest, 'tenant'>): boolean {
+  return tenant === undefined && session.tenant === undefined && !session.token;
+}
+
+export async function resolveScope(session: Session, request: SearchRequest): Promise<Scope> {
+  const label = session.token?.label;
+  const tenant = await session.resolveTenant(request.tenant);
+  const isReadable = (kind: number) =>
+    isTenantKind(kind) || (!tenant && !session.token && listsPayload(kind));
+  const system = label === undefined ? request.kinds.filter(isReadable).map((kind) => ({ kind })) : [];
+  const isAll = isWholeLog(session, request);
+  const scansByVersion = !session.isBound && (isAll || !isBrowsing(request));
+  return { tenant, chain: { label }, system, isWholeLog: isAll, scansByVersion };
+}
+
+/** One page of a tenant's events is a lookup. By version, it could cost the whole log. */
+function isBrowsing({ query, limit, budget }: SearchRequest): boolean {
+  return labelClauses(query)?.length === 0 && Math.min(limit, budget) !== Infinity;
+}
+
+export function describeScope({ tenant, chain: { label }, isWholeLog: isAll }: Scope): string {
+  if (isAll) return 'the log';
+  const owner = tenant ? `tenant ${JSON.stringify(tenant.name)}` : 'the default tenant';
+  return label === undefined ? owner : `label ${JSON.stringify(label)} of ${owner}`;
+}
+
+/** True if the caller chose the tenant key, which the log has therefore not proven. */
+export function hasSuppliedKey(session: Session, request: SearchRequest, tenant: Tenant | undefined): boolean {
+  return [request.tenant, session.tenant].some(
+    (given) => typeof given === 'object' && given !== null && given.name === tenant?.name,
+  );
+}
+
+/** The scope of a named tenant in a log that has none. */
+export function withoutTenants({ pinned }: NoTenantsError): ProvenScope {
+  return { pinned, scope: 'this tenant (the log has no tenants)', isScopeEmpty: true, checks: [], owner: undefined };
+}
