@@ -120,9 +120,9 @@ async function timeSdk(qed: Qed, client: Client, { query, field, every }: Questi
   async function count(): Promise<number> {
     runs++;
     if (field === undefined)
-      return isQuick ? (await client.quickSearch(query).count()).atLeast : client.search(query).count();
+      return isQuick ? (await client.quickSearch(query).stats()).count : client.search(query).count();
     const counts = isQuick
-      ? (await client.quickSearch(query).countBy(field)).atLeast
+      ? (await client.quickSearch(query).stats({ by: [field], top: 1_000 })).by[field]!
       : await client.search(query).countBy(field);
     return sumOf(counts.values.map((value) => value.count));
   }
@@ -188,7 +188,7 @@ export async function compareTools(processes: Processes, directory: string): Pro
   await untilBuilt(qed);
   const victoria = await startVictoriaLogs(processes, join(root, 'victoria'), all);
   const client = await clientOf(qed);
-  for (let run = 0; run < 3; run++) await client.quickSearch(DENIED.query).count();
+  for (let run = 0; run < 3; run++) await client.quickSearch(DENIED.query).stats();
 
   for (const question of QUESTIONS) {
     const { name, every, text, logsql } = question;
