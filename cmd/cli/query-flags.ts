@@ -15,7 +15,8 @@ export function readQuery(text: string): string {
     const start = Math.max(0, cause.position - CONTEXT);
     const excerpt = text.slice(start, start + 2 * CONTEXT).replaceAll(/\p{Control}/gu, ' ');
     const caret = `${' '.repeat(cause.position - start)}^`;
-    throw usage(cause.message, { cause, hint: [excerpt, caret, cause.hint].join('\n     ') });
+    const hint = cause.hintFor('cli').replaceAll(/\p{Control}/gu, ' ');
+    throw usage(cause.message, { cause, hint: [excerpt, caret, hint].join('\n     ') });
   }
 }
 

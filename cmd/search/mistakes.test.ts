@@ -129,18 +129,21 @@ it('selects with --strict only whole values', () =>
     expect([await count(''), await count(' --strict')]).toEqual([2, 1]);
   }));
 
-it('reads a term with several colons as text where it names no field', () =>
+it('reads a term with several colons as text only if it is quoted or cannot be a field', () =>
   withMemoryServer(async (log) => {
     const count = async (query: string) => Number((await qed(log, `search ${query} --count`)).out);
     await clientOf(log).add({ user: 'system:node:x', ip: '2001:db8::1:5' });
     await clientOf(log).add({ user: 'eve', agent: 'user:system:node:y' });
-    for (const query of ['system:node:x', 'system:*:x', '2001:db8::1:5', 'user:system:node:x'])
+    for (const query of ['"system:node:x"', '"system:*:x"', '2001:db8::1:5', 'user:system:node:x'])
       expect([query, await count(query)]).toEqual([query, 1]);
     for (const query of ['user:system:node:y', '.system:node:x', 'label:system:node:x', '.ip=2001:db8'])
       expect([query, await count(query)]).toEqual([query, 0]);
+    expect((await qed(log, 'search system:node:x')).err).toMatch(
+      /1 more event contains .* OR "system:node:x"/,
+    );
     // The index skips a covered event, so a scan must not match it either.
     await qed(log, 'rules set --preset cloudtrail');
-    await clientOf(log).add({ note: 'actor:a:b' });
+    await clientOf(log).add({ message: 'actor:a:b' });
     expect([await count('actor:a:b'), await count('actor:a:b\tOR\tnothing')]).toEqual([0, 0]);
   }));
 

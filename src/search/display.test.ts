@@ -16,3 +16,21 @@ it.each([
 ])('highlights %s', (query, ranges) => {
   expect(highlight(parseQuery(query), 'İ abc ab', 'user.name').join(' ')).toBe(ranges);
 });
+
+it('lists the fields of a line, unless a member hides them', () => {
+  const log = '06:55:46 a=2 b="x y" {"c":{"d":3}}';
+  const event = encodeUtf8(JSON.stringify({ a: { z: 'e=1' }, log }));
+  expect(fieldsOf({ event })).toEqual([
+    ['a.z', 'e=1'],
+    ['log', log],
+    ['b', 'x y'],
+    ['c.d', '3'],
+  ]);
+});
+
+it('highlights a pair only in a line', () => {
+  const ranges = [undefined, 'msg', 'agent'].map((field) =>
+    highlight(parseQuery('a>1'), 'a=1 a=2', field).join(),
+  );
+  expect(ranges).toEqual(['4,7', '4,7', '']);
+});

@@ -1,37 +1,34 @@
 // Lists an event's fields and locates matches in them. For display only: it decides no result.
-import { decodePayload, parseDocument } from './document.ts';
+import { decodePayload, parseDocument, scalarsOf, type Field } from './document.ts';
 import { testOf } from './evaluate.ts';
-import { isPathOnly } from './event.ts';
-import { type Query, type Term } from './parse.ts';
+import { aliasOf, isPathOnly } from './event.ts';
+import { fieldsOfPayload } from './fields.ts';
+import { findInLine, LINE_MEMBERS, type Line } from './line.ts';
+import { type FieldTerm, type Query, type Term } from './parse.ts';
 import { type Range } from './pattern.ts';
 
 const FIELDS_MAX = 1_000;
-const PATH_CHARS_MAX = 512;
 const MATCHES_MAX = 100;
-
-type Field = readonly [name: string, value: string];
 
 interface Displayed {
   readonly event: Uint8Array | undefined;
   readonly labels?: readonly string[] | undefined;
 }
 
-/** The labels `name:value`, then the first scalars of a JSON payload by their dotted paths. */
-export function fieldsOf({ event, labels = [] }: Displayed): readonly Field[] {
+/** The labels `name:value`, then the first fields of the payload, or only its members. */
+export function fieldsOf(
+  { event, labels = [] }: Displayed,
+  which: 'all' | 'members' = 'all',
+): readonly Field[] {
   const fields = labels.flatMap((label): Field[] => {
     const colon = label.indexOf(':');
     return colon > 0 ? [[label.slice(0, colon), label.slice(colon + 1)]] : [];
   });
-  const nodes = event ? parseDocument(decodePayload(event)) : [];
-  const parents = [{ end: nodes.length, path: '' }];
-  for (let i = 0; i < nodes.length && fields.length < FIELDS_MAX; i++) {
-    while (parents.at(-1)!.end <= i) parents.pop();
-    const { key, text, end } = nodes[i]!;
-    const path = parents.at(-1)!.path + (typeof key === 'string' ? `.${key}` : '');
-    const name = path.startsWith('..') ? path : path.slice(1);
-    if (path.length > PATH_CHARS_MAX) i = end - 1;
-    else if (text === undefined) parents.push({ end, path });
-    else if (name !== '' && !labels.includes(`${name}:${text}`)) fields.push([name, text]);
+  const source = event ? decodePayload(event) : '';
+  const nodes = parseDocument(source);
+  for (const [name, value] of which === 'all' ? fieldsOfPayload(source, nodes) : scalarsOf(nodes)) {
+    if (fields.length >= FIELDS_MAX) break;
+    if (!labels.includes(`${name}:${value}`)) fields.push([name, value]);
   }
   return fields;
 }
@@ -57,12 +54,33 @@ function wantedTerms(query: Query, isWanted: boolean): readonly Term[] {
 function rangesOf(term: Term, text: string, field: string | undefined): readonly Range[] {
   const wholeIf = (isMatch: boolean): Range[] => (isMatch ? [[0, text.length]] : []);
   if (term.type === 'label') return wholeIf(term.label === (field === undefined ? text : `${field}:${text}`));
-  const isValue = !('field' in term) || (field !== undefined && pathOf(field).startsWith(pathOf(term.field)));
-  const test = isValue ? testOf(term) : testOf(term).pair;
-  if (!test?.accepts(text)) return [];
+  const member = field ?? 'message';
+  if ('field' in term && !isAtOrBelow(member, term.field))
+    return LINE_MEMBERS.includes(member) ? rangesInLine(term, { member, text }) : [];
+  const test = testOf(term);
+  if (!test.accepts(text)) return [];
   const ranges = test.locate(text, MATCHES_MAX);
   // A match in the decoded text has no position in this one.
   return ranges.length > 0 ? ranges : wholeIf(true);
+}
+
+/** The matching pairs, or the whole line if the match has no position in it. */
+function rangesInLine(term: FieldTerm, line: Line): readonly Range[] {
+  const { accepts, inLine } = testOf(term);
+  if (!inLine?.(line)) {
+    const field = aliasOf(term.field);
+    return field === undefined ? [] : rangesInLine({ ...term, field }, line);
+  }
+  const ranges = findInLine(line, term.field).flatMap(({ value, pair }): Range[] =>
+    pair?.text === line.text && accepts(value)
+      ? [[pair.separator - pair.name.length, pair.start + value.length]]
+      : [],
+  );
+  return ranges.length > 0 ? ranges.slice(0, MATCHES_MAX) : [[0, line.text.length]];
+}
+
+function isAtOrBelow(name: string, field: string): boolean {
+  return [field, aliasOf(field) ?? field].some((one) => pathOf(name).startsWith(pathOf(one)));
 }
 
 function pathOf(field: string): string {

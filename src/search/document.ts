@@ -12,6 +12,10 @@ export interface JsonNode {
 
 export type JsonDocument = readonly Readonly<JsonNode>[];
 
+export type Field = readonly [name: string, value: string];
+
+/** No query can name a longer path. */
+const PATH_CHARS_MAX = 512;
 const [QUOTE, COMMA, COLON, BACKSLASH] = [0x22, 0x2c, 0x3a, 0x5c];
 const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 const END = -1;
@@ -127,6 +131,19 @@ export function textsOf(source: string, nodes: JsonDocument): readonly string[] 
     if (text !== undefined) texts.push(text);
   }
   return texts;
+}
+
+/** The scalars by their dotted paths, in document order. */
+export function* scalarsOf(nodes: JsonDocument): Generator<Field, void> {
+  const parents = [{ end: nodes.length, path: '' }];
+  for (let i = 0; i < nodes.length; i++) {
+    while (parents.at(-1)!.end <= i) parents.pop();
+    const { key, text, end } = nodes[i]!;
+    const path = parents.at(-1)!.path + (typeof key === 'string' ? `.${key}` : '');
+    if (path.length > PATH_CHARS_MAX) i = end - 1;
+    else if (text === undefined) parents.push({ end, path });
+    else if (path.length > 1) yield [path.startsWith('..') ? path : path.slice(1), text];
+  }
 }
 
 /** The scalars at or below a dotted path, which traverses arrays and names that contain dots. */

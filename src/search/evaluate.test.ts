@@ -6,6 +6,7 @@ import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { truncateRecord } from '../ingest/truncate.ts';
 import { type LabelRule } from '../protocol/label-rules/rule.ts';
+import { fieldsOf } from './display.ts';
 import { evaluate, evaluateStrictly, matcher } from './evaluate.ts';
 import { SearchedEvent } from './event.ts';
 import { parseQuery } from './parse.ts';
@@ -20,7 +21,7 @@ const RULES = [
   ...['/a', '/b', '/a/*/b', '/b/0'].map((pointer): LabelRule => ({ name: 'a', pointer, type: 'value' })),
 ];
 const SCALARS =
-  String.raw`"x" "X" "\u0078y" "x\/y" "É" "a:x:1" "x:1" "" "\ud800" 1 1.0 -2e1 "7" true null "2026-03-01T23:00:00-02:00" "x-y" "y\nx" "a=x" "b=xy;a=7" "a=x.y" "%78%2Fy" "%2578" "[\"y\\nx\"]" "\\u0078" "e\u0301" "{\"a\":\"x\"}" "张x"`.split(
+  String.raw`"x" "X" "\u0078y" "x\/y" "É" "a:x:1" "x:1" "" "\ud800" 1 1.0 -2e1 "7" true null "2026-03-01T23:00:00-02:00" "x-y" "y\nx" "a=x" "b=xy;a=7" "a=x.y" "%78%2Fy" "%2578" "[\"y\\nx\"]" "\\u0078" "e\u0301" "{\"a\":\"x\"}" "张x" "2026-03-02T00:00:00" "A=1.0." "b='a=x';a:y" "msg='a=x';b=%78" "b=7;{\"a\":{\"b\":1},\"log\":\"a=y\"}" "a=x,y"`.split(
     ' ',
   );
 const VALUES = [
@@ -38,8 +39,9 @@ const VALUES = [
   '2026-03-02',
   'y',
   '张',
+  'x,y',
 ];
-const FIELDS = ['a', 'a', 'b', '.a', 'a.b', 'a.b.a', 'date'];
+const FIELDS = ['a', 'a', 'b', '.a', 'a.b', 'a.b.a', 'date', '@a', 'message', 'log.a'];
 
 function searched({ payload, labels, given, hasNames, rules, current }: ReferenceEvent): SearchedEvent {
   const link = { position: 0, previous: 0 };
@@ -76,7 +78,10 @@ function randomJson(random: Random, depth: number): string {
   if (random.chance(depth / 3 + 0.02)) return random.pick(SCALARS);
   const items = Array.from({ length: random.below(5) }, () => randomJson(random, depth + 1));
   if (random.chance(0.3)) return `[${items.join(', ')}]`;
-  const name = () => (random.chance(0.02) ? 'qed:invalid' : random.pick(['a', 'b', 'a.b', '\\u0061', '0']));
+  const name = () =>
+    random.chance(0.02)
+      ? 'qed:invalid'
+      : random.pick(['a', 'b', 'a.b', '\\u0061', '0', '@a', 'log', 'message']);
   return `{${items.map((item) => `"${name()}": ${item}`).join(',')}}`;
 }
 
@@ -95,7 +100,21 @@ function randomQuery(random: Random): string {
   if (random.chance(0.25))
     return `(${randomQuery(random)}${random.pick([' ', ' OR ', ' -', ' OR NOT '])}${randomQuery(random)})`;
   const [field, value] = [random.pick(FIELDS), random.pick(VALUES)];
-  const test = random.pick(['*', 'x*', '*Y', 'x*x', '*/*', 'x:1', '*:1', '>1', '>=1', '<1', '<=-20']);
+  const test = random.pick([
+    '*',
+    'x*',
+    '*Y',
+    'x*x',
+    '*/*',
+    'x:1',
+    '*:1',
+    '>1',
+    '>=1',
+    '<1',
+    '<=-20',
+    '>2026-03-01',
+    '<=2026-03-02T00:00:00Z',
+  ]);
   return random.pick([
     `"${value}"`,
     random.pick(['x*', '*y', 'x*y']),
@@ -163,7 +182,34 @@ it.each([
   ['load>0.4 load<=.5', 'load=.50', 'strict'],
   ['a>=0', 'a=. a=-. a=.e1', 'none'],
   ['a>1', 'a="b=x;a=7"', 'none'],
-  ['s3:GetObject', '{"Action":["s3:GetObject"]}', 'strict'],
+  ['s3:GetObject', '{"Action":["s3:GetObject"]}', 'none'],
+  ['s3:GetObject', 'denied s3:GetObject', 'strict'],
+  ['ms>1 ms=1.5', 'took ms=1.5.', 'strict'],
+  ['NOT mfa=true NOT mfa:*', '{"userAgent":"curl/8 mfa=true"}', 'strict'],
+  ['mfa:true', '{"request":{"body":"mfa=true"}}', 'none'],
+  ['mfa:true', String.raw`agent="curl \" mfa=true" ua=curl%20mfa%3Dtrue`, 'none'],
+  ['mfa:true', `agent='{"mfa":true}'`, 'none'],
+  ['mfa:true', JSON.stringify({ log: 'app: {"agent":"curl mfa=true"}' }), 'none'],
+  ['mfa=true', '{"mfa":false,"msg":"mfa=true"}', 'none'],
+  ['mfa=true msg.mfa=true NOT .mfa=true', '{"msg":"login mfa=true"}', 'strict'],
+  ['user.id=7 ms=3', JSON.stringify({ log: 'app: {"user":{"id":7},"msg":"ms=3"}' }), 'strict'],
+  ['acct=root res=failed uid=0', `uid=0 msg='op=PAM acct="root" res=failed'`, 'strict'],
+  ['user=root command="/bin/ls -l"', 'sudo: USER=root ; COMMAND=/bin/ls -l', 'strict'],
+  ['error:"not authorized"', 'error: Not authorized to read', 'strict'],
+  ['"Account Name"=bob', 'Subject: Account Name:\t\tbob', 'strict'],
+  ['src=10.0.0.1 a=1', 'CEF:0|x|10|src=10.0.0.1 a=1|b=2', 'strict'],
+  ['email=zoe@ex.com', 'GET /reset?email=zoe%40ex.com&x=1', 'strict'],
+  ['@user.id=7', '{"user":{"id":7}}', 'strict'],
+  ['@type=a', '{"@type":"b","type":"a"}', 'none'],
+  ['list{}.name=a _exists_:list NOT _exists_:(b OR c)', '{"list":[{"name":"a"}]}', 'strict'],
+  ['message:"failed password"', 'sshd: Failed password for root', 'search'],
+  ['message:failed', '{"reason":"failed"}', 'none'],
+  ['t:2022-01-01..2022-12-31 t<=2022-12-31 t>2022-12-30', '{"t":"2022-12-31T23:59:59Z"}', 'strict'],
+  ['t>2022-12-31 OR t<2022-12-31 OR t:{2022-12-31 TO *]', '{"t":"2022-12-31 12:00:00"}', 'none'],
+  ['t:[2001-09-09T01:46 TO "2001-09-09 03:46:40+02:00"]', '{"t":1000000000}', 'strict'],
+  ['t>=2022-03-01 t<2022-03-02', 'due t=2022-03-01.', 'strict'],
+  ['t:2025-12-10..2025-12-10', '{"t":"Dec 10 06:55:46"}', 'strict'],
+  ['t<2022-03-01', '{"t":["soon",5]}', 'none'],
   ['error: failed', 'error: failed', 'strict'],
   ['pam_unix(sshd:auth) sshd[24200]', 'sshd[24200]: pam_unix(sshd:auth): check', 'strict'],
   ['/find?q=x', 'GET /find?q=x HTTP/1.1', 'strict'],
@@ -193,6 +239,44 @@ it.each([
   ]);
 });
 
+it.each([
+  'arn:aws:iam::123456789012:user/ann',
+  'https://example.org/a?b=c',
+  'example.org/a?b=c',
+  '10.0.0.1:22',
+  '2001:db8::1',
+  'fe80::1',
+  '[::1]:22',
+  'aa:bb:cc:00:11:22',
+  '2026-03-01T06:55:00Z',
+  String.raw`C:\Windows\cmd.exe`,
+])('finds the pasted text %s in any member', (text) => {
+  const event = searched(logged(encodeUtf8(JSON.stringify({ arn: 'other', detail: `at ${text} today` }))));
+  expect(evaluateStrictly(parseQuery(text), event)).toBe(true);
+});
+
+it('lists only fields that a query finds and counts', () => {
+  const seed = testSeed();
+  const random = seededRandom(seed);
+  for (let i = 0; i < seedCount(200); i++) {
+    const payload = encodeUtf8(`{"log":${random.pick(SCALARS)},"b":${randomJson(random, 2)}}`);
+    const event = searched(logged(payload));
+    for (const [name, value] of fieldsOf({ event: payload })) {
+      const found = [
+        evaluate({ type: 'equals', field: name, value }, event),
+        event.values(name).includes(value),
+      ];
+      expect([seed, name, value, ...found]).toEqual([seed, name, value, true, true]);
+    }
+  }
+});
+
+it('gives a date rule the day of a time without a zone, although no label has it', () => {
+  const event = logged(encodeUtf8('{"b":"2026-03-01T12:00:00"}'), [DATE]);
+  expect(event.labels).toEqual(['qed:unindexed:date']);
+  expect(evaluate(parseQuery('date=2026-03-01 date:2026-03'), searched(event))).toBe(true);
+});
+
 it('finds a record despite a deep, wide or oversized member', () => {
   const record = (member: string) => encodeUtf8(`{"b":${member},"a":"x"}`);
   const truths = (payload: Uint8Array) => {
@@ -220,9 +304,19 @@ it.each([
   ['escapes', '%61'],
   ['pairs', 'a='],
   ['addresses', '1:'],
+  ['letters', 'a'],
+  ['digits', '11'],
+  ['spaces', '  '],
+  ['quotes', 'a="\\'],
+  ['short pairs', 'a=1 '],
+  ['nested lines', 'msg="'],
+  ['unfinished objects', '{"a":'],
 ])('reads a long run of %s in linear time', (_, piece) => {
-  const event = searched(logged(encodeUtf8(piece.repeat(50_000))));
-  expect(evaluate(parseQuery('b OR a:*b OR 10.0.0.0/8'), event)).toBe(false);
+  const event = searched(logged(encodeUtf8(`a=${piece.repeat(50_000)}: ab`)));
+  const before = process.cpuUsage();
+  expect(evaluate(parseQuery('b OR a:*b*1 OR a<0 OR a>2026-01-01 OR 10.0.0.0/8'), event)).toBe(false);
+  event.values('a');
+  expect(process.cpuUsage(before).user).toBeLessThan(2e6);
 });
 
 describe('time', () => {
@@ -260,10 +354,11 @@ describe('time', () => {
   it.each([
     ['{"time":1000000000}', [], [], 1_000_000_000_000],
     ['{"time":1000000000}', [DATE], [], LOGGED],
-    ['{"time":1000000000}', [], [DATE], LOGGED],
+    ['{"time":1000000000}', [], [DATE], 1_000_000_000_000],
+    ['{"time":1000000000,"b":1000000001}', [], [DATE], 1_000_000_001_000],
     ['{"time":1000000000,"b":1000000001}', [DATE], [DATE], 1_000_000_001_000],
     ['1000000000 text', [DATE], [DATE], 1_000_000_000_000],
-  ])('is detected in JSON only without a date rule: %s %j %j', (text, rules, current, time) => {
+  ])('is detected in JSON only if logged without a date rule: %s %j %j', (text, rules, current, time) => {
     expect(searched(logged(encodeUtf8(text), rules, current)).time()).toBe(time);
   });
 

@@ -1,20 +1,24 @@
 // The meaning of a query, in three-valued logic. Only true matches.
 import { compareDecimals, isDecimal } from './decimal.ts';
-import { isPathOnly, needleOf, type Needle, type SearchedEvent, type Truth } from './event.ts';
+import { aliasOf, isPathOnly, type SearchedEvent, type Truth } from './event.ts';
+import { findInLine, type Line, type Pair } from './line.ts';
 import { locateAddresses, parseNetwork } from './network.ts';
 import { termsOf, type Comparison, type FieldTerm, type Query, type Term } from './parse.ts';
 import {
-  compilePair,
-  compilePairValues,
   compilePattern,
   fits,
   locate,
+  mayHold,
+  needleOf,
   readingsOf,
+  splits,
   type Literals,
+  type Needle,
   type Pattern,
   type Range,
 } from './pattern.ts';
 import { rangeMatcher, type TimeRange } from './time.ts';
+import { lacksYear, readPeriod } from './timestamp.ts';
 
 const COMPARE: Readonly<Record<Comparison, (a: number, b: number) => boolean>> = {
   '>': (a, b) => a > b,
@@ -29,16 +33,18 @@ export interface TermTest {
   readonly accepts: (value: string) => boolean;
   /** Where a value matches as it is written. Empty if the term applies only to whole values. */
   readonly locate: (value: string, matchesMax: number) => readonly Range[];
-  /** Every accepted value, and every text with such a pair, contains this. */
+  /** Every accepted value contains this. */
   readonly needle: Needle;
-  /** Set for a field term: finds it as `name=value` in a text. */
-  readonly pair?: Pick<TermTest, 'accepts' | 'locate' | 'needle'>;
+  /** Tests the values that a line has for the term's field. Unset for words and for `.path`. */
+  readonly inLine?: (line: Line) => boolean;
+  /** True of a value that `accepts` cannot decide, because the log time supplies its year. */
+  readonly needsLogTime?: (value: string) => boolean;
 }
 
 type TextTerm = Exclude<Term, { type: 'label' }>;
 
 const [tests, strictTests] = [new WeakMap<Term, TermTest>(), new WeakMap<Term, TermTest>()];
-const exactTerms = new WeakMap<Term, FieldTerm>();
+const [exactTerms, aliasTerms] = [new WeakMap<Term, FieldTerm>(), new WeakMap<Term, FieldTerm>()];
 
 /** Compiled once per term object. */
 export function testOf(term: TextTerm, isStrict = false): TermTest {
@@ -46,7 +52,8 @@ export function testOf(term: TextTerm, isStrict = false): TermTest {
   let test = cache.get(term);
   if (!test) {
     test = compileValue(term, isStrict);
-    if ('field' in term && !isPathOnly(term.field)) test = { ...test, pair: pairOf(term, test, isStrict) };
+    if ('field' in term && !isPathOnly(term.field))
+      test = { ...test, inLine: lineTest(term, test, isStrict) };
     cache.set(term, test);
   }
   return test;
@@ -67,6 +74,8 @@ function compileValue(term: TextTerm, isStrict: boolean): TermTest {
         (value) => isDecimal(value) && COMPARE[term.operator](compareDecimals(value, term.number), 0),
         [],
       );
+    case 'time':
+      return { ...wholeTest(timeTest(term, NaN), []), needsLogTime: lacksYear };
     case 'address':
     case 'network': {
       const network = parseNetwork(term.range)!;
@@ -81,14 +90,41 @@ function compileValue(term: TextTerm, isStrict: boolean): TermTest {
   }
 }
 
-function pairOf(term: FieldTerm, { accepts }: TermTest, isStrict: boolean): TermTest {
-  const { field } = term;
-  if ('value' in term) {
-    const unit = isStrict || term.type === 'equals' ? 'identifier' : 'word';
-    return patternTest(compilePair(field, term.value, unit), [field, term.value]);
-  }
-  const valuesIn = compilePairValues(field);
-  return wholeTest((text) => readingsOf(text).some((reading) => valuesIn(reading).some(accepts)), [field]);
+/** All of a day is `<=` that day, and none of it is `>`. */
+function timeTest({ operator, time }: Extract<Term, { type: 'time' }>, logTime: number): TermTest['accepts'] {
+  const [first, last] = readPeriod(time)!;
+  const bound = operator === '<=' || operator === '>' ? last : first;
+  return (value) => COMPARE[operator](readPeriod(value, logTime)?.[0] ?? NaN, bound);
+}
+
+function lineTest(
+  term: FieldTerm,
+  { accepts, needle }: TermTest,
+  isStrict: boolean,
+): (line: Line) => boolean {
+  const acceptsPair = 'value' in term ? pairTest(term, isStrict) : () => false;
+  return (line) =>
+    mayHold(line.text, needle) &&
+    findInLine(line, term.field).some(({ value, pair }) => accepts(value) || (pair && acceptsPair(pair)));
+}
+
+/**
+ * A pair may be URL-encoded. Without quotes its end is also uncertain, so a longer value matches if
+ * the line continues with it, as in `error: not authorized`.
+ */
+function pairTest(
+  { type, value }: Extract<Term, { value: string }>,
+  isStrict: boolean,
+): (pair: Pair) => boolean {
+  const isExact = type === 'equals';
+  const pattern = compilePattern([value], 'value');
+  return ({ value: written, isQuoted, text, start }) => {
+    if (isExact && readingsOf(written).includes(value)) return true;
+    if (isQuoted || value.length <= written.length) return false;
+    const end = start + value.length;
+    const continues = isExact ? text.startsWith(value, start) : fits(pattern, text.slice(start, end));
+    return continues && !splits(isExact || isStrict ? 'identifier' : 'word', text, end);
+  };
 }
 
 function wholeTest(accepts: TermTest['accepts'], literals: Literals): TermTest {
@@ -147,7 +183,16 @@ function resolve(term: FieldTerm, event: SearchedEvent): FieldTerm {
   return exactTerms.get(term)!;
 }
 
-function fieldTruth(written: FieldTerm, event: SearchedEvent, isStrict: boolean): Truth {
+function fieldTruth(term: FieldTerm, event: SearchedEvent, isStrict: boolean): Truth {
+  const truth = truthAsNamed(term, event, isStrict);
+  const field = aliasOf(term.field);
+  if (truth === true || field === undefined) return truth;
+  if (!aliasTerms.has(term)) aliasTerms.set(term, { ...term, field });
+  const byAlias = truthAsNamed(aliasTerms.get(term)!, event, isStrict);
+  return byAlias === false || event.valuesAsNamed(term.field).length > 0 ? truth : byAlias;
+}
+
+function truthAsNamed(written: FieldTerm, event: SearchedEvent, isStrict: boolean): Truth {
   const term = resolve(written, event);
   const { field } = term;
   const usesLabels = !isPathOnly(field);
@@ -155,10 +200,11 @@ function fieldTruth(written: FieldTerm, event: SearchedEvent, isStrict: boolean)
   const isCovered = usesLabels && event.isCovered(field);
   // The planner relies on this: only its labels decide an exact term on a covered event.
   if (isLabelled === true || (isCovered && term.type === 'equals')) return isLabelled;
-  const { accepts, needle, pair } = testOf(term, isStrict);
-  if (event.values(field, needle).some(accepts)) return true;
-  if (pair && !isCovered && event.mayContain(pair.needle) && event.values(field).length === 0)
-    if (event.texts().some(pair.accepts)) return true;
+  const { accepts, needle, inLine } = testOf(term, isStrict);
+  const values = event.ownValues(field, needle);
+  const needsYear = term.type === 'time' && values.some(lacksYear);
+  if (values.some(needsYear ? timeTest(term, event.data.time) : accepts)) return true;
+  if (inLine && values.length === 0 && event.linesFor(field, needle).some(inLine)) return true;
   const knowsLabels = term.type === 'equals' ? isLabelled === false : !usesLabels || event.hasLabelNames();
   return falseIf(knowsLabels && event.isWhole());
 }
@@ -167,7 +213,8 @@ function fieldTruth(written: FieldTerm, event: SearchedEvent, isStrict: boolean)
 export function decisiveLabels(query: Query): string[] {
   const labels = termsOf(query).flatMap((term) => {
     if (term.type === 'label') return [term.label];
-    return 'value' in term && !isPathOnly(term.field) ? [`${term.field}:${term.value}`] : [];
+    if (!('value' in term) || isPathOnly(term.field)) return [];
+    return [term.field, aliasOf(term.field) ?? term.field].map((field) => `${field}:${term.value}`);
   });
   return [...new Set(labels)];
 }

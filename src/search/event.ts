@@ -2,7 +2,7 @@
 import { equalBytes } from '../crypto/encoding.ts';
 import { KIND, kindOfChainName } from '../protocol/entry-kinds.ts';
 import { type LabelLink } from '../protocol/header.ts';
-import { labelsOfValue, unindexedLabel, UNPARSED_LABEL } from '../protocol/label-rules/derive.ts';
+import { unindexedLabel, UNPARSED_LABEL } from '../protocol/label-rules/derive.ts';
 import { pointerTokens, type LabelRule } from '../protocol/label-rules/rule.ts';
 import { labelsOf, type VerifiedEvent } from '../protocol/proofs/payloads.ts';
 import {
@@ -13,15 +13,14 @@ import {
   valuesAtPath,
   type JsonDocument,
 } from './document.ts';
-import { compilePattern, fits, isPlain, readingsOf, type Literals, type Pattern } from './pattern.ts';
+import { linesOf, mayHaveInLines, valuesInLine, type Line } from './line.ts';
+import { fits, isPlain, mayHold, readingsOf, type Needle } from './pattern.ts';
 import { readTimestamp, timeOfMembers, timeOfText } from './timestamp.ts';
 
 /** Date rules of this name define the event time of JSON payloads. */
 export const DATE_RULE = 'date';
 /** The members that ingestion adds to a record that it could not keep whole. */
 const PARTIAL = /qed:(?:truncated|invalid)/;
-/** Includes the characters that JSON can write with a two-character escape. */
-const ESCAPABLE = /["\\/\p{Cc}]/u;
 
 /** Undefined is unknown. */
 export type Truth = boolean | undefined;
@@ -59,14 +58,46 @@ export function isPathOnly(field: string): boolean {
   return field.startsWith('.');
 }
 
-/** Text that a payload must contain to be worth parsing. */
-export interface Needle {
-  readonly pattern: Pattern;
-  readonly isEscapable: boolean;
+/** What `@name` means in an event that has no such field. Undefined for other names. */
+export function aliasOf(field: string): string | undefined {
+  return /^@[^@.]/.test(field) ? field.slice(1) : undefined;
 }
 
-export function needleOf(literals: Literals): Needle {
-  return { pattern: compilePattern(literals, 'character'), isEscapable: ESCAPABLE.test(literals.join('')) };
+/**
+ * The values that a rule gives its field for one scalar. A date rule reads more formats here than
+ * for labels. Events with those carry `qed:unindexed`, so the planner reads them.
+ */
+export function valuesOfRule(rule: LabelRule, text: string): readonly string[] {
+  if (rule.type === 'value') return [text];
+  const time = readTimestamp(text);
+  if (time === undefined) return [];
+  const day = new Date(time).toISOString().slice(0, 10);
+  return [day.slice(0, 7), day];
+}
+
+/** The time that the payload of a client event states. `nodes` is empty if it is not JSON. */
+export function statedTime(
+  source: string,
+  nodes: JsonDocument,
+  { rules, current }: Pick<EventContext, 'rules' | 'current'>,
+  logTime: number,
+): number | undefined {
+  // Under any rule, text carries `qed:unparsed`, so the planner reads it.
+  if (nodes.length === 0) return timeOfText(source, logTime);
+  const dateRules = (rules === current ? rules : [...rules, ...current]).filter(isDateRule);
+  for (const position of dateRules.flatMap((rule) => select(nodes, rule)).sort((a, b) => a - b)) {
+    const time = readTimestamp(nodes[position]!.text!, logTime);
+    if (time !== undefined) return time;
+  }
+  // The planner skips an event that was logged under a date rule by its labels, which know no
+  // other member.
+  return hasDateRule(rules) ? undefined : timeOfMembers(nodes, logTime);
+}
+
+function select(nodes: JsonDocument, rule: LabelRule): number[] {
+  let tokens = tokensOf.get(rule);
+  if (!tokens) tokensOf.set(rule, (tokens = pointerTokens(rule.pointer)));
+  return selectPointer(nodes, tokens);
 }
 
 export class SearchedEvent {
@@ -75,6 +106,7 @@ export class SearchedEvent {
   #decoded: string | undefined;
   #parsed: JsonDocument | undefined;
   #texts: readonly string[] | undefined;
+  #lines: readonly Line[] | undefined;
   #isPlain: boolean | undefined;
   #readings: string | undefined;
   #stated: number | undefined;
@@ -147,8 +179,32 @@ export class SearchedEvent {
     return (this.#texts ??= textsOf(this.#source(), this.#nodes()));
   }
 
-  /** The distinct known values of a field. May omit those without `needle`. */
-  values(field: string, needle?: Needle): readonly string[] {
+  /** The distinct known values of a field: its own, or else those in lines, or else its alias's. */
+  values(field: string): readonly string[] {
+    const alias = aliasOf(field);
+    const values = this.valuesAsNamed(field);
+    return values.length > 0 || alias === undefined ? values : this.valuesAsNamed(alias);
+  }
+
+  /** The same without the alias. */
+  valuesAsNamed(field: string): readonly string[] {
+    const own = this.ownValues(field);
+    if (own.length > 0) return own;
+    return [...new Set(this.linesFor(field).flatMap((line) => valuesInLine(line, field)))];
+  }
+
+  /** The lines that stand in for a field without own values. May omit those without `needle`. */
+  linesFor(field: string, needle?: Needle): readonly Line[] {
+    if (!this.data.payload || isPathOnly(field)) return [];
+    const source = this.#source();
+    if (needle && !mayHold(source, needle)) return [];
+    if (!mayHaveInLines(source, field) || this.isCovered(field)) return [];
+    this.#lines ??= linesOf(source, this.#nodes());
+    return this.#lines.length > 0 && this.ownValues(field).length === 0 ? this.#lines : [];
+  }
+
+  /** The distinct values from labels, rules and members. May omit those without `needle`. */
+  ownValues(field: string, needle?: Needle): readonly string[] {
     // A date rule yields the UTC day, which the payload need not contain.
     const isAbsent =
       needle && !this.mayContain(needle) && this.#rulesNamed(field).every(({ type }) => type === 'value');
@@ -193,17 +249,7 @@ export class SearchedEvent {
   #readTime(): number | undefined {
     const { kind, time: logTime } = this.data;
     if (kind !== KIND.client) return undefined;
-    const nodes = this.#nodes();
-    // Under any rule, text carries `qed:unparsed`, so the planner reads it.
-    if (nodes.length === 0) return timeOfText(this.#source(), logTime);
-    const rules = this.#rulesNamed(DATE_RULE).filter(isDateRule);
-    // Beside a rule, other members would date events that the planner skips by their labels.
-    if (rules.length === 0) return timeOfMembers(nodes, logTime);
-    for (const position of rules.flatMap((rule) => this.#select(rule)).sort((a, b) => a - b)) {
-      const time = readTimestamp(nodes[position]!.text!, logTime);
-      if (time !== undefined) return time;
-    }
-    return undefined;
+    return statedTime(this.#source(), this.#nodes(), this.#context, logTime);
   }
 
   #payloadValues(field: string): string[] {
@@ -211,21 +257,13 @@ export class SearchedEvent {
     if (isPathOnly(field)) return valuesAtPath(nodes, field.slice(1));
     const values = this.#context.rules.some(({ name }) => name === field) ? [] : valuesAtPath(nodes, field);
     for (const rule of this.#rulesNamed(field))
-      for (const position of this.#select(rule))
-        for (const label of labelsOfValue(rule, nodes[position]!.text!) ?? [])
-          values.push(label.slice(field.length + 1));
+      for (const position of select(nodes, rule)) values.push(...valuesOfRule(rule, nodes[position]!.text!));
     return values;
   }
 
   #rulesNamed(field: string): Rules {
     const { rules, current } = this.#context;
     return (rules === current ? rules : [...rules, ...current]).filter(({ name }) => name === field);
-  }
-
-  #select(rule: LabelRule): number[] {
-    let tokens = tokensOf.get(rule);
-    if (!tokens) tokensOf.set(rule, (tokens = pointerTokens(rule.pointer)));
-    return selectPointer(this.#nodes(), tokens);
   }
 
   #source(): string {

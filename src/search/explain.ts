@@ -1,6 +1,6 @@
 // What a search relies on, and advice on long scans.
 // Across tenants, there is no single rule history.
-import { isPathOnly } from './event.ts';
+import { aliasOf, isPathOnly } from './event.ts';
 import { termsOf, type Query } from './parse.ts';
 import { indexedTerms, type PlanRequest } from './plan.ts';
 import { rulesAt, type RuleHistory } from './rule-history.ts';
@@ -10,10 +10,11 @@ import { isByEventTime } from './time.ts';
 export function describeRules(query: Query, history: RuleHistory): readonly string[] {
   return termsOf(query).flatMap((term) => {
     if (!('field' in term)) return [];
-    const isInForce = rulesAt(history, Infinity).some(({ name }) => name === term.field);
+    const field = aliasOf(term.field) ?? term.field;
+    const isInForce = rulesAt(history, Infinity).some(({ name }) => name === field);
     const exact = term.type === 'equals' || (term.type === 'contains' && isInForce) ? ', exact' : '';
-    const pointers = pointersOf(term.field, history);
-    return pointers.length > 0 ? `${term.field} = ${pointers.join(' or ')}${exact}` : [];
+    const pointers = pointersOf(field, history);
+    return pointers.length > 0 ? `${field} = ${pointers.join(' or ')}${exact}` : [];
   });
 }
 

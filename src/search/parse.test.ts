@@ -6,6 +6,7 @@ import {
   PATTERN_CHARS_MAX,
   QUERY_CHARS_MAX,
   type Query,
+  type QueryError,
 } from './parse.ts';
 import { addFilter, fieldTerm, formatQuery } from './print.ts';
 
@@ -25,6 +26,8 @@ it.each([
   ['a:in(b, c) d:!=e', 'a IN (b, c) d!=e'],
   ['a:[1 TO 2] OR b:{-1 to *] OR c:[* TO 2.5}', '(a>=1 a<=2) OR b>-1 OR c<2.5'],
   ['a:1,b c:../1 d IN (1,2)', 'a:"1,b" c:"../1" (d=1 OR d=2)'],
+  ['a:2022-01-01.. OR b:..2022-01-01T10:00:00.5Z', 'a>=2022-01-01 OR b<="2022-01-01T10:00:00.5Z"'],
+  ['arn:arn:aws:s3 db:2001:db8::1', '"arn":"arn:aws:s3" "db":"2001:db8::1"'],
   ['a ::1', 'a "::1"'],
   ['"a*b"', 'a*b'],
 ])('reads %s as %s', (text, same) => {
@@ -74,7 +77,11 @@ it.each([
   'a <‸> 1',
   '‸a*:b',
   'label:‸a*',
-  '‸_exists_:a',
+  '_exists_:‸a*',
+  'a:‸2022-01..2022-03',
+  'a:‸2022-01-01..now',
+  'a:‸[1 TO 2022-01-01]',
+  'a>‸2022-02-30',
   'a‸\\',
 ])('rejects %s at the caret', (text) => {
   expect(() => parseQuery(text.replace('‸', ''))).toThrow(
@@ -121,7 +128,7 @@ it('prints any query so that it is parsed back', () => {
       { type: 'not', operand: { type: 'pattern', field, literals } },
       { type: 'contains', field, value: text(2) },
       { type: 'label', label: field },
-      parseQuery('a>=1 OR (::/0 b:10.0.0.0/8)'),
+      parseQuery('a>=1 OR (::/0 b:10.0.0.0/8 c<"2022-01-01 10:00+02" "arn":aws:s3)'),
     ];
     const query: Query = { type: 'and', operands };
     expect([seed, parseQuery(formatQuery(query))]).toEqual([seed, query]);
@@ -131,4 +138,45 @@ it('prints any query so that it is parsed back', () => {
 it('applies a filter to the whole query', () => {
   expect(addFilter('a OR b', 'c', 'd e', true)).toBe('(a OR b) -c="d e"');
   expect(addFilter('', 'c', 'd')).toBe('c=d');
+});
+
+function refusalOf(text: string): QueryError {
+  try {
+    parseQuery(text);
+  } catch (error) {
+    return error as QueryError;
+  }
+  throw new Error(`${text} was accepted`);
+}
+
+it.each([
+  ['x port:22,2222', "'x port IN (22, 2222)'"],
+  ['port:1..1024 x', "'port:[1 TO 1024] x'"],
+  ["user IN ('a b', 'c')", `'user IN ("a b", "c")'`],
+  ['a:(b, "c d")', `'a IN (b, "c d")'`],
+  ['items[0].id=1 x', "'items.id=1 x'"],
+  ['name=~"^(Get|List).*"', "'name:(Get* OR List*)'"],
+  ['/fail.*root/', "'*fail*root*'"],
+  ['a=b|c', "'a=(b OR c)'"],
+  ['{app="web",env="prod"} |= "a" != "b" | json | c="d"', `'app="web" env="prod" "a" NOT "b" c="d"'`],
+  ['a OR b | where c>1', "'(a OR b) c>1'"],
+  ['x earliest=-1h | stats count by user | head 5', "'x' --since 1h --count-by user -n 5"],
+  ['@timestamp>now-7d AND x', "'x' --since 7d"],
+  ['isnull(a) b <> 1', "'NOT a:* b != 1'"],
+  ['"it\'s', String.raw`'"it'\''s"'`],
+  ['rm --force', `'rm "--force"'`],
+  ['a | stats avg(b)', undefined],
+  [String.raw`a:/\d+/`, undefined],
+])('corrects %s to %s', (text, corrected) => {
+  expect(refusalOf(text).hintFor('cli').split('Try: ')[1]).toBe(corrected);
+});
+
+it.each([
+  ['http', 'since=2h'],
+  ['sdk', "since: '2h'"],
+  ['explorer', 'the time range starting at 2h'],
+] as const)('names options as the interface %s has them', (where, option) => {
+  const hint = refusalOf('denied _time:2h').hintFor(where);
+  expect(hint).toContain(`Use ${option}, with the query: denied`);
+  expect(hint).not.toContain('--');
 });

@@ -1,10 +1,14 @@
 // Parses a query into plain data. Syntax of other query languages is accepted where it has one
 // evident meaning. The rest is an error, because reading it as text would give a verified answer
 // to a different question.
-import { QedError } from '../base/errors.ts';
+import { correct } from './correct.ts';
 import { isDecimal } from './decimal.ts';
 import { parseNetwork } from './network.ts';
 import { type Literals } from './pattern.ts';
+import { QueryError, type Advice } from './query-error.ts';
+import { readPeriod } from './timestamp.ts';
+
+export { QueryError };
 
 export const QUERY_CHARS_MAX = 8_192;
 export const NESTING_MAX = 32;
@@ -28,7 +32,9 @@ export type FieldTerm =
       readonly field: string;
       readonly operator: Comparison;
       readonly number: string;
-    };
+    }
+  /** Compares with a UTC day or a timestamp, as it was written. */
+  | { readonly type: 'time'; readonly field: string; readonly operator: Comparison; readonly time: string };
 
 export type Term =
   | FieldTerm
@@ -44,16 +50,6 @@ export type Query =
   | { readonly type: 'or'; readonly operands: readonly Query[] }
   | { readonly type: 'not'; readonly operand: Query };
 
-export class QueryError extends QedError {
-  /** An index into the query. The message counts from 1. */
-  readonly position: number;
-
-  constructor(position: number, cause: string, hint: string) {
-    super('option-malformed', `invalid query at position ${position + 1}: ${cause}`, { hint });
-    this.position = position;
-  }
-}
-
 const EVERYTHING: Query = { type: 'and', operands: [] };
 const [AND, OR] = [/and(?![^\s()])|&&/iy, /or(?![^\s()])|\|\|/iy];
 const NOT = /not(?![^\s()])|-(?![\s-])|!(?![=~])/iy;
@@ -62,14 +58,30 @@ const QUOTED = /"(?:[^"\\]|\\.)*"/sy;
 const COMPARISON = /[<>]=?/y;
 const OPERATOR = /\s*(?::=|==?|:?!=|[<>]=?)|:|\s+:(?!:)/y;
 const LIST = /(?:\s+(?:not\s+)?in\s*|:in)\(/iy;
-/** Lucene's range of numbers. A brace excludes its bound, and a star omits it. */
-const INTERVAL = /([[{])\s*([^\s\]}]+)\s+TO\s+([^\s\]}]+)\s*([\]}])/iy;
+/** Lucene's range. A brace excludes its bound, and a star omits it. */
+const INTERVAL = /([[{])\s*("[^"]*"|[^\s\]}]+)\s+TO\s+("[^"]*"|[^\s\]}]+)\s*([\]}])/iy;
+/** Anything that starts like a date, so that an invalid one is refused instead of read as text. */
+const DATE = String.raw`(?:"\d{4}-\d[^"]*"|\d{4}-\d(?:[\w:+-]|\.\d)*)`;
+const DATE_RANGE = new RegExp(String.raw`(${DATE})\.\.("[^"]*"|[^\s),&|]*)|\*?\.\.(${DATE})`, 'y');
 /** What ends a word outside its brackets, depending on where it stands. */
 const END_OF_VALUE = /[\s")]|&&|\|\||\\?$/y;
 const END_OF_NAME = new RegExp(`${END_OF_VALUE.source}|[:=<>]|!=`, 'y');
 const END_OF_ITEM = new RegExp(`${END_OF_VALUE.source}|,`, 'y');
-/** An IPv6 address or range, which would otherwise be split at its first colon. */
-const IPV6 = /(?:::[\da-f:.]+|[\da-f]{0,4}:[\da-f]{0,4}:[\da-f:.]*\/\d+)(?![^\s)])/iy;
+/** The start of pasted text that cannot be meant as a field, although it has a colon or `=`. */
+const PASTED = new RegExp(
+  [
+    String.raw`arn:(?:aws[\w-]*|\*):|urn:(?!urn:)[\w-]+:|mailto:[^\s"]+@`,
+    // A URL, with or without its scheme and host, and a Windows path.
+    String.raw`(?:jdbc:)?[a-z][a-z\d+]*://|[\w.-]*/[^\s"=:?]*\?|[a-z]:\\[\w$\\]`,
+    // An IPv4 address and its port, a time, a MAC address, and some forms of IPv6.
+    String.raw`(?:\d+(?:\.\d+){3}|localhost):[\d*]|(?:\d{4}-\d\d-\d\dT)?\d\d?:\d\d`,
+    String.raw`(?:[\da-f]{2}:){5}[\da-f]{2}(?![^\s)])|\[[\da-f:.]+\]:\d`,
+    String.raw`(?:::[\da-f:.]+|[\da-f]{0,4}:[\da-f]{0,4}:[\da-f:.]*/\d+)(?![^\s)])`,
+    // Other IPv6 addresses in use start with a digit, or with fc00 to ffff.
+    String.raw`(?:\d[\da-f]{0,3}|f[c-f][\da-f]{2}):[\da-f]{0,4}:[\da-f:.*]*(?![^\s)%])`,
+  ].join('|'),
+  'iy',
+);
 const SPACED_REGEX = /\/[^\s/"]+(?:\s+[^\s/"]+)+\/(?![^\s)])/y;
 const NUMERAL = String.raw`-?\d+(?:\.\d+)*`;
 /** Other languages write a list as 22,2222 and a range as 1..1024. */
@@ -77,15 +89,18 @@ const NUMBER_LIST = new RegExp(`^(?:${NUMERAL},)+(?:${NUMERAL})?$`);
 const NUMBER_RANGE = new RegExp(String.raw`^(?=.*\d)(?:${NUMERAL})?\.{2,3}(?:${NUMERAL})?$`);
 
 const QUOTE_HINT = 'To search for the text itself, put it in double quotes.';
-const TIME_HINT = 'For times, use since and until, as in --since 1h.';
+const TIME_HINT: Advice = (spell) => `Select recent events outside the query, with ${spell('since', '1h')}.`;
+const BOUND_HINT: Advice = (spell) =>
+  `Compare as in status>=400, created<2026-03-01T12:00:00Z or size:[1 TO 9]. For an age, use ${spell('since', '1h')}.`;
 const REGEX_HINT = 'There are no regular expressions. Use * and OR, as in fail* OR denied.';
 const LIST_HINT = 'Write alternatives as name IN (a, b).';
 const RANGE_HINT = 'Write a range as size>=1 size<=9, and a path without array indexes.';
-const PIPE_HINT = 'There are no pipes: write |= "a" != "b" | json | c="d" as "a" NOT "b" c=d.';
-const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
+const PIPE_HINT: Advice = (spell) =>
+  `There are no pipes. Put filters side by side, and count with ${spell('countBy', 'NAME')}.`;
+const UNSUPPORTED: readonly (readonly [RegExp, Advice])[] = [
   [/^\/(?=.*(?:\.[*+]|[|[($^]|\\[dsw]).*\/$)|\[\w-\w|[~^]/, REGEX_HINT],
-  [/\|/, `${PIPE_HINT} Count with --count or --count-by.`],
-  [/[{}]/, `Write name=value without braces, and choose a tenant with --tenant. ${PIPE_HINT}`],
+  [/\|/, PIPE_HINT],
+  [/[{}]/, 'Write name=value without braces.'],
   [/^(?:in|any|contains_any)\(|[[(](?=[^\])]*,)/i, LIST_HINT],
   [
     /^(?:i|re|seq|exact|exists|range|\w+_range|contains\w*|count|like|match|regexp?|cidrmatch|is(?:not)?null|term|case)\(/i,
@@ -98,16 +113,15 @@ const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
   [/^'/, 'Single quotes do not form a phrase.'],
 ];
 /** Names with a meaning in other languages. In quotes, they are ordinary fields. */
-const RESERVED = new Map([
-  ['_exists_', 'Write name:* instead.'],
-  ...['earliest', 'latest', '_time'].map((name) => [name, TIME_HINT] as const),
-]);
+const TIME_NAMES = ['earliest', 'latest', '_time'];
 
 /** The left side of a term, which a group or list applies to each of its values. */
 interface Subject {
   /** Undefined for `label`. */
   readonly field: string | undefined;
   readonly isExact: boolean;
+  /** True after `_exists_:`, whose values name fields. */
+  readonly isExistence?: boolean;
 }
 
 interface Token {
@@ -126,7 +140,34 @@ export function parseQuery(text: string): Query {
     );
   const surrogate = text.search(/\p{Cs}/u);
   if (surrogate >= 0) throw new QueryError(surrogate, 'it is not valid Unicode', 'Remove this character.');
-  return text.trim() === '' ? EVERYTHING : new Parser(text).query();
+  const query = tryParse(text);
+  if (!(query instanceof QueryError)) return query;
+  throw query.withCorrection(
+    correct(text, (other) => {
+      const result = tryParse(other);
+      return result instanceof QueryError ? result.position : undefined;
+    }),
+  );
+}
+
+function tryParse(text: string): Query | QueryError {
+  try {
+    return text.trim() === '' ? EVERYTHING : new Parser(text).query();
+  } catch (error) {
+    if (error instanceof QueryError) return error;
+    throw error;
+  }
+}
+
+/** True if a term that starts like this is read as text, and not as a field. */
+export function isPasted(term: string): boolean {
+  PASTED.lastIndex = 0;
+  return PASTED.test(term);
+}
+
+/** The term `field:*`. */
+export function anyValue(field: string): FieldTerm {
+  return { type: 'pattern', field, literals: ['', ''] };
 }
 
 class Parser {
@@ -189,7 +230,9 @@ class Parser {
 
   #term(depth: number): Query {
     if (this.#take(/\*(?![^\s)])/y)) return EVERYTHING;
-    const token = this.#token(this.#sees(IPV6) ? END_OF_VALUE : END_OF_NAME);
+    if (this.#take(/_exists_[:=]/y))
+      return this.#operand(depth, { field: undefined, isExact: true, isExistence: true });
+    const token = this.#token(this.#sees(PASTED) ? END_OF_VALUE : END_OF_NAME);
     const list = this.#take(LIST);
     if (list) return negateIf(/not/i.test(list), this.#list({ field: fieldOf(token), isExact: true }));
     const written = this.#take(OPERATOR);
@@ -204,28 +247,26 @@ class Parser {
     else if (written !== '=' && this.#take(SPACE) && [AND, OR, NOT].some((next) => this.#sees(next)))
       if (!this.#sees(/-\d/y)) throw missingValue(this.#at);
     if (/^[a-z]:\\\*/i.test(this.#text.slice(token.start))) throw ambiguousStar(this.#at);
-    const term = this.#sees(/\(/y)
-      ? this.#operand(depth, subject)
-      : (this.#interval(subject) ?? this.#value(subject, END_OF_VALUE));
+    const term = this.#sees(/\(/y) ? this.#operand(depth, subject) : this.#value(subject, END_OF_VALUE);
     return negateIf(operator.endsWith('!='), term);
   }
 
-  #interval({ field }: Subject): Query | undefined {
+  #interval(field: string): Query | undefined {
     const start = this.#at;
-    if (field === undefined || !this.#take(INTERVAL)) return undefined;
-    INTERVAL.lastIndex = start;
-    const [, open, low, high, close] = INTERVAL.exec(this.#text)!;
+    const dates = this.#groups(DATE_RANGE);
+    const parts = dates ? ['[', dates[0], dates[1] ?? dates[2], ']'] : this.#groups(INTERVAL);
+    if (!parts) return undefined;
+    const [open, low = '', high = '', close] = parts;
     const bounds = [
-      { operator: open === '[' ? '>=' : '>', number: low! },
-      { operator: close === ']' ? '<=' : '<', number: high! },
+      [open === '[' ? '>=' : '>', low],
+      [close === ']' ? '<=' : '<', high],
     ] as const;
-    const given = bounds.filter(({ number }) => number !== '*');
-    if (given.length === 0 || !given.every(({ number }) => isDecimal(number)))
-      throw new QueryError(start, 'expected a range of numbers', `Write size:[1 TO 9]. ${TIME_HINT}`);
-    return join(
-      'and',
-      given.map((bound) => ({ type: 'compare', field, ...bound })),
-    );
+    const terms = bounds
+      .filter(([, bound]) => bound !== '*' && bound !== '')
+      .map(([operator, bound]) => comparisonOf(field, operator, bound));
+    if (terms.every((term) => term !== undefined) && new Set(terms.map(({ type }) => type)).size === 1)
+      return join('and', terms);
+    throw new QueryError(start, 'expected a range of numbers or of dates', BOUND_HINT);
   }
 
   #list(subject: Subject): Query {
@@ -239,17 +280,20 @@ class Parser {
     return join('or', operands);
   }
 
-  #value({ field, isExact }: Subject, end: RegExp): Term {
+  #value({ field, isExact, isExistence }: Subject, end: RegExp): Query {
+    if (isExistence) return anyValue(fieldOf(this.#token(end)) ?? 'label');
     if (field === undefined) return { type: 'label', label: nameOf(this.#token(end), 'label') };
     const operator = this.#take(COMPARISON) as Comparison | '';
     if (operator) {
       this.#take(SPACE);
       const start = this.#at;
-      const number = this.#take(/[^\s),&|]+/y).replace(/^"(.*)"$/, '$1');
-      if (isDecimal(number)) return { type: 'compare', field, operator, number };
-      const hint = `Compare as in status>=400. ${TIME_HINT} ${QUOTE_HINT}`;
-      throw new QueryError(start, `expected a number after ${operator}`, hint);
+      const bound = this.#take(QUOTED) || this.#take(/(?:\d{4}-\d\d-\d\d (?=\d\d:\d\d))?[^\s),&|]+/y);
+      const term = comparisonOf(field, operator, bound);
+      if (term) return term;
+      throw new QueryError(start, `expected a number or a date after ${operator}`, BOUND_HINT);
     }
+    const interval = this.#interval(field);
+    if (interval) return interval;
     const token = this.#token(end);
     if (!token.isQuoted) refuseNumbers(token);
     if (isRange(token)) return { type: 'network', field, range: this.#charge(token).raw };
@@ -275,7 +319,7 @@ class Parser {
         throw unsupported(this.#at - 1, char, RANGE_HINT);
     }
     const raw = this.#text.slice(start, this.#at);
-    const masked = raw.replace(/\\[^\p{L}\d]/gu, (escape) => '_'.repeat(escape.length));
+    const masked = raw.replace(/\\[^\p{L}\d]|(?<=[\w}])\{\}/gu, (escape) => '_'.repeat(escape.length));
     for (const [syntax, hint] of UNSUPPORTED) {
       const found = syntax.exec(masked);
       if (found) throw unsupported(start + found.index, found[0], hint);
@@ -301,6 +345,14 @@ class Parser {
     return token.test(this.#text);
   }
 
+  /** Takes the token, and returns its groups. Undefined if it is not next. */
+  #groups(token: RegExp): readonly (string | undefined)[] | undefined {
+    token.lastIndex = this.#at;
+    const found = token.exec(this.#text);
+    if (found) this.#at = token.lastIndex;
+    return found?.slice(1);
+  }
+
   /** Returns the empty string if the token is not next. */
   #take(token: RegExp): string {
     const start = this.#at;
@@ -317,8 +369,19 @@ function negateIf(isNegated: boolean, operand: Query): Query {
   return isNegated ? { type: 'not', operand } : operand;
 }
 
-function unsupported(position: number, syntax: string, hint: string): QueryError {
-  return new QueryError(position, `${syntax} is not supported here`, `${hint} ${QUOTE_HINT}`);
+/** Undefined unless the bound is a number or a date. */
+function comparisonOf(field: string, operator: Comparison, written: string): FieldTerm | undefined {
+  const bound = written.replace(/^"(.*)"$/, '$1');
+  if (isDecimal(bound)) return { type: 'compare', field, operator, number: bound };
+  return readPeriod(bound) && { type: 'time', field, operator, time: bound };
+}
+
+function unsupported(position: number, syntax: string, advice: Advice, otherwise = QUOTE_HINT): QueryError {
+  return new QueryError(
+    position,
+    `${syntax} is not supported here`,
+    (spell) => `${typeof advice === 'string' ? advice : advice(spell)} ${otherwise}`,
+  );
 }
 
 function missingValue(position: number): QueryError {
@@ -354,12 +417,12 @@ function fieldOf(token: Token): string | undefined {
   const { start, raw, isQuoted } = token;
   if (!isQuoted) {
     if (raw === 'label') return undefined;
-    const hint = RESERVED.get(raw);
-    if (hint) throw new QueryError(start, `${raw} is not supported`, `${hint} For a field, write "${raw}".`);
+    if (TIME_NAMES.includes(raw)) throw unsupported(start, raw, TIME_HINT, `For a field, write "${raw}".`);
     const index = /^\[|(?<!\\)\[(?:\d{0,2}\]|\*|[^\]]*\][.[])/.exec(raw);
     if (index) throw unsupported(start + index.index, '[', RANGE_HINT);
   }
-  const name = nameOf(token, 'field name');
+  // Splunk marks an array with {}, but a path traverses arrays anyway.
+  const name = nameOf(isQuoted ? token : { ...token, raw: raw.replace(/(?<!\\)\{\}/g, '') }, 'field name');
   if (name.length <= FIELD_CHARS_MAX) return name;
   throw new QueryError(start, `a field name exceeds ${FIELD_CHARS_MAX} characters`, QUOTE_HINT);
 }

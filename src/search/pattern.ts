@@ -41,9 +41,8 @@ const CONNECTORS = String.raw`(?:[-.+@%]|['’](?!s\b)|\\(?=u[\da-f]{4})|${GROUP
 const INSIDE_IDENTIFIER = new RegExp(`(?<=${WORD_CHAR}${CONNECTORS})(?=${CONNECTORS}${WORD_CHAR})`, 'iuy');
 const CONTEXT_CHARS_MAX = 100;
 const OCCURRENCES_MAX = 1_000;
-/** Between a name and its value in text, which may be JSON after a prefix or inside a string. */
-const SEPARATOR = String.raw`(?:=| = |"?:[ \t]{0,8}(?![ \t]))`;
-const PAIR_VALUE = /"([^"]*)|'([^']*)|[^\s"',;&)\]}]+/y;
+/** Includes the characters that JSON or a quoted value can write with a two-character escape. */
+const ESCAPABLE = /["'\\/\p{Cc}]/u;
 const ESCAPES = /(?:%[\da-fA-F]{2})+|\\u[\da-fA-F]{4}/g;
 /** NFC changes no character below U+0300. */
 const HAS_OTHER_READING = /%[\da-fA-F]{2}|\\u|[\u0300-\uffff]/;
@@ -99,31 +98,23 @@ export function compilePattern(literals: Literals, unit: Unit): Pattern {
   };
 }
 
-/** Matches `name=value` and its like in text. As an identifier, a quoted value must be whole. */
-export function compilePair(name: string, value: string, unit: 'word' | 'identifier'): Pattern {
-  const text = sourceOf(value);
-  const quoted = unit === 'word' ? `["']${text}` : `"${text}"|'${text}'`;
-  const source = `${sourceOf(name)}${SEPARATOR}(?:${quoted}${value === '' ? '' : `|${text}`})`;
-  return { parts: [partOf(source, unit, unit)] };
+/** Text that a payload must contain to be worth parsing. */
+export interface Needle {
+  readonly pattern: Pattern;
+  readonly isEscapable: boolean;
 }
 
-/** Returns a function that lists the values that follow this name in a text. */
-export function compilePairValues(name: string): (text: string) => readonly string[] {
-  const key = partOf(sourceOf(name) + SEPARATOR, 'word', 'character');
-  return (text) => {
-    const values: string[] = [];
-    // Continuing after each value keeps the cost linear.
-    for (let at = 0, found; (found = find(key, text, at));) {
-      PAIR_VALUE.lastIndex = found[1];
-      const value = PAIR_VALUE.exec(text);
-      if (value) values.push(value[1] ?? value[2] ?? value[0]);
-      at = found[1] + (value?.[0].length ?? 0);
-    }
-    return values;
-  };
+export function needleOf(literals: Literals): Needle {
+  return { pattern: compilePattern(literals, 'character'), isEscapable: ESCAPABLE.test(literals.join('')) };
 }
 
-function splits(unit: Unit, text: string, at: number): boolean {
+/** False if the text lacks the needle, however often it is unescaped. */
+export function mayHold(text: string, { pattern, isEscapable }: Needle): boolean {
+  return fits(pattern, text) || !isPlain(text) || (isEscapable && text.includes('\\'));
+}
+
+/** True if this position is inside a unit. */
+export function splits(unit: Unit, text: string, at: number): boolean {
   if (unit === 'character' || at === 0 || at === text.length) return false;
   if (unit === 'value') return true;
   const inside = unit === 'word' ? INSIDE_WORD : INSIDE_IDENTIFIER;

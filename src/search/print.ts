@@ -1,6 +1,6 @@
 // Writes queries as text that is parsed back to the same meaning.
 import { parseNetwork } from './network.ts';
-import { parseQuery, type Query } from './parse.ts';
+import { isPasted, parseQuery, type Query } from './parse.ts';
 import { type Literals } from './pattern.ts';
 
 const KEYWORD = /^(?:and|or|not|in)$/i;
@@ -25,14 +25,21 @@ export function formatQuery(query: Query): string {
     case 'equals':
       return `${formatName(query.field)}=${formatLiterals([query.value], PLAIN_VALUE)}`;
     case 'contains':
-      return `${formatName(query.field)}:${formatLiterals([query.value], PLAIN_VALUE)}`;
+      return withColon(query.field, formatLiterals([query.value], PLAIN_VALUE));
     case 'pattern':
-      return `${formatName(query.field)}:${formatLiterals(query.literals, PLAIN_VALUE)}`;
+      return withColon(query.field, formatLiterals(query.literals, PLAIN_VALUE));
     case 'network':
-      return `${formatName(query.field)}:${query.range}`;
+      return withColon(query.field, query.range);
     case 'compare':
       return `${formatName(query.field)}${query.operator}${query.number}`;
+    case 'time':
+      return `${formatName(query.field)}${query.operator}${formatLiterals([query.time], PLAIN_VALUE)}`;
   }
+}
+
+function withColon(field: string, value: string): string {
+  const term = `${formatName(field)}:${value}`;
+  return isPasted(term) ? `${phraseOf([field])}:${value}` : term;
 }
 
 function formatOperand(query: Query): string {

@@ -41,6 +41,7 @@ const FORMS: readonly ((text: string) => Sample)[] = [
   (text) => ({ payload: `{"${text}":1}`, labels: [] }),
   (text) => ({ payload: `<13>host app: a=${text} b=1`, labels: [] }),
   (text) => ({ payload: JSON.stringify({ a: `["\\n${text}"]` }), labels: [] }),
+  (text) => ({ payload: JSON.stringify({ log: `app: {"msg":"a='${text}'"}` }), labels: [] }),
   (text) => ({ payload: '{}', labels: [`a:${text}`] }),
 ];
 const TERMS = [
@@ -53,6 +54,10 @@ const TERMS = [
     '10.0.0.0/8',
     'day=2026-03-02',
     'day:*-03-02',
+    '@day=2026-03-02',
+    '@a=ok',
+    'message:ok',
+    'a>=2026-03-02',
     '-ok',
     'ok OR a>1',
     'ok OR as',
@@ -135,7 +140,8 @@ it.each([
   ['PARTIAL.test(text)', 'false'],
   [String.raw`(?!\p{M})`, ''],
   [String.raw`[\w.-]+`, String.raw`[\w./-]+`],
-  ['&& mayBeDate(term.field)', '&& false'],
+  ['&& mayBeDate(', '&& false && mayBeDate('],
+  [".replace(/^@/, '')", ''],
   ["'not') return []", "'not') return clausesOf(query.operand, mayBeDate)"],
   ["query.type === 'and'", 'true'],
   [
@@ -184,7 +190,10 @@ it('changes neither the result of a random query nor the counts of its near miss
       });
       const counts = nearMisses
         .tally()
-        .alternatives.filter(({ kind, added, removed }) => kind !== 'unknown-field' && added + removed > 0)
+        .alternatives.filter(
+          ({ kind, added, removed }) =>
+            kind !== 'unknown-field' && kind !== 'two-values' && added + removed > 0,
+        )
         .map((one) => `${one.query} +${one.added} -${one.removed}`);
       return { seed, query, truths, counts: counts.sort() };
     });

@@ -65,12 +65,14 @@ function best(clauses: Sieve): Sieve {
 /** The name of a field is no needle: it may be a rule's, or misspelled, which a note reports. */
 function needlesOf(term: Term, mayBeDate: (field: string) => boolean): readonly string[] {
   const literals = literalsOf(term);
-  if ('field' in term && DATE_PART.test(literals.join('')) && mayBeDate(term.field)) return [];
+  // `@name` can stand for the rule `name`.
+  if ('field' in term && DATE_PART.test(literals.join('')) && mayBeDate(term.field.replace(/^@/, '')))
+    return [];
   const runs = literals.flatMap((literal) => literal.match(RUNS) ?? []);
   return runs.map((run) => run.slice(0, NEEDLE_CHARS_MAX).toLowerCase());
 }
 
-/** Numbers and addresses have none, because they can be written in many ways. */
+/** Numbers, times and addresses have none, because they can be written in many ways. */
 function literalsOf(term: Term): readonly string[] {
   if ('literals' in term) return term.literals;
   if ('value' in term) return [term.value];

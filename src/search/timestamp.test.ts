@@ -47,6 +47,8 @@ it.each([
   ['{"created_at":1000000000,"@timestamp":1000000001}', 1_000_000_001_000],
   ['{"time":12.5,"timestamp":"0001-01-01T00:00:00Z","ts":1000000002}', 1_000_000_002_000],
   ['{"timeUnixNano":"0","observedTimeUnixNano":"1000000003000000000"}', 1_000_000_003_000],
+  ['{"CreationTime":"2001-09-09T01:46:40"}', 1_000_000_000_000],
+  ['{"id":{"time":"2001-09-09T01:46:40.780Z"}}', 1_000_000_000_780],
   ['{"user":{"created_at":1000000000},"expires":1000000000}', undefined],
 ])('takes the first readable usual member of %s', (json, time) => {
   expect(timeOfMembers(parseDocument(json), LOGGED)).toBe(time);

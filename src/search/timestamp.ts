@@ -3,8 +3,8 @@
 import { parseTimestamp } from '../protocol/label-rules/derive.ts';
 import { selectPointer, type JsonDocument } from './document.ts';
 
-/** Top-level members, in order of preference. */
-const TIME_MEMBERS = [
+/** The members that usually hold an event's time, as reference tokens, in order of preference. */
+export const TIME_POINTERS: readonly (readonly string[])[] = [
   '@timestamp',
   'timestamp',
   'time',
@@ -17,11 +17,30 @@ const TIME_MEMBERS = [
   'ts',
   'date',
   'created_at',
-] as const;
+  'CreationTime', // Microsoft 365
+  'id/time', // Google Workspace
+  'activityDateTime', // Entra ID
+  'createdDateTime',
+  'eventTimestamp', // Azure
+  'TimeGenerated',
+  'TimeCreated', // Windows
+  'UtcTime',
+  'EventTime',
+  'EventDate', // Salesforce
+  'date_create', // Slack
+  '__REALTIME_TIMESTAMP', // journald
+  '_time',
+  'Timestamp',
+  'event_time',
+  'occurred_at',
+  'createdAt',
+].map((pointer) => pointer.split('/'));
+const TIME_MEMBERS = new Set<string | number>(TIME_POINTERS.map(([name]) => name!));
 
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
+const DAY_MS = 86_400_000;
 /** Allows for the writer's time zone and clock. */
-const SYSLOG_LEAD_MS = 2 * 86_400_000;
+const SYSLOG_LEAD_MS = 2 * DAY_MS;
 const LEAP_YEAR_GAP_MAX = 8;
 /** A timestamp is looked for only this far into a text. */
 const HEAD_CHARS = 1_024;
@@ -45,9 +64,22 @@ const IN_TEXT = [
   new RegExp(String.raw`^.*?\[${COMMON_LOG}\]`),
 ];
 
-/** Undefined unless the whole value is a timestamp. `logTime` supplies a missing year. */
-export function readTimestamp(value: string, logTime: number): number | undefined {
+/** Undefined unless the value is a timestamp. `logTime` supplies a missing year, unless NaN. */
+export function readTimestamp(value: string, logTime = NaN): number | undefined {
   return firstTime(AS_VALUE, value, logTime);
+}
+
+/** True of a syslog time, whose year depends on the log time. */
+export function lacksYear(value: string): boolean {
+  return AS_VALUE.at(-1)!.test(value);
+}
+
+/** The first and last millisecond of a UTC day, or of a timestamp, whose seconds are optional. */
+export function readPeriod(text: string, logTime = NaN): readonly [first: number, last: number] | undefined {
+  const isDay = /^\d{4}-\d\d-\d\d$/.test(text);
+  const full = isDay ? `${text}T00:00:00` : text.replace(/^[\d-]{10}[Tt ]\d\d:\d\d(?!:)/, '$&:00');
+  const time = readTimestamp(full, logTime);
+  return time === undefined ? undefined : [time, isDay ? time + DAY_MS - 1 : time];
 }
 
 /** The time at the start of a text, or in the brackets of a web server's line. */
@@ -57,8 +89,11 @@ export function timeOfText(text: string, logTime: number): number | undefined {
 
 /** The first readable one of the usual members. */
 export function timeOfMembers(nodes: JsonDocument, logTime: number): number | undefined {
-  for (const name of TIME_MEMBERS)
-    for (const position of selectPointer(nodes, [name])) {
+  const present: (string | number)[] = [];
+  for (let i = 1; i < nodes.length; i = nodes[i]!.end)
+    if (TIME_MEMBERS.has(nodes[i]!.key)) present.push(nodes[i]!.key);
+  for (const tokens of TIME_POINTERS)
+    for (const position of present.includes(tokens[0]!) ? selectPointer(nodes, tokens) : []) {
       const time = readTimestamp(nodes[position]!.text!, logTime);
       // Programs write 1970 or the year 1 for a time that is not set.
       if (time !== undefined && time > 0) return time;

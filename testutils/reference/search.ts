@@ -24,6 +24,15 @@ export function referenceTruth(query: Query, event: ReferenceEvent): number {
 }
 
 function termTruth(term: Term, event: ReferenceEvent): number {
+  const truth = truthAsNamed(term, event);
+  if (!('field' in term) || !usesAlias(term.field, event)) return truth;
+  return Math.max(truth, truthAsNamed({ ...term, field: term.field.slice(1) }, event));
+}
+
+const usesAlias = (field: string, event: ReferenceEvent) =>
+  /^@[^@.]/.test(field) && valuesAsNamed(field, event).length === 0;
+
+function truthAsNamed(term: Term, event: ReferenceEvent): number {
   const { labels, given, payload, hasNames } = event;
   if (term.type === 'label') return Number(labels.includes(term.label));
   const miss = !payload || isPartial(treeOf(payload)) ? 0.5 : 0;
@@ -34,19 +43,27 @@ function termTruth(term: Term, event: ReferenceEvent): number {
   }
   const { field } = term;
   if (term.type === 'contains' && named(event.current, field).length > 0)
-    return termTruth({ ...term, type: 'equals' }, event);
-  const values = referenceValues(field, event);
+    return truthAsNamed({ ...term, type: 'equals' }, event);
+  const values = valuesAsNamed(field, event);
   const usesLabels = !field.startsWith('.');
   if (values.some((value) => accepts(term, value))) return 1;
   if (usesLabels && 'value' in term && labels.includes(`${field}:${term.value}`)) return 1;
-  const mayBeText = usesLabels && values.length === 0 && !isCovered(field, event);
-  if (mayBeText && texts.flatMap(readings).some((text) => hasPair(term, text))) return 1;
+  if ('value' in term && inLines(field, event).some((found) => isOtherFormOfPair(term, found))) return 1;
   if (term.type === 'equals') return isCovered(field, event) ? 0 : miss;
   return usesLabels && !hasNames && labels.length > 0 ? 0.5 : miss;
 }
 
 function accepts(term: Exclude<Term, { type: 'label' }>, value: string): boolean {
   if (term.type === 'equals') return value === term.value;
+  if (term.type === 'time') {
+    // A day is compared with the day of the value.
+    const [time, bound] = [value, term.time].map((one) =>
+      isoTime(one)?.slice(0, term.time.length === 10 ? 10 : 24),
+    );
+    return (
+      time !== undefined && term.operator.includes('<=>'[Number(time >= bound!) + Number(time > bound!)]!)
+    );
+  }
   if (term.type === 'compare') {
     const sign = /^[\d.eE+-]+$/.test(value) ? Math.sign(Number(value) - Number(term.number)) : NaN;
     return term.operator.includes('<=>'[sign + 1] ?? 'no number');
@@ -95,26 +112,101 @@ function splitsIdentifier(text: string, at: number): boolean {
   return [before.at(-1), after[0]].every((char) => char === '_' || isLetter(char));
 }
 
-function hasPair(term: Extract<Term, { field: string }>, text: string): boolean {
-  const splits = term.type === 'equals' ? splitsIdentifier : splitsWord;
-  const name = fold(term.field);
-  let valueEnd = 0;
-  return positions(text).some((start) => {
-    if (start < valueEnd || splits(text, start) || !text.startsWith(name, start)) return false;
-    const separator = /^(?:=| = |"?:[ \t]{0,8})/.exec(text.slice(start + name.length));
-    if (!separator) return false;
-    const at = start + name.length + separator[0].length;
-    if (!('value' in term)) {
-      const [whole = '', ...forms] = /^(?:"([^"]*)|'([^']*)|([^\s"',;&)\]}]+))/.exec(text.slice(at)) ?? [];
-      valueEnd = at + whole.length;
-      return forms.some((value?: string) => value !== undefined && accepts(term, value));
-    }
-    const value = fold(term.value);
-    const quoted = ['"', "'"].map((mark) => mark + value + (term.type === 'equals' ? mark : ''));
-    return [...quoted, value].some(
-      (form) => form !== '' && text.startsWith(form, at) && !splits(text, at + form.length),
-    );
+/** Omits the formats other than ISO 8601 and Unix time, which have their own test. */
+function isoTime(text: string): string | undefined {
+  if (/^[1-9]\d{9}(?:\d{3})?$/.test(text)) return new Date(Number(text.padEnd(13, '0'))).toISOString();
+  const [, day, clock = '00:00:00', zone = 'Z'] =
+    /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d:\d\d(?:[.,]\d+)?)(Z|[+-]\d\d:\d\d)?)?$/.exec(text) ?? [];
+  const full = `${day}T${clock.replace(',', '.')}${zone}`;
+  return monthAndDay(full)[0] && new Date(full).toISOString();
+}
+
+interface Found {
+  readonly value: string;
+  /** For a pair: the text before its separator. */
+  readonly before?: string;
+  /** For a pair without quotes: the text from its value on. */
+  readonly rest?: string;
+}
+
+const LINE_MEMBERS = ['message', 'msg', 'log', 'body'];
+
+function linesOf(root: Value): (readonly [member: string, text: string])[] {
+  if (typeof root === 'string') return [['message', root]];
+  return LINE_MEMBERS.flatMap((member) => select(root, [member]).map((text) => [member, text] as const));
+}
+
+function inLines(field: string, event: ReferenceEvent): Found[] {
+  if (
+    !event.payload ||
+    field.startsWith('.') ||
+    isCovered(field, event) ||
+    ownValues(field, event).length > 0
+  )
+    return [];
+  return linesOf(treeOf(event.payload)).flatMap(([member, text]) => {
+    const found = byName([text], field);
+    if (field === member) return [{ value: text }, ...found];
+    return found.length === 0 && field.startsWith(`${member}.`)
+      ? byName([text], field.slice(member.length + 1))
+      : found;
   });
+}
+
+function byName(lines: readonly string[], name: string, levels = 3): Found[] {
+  const parts = lines.map(splitLine);
+  const pairs = parts.flatMap((part) => part.pairs);
+  const nameOf = ({ before }: Found) => /[\p{L}\p{M}\p{Nd}_.@-]*$/u.exec(before!)![0].replace(/^[.-]+/, '');
+  const found = [
+    ...pairs.filter((pair) => fold(nameOf(pair)) === fold(name)),
+    ...parts.flatMap(({ json }) => atPath(json, name)).map((value) => ({ value })),
+  ];
+  if (found.length > 0 || levels === 1) return found;
+  const inner = [
+    ...pairs
+      .filter((pair) => pair.rest === undefined && LINE_MEMBERS.includes(nameOf(pair)))
+      .map(({ value }) => value),
+    ...parts.flatMap(({ json }) => linesOf(json)).map(([, text]) => text),
+  ];
+  return byName(inner, name, levels - 1);
+}
+
+/** Omits the limit on overlapping pairs. */
+function splitLine(text: string): { readonly pairs: Found[]; readonly json: Value } {
+  const start = text.search(/^\s*\[\s*[{"]|\{\s*"/);
+  const end = text.lastIndexOf(text[start] === '{' ? '}' : ']') + 1;
+  const pairs: Found[] = [];
+  let json: Value = null;
+  for (let at = 0; at < text.length;) {
+    const tree = at === start ? treeOf(Buffer.from(text.slice(start, end))) : '';
+    if (typeof tree !== 'string') [json, at] = [tree, end];
+    const before = text.slice(0, at);
+    const separator = /\S$/.test(before) ? /^(?:=| = |"?:(?!\/\/|\\)[ \t]{0,8})/.exec(text.slice(at)) : null;
+    at += separator?.[0].length ?? 1;
+    if (!separator || at === start) continue;
+    const quoted = /^(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')/s.exec(text.slice(at))?.[0];
+    at += quoted?.length ?? Number(/["']/.test(text.charAt(at)));
+    const rest = text.slice(at);
+    const [word] = rest.split(/[\s"',;&)\]}]|\|[\w.-]+=/);
+    if (quoted) pairs.push({ before, value: quoted.slice(1, -1).replace(/\\(["'\\])/g, '$1') });
+    else if (word) pairs.push({ before, value: word.replace(/([^.:])[.:]$/, '$1'), rest });
+  }
+  return { pairs, json };
+}
+
+/** True if the term has the value of a pair decoded, or with more of its line. */
+function isOtherFormOfPair(
+  term: Extract<Term, { value: string }>,
+  { value, before, rest = '' }: Found,
+): boolean {
+  const { length } = term.value;
+  if (term.type === 'contains')
+    return (
+      length > value.length && rest.toLowerCase().startsWith(fold(term.value)) && !splitsWord(rest, length)
+    );
+  const decoded = [value, decode(value), decode(decode(value))].map((one) => one.normalize());
+  if (before !== undefined && decoded.includes(term.value)) return true;
+  return length > value.length && rest.startsWith(term.value) && !splitsIdentifier(rest, length);
 }
 
 /** Omits addresses that are joined to other text, which have their own test. */
@@ -129,6 +221,14 @@ function hasAddress(range: string, text: string): boolean {
 }
 
 export function referenceValues(field: string, event: ReferenceEvent): string[] {
+  return valuesAsNamed(usesAlias(field, event) ? field.slice(1) : field, event);
+}
+
+function valuesAsNamed(field: string, event: ReferenceEvent): string[] {
+  return [...ownValues(field, event), ...inLines(field, event).map(({ value }) => value)];
+}
+
+function ownValues(field: string, event: ReferenceEvent): string[] {
   const root = event.payload ? treeOf(event.payload) : null;
   if (field.startsWith('.')) return atPath(root, field.slice(1));
   const labels = event.labels.filter((label) => event.hasNames && label.startsWith(`${field}:`));
@@ -136,7 +236,11 @@ export function referenceValues(field: string, event: ReferenceEvent): string[] 
     ...labels.map((label) => label.slice(field.length + 1)),
     ...named([...event.rules, ...event.current], field).flatMap(({ pointer, type }) => {
       const values = select(root, pointer.split('/').slice(1));
-      return type === 'date' ? values.flatMap(monthAndDay).filter((day) => day !== undefined) : values;
+      if (type === 'value') return values;
+      const times = values
+        .filter((value) => !/^\d+-\d+-\d+$/.test(value))
+        .map((value) => isoTime(value) ?? value);
+      return times.flatMap(monthAndDay).filter((day) => day !== undefined);
     }),
     ...(named(event.rules, field).length === 0 ? atPath(root, field) : []),
   ];

@@ -2,11 +2,13 @@
 // parsed from the text that its note suggests and evaluated by the same matcher, so the two agree.
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { evaluate, matcher } from '../evaluate.ts';
-import { isPathOnly, needleOf, type Needle, type SearchedEvent, type Truth } from '../event.ts';
-import { mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../parse.ts';
+import { aliasOf, isPathOnly, type SearchedEvent, type Truth } from '../event.ts';
+import { anyValue, mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../parse.ts';
+import { needleOf, type Needle } from '../pattern.ts';
 import { type PlanRequest } from '../plan.ts';
 import { formatQuery } from '../print.ts';
-import { ALTERNATIVES_MAX, keyOf, type Alternative, type Tally } from './note.ts';
+import { ALTERNATIVES_MAX, keyOf, type Alternative, type NoteKind, type Tally } from './note.ts';
+import { eitherValue, renameField, requiringField } from './rewrites.ts';
 import { similarFields } from './similar-fields.ts';
 import { spelledAs, variantsOf, type Variant, type Variants } from './variants.ts';
 
@@ -17,13 +19,15 @@ const FIELDS_MAX = 4;
 const SIMILAR_MAX = 16;
 /** Looking for similar fields parses each payload, which a long scan otherwise avoids. */
 const PROBED_EVENTS_MAX = 10_000;
+/** The events that these count need not pass the sieve. */
+const LACK_NEEDLES: readonly NoteKind[] = ['unknown-field', 'two-values'];
 
 interface Counter {
   readonly alternative: Alternative;
   readonly matches: (event: SearchedEvent) => Truth;
   readonly isWitness: ((event: SearchedEvent) => boolean) | undefined;
   /** Set if it might match an earlier event, such as an erased one by its labels. */
-  readonly isPartial: boolean;
+  isPartial: boolean;
   added: number;
   removed: number;
   holders: number;
@@ -52,6 +56,8 @@ export class NearMisses {
   readonly #counters = new Map<string, Counter>();
   readonly #terms: WatchedTerm[] = [];
   readonly #unknown = new Map<string, UnknownField>();
+  /** The alternatives that replace more than one term. */
+  readonly #rewrites: Counter[] = [];
   readonly #byLogTime: Counter | undefined;
   #readable = 0;
   #unreadable = 0;
@@ -65,13 +71,13 @@ export class NearMisses {
       this.#watch(term, isNegated);
       return term;
     });
+    this.#addRewrites();
     const terms = termsOf(request.query).filter((term) => 'field' in term);
-    // An address or a time such as 10.0.0.1:22 is not meant as a field.
-    const fields = new Set(terms.map(({ field }) => field).filter((field) => !/^\d/.test(field)));
+    const fields = new Set(terms.map(({ field }) => field));
     for (const field of [...fields].slice(0, FIELDS_MAX))
       this.#unknown.set(field, {
         terms: [anyValue(field), ...terms.filter((term) => term.field === field)],
-        needle: needleOf(field.split('.').slice(-1)),
+        needle: needleOf((aliasOf(field) ?? field).split('.').slice(-1)),
         findSimilar: similarFields(pathOf(field)),
         similar: new Map(),
       });
@@ -98,6 +104,10 @@ export class NearMisses {
       if (watched.mayDiffer(event)) this.#countVariants(watched, event, isMatch);
     for (const [field, unknown] of this.#unknown)
       if (this.#hasField(field, unknown, event, isMatch)) this.#forget(field);
+    for (const counter of this.#rewrites)
+      if (counter.alternative.isNarrower && !isMatch) continue;
+      else if (counter.holders < PROBED_EVENTS_MAX) count(counter, event, isMatch);
+      else counter.isPartial = true;
     const { since = -Infinity, until = Infinity } = this.#request.bounds;
     const { time, kind, payload } = event.data;
     if (this.#byLogTime && !isMatch && time >= since && time <= until) count(this.#byLogTime, event, false);
@@ -120,10 +130,36 @@ export class NearMisses {
           added,
           removed,
           holders,
-          isPartial: isPartial || (this.#isSampled && alternative.kind === 'unknown-field'),
+          isPartial: isPartial || (this.#isSampled && LACK_NEEDLES.includes(alternative.kind)),
         }),
       ),
     };
+  }
+
+  #addRewrites(): void {
+    const counters = [
+      ...eitherValue(this.#request.query)
+        .slice(0, FIELDS_MAX)
+        .map(({ field, part, query }) =>
+          this.#add(
+            { kind: 'two-values', query: formatQuery(query), field, subject: field, isFallback: true },
+            (event) => evaluate(part, event) === true,
+          ),
+        ),
+      ...requiringField(this.#request.query)
+        .slice(0, FIELDS_MAX)
+        .map(({ field, query }) => {
+          const subject = `have no ${JSON.stringify(field)} at all`;
+          return this.#add({
+            kind: 'missing-field',
+            query: formatQuery(query),
+            field,
+            subject,
+            isNarrower: true,
+          });
+        }),
+    ];
+    this.#rewrites.push(...counters.filter((counter) => counter !== undefined));
   }
 
   #watch(term: Term, isNegated: boolean): void {
@@ -183,9 +219,7 @@ export class NearMisses {
   }
 
   #counterForField(field: string, name: string): Counter | undefined {
-    const renamed = mapTerms(this.#request.query, (term) =>
-      'field' in term && term.field === field ? { ...term, field: name } : term,
-    );
+    const renamed = renameField(this.#request.query, field, name);
     const presence = anyValue(name);
     return this.#add(
       { kind: 'unknown-field', query: formatQuery(renamed), field, subject: name },
@@ -215,13 +249,13 @@ export class NearMisses {
   }
 }
 
-const anyValue = (field: string): Term => ({ type: 'pattern', field, literals: ['', ''] });
 const pathOf = (field: string): string => (isPathOnly(field) ? field.slice(1) : field);
 
 function mayHaveField(event: SearchedEvent, field: string, needle: Needle): boolean {
   const { payload, labels = [] } = event.data;
   return (
     !payload ||
+    field === 'message' ||
     event.hasRule(field) ||
     event.mayContain(needle) ||
     labels.some((label) => label.startsWith(`${field}:`))
@@ -230,6 +264,8 @@ function mayHaveField(event: SearchedEvent, field: string, needle: Needle): bool
 
 function count(counter: Counter, event: SearchedEvent, isMatch: boolean): void {
   if ((counter.matches(event) === true) !== isMatch) counter[isMatch ? 'removed' : 'added']++;
+  // These notes are only about the events whose result changes.
+  else if (counter.alternative.kind === 'in-line' || counter.alternative.kind === 'literal') return;
   if (counter.isWitness?.(event) ?? true) counter.holders++;
 }
 

@@ -1,7 +1,17 @@
 // Notes report what nearly matched among the events that a search has read. Each one has a count
 // and the query that changes the result by that count. They never change a verdict.
 
-export type NoteKind = 'longer' | 'case' | 'shadowed' | 'inexact' | 'dated-outside' | 'unknown-field';
+export type NoteKind =
+  | 'longer'
+  | 'case'
+  | 'shadowed'
+  | 'inexact'
+  | 'dated-outside'
+  | 'unknown-field'
+  | 'literal'
+  | 'in-line'
+  | 'missing-field'
+  | 'two-values';
 
 export interface Note {
   readonly kind: NoteKind;
@@ -21,7 +31,7 @@ export interface Note {
 
 /** Another reading of the question. */
 export interface Alternative extends Pick<Note, 'kind' | 'query' | 'time'> {
-  /** Completes "3 more events". For `unknown-field`, the name of the similar field. */
+  /** Completes "3 more events". For `unknown-field`, `in-line` and `two-values`, a field. */
   readonly subject: string;
   /** The field of the term that it replaces. */
   readonly field?: string;
@@ -73,10 +83,13 @@ export const EMPTY_TALLY: Tally = {
 export const ALTERNATIVES_MAX = 128;
 
 /** Rows show these, but they are in neither the labels nor the payload. */
-const NOT_FIELDS = new Map([
+export const NOT_FIELDS = new Map([
   ['tenant', 'select a tenant as the scope, as with --tenant'],
   ['writer', 'filter a CSV export by its column "writer"'],
 ]);
+
+export const twoValuesMessage = (field: string): string =>
+  `the query requires several values of ${JSON.stringify(field)} in one event; for any of them`;
 
 export const keyOf = ({ kind, query }: Alternative): string => `${kind} ${query ?? ''}`;
 
@@ -114,15 +127,23 @@ export function notesOf(tally: Tally, coverage: Coverage): readonly Note[] {
   const fields = tally.readable > 0 ? tally.unknownFields : [];
   return [
     ...fields.map((field) => fieldNote(nobody, field, alternatives, isPartial)),
-    ...alternatives.filter((one) => isWorthNoting(one, alternatives)).map(nearMissNote),
+    ...alternatives.filter((one) => isWorthNoting(one, alternatives, fields)).map(nearMissNote),
   ];
 }
 
 const countOf = ({ isNarrower, added, removed }: CountedAlternative): number =>
   isNarrower ? removed : added;
 
-function isWorthNoting(counted: CountedAlternative, all: readonly CountedAlternative[]): boolean {
+function isWorthNoting(
+  counted: CountedAlternative,
+  all: readonly CountedAlternative[],
+  unknownFields: readonly string[],
+): boolean {
   const { kind, field, holders, isFallback } = counted;
+  // The note on the unknown field already explains the result.
+  if ((kind === 'missing-field' || kind === 'two-values') && unknownFields.includes(field!)) return false;
+  // The sieve and the index skip the events that have only one of the values.
+  if (kind === 'two-values' && counted.isPartial) return holders === 0;
   const isBetter = (one: CountedAlternative) =>
     one.kind === 'case' && one.field === field && countOf(one) === countOf(counted);
   return (
@@ -134,7 +155,16 @@ function isWorthNoting(counted: CountedAlternative, all: readonly CountedAlterna
 }
 
 function nearMissNote(counted: CountedAlternative): Note {
-  const { subject, isNarrower, isPartial } = counted;
+  const { kind, subject, isNarrower, isPartial, holders } = counted;
+  if (kind === 'two-values') return noteOf(counted, twoValuesMessage(subject));
+  if (kind === 'in-line') {
+    const events = `${isPartial ? 'at least ' : ''}${holders} JSON ${holders === 1 ? 'event' : 'events'}`;
+    const effect = `${isNarrower ? 'selected' : 'excluded'} ${events}`;
+    return noteOf(
+      counted,
+      `${JSON.stringify(subject)} in the text of a message ${effect}; to read only JSON members`,
+    );
+  }
   const count = countOf(counted);
   const predicate = count === 1 ? subject.replace(/^\w+/, singular) : subject;
   const message = isNarrower

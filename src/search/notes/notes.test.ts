@@ -6,6 +6,7 @@ import { SearchedEvent } from '../event.ts';
 import { parseQuery } from '../parse.ts';
 import { NearMisses } from './near-misses.ts';
 import { ALTERNATIVES_MAX, mergeTallies, notesOf, type Tally } from './note.ts';
+import { queryNotes } from './query-notes.ts';
 
 type Payload = object | string | undefined;
 
@@ -101,6 +102,54 @@ it.each([
   expect(linesOf(text, LOG, ACTION)).toEqual([]);
 });
 
+it.each([
+  [
+    'mfa=true',
+    [
+      '"mfa" in the text of a message selected 1 JSON event; to read only JSON members: .mfa=true',
+      '1 more event contains "mfa=true" as text, not as a field: mfa=true OR "mfa=true"',
+    ],
+  ],
+  [
+    'user:* -mfa:t*',
+    ['"mfa" in the text of a message excluded 1 JSON event; to read only JSON members: user:* NOT .mfa:t*'],
+  ],
+  [
+    's3:Get',
+    [
+      'no event has the field "s3"',
+      '1 more event contains "s3:Get" as text, not as a field: s3:Get OR "s3:Get"',
+    ],
+  ],
+  ['user!=ann', ['1 of the matches has no "user" at all; without it: NOT user=ann user:*']],
+  [
+    'user=ann user=bob',
+    ['the query requires several values of "user" in one event; for any of them: user=ann OR user=bob'],
+  ],
+  ['role=a role=b', []],
+])('says what decided %s', (text, lines) => {
+  const payloads = [
+    { user: 'ann', mfa: true, role: ['a', 'b'] },
+    { user: 'bob', msg: 'mfa=true', role: 'a' },
+    { user: 'eve', agent: 'curl mfa=true s3:Get' },
+    'mfa=true',
+  ];
+  expect(linesOf(text, payloads)).toEqual(lines);
+});
+
+it.each([
+  ['userName=ann', [['unknown-field', 'user.userName=ann']]],
+  ['s3:Get x', [['unknown-field', '"s3:Get" x']]],
+  ['size>1', [['unknown-field', undefined]]],
+  ['a=1 x a=2', [['two-values', '(a=1 OR a=2) x']]],
+  ['user:ann @a=1 .a=1', []],
+])('notes from field names alone for %s', (text, expected) => {
+  const names = ['a', 'user.userName'];
+  const notes = queryNotes(parseQuery(text), { names, isComplete: true, hasMatches: false });
+  expect(notes.map(({ kind, query }) => [kind, query])).toEqual(expected);
+  expect(queryNotes(parseQuery(text), { names, isComplete: false, hasMatches: true })).toEqual([]);
+});
+
 it('does not say that a rule shadows the path that it reads', () => {
   const rules = [{ name: 'action', pointer: '/action', type: 'value' }] as const;
   expect(linesOf('action:repo', LOG, rules)).toEqual([expect.stringContaining('somewhere in')]);
@@ -147,6 +196,7 @@ function randomEvent(random: Random): SearchedEvent {
   const payload = random.pick([
     undefined,
     `${name}=${value} done`,
+    { [random.pick(['msg', 'agent'])]: `${name}=${value}` },
     { [name]: value, [random.pick(NAMES)]: random.pick(VALUES) },
     { [name]: value, note: 'é\u0301' },
     { who: [{ [name]: value }], 'qed:truncated': random.pick([true, undefined]) },
@@ -187,5 +237,7 @@ it(`counts what each suggested query changes, also in parts (QED_SEED=${seed})`,
       if (!isPartial) exactKinds.add(kind);
     }
   }
-  expect([...exactKinds].sort()).toEqual(['case', 'inexact', 'longer', 'shadowed', 'unknown-field']);
+  expect([...exactKinds]).toEqual(
+    expect.arrayContaining(['case', 'in-line', 'inexact', 'literal', 'longer', 'shadowed', 'unknown-field']),
+  );
 });

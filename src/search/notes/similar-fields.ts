@@ -1,28 +1,30 @@
 // Finds the fields of an event that a user may have meant by a name that no event has.
 import { type SearchedEvent } from '../event.ts';
+import { fieldsOfLine, linesOf } from '../line.ts';
 
 const PATH_CHARS_MAX = 200;
 /** Shorter names differ from too many others by one edit. */
 const TYPO_CHARS_MIN = 4;
 /** Allows for one edit and a few separators. */
 const LENGTH_DIFFERENCE_MAX = 4;
-/** The names in a text such as `user=ann`, to which a field term falls back. */
-const NAME_IN_TEXT = /(?<![\w.@-])[a-z_@][\w.@-]*(?=[=:])/gi;
 
 const lastPart = (name: string): string => name.slice(name.lastIndexOf('.') + 1);
 const normalize = (name: string): string => name.toLowerCase().replace(/[._@ -]/g, '');
 
-/** The result includes `field` itself if the event names it, even without a value. */
-export function similarFields(field: string): (event: SearchedEvent) => ReadonlySet<string> {
+/** Returns a test for the names that resemble this one. */
+export function similarTo(field: string): (name: string) => boolean {
   const wanted = [...new Set([lastPart(field), field].map(normalize))];
-
-  function isSimilar(name: string): boolean {
+  return (name) => {
     const part = lastPart(name);
     return wanted.some(
       (one) => Math.abs(one.length - part.length) <= LENGTH_DIFFERENCE_MAX && isClose(one, normalize(part)),
     );
-  }
+  };
+}
 
+/** The result includes `field` itself if the event names it, even without a value. */
+export function similarFields(field: string): (event: SearchedEvent) => ReadonlySet<string> {
+  const isSimilar = similarTo(field);
   return (event) => {
     const { nodes, source, rules } = event.contents();
     const found = new Set<string>();
@@ -37,7 +39,7 @@ export function similarFields(field: string): (event: SearchedEvent) => Readonly
     const others = [
       ...rules.map(({ name }) => name).filter((name) => name !== field),
       ...(event.data.labels ?? []).map((label) => label.slice(0, Math.max(0, label.indexOf(':')))),
-      ...(source.match(NAME_IN_TEXT) ?? []),
+      ...linesOf(source, nodes).flatMap((line) => fieldsOfLine(line).map(([name]) => name)),
     ];
     for (const name of others) if (name.length <= PATH_CHARS_MAX && isSimilar(name)) found.add(name);
     found.delete('');

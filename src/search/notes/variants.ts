@@ -1,6 +1,6 @@
 // The other things that a user may have meant by a term.
 import { evaluate, testOf } from '../evaluate.ts';
-import { isPathOnly, type SearchedEvent } from '../event.ts';
+import { aliasOf, isPathOnly, type SearchedEvent } from '../event.ts';
 import { type FieldTerm, type Query, type Term } from '../parse.ts';
 import { type Literals } from '../pattern.ts';
 import { type NoteKind } from './note.ts';
@@ -51,9 +51,15 @@ function wordVariants(written: Literals): Variants | undefined {
 
 function fieldVariants(term: FieldTerm): Variants {
   const { field } = term;
-  const shadowed = isPathOnly(field) ? [] : [shadowedPath(term)];
-  if (!('value' in term))
-    return { fixed: shadowed, mayDiffer: (event) => event.hasRule(field), spellingsIn: () => [] };
+  const elsewhere = isPathOnly(field) ? [] : [shadowedPath(term), withoutLines(term), ...asText(term)];
+  if (!('value' in term)) {
+    const literal = literalOf(term);
+    const mayDiffer = (event: SearchedEvent) =>
+      event.hasRule(field) ||
+      evaluate(term, event) === true ||
+      (literal !== undefined && evaluate(literal, event) === true);
+    return { fixed: elsewhere, mayDiffer, spellingsIn: () => [] };
+  }
   const { value } = term;
   const anywhere: FieldTerm = { type: 'pattern', field, literals: ['', value, ''] };
   const { needle, accepts } = testOf(anywhere);
@@ -78,14 +84,58 @@ function fieldVariants(term: FieldTerm): Variants {
     term.type === 'contains' ? [longer, inexact] : [{ ...longer, isWitness: isExact, isFallback: true }];
   const lowerCase = value.toLowerCase();
   return {
-    fixed: [...shadowed, ...(value === '' ? [] : parts)],
+    fixed: [...elsewhere, ...(value === '' ? [] : parts)],
     // Without a payload, the digests of labels can still decide a term.
     mayDiffer: (event) =>
-      !event.data.payload || event.mayContain(needle) || event.values(field, needle).some(accepts),
+      !event.data.payload ||
+      event.mayContain(needle) ||
+      event.ownValues(field, needle).some(accepts) ||
+      (event.data.labels?.some(accepts) ?? false),
     spellingsIn: (event) =>
       term.type === 'equals' || event.hasCurrentRule(field)
-        ? event.values(field, needle).filter((one) => one !== value && one.toLowerCase() === lowerCase)
+        ? event.values(field).filter((one) => one !== value && one.toLowerCase() === lowerCase)
         : [],
+  };
+}
+
+/** The term as a phrase. Undefined if it does not look like text. */
+export function literalOf(term: FieldTerm): Extract<Term, { type: 'text' }> | undefined {
+  if (isPathOnly(term.field) || !('value' in term || 'literals' in term)) return undefined;
+  const [first, ...rest] = 'value' in term ? [term.value] : term.literals;
+  const separator = term.type === 'equals' ? '=' : ':';
+  return first ? { type: 'text', literals: [term.field + separator + first, ...rest] } : undefined;
+}
+
+function asText(term: FieldTerm): readonly Variant[] {
+  const literal = literalOf(term);
+  if (!literal) return [];
+  return [
+    {
+      kind: 'literal',
+      replacement: either(term, literal),
+      isWider: true,
+      subject: `contain ${quoted(literal.literals.join('*'))} as text, not as a field`,
+      // If the text is the field itself, the notes on longer values and on case say more.
+      isWitness: (event) =>
+        evaluate(literal, event) === true &&
+        !event
+          .values(term.field)
+          .some((value) => testOf(literal).accepts(`${term.field}=${value} ${term.field}:${value}`)),
+    },
+  ];
+}
+
+function withoutLines(term: FieldTerm): Variant {
+  const field = aliasOf(term.field) ?? term.field;
+  return {
+    kind: 'in-line',
+    replacement: { ...term, field: `.${field}` },
+    isWider: false,
+    subject: field,
+    isWitness: (event) =>
+      event.linesFor(field).length > 0 &&
+      event.contents().nodes.length > 1 &&
+      event.ownValues(term.field).length === 0,
   };
 }
 

@@ -34,8 +34,14 @@ export const titleOf = (column: string): string =>
   TITLES.get(column) ?? revealControls(BUILT_IN.test(column) ? `${column} (field)` : column);
 
 /** The name `label` stands for whole labels, so a member of that name is written as a path. */
-export function payloadFields({ event }: LoggedEvent): readonly Field[] {
-  return fieldsOf({ event }).map(([name, value]) => ({ name: name === 'label' ? '.label' : name, value }));
+export function payloadFields(
+  { event }: LoggedEvent,
+  which: 'all' | 'members' = 'members',
+): readonly Field[] {
+  return fieldsOf({ event }, which).map(([name, value]) => ({
+    name: name === 'label' ? '.label' : name,
+    value,
+  }));
 }
 
 export function labelField(label: string): Field {
@@ -49,7 +55,10 @@ function valuesOf(event: LoggedEvent): ReadonlyMap<string, ReadonlySet<string>> 
   const values = new Map<string, Set<string>>();
   const labels = labelFields(event);
   const labelled = new Set(labels.map(({ name }) => name));
-  for (const { name, value } of [...labels, ...payloadFields(event).filter((one) => !labelled.has(one.name))])
+  for (const { name, value } of [
+    ...labels,
+    ...payloadFields(event, 'all').filter((one) => !labelled.has(one.name)),
+  ])
     values.set(name, (values.get(name) ?? new Set<string>()).add(value));
   return values;
 }

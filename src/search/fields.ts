@@ -1,0 +1,17 @@
+// Lists the fields of a payload, under the names by which a query finds them.
+import { scalarsOf, type Field, type JsonDocument } from './document.ts';
+import { fieldsOfLine, linesOf } from './line.ts';
+
+/** The scalars by their paths, then those fields of the lines that no member hides. */
+export function* fieldsOfPayload(source: string, nodes: JsonDocument): Generator<Field, void> {
+  const lines = linesOf(source, nodes);
+  const members = new Set<string>();
+  for (const field of scalarsOf(nodes)) {
+    yield field;
+    if (lines.length === 0) continue;
+    // A path also has the values below it.
+    for (let [path] = field; !members.has(path); path = path.slice(0, Math.max(0, path.lastIndexOf('.'))))
+      members.add(path);
+  }
+  for (const line of lines) for (const field of fieldsOfLine(line)) if (!members.has(field[0])) yield field;
+}
