@@ -29,7 +29,7 @@ const run = (url: string, line: string) => runQed([...line.split(' '), '--endpoi
 
 it.each(['alter', 'hide'])('fails verification after "%s", until it is undone', (mode) =>
   withProxy(async (url) => {
-    for (const line of ['search alice', 'search label:user:alice']) {
+    for (const line of ['search alice', 'search label:user:alice', 'search alice --quick']) {
       await tamper(url, mode);
       const { exitCode, out, err } = await run(url, line);
       expect([line, exitCode, out + err]).toEqual([line, 1, expect.stringContaining('Verify: KO')]);
@@ -48,6 +48,18 @@ it('serves a well-formed forgery to a client that does not verify', () =>
     await tamper(url, 'alter', { headers: { origin: url } });
     const response = await fetch(`${url}/events/0`, { headers: { authorization: `Bearer ${API_KEY}` } });
     expect(await response.json()).toMatchObject({ entries: [{ event: '{"name":"Mallory"}' }] });
+  }));
+
+it("forges the node's own answers to a search", () =>
+  withProxy(async (url) => {
+    const read = async (path: string): Promise<unknown> =>
+      (await fetch(url + path, { headers: { 'api-key': API_KEY } })).json();
+    await tamper(url, 'alter');
+    expect(await read('/search?q=name=alice')).toMatchObject({ events: [{ json: { name: 'Mallory' } }] });
+    expect(await read('/search/stats?by=name')).toHaveProperty('by.name.values.0.value', 'Mallory');
+    await tamper(url, 'hide');
+    expect(await read('/search')).toMatchObject({ events: [{ version: 1 }, { version: 0 }] });
+    expect(await read('/search/stats')).toHaveProperty('count', 2);
   }));
 
 it('rejects requests from other sites', () =>

@@ -9,12 +9,10 @@ import { fieldsOf } from '../../src/base/json.ts';
 import { rejectCrossOrigin, rejectUnknownHost } from '../../src/http/cors.ts';
 import { errorBody } from '../../src/http/create-server.ts';
 import { formatAddress, reachableHost, reserve, type ListenConfig } from '../../src/http/listen.ts';
-import { TAMPER_MODES, tamperWithPage, type TamperMode } from './tamper.ts';
+import { TAMPER_MODES, tamperingOf, type TamperMode } from './tamper.ts';
 import { addToolbar, TOOLBAR_FILES } from './toolbar.ts';
 
 type Edit = (body: string) => string;
-
-const PAGE_ROUTES = /^(GET \/events(\/\d+)?|POST \/proofs\/label)$/;
 
 export async function startProxy(nodeUrl: string, wanted: ListenConfig) {
   let mode: TamperMode = 'off';
@@ -56,7 +54,7 @@ function editFor(route: string, mode: TamperMode): Edit | undefined {
   // Clients would otherwise discover the node, and bypass the proxy.
   if (route === 'GET /info/shards')
     return (body) => JSON.stringify({ ...fieldsOf(JSON.parse(body)), shards: {} });
-  return mode !== 'off' && PAGE_ROUTES.test(route) ? (body) => tamperWithPage(body, mode) : undefined;
+  return tamperingOf(route, mode);
 }
 
 async function forward(url: string, request: IncomingMessage, response: ServerResponse, edit?: Edit) {

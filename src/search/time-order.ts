@@ -16,7 +16,7 @@ const MATCH_BYTES = 512;
 const sizeOf = ({ event }: Timed) => MATCH_BYTES + (event?.length ?? 0);
 
 /** Equal times are in log order, so the order is total. */
-const byTime =
+export const byTime =
   (order: Order) =>
   (a: Timed, b: Timed): number =>
     (order === 'asc' ? 1 : -1) * (a.eventTime - b.eventTime || a.version - b.version);

@@ -1,5 +1,7 @@
-// `npm run bench console`: in Chromium, the time to the first verified rows of a small and a large
-// log, frame times while scrolling, and the compressed size. Options: --events, --rows, --runs.
+// `npm run bench console`: in Chromium, the time to the first rows of a small and a large log, the
+// first screen, frame times while scrolling, and the compressed size. Options: --events, --rows,
+// --runs. With --url and --api-key, it times only the first screen of a node that already runs,
+// for each --view, such as "tenant=acme&q=denied".
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type Browser, type Page } from 'playwright-core';
@@ -8,7 +10,7 @@ import { labelledEvents } from '../fixtures/labelled-events.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { sendAll } from './load.ts';
-import { describeMachine } from './machine.ts';
+import { describeMachine, spread, untilIdle } from './machine.ts';
 import { API_KEY, BULK_CONNECTIONS, BULK_EVENTS, qedPost, startQed } from './servers.ts';
 
 const { values } = parseArgs({
@@ -16,6 +18,9 @@ const { values } = parseArgs({
     events: { type: 'string', default: '1000000' },
     rows: { type: 'string', default: '10000' },
     runs: { type: 'string', default: '7' },
+    url: { type: 'string' },
+    'api-key': { type: 'string', default: process.env['QED_API_KEY'] ?? '' },
+    view: { type: 'string', multiple: true, default: [''] },
   },
 });
 const [events, runs] = [Number(values.events), Number(values.runs)];
@@ -23,8 +28,23 @@ const rows = Math.min(Number(values.rows), events);
 const SMALL = 1_000;
 const TENANT = 'acme';
 
-const VERIFIED_ROWS = `document.querySelector('.verdict-line[data-status=verified]') &&
+const VERIFIED_ROWS = `document.querySelector('.verdict-line:is([data-status=verified], [data-status=partial])') &&
   document.querySelector('tr[data-version]') && performance.now()`;
+
+/** The parts of the first screen. Top values count only if they cover more than a sample. */
+const PARTS = {
+  rows: 'tr[data-version]',
+  count: 'table[aria-rowcount]:not([aria-rowcount="-1"])',
+  histogram: '.histogram-bars',
+  'top values': '.top-values:not([data-sample])',
+};
+
+/** Records when each part first appears, in milliseconds since the navigation. */
+const WATCH_PARTS = `globalThis.shownAt = {};
+  new MutationObserver(() => {
+    for (const [name, selector] of ${JSON.stringify(Object.entries(PARTS))})
+      if (document.querySelector(selector)) shownAt[name] ??= performance.now();
+  }).observe(document, { subtree: true, childList: true, attributes: true });`;
 
 /** Scrolls by half a viewport per frame, and returns the frame times. */
 const SCROLL = `(async () => {
@@ -65,6 +85,36 @@ async function visit<Result>(
   }
 }
 
+/** Each run has an empty browser cache. The view needs matches and a column. */
+async function timeFirstScreen(browser: Browser, url: string, apiKey: string, view: string): Promise<void> {
+  const visits: Record<string, number>[] = [];
+  for (let run = 0; run <= runs; run++) {
+    const page = await browser.newPage({ viewport: { width: 1440, height: 900 }, bypassCSP: true });
+    await page.addInitScript(
+      `sessionStorage.setItem('qed.api-key', ${JSON.stringify(apiKey)}); ${WATCH_PARTS}`,
+    );
+    await page.goto(new URL(`#/?${view}`, url).href, { waitUntil: 'commit' });
+    await page
+      .waitForFunction(`Object.keys(shownAt).length === ${Object.keys(PARTS).length}`, undefined, {
+        polling: 100,
+      })
+      .catch(async () => {
+        const [shown, text] = [
+          await page.evaluate<string>('JSON.stringify(shownAt)'),
+          await page.innerText('body'),
+        ];
+        throw new Error(`the first screen has only ${shown}: ${text.slice(0, 1_000)}`);
+      });
+    visits.push(await page.evaluate('shownAt'));
+    if (run === 0) console.log(`first screen of "${view}": ${await page.innerText('.verdict-line > p')}`);
+    await page.close();
+  }
+  for (const name of Object.keys(PARTS)) {
+    const [first = NaN, ...later] = visits.map((shownAt) => shownAt[name]!);
+    console.log(`  ${name.padEnd(12)}${spread(later, 0)} ms; ${first.toFixed(0)} ms on the first visit`);
+  }
+}
+
 /** Bypasses the client, whose verification of each receipt is not under test. */
 function* fillRequests(size: number): Generator<Buffer> {
   const next = labelledEvents(1);
@@ -102,21 +152,29 @@ async function measure(browser: Browser, small: Client, large: Client): Promise<
   });
 }
 
+async function measureOwnLogs(browser: Browser): Promise<void> {
+  await withProcesses(async (processes, directory) => {
+    async function startLog(name: string, size: number) {
+      const qed = await startQed(processes, join(directory, name));
+      const seconds = await sendAll(qed, BULK_CONNECTIONS, fillRequests(size));
+      console.log(`appended ${size} events in ${seconds.toFixed(1)} s`);
+      await untilIdle(qed.pid());
+      const client = createClient({ endpoints: [qed.url], trust: qed.vkey, apiKey: API_KEY, tenant: TENANT });
+      return { url: qed.url, client };
+    }
+    const [small, large] = [await startLog('small', SMALL), await startLog('large', events)];
+    await measure(browser, small.client, large.client);
+    for (const view of values.view) await timeFirstScreen(browser, large.url, API_KEY, view);
+  });
+}
+
 const browserPath = findBrowser();
 if (browserPath === undefined) throw new Error('no browser found; set CHROME_PATH or install chromium');
 console.log(describeMachine());
-await withProcesses(async (processes, directory) => {
-  async function startLog(name: string, size: number): Promise<Client> {
-    const qed = await startQed(processes, join(directory, name));
-    const seconds = await sendAll(qed, BULK_CONNECTIONS, fillRequests(size));
-    console.log(`appended ${size} events in ${seconds.toFixed(1)} s`);
-    return createClient({ endpoints: [qed.url], trust: qed.vkey, apiKey: API_KEY, tenant: TENANT });
-  }
-  const [small, large] = [await startLog('small', SMALL), await startLog('large', events)];
-  const browser = await startBrowser(browserPath);
-  try {
-    await measure(browser, small, large);
-  } finally {
-    await browser.close();
-  }
-});
+const chromium = await startBrowser(browserPath);
+try {
+  if (values.url === undefined) await measureOwnLogs(chromium);
+  else for (const view of values.view) await timeFirstScreen(chromium, values.url, values['api-key'], view);
+} finally {
+  await chromium.close();
+}

@@ -1,7 +1,7 @@
 // `npm run bench growth -- [--to N] [--every N] [--memory SIZE] [--archive] [--dir DIRECTORY]`:
 // appends the audit workload to one log, and prints a row after each interval. Ratios are to the
 // first interval. Ends with the time to restart after SIGKILL. Exits with 1 if a target is missed.
-// The directory keeps the log for `npm run bench search`, with as many events.
+// The directory keeps the log for `npm run bench search -- --parts tools`, with as many events.
 //
 // Every row times pages alike: after sealing has ended, and after a pass that warms the caches.
 import assert from 'node:assert/strict';

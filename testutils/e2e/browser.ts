@@ -87,7 +87,7 @@ function serve(files: Readonly<Record<string, string>>): Promise<{ server: Serve
 }
 
 /** The routes that return events. */
-export const EVENT_ROUTES = /\/(?:events[/?]|proofs\/label)/;
+export const EVENT_ROUTES = /\/(?:events[/?]|proofs\/label|search$)/;
 
 export type Row = Record<string, unknown> & { version: number };
 

@@ -294,6 +294,7 @@ describeInBrowser((browserPath) => {
     it('withdraws the success if only the detail panel or an export is affected', async () => {
       await openSignedIn();
       await waitForVerdict(page, 'verified', /^600 events/);
+      await waitForText(page, 'Counted in 600 events');
       await intercept(page, 598, edit);
       await press(page, 'open event 598');
       await expectNoSuccess();
@@ -302,6 +303,7 @@ describeInBrowser((browserPath) => {
       await page.goto('about:blank');
       await openSignedIn();
       await waitForVerdict(page, 'verified', /^600 events/);
+      await waitForText(page, 'Counted in 600 events');
       await intercept(page, 100, edit);
       await press(page, 'Export');
       await press(page, /^CSV/);
@@ -311,7 +313,6 @@ describeInBrowser((browserPath) => {
 
   it('marks text, counts and excludes values, and shows surrounding events', async () => {
     await openSignedIn();
-    await press(page, 'Count all 600');
     await waitForText(page, 'Counted in 600 events');
     const top = page.locator('.top-values li', { hasText: /^deploy\d+$/ });
     expect(await top.locator('.quiet').innerText()).toBe(String(countOf('actor:deploy')));
@@ -356,8 +357,7 @@ describeInBrowser((browserPath) => {
     await press(page, /^UTC$/);
     await firstTime('2021-05-18 09:00:00');
 
-    expect(await page.locator('.top-values .missing span').innerText()).toBe('125');
-    await press(page, 'Count all 1,200');
+    await waitForText(page, 'Counted in 1,200 events');
     await page.locator('.top-values .missing', { hasText: '300' }).waitFor();
     expect(await findA11yViolations(page, ['light'])).toEqual([]);
 

@@ -1,9 +1,11 @@
 // Quick results and the complete search after them, in the explorer and the viewer.
 import { type Browser, type Page, type Route } from 'playwright-core';
+import { errorTable, QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { sleep } from '../../src/base/sleep.ts';
 import { createClient, type Client } from '../../src/client/client.ts';
 import { singleKey } from '../../src/http/auth.ts';
-import { SIEVE_PATH } from '../../src/protocol/proofs/sieve-page.ts';
+import { errorBody } from '../../src/http/create-server.ts';
+import { SEARCH_PATH, STATS_PATH } from '../../src/search/wire.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { startBrowser } from './browser.ts';
 import {
@@ -18,13 +20,19 @@ import {
 const EVENTS = ['denied for ann', 'allowed for ann', 'denied for bob', 'allowed for bob'];
 /** More than the explorer searches without being asked. */
 const LARGE = 51_000;
+const NODE_ROUTES = /\/search(?:\/stats)?$/;
 
 const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).first().click();
 const rowCount = (page: Page) => page.locator('[data-version]').count();
 
 /** The node selects other events than it was asked to, and proves them correctly. */
-const omitBob = (route: Route) =>
-  route.continue({ postData: { ...(route.request().postDataJSON() as object), sieve: [['ann']] } });
+function omitBob(route: Route): Promise<void> {
+  const body = route.request().postDataJSON() as { q: string };
+  return route.continue({ postData: { ...body, q: body.q && `${body.q} -bob` } });
+}
+
+const refuse = (code: ErrorCode) => (route: Route) =>
+  route.fulfill({ status: errorTable[code].status, json: errorBody(new QedError(code, 'refused')) });
 
 describeInBrowser((browserPath) => {
   const stop = new AbortController();
@@ -47,8 +55,11 @@ describeInBrowser((browserPath) => {
     });
     client = createClient({ endpoints: [log.url], trust: log.vkey, apiKey: API_KEY, discover: false });
     await client.addBulk(EVENTS, { tenant: 'acme' });
+    await client.add({ log: JSON.stringify({ pod: { name: 'oldest' } }) });
     for (let from = 0; from < LARGE; from += 3_000)
-      await client.addBulk(Array.from({ length: 3_000 }, (_, i) => `${from + i}`));
+      await client.addBulk(
+        Array.from({ length: 3_000 }, (_, i) => `${from + i} level=${i % 3 ? 'info' : 'error'}`),
+      );
     browser = await startBrowser(browserPath);
   });
   afterAll(async () => {
@@ -65,9 +76,9 @@ describeInBrowser((browserPath) => {
   });
 
   /** An unbound key scans all versions, so its scope is large. */
-  async function searchConsole(): Promise<void> {
+  async function searchConsole(view = 'tenant=acme&q=denied'): Promise<void> {
     await page.addInitScript(`sessionStorage.setItem('qed.api-key', '${API_KEY}')`);
-    await page.goto(`${log.url}/#/?tenant=acme&q=denied`);
+    await page.goto(`${log.url}/#/?${view}`);
   }
 
   async function searchViewer(): Promise<void> {
@@ -81,8 +92,9 @@ describeInBrowser((browserPath) => {
   async function holdCompleteSearch(): Promise<() => void> {
     const release = new AbortController();
     let isHeld = false;
-    await page.route(/\/events|\/proofs\/label/, async (route) => {
-      if (route.request().url().endsWith(SIEVE_PATH)) isHeld = true;
+    await page.route(/\/events|\/proofs\/label|\/search/, async (route) => {
+      if (route.request().url().endsWith(STATS_PATH) && route.request().postData()!.includes('denied'))
+        isHeld = true;
       else if (isHeld) await sleep(60_000, release.signal);
       await route.fallback();
     });
@@ -93,7 +105,7 @@ describeInBrowser((browserPath) => {
     const errors = collectPageErrors(page, log.url);
     const release = await holdCompleteSearch();
     await searchViewer();
-    await waitForVerdict(page, 'pending', /^At least 2 events for denied: .* completeness not checked$/);
+    await waitForVerdict(page, 'partial', /^2 events for denied: .* others may be missing$/);
     await waitForText(page, 'Complete search');
     expect(await rowCount(page)).toBe(2);
     release();
@@ -102,29 +114,95 @@ describeInBrowser((browserPath) => {
   });
 
   it('fails in the viewer if the node omits a match', async () => {
-    await page.route(`**${SIEVE_PATH}`, omitBob);
+    await page.route(NODE_ROUTES, omitBob);
     await searchViewer();
     await waitForVerdict(page, 'failed', /the node omitted version 3 from its quick result/);
     expect(await rowCount(page)).toBe(0);
   });
 
   it('exports every match beside a quick result that lacks one, and fails on request', async () => {
-    await page.route(`**${SIEVE_PATH}`, omitBob);
+    await page.route(NODE_ROUTES, omitBob);
     await searchConsole();
-    await waitForVerdict(page, 'pending', /^At least 1 event for denied/);
+    await waitForVerdict(page, 'partial', /^1 event for denied/);
     await press(page, 'Export');
     await press(page, /^CSV/);
     await waitForText(page, 'Exported 2 events');
     await press(page, 'Export');
-    await waitForVerdict(page, 'pending', /completeness not checked$/);
+    await waitForVerdict(page, 'partial', /others may be missing$/);
     await press(page, 'Run complete search');
     await waitForVerdict(page, 'failed', /the node omitted version 3 /);
     expect(await rowCount(page)).toBe(0);
   });
 
+  it('takes rows, count, histogram, fields and top values of a large scope from the node', async () => {
+    const errors = collectPageErrors(page, log.url);
+    await searchConsole('tenant=');
+    await waitForVerdict(page, 'partial', /^51,001 events: counted by the node/);
+    await waitForText(page, /^Events per .* as counted by the node$/);
+    await waitForText(page, "The node's count in 51,001 events, not verified");
+    expect(await page.locator('.top-values span.quiet').allInnerTexts()).toEqual(['34,000', '17,000', '1']);
+    expect(await page.locator('.message').first().innerText()).toBe('50999 level=info');
+    await press(page, 'pod.name');
+    await page.locator('.top-values').getByText('oldest').waitFor();
+    await press(page, 'Include level:error');
+    await waitForVerdict(page, 'partial', /^17,000 events for level=error/);
+    await page.evaluate(`(async () => {
+      while (!document.querySelector('[aria-rowindex="1101"]')) {
+        document.querySelector('.rows').scrollTop += 500;
+        await new Promise(requestAnimationFrame);
+      }
+    })()`);
+    await waitForText(page, 'Run complete search');
+    expect(errors).toEqual([]);
+  });
+
+  it('cancels the request of a query that is replaced', async () => {
+    await page.route(`**${SEARCH_PATH}`, () => undefined, { times: 1 });
+    const [held] = await Promise.all([page.waitForRequest(`**${SEARCH_PATH}`), searchConsole()]);
+    await page.getByRole('combobox').fill('ann');
+    await Promise.all([
+      page.waitForEvent('requestfailed', (one) => one === held),
+      page.keyboard.press('Enter'),
+    ]);
+    await waitForVerdict(page, 'partial', /^2 events for ann/);
+  });
+
+  it('keeps the rows at the deadline of the statistics', async () => {
+    await page.route(`**${STATS_PATH}`, refuse('search-timeout'));
+    await searchConsole();
+    await waitForText(page, 'Narrow the time range');
+    await waitForVerdict(page, 'partial', /^At least 2 events for denied/);
+  });
+
+  it('runs only the complete search against an older node', async () => {
+    await page.route(NODE_ROUTES, refuse('not-found'));
+    await searchViewer();
+    await waitForVerdict(page, 'verified', /^2 events for denied/);
+    expect(await page.locator('.notes').count()).toBe(0);
+  });
+
+  it('shows a false count beside the proven one', async () => {
+    await page.route(`**${STATS_PATH}`, omitBob);
+    await searchViewer();
+    await waitForVerdict(page, 'verified', /^2 events for denied/);
+    await page
+      .getByRole('alert')
+      .getByText('The node counted 1 event, but the complete search proves 2')
+      .waitFor();
+  });
+
+  it('runs the correction of a refused query', async () => {
+    await searchConsole('tenant=acme&q=denied | stats count by user');
+    await waitForText(page, 'the top values of user in the field list');
+    await page.getByRole('combobox').fill('/denied.*bob/');
+    await page.keyboard.press('Enter');
+    await press(page, 'Run the corrected query');
+    await waitForVerdict(page, 'partial', /^1 event for \*denied\*bob\*:/);
+  });
+
   it('searches a large scope on request, can stop, and accepts a later match', async () => {
     await searchConsole();
-    await waitForVerdict(page, 'pending', /^At least 2 events for denied/);
+    await waitForVerdict(page, 'partial', /^2 events for denied/);
     await waitForText(page, /reads up to 51,\d+ events in about \d+ seconds/);
     expect(await findA11yViolations(page)).toEqual([]);
     await client.add('denied later', { tenant: 'acme' });
@@ -133,7 +211,7 @@ describeInBrowser((browserPath) => {
     await press(page, 'Run complete search');
     await press(page, 'Stop');
     release.abort();
-    await waitForVerdict(page, 'pending', /completeness not checked$/);
+    await waitForVerdict(page, 'partial', /others may be missing$/);
     expect(await rowCount(page)).toBe(2);
     await press(page, /^(Run complete search|Continue)$/);
     await waitForVerdict(page, 'verified', /^2 events for denied, all verified/);

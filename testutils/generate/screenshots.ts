@@ -55,7 +55,7 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
 
   const viewer = await open(link, 1280, 680);
   await viewer.evaluate(removeToolbar);
-  await viewer.getByText(/^[\d,]+ events$/).waitFor();
+  await viewer.locator('.verdict-line[data-status=verified]').waitFor();
   await picture(viewer, 'viewer');
   await viewer.close();
 

@@ -1,6 +1,6 @@
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { encodeUtf8 } from '../../crypto/encoding.ts';
-import { cellOf, defaultColumns, summarizeFields, titleOf } from './columns.ts';
+import { cellOf, defaultColumns, summarizeFields, titleOf, withNames } from './columns.ts';
 
 const rowOf = (text: string, ...labels: string[]) =>
   ({ text, event: encodeUtf8(text), labels: labels as readonly string[] }) as LoggedEvent;
@@ -19,6 +19,21 @@ it('reads labels and paths, and counts a value once per event', () => {
   ]);
   const [top] = summarizeFields([row, rowOf('{"a":{"id":"x"}}'), rowOf('{"a":{"id":"x"}} trailing')]);
   expect(top).toMatchObject({ name: 'a.id', events: 2, values: [{ value: 'x', count: 2 }, { count: 1 }] });
+});
+
+it('reads the pairs and JSON of a log line, but of no other value', () => {
+  const texts = [
+    'login user=ann',
+    '{"msg":"user=bob"}',
+    JSON.stringify({ log: '{"user":"cy"}' }),
+    '{"agent":"user=eve"}',
+  ];
+  expect(texts.map((text) => cellOf(rowOf(text), 'user'))).toEqual([['ann'], ['bob'], ['cy'], []]);
+});
+
+it('lists the fields of the rows before the others of the scope', () => {
+  const fields = withNames(summarizeFields([rowOf('{"b":1}')]), ['a', 'b', 'label']);
+  expect(fields.map(({ name }) => name)).toEqual(['b', 'a', '.label']);
 });
 
 it('does not let a label imitate a column that the log fills', () => {

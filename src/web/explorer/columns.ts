@@ -10,7 +10,7 @@ import { type Field } from './fields/message.ts';
 import { fieldsOf } from '../../search/display.ts';
 
 export const SAMPLE_ROWS = 500;
-const TOP_VALUES = 5;
+export const TOP_VALUES = 10;
 const DEFAULT_COLUMNS = 3;
 const [WIDTH_MIN, WIDTH_MAX] = [8, 24];
 /** Titles of the columns that the log fills, in the table and in exports. */
@@ -34,12 +34,15 @@ export const titleOf = (column: string): string =>
   TITLES.get(column) ?? revealControls(BUILT_IN.test(column) ? `${column} (field)` : column);
 
 /** The name `label` stands for whole labels, so a member of that name is written as a path. */
+const pathName = (name: string): string => (name === 'label' ? '.label' : name);
+
+/** `all` adds the pairs and JSON inside a log line to the payload's own members. */
 export function payloadFields(
   { event }: LoggedEvent,
   which: 'all' | 'members' = 'members',
 ): readonly Field[] {
   return fieldsOf({ event }, which).map(([name, value]) => ({
-    name: name === 'label' ? '.label' : name,
+    name: pathName(name),
     value,
   }));
 }
@@ -112,6 +115,16 @@ export function summarizeFields(rows: readonly LoggedEvent[]): readonly FieldSum
     return { name, events, values: top.map(([value, count]) => ({ value, count })) };
   });
   return summaries.sort((a, b) => b.events - a.events || (a.name < b.name ? -1 : 1));
+}
+
+/** Appends the further fields that the node lists for the scope. */
+export function withNames(
+  fields: readonly FieldSummary[],
+  names: readonly string[],
+): readonly FieldSummary[] {
+  const further = new Set(names.map(pathName));
+  for (const { name } of fields) further.delete(name);
+  return [...fields, ...[...further].map((name) => ({ name, events: 0, values: [] }))];
 }
 
 /** A field for each role, then the most frequent labels. */

@@ -5,12 +5,16 @@ import { type View, type ExplorerQuery } from './query.ts';
 import { type Client } from '../../client/client.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { type Highlighter } from './fields/message.ts';
+import { type QuickStats } from '../../client/search/api.ts';
+import { type StatsRequest } from './quick.ts';
 import { type RunJob } from './worker/jobs.ts';
 
 export interface ExplorerState extends View {
   readonly client: Client;
   /** Passes the job's verdict to `onVerdict`. */
   readonly runJob: RunJob;
+  /** Requests statistics, which nothing verifies. Undefined unless the node has answered the query. */
+  readonly askNode: ((request: StatsRequest, signal: AbortSignal) => Promise<QuickStats>) | undefined;
   readonly columns: readonly string[];
   readonly highlight: Highlighter;
   /** False if the user cannot change the text of the query. */

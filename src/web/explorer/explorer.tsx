@@ -4,7 +4,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { QedError } from '../../base/errors.ts';
 import { FailureListener, needsKey } from '../console/components.tsx';
 import { useCounter, useHead } from '../console/hooks.tsx';
-import { SAMPLE_ROWS, summarizeFields } from './columns.ts';
+import { useFields } from './fields/use-fields.tsx';
 import { ExportMenu } from './export/export-menu.tsx';
 import { Histogram } from './histogram/histogram.tsx';
 import { TenantMenu, TimeMenu } from './menus.tsx';
@@ -12,7 +12,7 @@ import { type View } from './query.ts';
 import { InvalidQuery, SearchBar } from './search-bar.tsx';
 import { notesOfResults, summarize } from './summary.ts';
 import { Table } from './table.tsx';
-import { useResults } from './use-results.tsx';
+import { useSearchRun } from './use-search-run.tsx';
 import { VerdictLine } from './verdict-line.tsx';
 import { FieldList } from './fields/field-list.tsx';
 import { NoMatches } from './no-matches.tsx';
@@ -56,25 +56,26 @@ export function Explorer(props: ExplorerProps) {
     () => !query.viewerScope && matchMedia('(min-width: 64rem)').matches,
   );
   const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
-  const loaded = useResults(log.runJob, query, problem ? undefined : head.newest, isLive);
+  const run = useSearchRun(log.runJob, query, problem ? undefined : head.newest, isLive);
   // A failed verification in any part of the page stays until the user starts again.
   const [earlier, setFailure] = useState<QedError>();
-  const errors = [props.findings.evidence && CONTRADICTION, earlier, loaded.error, head.error];
+  const errors = [props.findings.evidence && CONTRADICTION, earlier, run.error, head.error];
   const failure = errors.find((one) => one?.kind === 'verification');
   useEffect(() => setFailure((before) => before ?? failure), [failure]);
   const error =
-    failure ?? errors.find(needsKey) ?? loaded.error ?? head.error ?? (head.isEmpty ? EMPTY : undefined);
-  const summary = summarize(query, loaded.results, error, view.utc, Date.now());
+    failure ?? errors.find(needsKey) ?? run.error ?? head.error ?? (head.isEmpty ? EMPTY : undefined);
+  const summary = summarize(query, run.results, error, view.utc, Date.now());
   // After a failure, no earlier response is displayed either.
-  const results = summary.status === 'failed' || needsKey(error) ? undefined : loaded.results;
+  const results = summary.status === 'failed' || needsKey(error) ? undefined : run.results;
   const notes = results && !error ? notesOfResults(query, results) : [];
-  const columns = view.columns ?? loaded.columns;
-  const fields = useMemo(
-    () => summarizeFields(results?.rows ?? []),
-    [results?.rows[0], Math.min(SAMPLE_ROWS, results?.rows.length ?? 0)],
-  );
+  const columns = view.columns ?? run.columns ?? [];
+  const askNode: ExplorerState['askNode'] = run.hasNodeAnswer
+    ? (request, signal) => log.runJob('readStats', request, { signal })
+    : undefined;
+  const fields = useFields(query, results, run.scan.kind === 'quick' ? undefined : askNode, attempt);
   const hasRows = results !== undefined && results.rows.length > 0;
-  const isUnfinished = loaded.scan.state !== 'done' && !error;
+  const isEmpty = results !== undefined && !hasRows && (results.quick !== undefined || !results.scan.next);
+  const isUnfinished = run.scan.state !== 'done' && !error;
 
   const state: ExplorerState = {
     ...view,
@@ -82,16 +83,17 @@ export function Explorer(props: ExplorerProps) {
     async runJob(name, input, control): Promise<never> {
       const result = await log.runJob(name, input, control);
       control?.signal?.throwIfAborted();
-      loaded.onVerdict(result.status.verdict);
+      run.addVerdict(result.status.verdict);
       return result as never;
     },
+    askNode,
     query,
     columns,
     highlight,
     canFilter: fixedFilter === undefined,
     navigate: (change) => onNavigate({ ...view, ...change }),
     search: (change) => onNavigate({ ...view, query: { ...query, ...change }, event: undefined }),
-    onVerdict: loaded.onVerdict,
+    onVerdict: (verdict) => run.addVerdict(verdict),
   };
 
   function refresh(): void {
@@ -119,6 +121,7 @@ export function Explorer(props: ExplorerProps) {
             summary={summary}
             verdict={results?.verdict}
             notes={notes}
+            remark={error ? undefined : run.remark}
             rules={error ? [] : (results?.rules ?? [])}
             error={error}
           >
@@ -138,10 +141,10 @@ export function Explorer(props: ExplorerProps) {
           </div>
         </div>
       )}
-      {isUnfinished && !problem && <ScanProgress {...loaded} />}
+      {isUnfinished && !problem && <ScanProgress run={run} />}
       {hasRows && results.times.buckets.length > 0 && <Histogram results={results} />}
       <div class="results">
-        {isUnfinished && !problem && !hasRows && <div class="panel rows" />}
+        {isUnfinished && !problem && !hasRows && !isEmpty && <div class="panel rows" />}
         {failure && (
           <div class="panel rows nothing">
             <h2>Do not trust this result</h2>
@@ -151,11 +154,17 @@ export function Explorer(props: ExplorerProps) {
             </p>
           </div>
         )}
-        {results && !hasRows && !results.scan.next && <NoMatches results={results} />}
+        {isEmpty && <NoMatches results={results} />}
         {hasRows && showsFields && fields.length + columns.length > 0 && (
           <FieldList results={results} fields={fields} />
         )}
-        {hasRows && <Table key={query} results={results} onEdge={loaded.onEdge} />}
+        {hasRows && (
+          <Table
+            key={query}
+            results={results}
+            onEdge={(move) => head.newest && void run.move(move, head.newest.snapshot)}
+          />
+        )}
         {results && view.event !== undefined && (
           <DetailPanel
             key={view.event}

@@ -1,10 +1,16 @@
-// Replaces the table if a finished search has no rows.
+// Replaces the table if the node's answer or the finished complete search has no rows.
+import { type VerdictStatus } from '../../base/verdict.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { hasRange } from './query.ts';
 import { type Results } from './results.ts';
 import { isUnused } from './summary.ts';
 import { sentence } from '../console/format.ts';
 import { useExplorer } from './context.tsx';
+
+const TITLES: Partial<Record<VerdictStatus, string>> = {
+  verified: 'No events match',
+  partial: 'The node found no matches',
+};
 
 export function NoMatches({ results }: { readonly results: Results }) {
   const { query, search } = useExplorer();
@@ -18,7 +24,7 @@ export function NoMatches({ results }: { readonly results: Results }) {
   }
   return (
     <div class="panel rows nothing">
-      <h2>{results.verdict.status === 'verified' ? 'No events match' : 'No events to show'}</h2>
+      <h2>{TITLES[results.verdict.status] ?? 'No events to show'}</h2>
       {!query.viewerScope &&
         results.scan.hints.map((hint) => <p key={hint}>{revealControls(sentence(hint))}</p>)}
       {hasRange(query) && (

@@ -1,22 +1,29 @@
 // The notes of a search, and the rules that it used. Each suggestion is a link that runs it.
-import { type Note } from '../../search/notes/note.ts';
+import { type Remark } from './comparison.ts';
+import { type ShownNote } from './results.ts';
 import { useExplorer } from './context.tsx';
 import { revealControls } from './detail/payload-tokens.ts';
 
 interface NotesProps {
-  readonly notes: readonly Note[];
+  readonly notes: readonly ShownNote[];
+  readonly remark: Remark | undefined;
   readonly rules: readonly string[];
 }
 
-export function Notes({ notes, rules }: NotesProps) {
+export function Notes({ notes, remark, rules }: NotesProps) {
   const { query, search, canFilter } = useExplorer();
   const usable = notes.filter(({ time }) => canFilter || time !== undefined);
   const showsRules = rules.length > 0 && !query.viewerScope;
-  if (usable.length === 0 && !showsRules) return null;
+  if (usable.length === 0 && !showsRules && !remark) return null;
   return (
     <ul class="notes" aria-label="Notes">
+      {remark && (
+        <li>
+          {remark.isWarning ? <strong role="alert">{remark.text}</strong> : revealControls(remark.text)}
+        </li>
+      )}
       {usable.map((note) => {
-        const suggestion = note.time ? 'Use log time' : note.query;
+        const suggestion = note.time ? 'Use log time' : (note.query ?? undefined);
         const run = () => search({ text: note.query ?? query.text, time: note.time ?? query.time });
         return (
           <li key={note.message}>

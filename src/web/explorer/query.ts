@@ -23,7 +23,9 @@ export interface ExplorerQuery {
   readonly sort?: 'asc' | 'desc' | undefined;
 }
 
-export function searchOptionsOf({ tenant, since, until, time }: ExplorerQuery): SearchOptions {
+type ScopeOptions = Pick<SearchOptions, 'tenant' | 'allTenants' | 'time' | 'since' | 'until'>;
+
+export function searchOptionsOf({ tenant, since, until, time }: ExplorerQuery): ScopeOptions {
   const dateOf = (bound: number | undefined) => (bound === undefined ? undefined : new Date(bound));
   return omitUndefined({ ...tenantOrAll(tenant), time, since: dateOf(since), until: dateOf(until) });
 }

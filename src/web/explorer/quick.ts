@@ -1,82 +1,104 @@
-// The quick result that stands in for a complete search until that has covered the same versions.
-// It is only displayed: totals, further pages and exports never build on it.
+// The quick result: the node's answer, which stands in for the complete search until that finishes.
+// Its rows are verified, and its statistics are the node's word. Exports never build on it.
 import { type Client } from '../../client/client.ts';
-import { type Match, type QuickStatus, type SearchOptions } from '../../client/search/api.ts';
+import {
+  type Match,
+  type QuickStats,
+  type QuickStatus,
+  type SearchOptions,
+} from '../../client/search/api.ts';
 import { EMPTY_TALLY } from '../../search/notes/note.ts';
-import { TopByTime } from '../../search/time-order.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
-import { type Claim } from './omissions.ts';
+import { type StatsParameters } from '../../search/wire.ts';
+import { totalOf, type NodePage } from './comparison.ts';
+import { countTimes, mergeTimes, withinRange } from './histogram/buckets.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
-import { addVerdict, chartOf, LIMITS, takePage, type Results } from './results.ts';
+import { NO_COUNTS, takePage, type Limits, type Move, type Results } from './results.ts';
 
-export interface QuickPage {
-  /** Newest first. */
+type Control = Pick<SearchOptions, 'signal'>;
+
+export interface QuickRequest extends Pick<SearchOptions, 'from' | 'to' | 'sort' | 'order' | 'limit'> {
+  readonly query: ExplorerQuery;
+}
+
+export interface QuickPage extends NodePage {
   readonly events: readonly Match[];
   readonly status: QuickStatus;
 }
 
-export interface Quick {
-  readonly results: Results;
-  readonly claim: Claim;
+export interface StatsRequest extends Pick<StatsParameters, 'to' | 'by' | 'top' | 'buckets' | 'fields'> {
+  readonly query: ExplorerQuery;
 }
 
-/** Stops after planning if the node cannot select, because a complete search is then as fast. */
+export const firstRequest = (query: ExplorerQuery, { first, page }: Limits): QuickRequest =>
+  query.sort ? { query, sort: 'time', order: query.sort, limit: page } : { query, limit: first };
+
+export function moveRequest(
+  query: ExplorerQuery,
+  { rows, rowsFrom, to }: Results,
+  move: Move,
+  { page: limit }: Limits,
+): QuickRequest {
+  return move === 'older'
+    ? { query, to: rowsFrom - 1, limit }
+    : { query, from: rows[0]!.version + 1, to, order: 'asc', limit };
+}
+
+/** Throws `search-unsupported` if only the complete search can answer. */
 export async function readQuick(
   client: Client,
-  { query, limit = LIMITS.page }: { readonly query: ExplorerQuery; readonly limit?: number },
-  { signal }: Pick<SearchOptions, 'signal'> = {},
+  { query, ...bounds }: QuickRequest,
+  { signal }: Control = {},
 ): Promise<QuickPage> {
   const stop = new AbortController();
   signal?.addEventListener('abort', () => stop.abort());
   const search = client.quickSearch(query.text, {
     ...searchOptionsOf(query),
-    limit,
+    ...bounds,
+    fallback: false,
     signal: stop.signal,
-    onProgress: ({ isSelected }) => (isSelected ? undefined : stop.abort()),
+    // At its deadline, the node returns a short page. Those rows are shown without waiting for more.
+    onProgress: ({ matches }) => (matches > 0 && !query.sort ? stop.abort() : undefined),
   });
-  return { events: await takePage(search), status: search.status };
+  const { events, isCut } = await takePage(search);
+  const { status } = search;
+  return { events, isLast: !isCut && status.cursor === undefined, status };
 }
 
-/**
- * Undefined if there is nothing to show or to compare. After a gap, such as a withheld payload, the
- * node has claimed nothing, and the complete search reports whatever is left of that gap.
- */
-export function quickOf(
-  query: ExplorerQuery,
-  { events, status }: QuickPage,
-  headTime: number,
-): Quick | undefined {
-  const { isSelected, isEachMatchVerified, searched, unknown, total, rules, verdict } = status;
-  const { from, to } = searched;
-  if (!isSelected || !isEachMatchVerified || from > to) return undefined;
-  const sorted = query.sort && new TopByTime<Match>(query.sort, events.length);
-  for (const event of events) sorted?.add(event);
-  const results: Results = {
-    ...{ rows: sorted?.result() ?? events, start: 0, skipped: 0, rowsFrom: from },
-    ...{ from, to, count: events.length, unknown, placedAtLogTime: 0, read: 0 },
-    times: chartOf(events, query.time),
-    tally: EMPTY_TALLY,
+export function readStats(
+  client: Client,
+  { query, to, ...wanted }: StatsRequest,
+  { signal }: Control = {},
+): Promise<QuickStats> {
+  return client
+    .quickSearch(query.text, { ...searchOptionsOf(query), to, fallback: false, signal })
+    .stats(wanted);
+}
+
+/** The first page as a window over the whole scope. Its totals count only what `live` steps add. */
+export function quickResults(query: ExplorerQuery, { events, status }: QuickPage, headTime: number): Results {
+  const { searched, rules, hints, verdict, notes, snapshotVersion: to } = status;
+  return {
+    ...{ rows: events, start: 0, skipped: 0, rowsFrom: query.sort ? 0 : searched.from },
+    ...{ ...NO_COUNTS, from: 0, to, read: 0, times: countTimes([]), tally: EMPTY_TALLY },
     rules,
-    scan: { next: { to }, read: 0, total, isScopeEmpty: false, hints: [] },
+    rulesChangedAt: undefined,
+    scan: { next: { to }, read: 0, total: 0, isScopeEmpty: false, hints },
     isBehind: false,
     upTo: headTime,
     verdict,
-    stage: 'quick',
+    quick: { isCounted: false, notes },
   };
-  return { results, claim: { from, to, versions: new Set(events.map(({ version }) => version)) } };
 }
 
-/** `gap` is the first unverified verdict of another read, such as the proof of one row. */
-export function shownResults(
-  quick: Quick | undefined,
-  scanned: Results | undefined,
-  gap: ClientVerdict | undefined,
-): Results | undefined {
-  const complete = scanned && gap ? addVerdict(scanned, gap) : scanned;
-  if (!quick || (complete && !complete.scan.next)) return complete;
-  if (complete && complete.from <= quick.claim.from) return { ...complete, stage: 'unfinished' };
-  const verdict = complete?.verdict ?? gap;
-  return verdict && verdict.status !== 'verified'
-    ? { ...quick.results, verdict, stage: 'unfinished' }
-    : quick.results;
+/** Adds the node's totals for display. Without them, the rows so far are a lower bound. */
+export function withStats(query: ExplorerQuery, results: Results, stats: QuickStats | undefined): Results {
+  if (!stats) return { ...results, count: results.skipped + results.rows.length, times: countTimes([]) };
+  const { count, histogram, status } = stats;
+  return {
+    ...results,
+    count: results.count + count,
+    unknown: results.unknown + totalOf(status.unsearched),
+    times: histogram ? mergeTimes(results.times, withinRange(histogram, query)) : results.times,
+    quick: { isCounted: true, notes: status.notes },
+  };
 }

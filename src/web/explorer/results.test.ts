@@ -13,7 +13,7 @@ import { seedList } from '../../../testutils/fixtures/seeds.ts';
 
 const ALL_EVENTS = parseView(new URLSearchParams()).query;
 
-const LIMITS = { step: 12, page: 4, pageBytes: 60, rows: 10, bytes: 150 };
+const LIMITS = { unasked: 0, first: 0, step: 12, page: 4, pageBytes: 60, rows: 10, bytes: 150 };
 const VERIFIED: ClientVerdict = { status: 'verified', checks: [], notChecked: [] };
 const WITHHELD: ClientVerdict = {
   status: 'incomplete',

@@ -10,27 +10,44 @@ import {
   type SearchStatus,
   type TimeCounts,
 } from '../../client/search/api.ts';
-import { mergeTallies, type Tally } from '../../search/notes/note.ts';
+import { mergeTallies, type Note, type Tally } from '../../search/notes/note.ts';
 import { TopByTime } from '../../search/time-order.ts';
 import { isCharted } from '../../search/time.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
-import { isOmitted, rejectOmission, type Claim } from './omissions.ts';
+import { type ProvenCount } from './comparison.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
 
 export const LIMITS = {
   /** The events that one step of a scan reads. The page is updated after each. */
   step: 10_000,
+  /** The events that a complete search may read without being asked to. */
+  unasked: 50_000,
+  /** The rows of the node's first page, which is short so that it arrives soon. */
+  first: 100,
   page: 500,
   pageBytes: 8 * 2 ** 20,
   rows: 10_000,
   bytes: 64 * 2 ** 20,
 };
 
-/** `scan` and `live` search further versions. `older` and `newer` move the window. */
-export type Step = 'scan' | 'live' | 'older' | 'newer';
+export type Limits = typeof LIMITS;
 
-export interface Results {
+/** Moves the window of rows. */
+export type Move = 'older' | 'newer';
+
+/** `scan` and `live` search further versions. */
+export type Step = 'scan' | 'live' | Move;
+
+type Versions = SearchStatus['searched'];
+
+/** A note of either search. */
+export interface ShownNote extends Pick<Note, 'message' | 'time'> {
+  readonly kind: string;
+  readonly query?: string | null | undefined;
+}
+
+export interface Results extends ProvenCount {
   /** Newest first, unless they are sorted by time. */
   readonly rows: readonly Match[];
   /** The position of `rows[0]` relative to the first row of the first page. */
@@ -42,8 +59,6 @@ export interface Results {
   /** The versions that the totals cover. */
   readonly from: number;
   readonly to: number;
-  readonly count: number;
-  readonly unknown: number;
   readonly placedAtLogTime: number;
   readonly times: TimeCounts;
   readonly tally: Tally;
@@ -58,8 +73,12 @@ export interface Results {
   readonly upTo: number;
   /** That of the first step that was not verified, or else of the latest that proves the least. */
   readonly verdict: ClientVerdict;
-  /** Set from a quick result until the end of the complete search. `quick` rows may have gaps. */
-  readonly stage?: 'quick' | 'unfinished';
+  /** Set if this is the node's answer: the rows may have gaps, and the totals are not proven. */
+  readonly quick?: {
+    /** False while the count is only that of the rows so far. */
+    readonly isCounted: boolean;
+    readonly notes: readonly ShownNote[];
+  };
 }
 
 interface Top {
@@ -73,8 +92,6 @@ export interface PageRequest {
   readonly options: SearchOptions;
   /** Reads all matches, and keeps the first by time. */
   readonly top?: Top;
-  /** The page fails if it has a match that this lacks. */
-  readonly claim?: Claim | undefined;
 }
 
 export interface Page {
@@ -87,21 +104,27 @@ export interface Page {
 
 const sizeOf = ({ event }: Match): number => event?.length ?? 0;
 
-export const hasOlder = ({ rows, skipped, count, rowsFrom, from }: Results): boolean =>
-  rowsFrom > from && skipped + rows.length < count;
+export const NO_COUNTS = { count: 0, unknown: 0, placedAtLogTime: 0, unreadableMatches: 0, unreadMatches: 0 };
 
-/** With a `claim`, the scan starts at its end, and lists every match within it. */
+export const hasOlder = ({ rows, skipped, count, rowsFrom, from, quick }: Results): boolean =>
+  rowsFrom > from && (quick !== undefined || skipped + rows.length < count);
+
+/** True if something that should have been verified was not. */
+export const isGap = ({ status }: Pick<ClientVerdict, 'status'>): boolean =>
+  status !== 'verified' && status !== 'partial';
+
+/** With `listed`, the scan starts at the end of these versions, and lists every match in them. */
 export function pageRequest(
-  { claim, ...query }: ExplorerQuery & Pick<PageRequest, 'claim'>,
+  { listed, ...query }: ExplorerQuery & { readonly listed?: Versions },
   results: Results | undefined,
   step: Step,
   limits = LIMITS,
 ): PageRequest {
   const { page: limit, step: budget } = limits;
   function bounds(): SearchOptions {
-    if (!results) return { limit, budget, to: claim?.to };
+    if (!results) return { limit, budget, to: listed?.to };
     const { rows, rowsFrom, from, to, count, scan } = results;
-    const isListed = (count < limit && !hasOlder(results)) || from > (claim?.from ?? Infinity);
+    const isListed = !hasOlder(results) && (count < limit || from > (listed?.from ?? Infinity));
     switch (step) {
       case 'scan':
         return { ...scan.next, budget, limit: isListed ? limit : undefined };
@@ -114,39 +137,34 @@ export function pageRequest(
     }
   }
   const [{ text, sort }, options] = [query, { ...searchOptionsOf(query), ...bounds() }];
-  if (!sort) return { text, options, claim };
-  return { text, options: { ...options, limit: undefined }, top: { order: sort, limit }, claim };
+  if (!sort) return { text, options };
+  return { text, options: { ...options, limit: undefined }, top: { order: sort, limit } };
 }
 
 export async function readPage(
   client: Client,
-  { text, options, top, claim }: PageRequest,
+  { text, options, top }: PageRequest,
   control: Pick<SearchOptions, 'signal' | 'onProgress'> = {},
 ): Promise<Page> {
   const search = client.search(text, { ...options, ...control });
   const { time = 'event' } = options;
   if (!top && options.limit === undefined)
     return { events: [], times: await search.histogram(BUCKETS_MAX), status: search.status };
-  async function* matches(): AsyncGenerator<Match, void> {
-    for await (const match of search) {
-      if (claim && isOmitted(claim, match, Date.now())) rejectOmission(claim, match.version, search.status);
-      yield match;
-    }
-  }
-  if (top) return readSorted(matches(), () => search.status, top, time);
-  const events = await takePage(matches());
+  if (top) return readSorted(search, () => search.status, top, time);
+  const { events } = await takePage(search);
   return { events, times: chartOf(events, time), status: search.status };
 }
 
-export async function takePage(matches: AsyncIterable<Match>): Promise<Match[]> {
+/** `isCut` is true if the size of the payloads has ended the page. */
+export async function takePage(matches: AsyncIterable<Match>) {
   const events: Match[] = [];
   let bytes = 0;
   for await (const event of matches) {
     events.push(event);
     bytes += sizeOf(event);
-    if (bytes > LIMITS.pageBytes) break;
+    if (bytes > LIMITS.pageBytes) return { events, isCut: true };
   }
-  return events;
+  return { events, isCut: false };
 }
 
 export function chartOf(events: readonly Match[], time: ExplorerQuery['time']): TimeCounts {
@@ -182,10 +200,18 @@ export function addPage(
   limits = LIMITS,
 ): Results {
   const { events, times, status, top } = page;
-  const { matches, unknown, placedAtLogTime, read, searched, next, tally, rules } = status;
+  const { matches, read, searched, next, tally, rules, rulesChangedAt } = status;
   if (!before) {
     const window = { rows: events, start: 0, skipped: 0, rowsFrom: top ? 0 : searched.from };
-    const totals = { ...searched, count: matches, unknown, placedAtLogTime, times, tally, rules, read };
+    const totals = {
+      ...searched,
+      ...addCounts(NO_COUNTS, status),
+      times,
+      tally,
+      rules,
+      rulesChangedAt,
+      read,
+    };
     return { ...window, ...totals, scan: status, isBehind: false, upTo: headTime, verdict: status.verdict };
   }
   const isCountOnly = events.length < matches;
@@ -193,15 +219,10 @@ export function addPage(
     isCountOnly && status.verified && !status.verdict.reliesOnIndex
       ? before
       : addVerdict(before, status.verdict);
-  if (step === 'older') return append(results, page, limits);
-  if (step === 'newer') {
-    const skipped = next ? Math.max(0, before.skipped - events.length) : 0;
-    return { ...prepend(results, page, limits), skipped };
-  }
+  if (step === 'older' || step === 'newer') return moveWindow(results, step, events, searched, limits);
   const totals = {
-    count: before.count + matches,
-    unknown: before.unknown + unknown,
-    placedAtLogTime: before.placedAtLogTime + placedAtLogTime,
+    ...addCounts(before, status),
+    rulesChangedAt: Math.max(before.rulesChangedAt ?? -1, rulesChangedAt ?? -1),
     times: mergeTimes(before.times, times),
     tally: mergeTallies(before.tally, tally),
     rules: [...new Set([...before.rules, ...rules])],
@@ -209,7 +230,7 @@ export function addPage(
   const sorted = top && mergeSorted(results, events, top);
   if (step === 'scan') {
     return {
-      ...(sorted ?? (isCountOnly || hasOlder(before) ? results : append(results, page, limits))),
+      ...(sorted ?? (isCountOnly || hasOlder(before) ? results : append(results, events, searched, limits))),
       ...totals,
       from: Math.min(before.from, searched.from),
       read: before.read + read,
@@ -220,7 +241,7 @@ export function addPage(
     ...(sorted ??
       (before.skipped > 0
         ? { ...results, skipped: before.skipped + matches }
-        : prepend(results, page, limits))),
+        : prepend(results, events, limits))),
     ...totals,
     to: Math.max(before.to, searched.to),
     isBehind: next !== undefined,
@@ -228,11 +249,35 @@ export function addPage(
   };
 }
 
-/** A later success never replaces a gap, nor hides that an earlier step relies on the index. */
+function addCounts(before: typeof NO_COUNTS, status: SearchStatus): typeof NO_COUNTS {
+  return {
+    count: before.count + status.matches,
+    unknown: before.unknown + status.unknown,
+    placedAtLogTime: before.placedAtLogTime + status.placedAtLogTime,
+    unreadableMatches: before.unreadableMatches + status.unreadableMatches,
+    unreadMatches: before.unreadMatches + Math.max(0, status.matches - status.read),
+  };
+}
+
+/** `events` are the matches in `searched`, starting with the one next to the window. */
+export function moveWindow(
+  results: Results,
+  move: Move,
+  events: readonly Match[],
+  searched: Versions,
+  limits: Limits,
+): Results {
+  if (move === 'older') return append(results, events, searched, limits);
+  const skipped = searched.to < results.to ? Math.max(0, results.skipped - events.length) : 0;
+  return { ...prepend(results, events, limits), skipped };
+}
+
+/** A later success never replaces a weaker verdict, nor hides that a step relies on the index. */
 export function addVerdict(results: Results, verdict: ClientVerdict): Results {
+  if (isGap(results.verdict)) return results;
   const { status, reliesOnIndex } = results.verdict;
   const isStronger = verdict.status === 'verified' && reliesOnIndex && !verdict.reliesOnIndex;
-  return status !== 'verified' || isStronger ? results : { ...results, verdict };
+  return isGap(verdict) || (status === 'verified' && !isStronger) ? { ...results, verdict } : results;
 }
 
 function mergeSorted(results: Results, events: readonly Match[], top: Top): Results {
@@ -241,7 +286,7 @@ function mergeSorted(results: Results, events: readonly Match[], top: Top): Resu
   return { ...results, rows: first.result() };
 }
 
-function append(results: Results, { events, status }: Page, limits: typeof LIMITS): Results {
+function append(results: Results, events: readonly Match[], searched: Versions, limits: Limits): Results {
   const all = [...results.rows, ...events];
   const evicted = all.length - fitting(all.toReversed(), limits);
   return {
@@ -249,11 +294,11 @@ function append(results: Results, { events, status }: Page, limits: typeof LIMIT
     rows: all.slice(evicted),
     start: results.start + evicted,
     skipped: results.skipped + evicted,
-    rowsFrom: status.searched.from,
+    rowsFrom: searched.from,
   };
 }
 
-function prepend(results: Results, { events }: Page, limits: typeof LIMITS): Results {
+function prepend(results: Results, events: readonly Match[], limits: Limits): Results {
   if (events.length === 0) return results;
   const all = [...events.toReversed(), ...results.rows];
   const rows = all.slice(0, fitting(all, limits));
@@ -262,7 +307,7 @@ function prepend(results: Results, { events }: Page, limits: typeof LIMITS): Res
 }
 
 /** How many rows from the start are within the limits. */
-function fitting(rows: readonly Match[], limits: typeof LIMITS): number {
+function fitting(rows: readonly Match[], limits: Limits): number {
   let bytes = 0;
   const over = rows.findIndex((row, i) => i >= limits.rows || (bytes += sizeOf(row)) > limits.bytes);
   return over < 0 ? rows.length : over;

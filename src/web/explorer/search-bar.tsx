@@ -144,7 +144,8 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
 }
 
 export function InvalidQuery({ text, problem }: { readonly text: string; readonly problem: QueryError }) {
-  const { position, message, hint } = problem;
+  const { position, message, corrected } = problem;
+  const { search } = useExplorer();
   const [char = ' '] = text.slice(position);
   return (
     <div class="note invalid-query">
@@ -155,7 +156,12 @@ export function InvalidQuery({ text, problem }: { readonly text: string; readonl
           <mark>{revealControls(char)}</mark>
           {revealControls(text.slice(position + char.length))}
         </pre>
-        <p>{hint}</p>
+        <p>{revealControls(problem.hintFor('explorer'))}</p>
+        {corrected !== undefined && (
+          <button type="button" onClick={() => search({ text: corrected })}>
+            Run the corrected query
+          </button>
+        )}
       </div>
       <Facts facts={SYNTAX} />
     </div>

@@ -2,13 +2,13 @@
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
-import { notesOf, type Note } from '../../search/notes/note.ts';
+import { notesOf } from '../../search/notes/note.ts';
 import { withIndexNote } from '../../verify/index-reliance.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
 import { revealControls } from './detail/payload-tokens.ts';
 import { formatInstant } from './time.ts';
 import { describeScope, hasRange, type ExplorerQuery } from './query.ts';
-import { type Results } from './results.ts';
+import { isGap, type Results, type ShownNote } from './results.ts';
 
 export interface Summary {
   readonly status: VerdictStatus | 'pending';
@@ -37,8 +37,11 @@ export function isUnused({ scan, count, verdict }: Results): boolean {
   return scan.isScopeEmpty && count === 0 && open.every(({ name }) => name === 'tenant');
 }
 
-export function notesOfResults(query: ExplorerQuery, { tally, scan, isBehind }: Results): readonly Note[] {
-  return notesOf(tally, { isFinished: !scan.next && !isBehind, isBounded: hasRange(query) });
+export function notesOfResults(
+  query: ExplorerQuery,
+  { tally, scan, isBehind, quick }: Results,
+): readonly ShownNote[] {
+  return quick?.notes ?? notesOf(tally, { isFinished: !scan.next && !isBehind, isBounded: hasRange(query) });
 }
 
 export function summarize(
@@ -61,15 +64,15 @@ export function summarize(
   const scope = revealControls(describeScope(query));
   if (!results)
     return { status: 'pending', title: 'No result yet', text: `${text || 'all events'} in ${scope}` };
-  const { rows, skipped, count, unknown, from, upTo, scan, verdict, stage } = results;
-  const title = `${scan.next ? 'At least ' : ''}${formatCount(count, 'event')}${text && ` for ${text}`}`;
-  if (stage === 'quick') {
-    const part = from > 0 ? ` back to version ${formatNumber(from)}` : '';
-    const found = `quick result in ${scope}${part}${count > 0 ? ', each verified' : ''}`;
+  const { rows, skipped, count, unknown, from, upTo, scan, verdict, quick } = results;
+  const title = `${scan.next && !quick?.isCounted ? 'At least ' : ''}${formatCount(count, 'event')}${text && ` for ${text}`}`;
+  if (quick && !isGap(verdict)) {
+    const found = `${quick.isCounted ? 'counted' : 'found'} by the node in ${scope}`;
+    const checked = `${rows.length > 0 ? 'the rows are authentic, but others' : 'matches'} may be missing`;
     return {
-      status: 'pending',
-      title: count > 0 ? title : 'No matches so far',
-      text: [found, 'completeness not checked', ...limitsOf(unknown)].join('; '),
+      status: 'partial',
+      title: count > 0 || quick.isCounted ? title : 'No matches so far',
+      text: [found, checked, ...limitsOf(unknown)].join('; '),
     };
   }
   if (isUnused(results) && verdict.status !== 'verified')
@@ -80,7 +83,7 @@ export function summarize(
     };
   if (verdict.status !== 'verified') {
     const reasons = verdict.checks
-      .filter(({ status }) => status !== 'verified')
+      .filter(isGap)
       .map(({ code, message }) => (code === 'payload-withheld' ? 'the log withheld payloads' : message));
     return { status: verdict.status, title: INCOMPLETE, text: reasons.join('; ') };
   }
@@ -109,5 +112,5 @@ export function summarize(
     ...limitsOf(unknown),
     ...(unnamed > 0 ? [`${formatCount(unnamed, 'large event')} without label names`] : []),
   ];
-  return { status: stage ? 'pending' : 'verified', title, text: withIndexNote(parts.join(', '), verdict) };
+  return { status: 'verified', title, text: withIndexNote(parts.join(', '), verdict) };
 }

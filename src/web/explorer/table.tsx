@@ -2,7 +2,7 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { cellFields, isUnknown, titleOf, widthOf } from './columns.ts';
-import { hasOlder, type Results, type Step } from './results.ts';
+import { hasOlder, type Move, type Results } from './results.ts';
 import { formatTimestamp, zoneName } from './time.ts';
 import { type Match } from '../../client/search/api.ts';
 import { MessageLine } from './fields/message-line.tsx';
@@ -19,7 +19,7 @@ const VALUES_MAX = 2;
 
 interface TableProps {
   readonly results: Results;
-  readonly onEdge: (step: Step) => void;
+  readonly onEdge: (move: Move) => void;
 }
 
 export function Table({ results, onEdge }: TableProps) {
@@ -120,7 +120,7 @@ export function Table({ results, onEdge }: TableProps) {
       <table
         style={{ '--values': `${widths.reduce((sum, width) => sum + width + 3, 0)}ch` }}
         aria-label="Events"
-        aria-rowcount={scan.next ? -1 : count + 1}
+        aria-rowcount={scan.next && !results.quick?.isCounted ? -1 : count + 1}
       >
         <thead>
           <tr aria-rowindex={1}>
@@ -151,9 +151,6 @@ export function Table({ results, onEdge }: TableProps) {
         </tbody>
       </table>
       {hasOlder(results) && <p class="more quiet">Older events load as you scroll</p>}
-      {results.stage === 'quick' && results.from > 0 && (
-        <p class="more quiet">Older events need the complete search</p>
-      )}
       {query.sort && rows.length < count && (
         <p class="more quiet">To see further events in this order, narrow the time range</p>
       )}

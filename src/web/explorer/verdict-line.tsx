@@ -3,16 +3,18 @@ import { type ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
 import { type QedError } from '../../base/errors.ts';
-import { type Note } from '../../search/notes/note.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { Checks } from '../console/components.tsx';
+import { type Remark } from './comparison.ts';
 import { Notes } from './notes.tsx';
+import { type ShownNote } from './results.ts';
 import { type Summary } from './summary.ts';
 
 interface VerdictLineProps {
   readonly summary: Summary;
   readonly verdict: ClientVerdict | undefined;
-  readonly notes: readonly Note[];
+  readonly notes: readonly ShownNote[];
+  readonly remark: Remark | undefined;
   readonly rules: readonly string[];
   readonly error: QedError | undefined;
   /** Where the trusted key comes from. */
@@ -23,6 +25,7 @@ export function VerdictLine({
   summary: { status, title, text },
   verdict,
   notes,
+  remark,
   rules,
   error,
   children,
@@ -52,7 +55,7 @@ export function VerdictLine({
                   ? 'the first page that was not verified'
                   : verdict.reliesOnIndex
                     ? 'the latest page that used the index'
-                    : 'the latest page'}
+                    : `the ${status === 'partial' ? 'first' : 'latest'} page`}
                 .
               </p>
               <Checks verdict={verdict} />
@@ -61,7 +64,7 @@ export function VerdictLine({
           )}
         </>
       )}
-      <Notes notes={notes} rules={rules} />
+      <Notes notes={notes} remark={remark} rules={rules} />
     </div>
   );
 }

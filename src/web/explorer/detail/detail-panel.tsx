@@ -88,16 +88,18 @@ function EventDetails({ event }: { readonly event: Match }) {
   const { time, eventTime, kind, expiresAt = 0, labels = [] } = event;
   const isViewer = query.viewerScope !== undefined;
   const fields = useMemo(
-    () => payloadFields(event).filter(({ name }) => !isViewer || name !== 'salt'),
+    () => payloadFields(event, 'all').filter(({ name }) => !isViewer || name !== 'salt'),
     [event],
   );
-  const showsRaw = !isViewer || fields.length === 0;
+  // The fields of a text event are only parts of it, so it opens with its payload.
+  const isText = useMemo(() => payloadFields(event).length === 0, [event]);
+  const showsRaw = !isViewer || isText || fields.length === 0;
   const tabs = [
     ...(fields.length > 0 ? ['Fields'] : []),
     ...(showsRaw || fields.length > FIELDS_MAX ? ['Payload'] : []),
     'Surrounding events',
   ];
-  const [chosen, setChosen] = useState('');
+  const [chosen, setChosen] = useState(isText ? 'Payload' : '');
   const tab = tabs.includes(chosen) ? chosen : tabs[0]!;
   const facts = {
     Occurred: eventTime !== time && formatInstant(eventTime, utc, true),

@@ -11,6 +11,8 @@ export interface Bucket {
   readonly count: number;
 }
 
+type Range = Pick<ExplorerQuery, 'since' | 'until'>;
+
 export const BUCKETS_MAX = 96;
 /** An open range is extended to this many, so that one bar does not fill the chart. */
 const BUCKETS_MIN = 30;
@@ -33,8 +35,10 @@ function widen(buckets: TimeCounts['buckets'], widthMin: number, first: number, 
   const offset = Math.floor(first / widthMs);
   const length = Math.floor(last / widthMs) - offset + 1;
   const wider = Array.from({ length }, (_, i) => ({ start: (offset + i) * widthMs, count: 0 }));
-  for (const { start, count } of buckets)
-    if (count > 0) wider[Math.floor(start / widthMs) - offset]!.count += count;
+  for (const { start, count } of buckets) {
+    const bucket = wider[Math.floor(start / widthMs) - offset];
+    if (bucket) bucket.count += count;
+  }
   return { widthMs, buckets: wider };
 }
 
@@ -45,10 +49,18 @@ export function mergeTimes(one: TimeCounts, other: TimeCounts): TimeCounts {
   return widen(buckets, Math.max(one.widthMs, other.widthMs), Math.min(...starts), Math.max(...starts));
 }
 
+/** Nothing verifies the node's buckets, so they may be anywhere. */
+export function withinRange(
+  { widthMs, buckets }: TimeCounts,
+  { since = -Infinity, until = Infinity }: Range,
+): TimeCounts {
+  return { widthMs, buckets: buckets.filter(({ start }) => start + widthMs > since && start <= until) };
+}
+
 /** Adjacent buckets that cover the query's range. `times` must not be empty. */
 export function barsOf(
   times: TimeCounts,
-  { since, until }: Pick<ExplorerQuery, 'since' | 'until'>,
+  { since, until }: Range,
 ): { readonly buckets: readonly Bucket[]; readonly step: number } {
   const last = until ?? Math.max(since ?? 0, times.buckets.at(-1)!.start);
   const first = since ?? Math.min(times.buckets[0]!.start, last - (BUCKETS_MIN - 1) * times.widthMs);

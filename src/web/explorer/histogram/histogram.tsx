@@ -3,16 +3,16 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatCount, formatNumber } from '../../console/format.ts';
 import { formatInstant } from '../time.ts';
 import { barsOf, describeStep } from './buckets.ts';
-import { type Results } from '../results.ts';
+import { isGap, type Results } from '../results.ts';
 import { useExplorer } from '../context.tsx';
 
 /** A zoom replaces the chart. After a zoom by keyboard, the next chart takes the focus back. */
 let wantsFocus = false;
 
-export function Histogram({ results: { times, scan, verdict } }: { readonly results: Results }) {
+export function Histogram({ results: { times, scan, verdict, quick } }: { readonly results: Results }) {
   const { query, utc, search } = useExplorer();
   const { buckets, step } = barsOf(times, query);
-  const isPartial = scan.next !== undefined || verdict.status !== 'verified';
+  const isPartial = (!quick && scan.next !== undefined) || isGap(verdict);
   const [selection, setSelection] = useState<readonly [anchor: number, cursor: number]>();
   // Pointer events can arrive faster than renders.
   const dragStart = useRef<number | undefined>(undefined);
@@ -68,7 +68,7 @@ export function Histogram({ results: { times, scan, verdict } }: { readonly resu
         <span class="ellipsis">
           {selection
             ? selected
-            : `Events per ${describeStep(step)}, peak ${formatNumber(highest)}${isPartial ? ' so far' : ''}`}
+            : `Events per ${describeStep(step)}, peak ${formatNumber(highest)}${isPartial ? ' so far' : ''}${quick ? ', as counted by the node' : ''}`}
         </span>
         <span class="histogram-hint">Drag to zoom</span>
         <span class="histogram-keys" id="histogram-keys">

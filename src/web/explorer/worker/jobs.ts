@@ -2,7 +2,8 @@
 import { type Client } from '../../../client/client.ts';
 import { type SearchStatus } from '../../../client/search/api.ts';
 import { exportCsv, exportVerifiable } from '../export/exports.ts';
-import { readQuick } from '../quick.ts';
+import { TOP_VALUES } from '../columns.ts';
+import { readQuick, readStats } from '../quick.ts';
 import { readPage, type PageRequest } from '../results.ts';
 
 export type Progress = Pick<SearchStatus, 'read' | 'total' | 'matches'>;
@@ -11,8 +12,6 @@ export interface JobControl {
   readonly signal?: AbortSignal;
   readonly onProgress?: (progress: Progress) => void;
 }
-
-const TOP_VALUES = 10;
 
 async function countValues(
   client: Client,
@@ -24,7 +23,7 @@ async function countValues(
   return { ...counts, values: counts.values.slice(0, TOP_VALUES), status: search.status };
 }
 
-export const JOBS = { readQuick, readPage, countValues, exportCsv, exportVerifiable };
+export const JOBS = { readQuick, readStats, readPage, countValues, exportCsv, exportVerifiable };
 
 export type JobName = keyof typeof JOBS;
 

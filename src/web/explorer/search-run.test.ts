@@ -1,0 +1,218 @@
+// The node's answer and the complete search after it, against a node that lies or changes.
+import { administrators, clientOf, postAs } from '../../../testutils/fixtures/api-client.ts';
+import { openTestApi, type TestApi } from '../../../testutils/fixtures/test-node.ts';
+import { QedError, type ErrorCode } from '../../base/errors.ts';
+import { type Client } from '../../client/client.ts';
+import { barsOf } from './histogram/buckets.ts';
+import { parseView } from './query.ts';
+import { hasOlder, LIMITS } from './results.ts';
+import { SearchRun } from './search-run.ts';
+import { summarize } from './summary.ts';
+import { JOBS, type RunJob } from './worker/jobs.ts';
+
+/** Versions 0, 3, 6 and 9 match. */
+const EVENTS = Array.from({ length: 12 }, (_, i) => `${i % 3 === 0 ? 'denied' : 'allowed'} item${i}x`);
+/** The log is too large for the complete search to start by itself. */
+const SMALL = { ...LIMITS, unasked: 5, first: 1, step: 4, page: 2 };
+
+let api: TestApi;
+let client: Client;
+
+beforeEach(async () => {
+  api = await openTestApi({ storeEvents: true, api: { access: administrators('k') } });
+  client = clientOf(api, { apiKey: 'k', allowIncomplete: true });
+  await client.addBulk(EVENTS, { labels: EVENTS.map((event) => [`result:${event[0]!}`]) });
+});
+afterEach(() => api.close());
+
+const head = async () => (await client.snapshot()).snapshot;
+const erase = (from: number, to = from) =>
+  postAs(api, 'k', '/erasures', { ranges: [[from, to]], reason: 'r' });
+const declining = (code: ErrorCode) => () => Promise.reject(new QedError(code, 'declined'));
+
+/** The node answers a narrower query, and proves its rows correctly. */
+const omitting = (version: number): Partial<typeof JOBS> => ({
+  readQuick: (from, { query, ...rest }) =>
+    JOBS.readQuick(from, { ...rest, query: { ...query, text: `${query.text} -item${version}x` } }),
+});
+
+/** Runs the search of a view as the page does, until it is paused or done. */
+async function open(view = 'q=denied', jobs: Partial<typeof JOBS> = {}, limits = SMALL) {
+  const { query } = parseView(new URLSearchParams(view));
+  const runJob: RunJob = (name, input, control = {}) =>
+    ({ ...JOBS, ...jobs })[name](client, input as never, control) as never;
+  const statuses: string[] = [];
+  const summary = () => summarize(query, run.results, run.error, true, 0);
+  const run: SearchRun = new SearchRun(runJob, query, () => statuses.push(summary().status), limits);
+  async function settle(): Promise<void> {
+    while (run.scan.state === 'running' && !run.error) await run.advance(await head(), false);
+  }
+  await settle();
+  return {
+    ...{ run, query, statuses, summary },
+    versions: () => run.results!.rows.map(({ version }) => version),
+    scrollToEnd: async () => {
+      while (hasOlder(run.results!) && !run.error) await run.move('older', await head());
+    },
+    complete: async () => {
+      run.resume();
+      await settle();
+      return summary();
+    },
+  };
+}
+
+it.each([
+  ['q=denied', '4 events for denied', [9, 6, 3, 0]],
+  ['q=NOT allowed', '4 events for NOT allowed', [9, 6, 3, 0]],
+  ['', '12 events', [...EVENTS.keys()].reverse()],
+])(
+  'counts and pages "%s" on the node, and is verified only by the complete search',
+  async (view, title, all) => {
+    const { run, summary, versions, statuses, scrollToEnd, complete } = await open(view);
+    expect(summary()).toMatchObject({ status: 'partial', title });
+    expect(run.results!.times.buckets.reduce((sum, { count }) => sum + count, 0)).toBe(all.length);
+    expect(versions()).toEqual(all.slice(0, 1));
+    await scrollToEnd();
+    expect(versions()).toEqual(all);
+    expect(run.scan).toMatchObject({ state: 'paused', read: 0, total: 12 });
+    expect(await complete()).toMatchObject({ title });
+    expect(statuses.join()).toMatch(/^(partial,)+verified$/);
+    expect([versions(), run.remark]).toEqual([all, undefined]);
+  },
+);
+
+it('starts a short complete search by itself', async () => {
+  expect((await open('q=label:result:d')).summary().status).toBe('verified');
+});
+
+it('pages back to rows that it has evicted', async () => {
+  const { run, versions, scrollToEnd, complete } = await open('', {}, { ...SMALL, rows: 4 });
+  await scrollToEnd();
+  expect(versions()).toEqual([3, 2, 1, 0]);
+  while (run.results!.skipped > 0 && !run.error) await run.move('newer', await head());
+  expect(versions()).toEqual([11, 10, 9, 8]);
+  expect((await complete()).status).toBe('verified');
+});
+
+it.each([
+  ['q=denied', [0, 3, 6, 9]],
+  ['q=denied&sort=asc', [0, 3]],
+  ['q=denied&sort=desc', [9, 6]],
+])('fails for any row that the node omits from "%s"', async (view, shown) => {
+  expect((await (await open(view)).complete()).status).toBe('verified');
+  for (const version of shown) {
+    const { scrollToEnd, complete, statuses } = await open(view, omitting(version));
+    await scrollToEnd();
+    const { status, text } = await complete();
+    expect([status, text]).toEqual(['failed', expect.stringContaining(`omitted version ${version} `)]);
+    expect(statuses).not.toContain('verified');
+  }
+});
+
+it.each([6, 3])(
+  'fails for version %i, which the node omits after the complete search has passed it',
+  async (version) => {
+    const { run, scrollToEnd, complete } = await open('q=denied', omitting(version));
+    run.resume();
+    for (let step = 0; step < 3; step++) await run.advance(await head(), false);
+    await scrollToEnd();
+    expect((await complete()).text).toContain(`omitted version ${version} `);
+  },
+);
+
+it('accepts that the node lacks a proven row that was erased since', async () => {
+  const { run, versions, scrollToEnd, complete } = await open();
+  run.resume();
+  for (let step = 0; step < 2; step++) await run.advance(await head(), false);
+  await erase(6);
+  await scrollToEnd();
+  expect(versions()).toEqual([9, 3, 0]);
+  expect((await complete()).status).toBe('verified');
+});
+
+it.each(['q=denied', 'q=denied&sort=asc'])('accepts a page of "%s" that is cut by its size', async (view) => {
+  const { pageBytes } = LIMITS;
+  LIMITS.pageBytes = 1;
+  try {
+    const { versions, complete } = await open(view, {}, { ...SMALL, first: 9, page: 9 });
+    expect(versions()).toHaveLength(1);
+    expect((await complete()).status).toBe('verified');
+  } finally {
+    LIMITS.pageBytes = pageBytes;
+  }
+});
+
+it('accepts appends and erasures between the two searches, and explains the count', async () => {
+  const { run, scrollToEnd, complete } = await open();
+  await scrollToEnd();
+  await client.add('denied later');
+  await erase(3, 4);
+  expect(await complete()).toMatchObject({ status: 'verified', title: '3 events for denied' });
+  expect(run.remark).toMatchObject({ isWarning: false });
+});
+
+it('counts what the node cannot search, and accepts erased events that match by label', async () => {
+  await erase(3, 4);
+  const { run, summary, scrollToEnd, complete } = await open('q=result=d');
+  expect(summary().title).toBe('3 events for result=d');
+  expect(summary().text).toMatch(/; 2 events with missing data could not be searched$/);
+  await scrollToEnd();
+  expect(await complete()).toMatchObject({ status: 'verified', title: '4 events for result=d' });
+  expect(run.remark).toBeUndefined();
+});
+
+it('accepts a match that a new rule has made', async () => {
+  await client.add({ user: { name: 'ann' } });
+  const { summary, complete } = await open('q=actor=ann');
+  expect(summary().title).toBe('0 events for actor=ann');
+  await postAs(api, 'k', '/rules', { rules: [{ name: 'actor', pointer: '/user/name', type: 'value' }] });
+  expect(await complete()).toMatchObject({ status: 'verified', title: '1 event for actor=ann' });
+});
+
+it('replaces false statistics, and warns without failing', async () => {
+  const histogram = { widthMs: 0, buckets: [9e15, -9e15, 1e12].map((start) => ({ start, count: 1 })) };
+  const { run, query, complete } = await open('q=denied&since=2001-01-01', {
+    readStats: async (...args) => ({ ...(await JOBS.readStats(...args)), count: 7, histogram }),
+  });
+  expect(barsOf(run.results!.times, query).buckets.length).toBeLessThan(100);
+  expect(await complete()).toMatchObject({ status: 'verified', title: '4 events for denied' });
+  expect(run.remark).toMatchObject({ isWarning: true });
+});
+
+it('adds live matches to a quick result, and again to the complete one', async () => {
+  const { run, summary, versions, complete } = await open();
+  await client.add('denied later');
+  for (const status of ['partial', 'verified']) {
+    await run.advance(await head(), true);
+    expect([summary(), versions()[0]]).toMatchObject([{ status, title: '5 events for denied' }, 12]);
+    await complete();
+  }
+  expect(run.remark).toBeUndefined();
+});
+
+it('keeps the rows if the node cannot count in time', async () => {
+  const { run, summary, complete } = await open('q=denied', { readStats: declining('search-timeout') });
+  expect(summary()).toMatchObject({ status: 'partial', title: 'At least 1 event for denied' });
+  expect(run.remark!.text).toContain('Narrow the time range');
+  expect([(await complete()).status, run.remark]).toEqual(['verified', undefined]);
+});
+
+it.each(['search-unsupported', 'search-timeout', 'option-malformed'] as const)(
+  'runs only the complete search after %s',
+  async (code) => {
+    const { run, complete } = await open('q=denied', { readQuick: declining(code) });
+    expect([run.hasNodeAnswer, run.remark === undefined]).toEqual([false, code === 'search-unsupported']);
+    expect(await complete()).toMatchObject({ status: 'verified', title: '4 events for denied' });
+  },
+);
+
+it('shows a gap beside the quick rows, and after the complete search', async () => {
+  const { run, summary, complete } = await open();
+  run.addVerdict({
+    status: 'incomplete',
+    checks: [{ name: 'payloads', status: 'incomplete', code: 'payload-withheld', message: '' }],
+    notChecked: [],
+  });
+  expect([summary().status, (await complete()).status]).toEqual(['incomplete', 'incomplete']);
+});

@@ -1,0 +1,25 @@
+// Connects a search to the page: each change renders it, and each render starts what is due.
+import { useEffect, useMemo } from 'preact/hooks';
+import { type SnapshotFound } from '../../client/proof-requests.ts';
+import { useCounter, useRetry } from '../console/hooks.tsx';
+import { type ExplorerQuery } from './query.ts';
+import { SearchRun } from './search-run.ts';
+import { type RunJob } from './worker/jobs.ts';
+
+/** A new `query` object cancels the run and starts another. Nothing runs without a `head`. */
+export function useSearchRun(
+  runJob: RunJob,
+  query: ExplorerQuery,
+  head: SnapshotFound | undefined,
+  isLive: boolean,
+): SearchRun {
+  const [, redraw] = useCounter();
+  const run = useMemo(() => new SearchRun(runJob, query, redraw), [runJob, query]);
+  useEffect(() => () => run.cancel(), [run]);
+  useEffect(() => {
+    if (head) void run.advance(head.snapshot, isLive);
+  });
+  const tries = useRetry(run.error);
+  useEffect(() => run.retry(), [tries]);
+  return run;
+}
