@@ -45,17 +45,16 @@ export class AnswerMerger {
     for (const version of answer.undecided) this.undecided.push(version);
   }
 
-  /** False if such a match would precede the page or, as far as is known, follow it. */
-  mayBeInPage(match: Match): boolean {
-    const page = this.#page!;
-    if (page.after && compareMatches(page, match, page.after) <= 0) return false;
-    return !this.#lastMatch || compareMatches(page, match, this.#lastMatch) < 0;
+  /** True if the page is known to be full before such a match. */
+  followsPage(match: Match): boolean {
+    return this.#lastMatch !== undefined && compareMatches(this.#page!, match, this.#lastMatch) > 0;
   }
 
   addMatch(match: Match): void {
-    if (!this.mayBeInPage(match)) return;
+    const page = this.#page!;
+    if (this.followsPage(match) || (page.after && compareMatches(page, match, page.after) <= 0)) return;
     // Sorting only once for each further page of matches keeps the cost per match low.
-    if (this.#matches.push(match) % this.#page!.limit === 0) this.#trimPage();
+    if (this.#matches.push(match) % page.limit === 0) this.#trimPage();
   }
 
   addTime(time: number, count = 1): void {

@@ -1,4 +1,4 @@
-// A set of the rows of one group, as a bitmap. Only `add` changes a set.
+// A set of the rows of one group, as a bitmap. Only `add` and `addAll` change a set.
 
 export class RowSet {
   readonly #words: Int32Array;
@@ -23,6 +23,11 @@ export class RowSet {
     this.#words[row >> 5]! |= 1 << (row & 31);
   }
 
+  addAll(other: RowSet): void {
+    const words = this.#words;
+    for (let i = 0; i < words.length; i++) words[i]! |= other.#words[i]!;
+  }
+
   has(row: number): boolean {
     return (this.#words[row >> 5]! & (1 << (row & 31))) !== 0;
   }
@@ -34,9 +39,9 @@ export class RowSet {
   }
 
   or(other: RowSet): RowSet {
-    const words = this.#words.slice();
-    for (let i = 0; i < words.length; i++) words[i]! |= other.#words[i]!;
-    return new RowSet(words);
+    const union = new RowSet(this.#words.slice());
+    union.addAll(other);
+    return union;
   }
 
   without(other: RowSet): RowSet {

@@ -1,0 +1,197 @@
+// Reads one column: a dictionary of its distinct values, and entries that say which row has which.
+// A test runs once for each distinct value, and not at all where the word filter rules it out.
+import { compilePattern, type Literals } from '../../search/pattern.ts';
+import { Page } from './dictionary.ts';
+import { COLUMN_SECTION } from './format.ts';
+import { decodeIntegers, decodeNumbers, type Integers } from './numbers.ts';
+import { type Checkpoint } from './question.ts';
+import { RowSet } from './row-set.ts';
+import { wordsOf } from './word-filter.ts';
+
+/** The values that are visited between checkpoints, in characters. */
+const CHECKPOINT_CHARS = 2_048;
+
+/** What some reading of a value must contain to fit a pattern. */
+export interface Clue {
+  readonly words: readonly number[];
+  /** Finds the longest literal. */
+  readonly needle: RegExp | undefined;
+  /** The value is only a part of the stored text, where escapes can hide its words. */
+  readonly isEmbedded?: boolean;
+}
+
+export interface ValueTest {
+  readonly accepts: (value: string) => boolean;
+  /** Every accepted value has at least one of these. They only save work. */
+  readonly clues?: readonly Clue[] | undefined;
+}
+
+/** Needs no dictionary. */
+export const ANY_VALUE: ValueTest = { accepts: () => true };
+
+/** For a pattern whose matches do not split words, except at a wildcard. */
+export function clueOf(literals: Literals): Clue {
+  const longest = literals.reduce((a, b) => (b.length > a.length ? b : a), '');
+  return { words: wordsOf(literals), needle: compilePattern([longest], 'character').parts[0]?.expression };
+}
+
+/** Parallel lists, ascending by row. A row can have several entries, even equal ones. */
+export interface Entries {
+  readonly rows: Uint16Array;
+  readonly codes: Integers;
+}
+
+/** What a column needs of its group. */
+interface Sections {
+  readonly header: { readonly rowCount: number };
+  readonly checkpoint: Checkpoint;
+  section(index: number): Uint8Array;
+  mayHave(section: number, clues: readonly Clue[] | undefined): boolean;
+}
+
+const EVERY_ROW = new Uint16Array(65_536).map((_, row) => row);
+const NO_ENTRIES: Entries = { rows: new Uint16Array(0), codes: new Uint8Array(0) };
+
+export class Column {
+  readonly #group: Sections;
+  readonly #firstSection: number;
+  readonly #pageCount: number;
+  readonly #pages: (Page | undefined)[] = [];
+  #ends: Integers | undefined;
+  #entries: Entries | undefined;
+
+  /** A column without values has no sections. */
+  constructor(group: Sections, firstSection: number, endSection: number) {
+    this.#group = group;
+    this.#firstSection = firstSection;
+    this.#pageCount = Math.max(0, endSection - firstSection - COLUMN_SECTION.firstPage);
+  }
+
+  isEmpty(): boolean {
+    return this.#pageCount === 0;
+  }
+
+  valueCount(): number {
+    return this.isEmpty() ? 0 : this.#pageEnds().at(-1)!;
+  }
+
+  entries(): Entries {
+    return this.isEmpty() ? NO_ENTRIES : (this.#entries ??= this.#readEntries());
+  }
+
+  /** By code. */
+  values(): string[] {
+    const values: string[] = [];
+    this.forEachValue(undefined, undefined, (value) => values.push(value));
+    return values;
+  }
+
+  /** The time that each value states, by code. NaN where the build did not determine one. */
+  times(): Float64Array {
+    const bytes = this.isEmpty() ? undefined : this.#section(COLUMN_SECTION.times);
+    return bytes?.length ? decodeNumbers(bytes) : new Float64Array(this.valueCount()).fill(NaN);
+  }
+
+  /** For each code, the number of these rows that have it. */
+  countCodes(within: RowSet): Uint32Array {
+    const counts = new Uint32Array(this.valueCount());
+    countRows(this.entries(), within, counts);
+    return counts;
+  }
+
+  /** The rows with a code whose entry in `isAccepted` is 1. */
+  rowsWithCodes(isAccepted: Uint8Array): RowSet {
+    const { rowCount } = this.#group.header;
+    const entries = this.entries();
+    const isDense = entries.rows.buffer === EVERY_ROW.buffer;
+    if (isDense && !isAccepted.includes(0)) return RowSet.of(rowCount, 0, entries.rows.length);
+    const found = RowSet.of(rowCount);
+    markRows(entries, isAccepted, found);
+    return found;
+  }
+
+  /** The rows with an accepted value, if any. It may omit those that are not `within`. */
+  findRows(test: ValueTest, within: RowSet): RowSet | undefined {
+    if (test === ANY_VALUE) return this.rowsWithCodes(new Uint8Array(this.valueCount()).fill(1));
+    let isAccepted: Uint8Array | undefined;
+    // In a large dictionary, it pays to find out first which values the rows have.
+    const wanted = this.#pagesWith(test.clues).length > 2 ? this.countCodes(within) : undefined;
+    this.forEachValue(wanted, test.clues, (value, code) => {
+      if (test.accepts(value)) (isAccepted ??= new Uint8Array(this.valueCount()))[code] = 1;
+    });
+    return isAccepted && this.rowsWithCodes(isAccepted);
+  }
+
+  /** Skips the codes whose entry in `wanted` is 0, and most values that have none of the clues. */
+  forEachValue(
+    wanted: Integers | undefined,
+    clues: readonly Clue[] | undefined,
+    visit: (value: string, code: number) => void,
+  ): void {
+    const needle = clues?.length === 1 ? clues[0]!.needle : undefined;
+    let chars = 0;
+    const visitInTime = (value: string, code: number) => {
+      visit(value, code);
+      chars += value.length;
+      if (chars < CHECKPOINT_CHARS) return;
+      chars = 0;
+      this.#group.checkpoint();
+    };
+    for (const index of this.#pagesWith(clues)) {
+      const firstCode = index === 0 ? 0 : this.#pageEnds()[index - 1]!;
+      if (wanted?.subarray(firstCode, this.#pageEnds()[index]).every((count) => count === 0)) continue;
+      this.#group.checkpoint();
+      const page = (this.#pages[index] ??= new Page(this.#section(COLUMN_SECTION.firstPage + index)));
+      page.forEach(firstCode, wanted, needle, visitInTime);
+    }
+  }
+
+  #pagesWith(clues: readonly Clue[] | undefined): number[] {
+    const pages: number[] = [];
+    for (let index = 0; index < this.#pageCount; index++)
+      if (this.#group.mayHave(this.#firstSection + COLUMN_SECTION.firstPage + index, clues))
+        pages.push(index);
+    return pages;
+  }
+
+  /** The code after the last one of each page. */
+  #pageEnds(): Integers {
+    return (this.#ends ??= decodeIntegers(this.#section(COLUMN_SECTION.pageEnds)));
+  }
+
+  #readEntries(): Entries {
+    const codes = decodeIntegers(this.#section(COLUMN_SECTION.codes));
+    const gaps = this.#section(COLUMN_SECTION.rowGaps);
+    return {
+      rows: gaps.length === 0 ? EVERY_ROW.subarray(0, codes.length) : rowsOf(decodeIntegers(gaps)),
+      codes,
+    };
+  }
+
+  #section(index: number): Uint8Array {
+    return this.#group.section(this.#firstSection + index);
+  }
+}
+
+// The loops over all entries are small functions, which V8 optimizes during their first call.
+
+function rowsOf(gaps: Integers): Uint16Array {
+  const rows = new Uint16Array(gaps.length);
+  for (let i = 0, row = -1; i < gaps.length; i++) rows[i] = row += gaps[i]!;
+  return rows;
+}
+
+function markRows({ rows, codes }: Entries, isAccepted: Uint8Array, found: RowSet): void {
+  for (let i = 0; i < rows.length; i++) if (isAccepted[codes[i]!] === 1) found.add(rows[i]!);
+}
+
+function countRows({ rows, codes }: Entries, within: RowSet, counts: Uint32Array): void {
+  const lastRows = new Int32Array(counts.length).fill(-1);
+  for (let i = 0; i < rows.length; i++) {
+    const row = rows[i]!;
+    const code = codes[i]!;
+    if (!within.has(row) || lastRows[code] === row) continue;
+    lastRows[code] = row;
+    counts[code]!++;
+  }
+}
