@@ -6,6 +6,8 @@ import { memoryBudget, MIB } from './memory/budget.ts';
 import { createThreadCollector } from './memory/garbage.ts';
 
 const IS_COMPILED = !import.meta.url.endsWith('.ts');
+/** Uncompiled sources get no threads, which keeps simulations deterministic. */
+export const HAS_THREADS = IS_COMPILED;
 /** Per thread. It admits all bundles of a segment. */
 export const QUEUED_MAX = 256;
 export const QUEUED_BYTES_MAX = 32 * 1024 * 1024;
@@ -33,12 +35,9 @@ export function startWorker(name: string, base: string, options?: WorkerOptions)
   return worker;
 }
 
-/**
- * Leaves one core to the main thread. Uncompiled sources get no threads, which keeps simulations
- * deterministic.
- */
+/** Leaves one core to the main thread. */
 export function poolSize(max: number): number {
-  return IS_COMPILED ? Math.min(max, availableParallelism() - 1) : 0;
+  return HAS_THREADS ? Math.min(max, availableParallelism() - 1) : 0;
 }
 
 /** How many threads a pool may have within the memory limit. */

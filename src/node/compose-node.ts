@@ -51,7 +51,7 @@ import { acceptsForwarded, createWriter } from './write/writer.ts';
 import { missingPayloadService } from './maintenance/missing-payloads.ts';
 import { holdPurgeLease } from './catch-up/purge-lease.ts';
 import { sealingService } from './maintenance/sealing.ts';
-import { signatureService } from './maintenance/signatures.ts';
+import { columnService } from './maintenance/columns.ts';
 import { registerNodeMetrics, type StorageBytes } from './metrics.ts';
 import { logThrottled, withHint } from '../base/logger.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
@@ -214,7 +214,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
       missingPayloadService(node, context, options.archive?.store),
       clusterVersionService(context),
       sealingService(context),
-      signatureService(context, () => disk?.error() !== undefined),
+      columnService(context, parts.reserve),
       snapshotService(context),
       catchUpService(context),
     );

@@ -61,14 +61,17 @@ export function registerNodeMetrics(context: NodeContext, storageBytes: StorageB
   );
   gauge(registry, 'qed_waiting_events', 'Events queued for the next record.', () => proposer.waitingEvents);
   gauge(registry, 'qed_waiting_bytes', 'Bytes queued for the next record.', () => proposer.waitingBytes);
-  gauge(registry, 'qed_signature_bytes', 'Disk usage of the signatures that speed up quick searches.', () =>
-    state.sealed.all().reduce((sum, segment) => sum + state.signatures.bytesOf(segment), 0),
+  gauge(
+    registry,
+    'qed_column_bytes',
+    'Disk usage of the columns that searches read.',
+    () => state.columns.files.bytes,
   );
   gauge(
     registry,
-    'qed_signature_backlog_files',
-    'Sealed payloads files without signatures, which a quick search must scan.',
-    () => state.signatures.unsigned().length,
+    'qed_column_backlog_files',
+    'Column files still to be built, counted as one per sealed segment. Searches are slower meanwhile.',
+    () => state.columns.builder.backlog().length,
   );
   gauge(registry, 'qed_ready', '1 if the node can serve appends and reads, else 0.', () =>
     health.status().isReady ? 1 : 0,

@@ -17,7 +17,6 @@ import { signedOf, type Signed } from '../node/read/snapshot-signer.ts';
 import { labelRoutes } from '../server/label-routes.ts';
 import { listRoutes } from '../server/list-routes.ts';
 import { proofRoutes } from '../server/proof-routes.ts';
-import { sieveRoute } from '../server/sieve-route.ts';
 import { scanRoutes } from '../server/scan-routes.ts';
 import { scheduledReads } from '../server/scheduled-reads.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
@@ -88,7 +87,6 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
       proofRoutes(app, { reader }, schedule);
       labelRoutes(app, { reader }, access, schedule);
       listRoutes(app, { reader }, access, schedule);
-      sieveRoute(app, { reader }, access, schedule);
       scanRoutes(app, { reader }, schedule);
       directoryRoutes(app, { reader });
     },

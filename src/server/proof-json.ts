@@ -8,7 +8,6 @@ import { formatErasures } from '../protocol/proofs/payloads.ts';
 import { type ListedEntry, formatListedEntry } from '../protocol/proofs/listed-entry.ts';
 import { type MembershipProof, formatEntryRest } from '../protocol/proofs/proof.ts';
 import { type MembershipsProof, formatTree } from '../protocol/proofs/multiproof.ts';
-import { type SievePage } from '../protocol/proofs/sieve-page.ts';
 import { type Signed } from '../node/read/snapshot-signer.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { encodeHex } from '../crypto/encoding.ts';
@@ -41,15 +40,6 @@ export function listJson(
   encoding?: PageEncoding,
 ): Uint8Array {
   const rest = { erasures: erasures && formatErasures(erasures) };
-  return finish(startPage('entries', entries, rest, encoding), history, signed);
-}
-
-export function sievePageJson(
-  { entries, erasures, history, next, unsearched }: SievePage,
-  signed: Snapshot,
-  encoding?: PageEncoding,
-): Uint8Array {
-  const rest = { erasures: erasures && formatErasures(erasures), next, unsearched };
   return finish(startPage('entries', entries, rest, encoding), history, signed);
 }
 

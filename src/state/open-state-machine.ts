@@ -421,7 +421,8 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     maintenance: payloads,
     tenantOf,
     sealed: storage.sealed,
-    signatures: storage.signatures,
+    columns: storage.columns,
+    search: storage.columns.search,
     systemPayload: storage.systemPayload,
     systemEvents: (from, to) =>
       readSystemEvents({ get: writeBuffer.get, range }, from, Math.min(to, balloon.size)),

@@ -126,8 +126,8 @@ async function openContent(
   }
 
   const parts = { writeBuffer, entries, sealed: segments.sealed, balloon, hyperStore, tables, payloads };
-  const { signatures } = segments;
-  return { ...parts, signatures, tenantOf, range, systemPayload, close, setView, view: () => view };
+  const { columns } = segments;
+  return { ...parts, columns, tenantOf, range, systemPayload, close, setView, view: () => view };
 }
 
 function createFlusher(writeBuffer: WriteBuffer) {

@@ -26,7 +26,9 @@ import { type SystemRow } from './system-rows.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
 import { type Entries } from '../storage/segments/entries.ts';
 import { type Sealer } from '../storage/segments/sealer.ts';
-import { type SignatureCache } from '../storage/sieve/signature-files.ts';
+import { type ColumnMaintenance } from '../storage/column-cache/column-cache.ts';
+import { type Searcher } from '../storage/column-cache/searcher.ts';
+import { type SegmentsOptions } from '../storage/segments/open.ts';
 
 export type { BalloonEvent } from './hyper-disk/open-hyper.ts';
 
@@ -41,6 +43,8 @@ export interface StateMachineOptions {
   readonly segmentLength?: number | undefined;
   /** Supplies evicted segments. */
   readonly remote?: RemoteSegments | undefined;
+  /** Needed for searching: `threadJobs` or `inlineJobs` of src/storage/column-cache. */
+  readonly columnJobs?: SegmentsOptions['columnJobs'];
   readonly hash: Hash;
   /** Must be the same on all nodes of a log, at every start. */
   readonly tables: readonly TableType[];
@@ -88,6 +92,7 @@ export interface StateReader {
   readonly entries: Entries;
   readonly sealed: Sealer;
   readonly payloads: PayloadReader;
+  readonly search: Searcher;
   /** Matches the entry's digest. Undefined unless the version is a system event. */
   readonly systemPayload: (version: number) => Uint8Array | undefined;
   /** The system events in [from, to). */
@@ -124,7 +129,7 @@ export interface StateReader {
 export interface MaintainedState
   extends StateReader, Pick<OpenedHyper, 'imagedSize' | 'imageTrees' | 'pinTreeFiles' | 'keysPerGib'> {
   readonly maintenance: PayloadMaintenance;
-  readonly signatures: SignatureCache;
+  readonly columns: ColumnMaintenance;
   /**
    * Flushes the write buffer. With `durable`, everything applied so far survives a power failure.
    */

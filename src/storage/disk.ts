@@ -12,6 +12,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { syncDirectory } from '../base/atomic-file.ts';
 import { QedError } from '../base/errors.ts';
+import { fieldOf } from '../base/json.ts';
 import { nodeClock } from '../base/clock.ts';
 import { createInlineReads } from './inline-reads.ts';
 import { storeError } from './level-errors.ts';
@@ -208,3 +209,7 @@ export function diskError(doing: string, cause: unknown): QedError {
   const { code, hint } = storeError(doing, cause);
   return new QedError(code, `cannot ${doing}: ${String(cause)}`, { cause, hint });
 }
+
+/** A missing file or a bad sector is damage to what is read, not a failure of the disk. */
+export const isUnreadable = (error: unknown): boolean =>
+  ['ENOENT', 'EIO'].some((code) => fieldOf(error, 'code') === code);

@@ -3,7 +3,7 @@
 // tenants and label rules. The builds take turns, and each round appends the same events to both.
 //
 // A turn starts when both nodes are idle. The rate therefore leaves out work that a node defers,
-// such as search signatures, whereas the CPU time includes it.
+// such as search columns, whereas the CPU time includes it.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';

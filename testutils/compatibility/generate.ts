@@ -1,5 +1,5 @@
 // Writes <version>.tar.gz: a data directory, its archive and saved proofs, with sealed segments, a
-// state snapshot, signatures, tenants, label rules, an access event and an erasure; and in lossy/,
+// state snapshot, columns, tenants, label rules, an access event and an erasure; and in lossy/,
 // a log with an accepted loss. A tar file keeps the modes of the key files.
 // Its private keys are public: they sign only logs under test-only.invalid.
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -83,7 +83,7 @@ async function writeLog(directory: string, server: Server): Promise<void> {
     nodeId: server.node.identity.nodeId,
     salt: randomSeed(),
   });
-  await until('signatures exist', () => segmentFiles(join(directory, 'data'), /\.signatures$/).length > 0);
+  await until('columns exist', () => segmentFiles(join(directory, 'data'), /\.columns$/).length > 0);
   await until(
     'a state snapshot exists',
     async () =>

@@ -34,7 +34,7 @@ const IMAGE = { pattern: /^image$/, holds: 'derived', isIn: ({ hasArchive }: Lay
 const NODE_FILES: Readonly<Record<string, FileKind>> = {
   'sealed entries': { folder: 'segments', pattern: /^0+256-\d+\.entries$/, holds: 'entries', ...LOCAL },
   'sealed payloads': { folder: 'segments', pattern: /^0+256-\d+\.payloads$/, holds: 'payloads', ...LOCAL },
-  signatures: { folder: 'segments', pattern: /^0+256-\d+\.signatures$/, holds: 'derived', ...LOCAL },
+  columns: { folder: 'segments', pattern: /^0+256-\d+\.columns$/, holds: 'derived', ...LOCAL },
   tombstones: { folder: 'segments', pattern: /^0+300-\d+\.payloads$/, holds: 'derived', ...LOCAL },
   'open entries': { folder: 'segments', pattern: /^\d+\.entries$/, holds: 'entries', ...OPEN },
   'open payloads': { folder: 'segments', pattern: /^\d+\.payloads$/, holds: 'payloads', ...OPEN },

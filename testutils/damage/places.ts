@@ -122,7 +122,7 @@ async function fill(site: Site): Promise<void> {
     await eraseEvents(first.node, { ranges: [[ERASED, ERASED]], reason: 'test', tenant: tenantAt(ERASED) });
     // A file for each segment, and one for the tombstone.
     await until('the payload is purged', () => allHave(/-\d+\.payloads/, 3) && !hasErasedPayload(site.path));
-    await until('the signatures are built', () => allHave(/\.signatures/, 2));
+    await until('the columns are built', () => allHave(/^0+(256)?-\d+\.columns/, 2));
   } finally {
     await stopAll(servers);
   }

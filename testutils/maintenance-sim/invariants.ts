@@ -52,7 +52,7 @@ export function findReturn({ members, bucket, events }: World): string | undefin
       if (running?.state.maintenance.needsPurge === false && running.state.payloads.erasedBy(version))
         purgedFrom.add(place);
     for (const place of purgedFrom) {
-      const name = place.find(serial);
+      const name = place.find(serial) ?? place.findInColumns(serial);
       if (name) return `version ${version} was purged from ${place.name}, but is in ${name}`;
     }
     if (!published || published.purged <= erasedBy!) continue;

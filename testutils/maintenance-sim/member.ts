@@ -12,6 +12,7 @@ import { composeNode } from '../../src/node/compose-node.ts';
 import { type Node } from '../../src/node/node.ts';
 import { type RepairService } from '../../src/node/maintenance/repair/service.ts';
 import { readState } from '../../src/state/balloon-rows.ts';
+import { inlineJobs } from '../../src/storage/column-cache/jobs.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
 import { type StateMachine } from '../../src/state/state-machine.ts';
 import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
@@ -91,6 +92,7 @@ export class Member {
       store: this.#database(isCurrent),
       files: this.#files(isCurrent),
       segmentLength: SEGMENT_LENGTH,
+      columnJobs: inlineJobs,
       remote: remoteSegments(store),
       openHyper: treesWithImage(this.#image),
     });
@@ -133,7 +135,7 @@ export class Member {
     this.#image = [...this.#image];
     log.disconnect(this.id);
     void Promise.allSettled([archive.close(), node.close()]);
-    for (const name of new Set([...this.place.files.keys(), ...(await this.disk.list(SEGMENTS))]))
+    for (const name of new Set([...this.place.names(), ...(await this.disk.list(SEGMENTS))]))
       await this.#observe(name);
   }
 

@@ -1,5 +1,6 @@
 // The payloads on one disk or in the bucket, found by searching the stored bytes. Nothing is
 // compressed in the simulation, so this does not depend on what an index or a manifest claims.
+import { decodeColumnFile } from '../fixtures/column-files.ts';
 
 /** Events have serial numbers, because their versions are unknown until they are acknowledged. */
 export const payloadOf = (serial: number): string => `<event ${serial}>`;
@@ -14,6 +15,8 @@ export class Place {
   readonly #onChange: () => void;
   /** The serial numbers in each payloads file or object. */
   readonly files = new Map<string, ReadonlySet<number>>();
+  /** The same for column files. They reveal a payload, but are no copy of it. */
+  readonly #columns = new Map<string, ReadonlySet<number>>();
   /** The offset of a flipped bit, and the serial numbers that it has made unreadable. */
   readonly #damaged = new Map<string, { readonly at: number; readonly serials: ReadonlySet<number> }>();
   /** The number of readable copies by serial number, which every step checks. */
@@ -26,6 +29,7 @@ export class Place {
 
   /** Records the present content of a file, or its deletion. */
   update(name: string, bytes: Uint8Array | undefined): void {
+    if (name.endsWith('.columns')) return this.#updateColumns(name, bytes);
     if (!name.includes('payloads')) return;
     this.#count(name, -1);
     // After a crash, opening cuts off the blocks that the database does not know, corrupt or not.
@@ -36,6 +40,23 @@ export class Place {
     else this.files.delete(name);
     this.#count(name, 1);
     this.#onChange();
+  }
+
+  #updateColumns(name: string, bytes: Uint8Array | undefined): void {
+    if (bytes?.length) this.#columns.set(name, serialsIn(Buffer.from(decodeColumnFile(bytes).texts.join())));
+    else this.#columns.delete(name);
+    this.#onChange();
+  }
+
+  /** The names of all files, including those of columns. */
+  names(): string[] {
+    return [...this.files.keys(), ...this.#columns.keys()];
+  }
+
+  /** The first column file that reveals the payload. */
+  findInColumns(serial: number): string | undefined {
+    for (const [name, serials] of this.#columns) if (serials.has(serial)) return name;
+    return undefined;
   }
 
   hasIntact(serial: number): boolean {

@@ -63,6 +63,13 @@ const SHARES = {
     uploads: [48, 48],
     /** For a pool, beyond its first thread. About two pools grow at a time. */
     threads: [24, 96, 2],
+    // Not charged: columns use what the other parts leave, which never all peak together.
+    /** The threads that answer searches. The minimum allows two. */
+    searchThreads: [48, 192, 0, 48],
+    /** The threads that build the columns of sealed segments. The minimum allows one. */
+    columnBuilds: [60, 320, 0, 80],
+    /** The row tables of column files. */
+    columnTables: [4, 32, 0],
   },
   garbage: {
     /** What awaits collection in the main thread (garbage.ts). */

@@ -1,6 +1,7 @@
 // The conditions for an eviction, step by step: one state publishes, and a replica evicts.
 import { randomBytes } from 'node:crypto';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
+import { countOf } from '../../../testutils/fixtures/column-files.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import {
@@ -17,6 +18,7 @@ import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { hyperOnDisk, type OpenHyper } from '../../state/hyper-disk/open-hyper.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
 import { versionsFrom } from '../../state/payloads.ts';
+import { inlineJobs } from '../../storage/column-cache/jobs.ts';
 import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import { readObject } from '../../storage/sealed/object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
@@ -30,13 +32,14 @@ const { signal } = new AbortController();
 const now = () => START;
 type Alter = (rows: NewPayload[]) => NewPayload[];
 
-async function openPair(path: string, alter: Alter) {
+async function openPair(path: string, alter: Alter, hasColumns: boolean) {
   const store = memoryObjectStore();
   const open = (openHyper?: OpenHyper) =>
     openStateMachine({
       store: openMemoryStore(memoryDisk()),
       openHyper,
       remote: remoteSegments(store),
+      columnJobs: hasColumns ? inlineJobs : undefined,
       tables: [],
       segmentLength: 256,
       hash,
@@ -82,9 +85,10 @@ async function openPair(path: string, alter: Alter) {
 function withPair(
   work: (pair: Awaited<ReturnType<typeof openPair>>) => Promise<void>,
   alter: Alter = (rows) => rows,
+  hasColumns = false,
 ) {
   return withTempDir(async (path) => {
-    const pair = await openPair(path, alter);
+    const pair = await openPair(path, alter, hasColumns);
     await work(pair).finally(() => Promise.all([pair.state.close(), pair.leader.close()]));
   });
 }
@@ -100,25 +104,58 @@ it('evicts down to the cache size, but never the last entry', () =>
     expect([await evict(bytes - 1), await evict(), state.imagedSize()]).toEqual([256, 512, 768]);
   }));
 
-it('counts signatures, and scans the archive once they are gone', () =>
-  withPair(async ({ state, evict }) => {
-    const files = state.sealed.all().flatMap(filesOf);
-    const bytes = files.reduce((sum, { descriptor }) => sum + descriptor.length, 0);
-    await state.signatures.build();
-    expect(await evict(bytes)).toBeGreaterThan(0);
-    const scan = { first: 0, end: 768, sieve: [['55']], limit: 3 };
-    expect(await state.payloads.scan({ ...scan, order: 'asc' })).toEqual([55, 155, 255]);
-    expect(await state.payloads.scan({ ...scan, end: 500, order: 'desc' })).toEqual([455, 355, 255]);
-  }));
+it('waits for columns, evicts them last, and their time bounds after them', () =>
+  withPair(
+    async ({ state, store, evict }) => {
+      const { files, builder } = state.columns;
+      const bytesFrom = (segment: number) =>
+        state.sealed
+          .all()
+          .slice(segment)
+          .flatMap(filesOf)
+          .reduce((sum, { descriptor }) => sum + descriptor.length, 0);
+      const loadHeaders = state.entries.loadHeaders.bind(state.entries);
+      let reads = 0;
+      state.entries.loadHeaders = (versions, read) => {
+        reads += 1;
+        return loadHeaders(versions, read);
+      };
+      /** The matches among the evicted events, and whether it took a scan. */
+      async function search(until?: number) {
+        reads = 0;
+        const count = await countOf(state, '*55', {
+          scope: { first: 0, end: 512 },
+          range: { time: 'event', bounds: { until } },
+        });
+        return [count, reads > 0];
+      }
+      expect(await evict(bytesFrom(0) - 1)).toBe(0);
+      await builder.buildSealed();
+      const [last, columns] = [bytesFrom(2), files.bytes];
+      expect(await evict(bytesFrom(0) + columns - 1)).toBe(256);
+      expect([await evict(last + columns), files.bytes]).toEqual([512, columns]);
+      store.calls.length = 0;
+      expect([await search(), store.calls]).toEqual([[5, false], []]);
 
-it('lists the same absent payloads after their eviction', () =>
-  withPair(async ({ state, evict }) => {
-    const range = { first: 3, end: 700 };
-    const absent = versionsFrom(3, 697).filter((version) => !state.payloads.has(version));
-    expect(await state.payloads.absent(range)).toEqual(absent);
-    expect(await evict()).toBe(512);
-    expect(await state.payloads.absent(range)).toEqual(absent);
-  }));
+      await evict(last + columns - 1);
+      expect([await search(START - 1), await search()]).toEqual([
+        [0, false],
+        [5, true],
+      ]);
+      await evict(0);
+      expect([await search(START - 1), await search(), builder.backlog()]).toEqual([
+        [0, true],
+        [5, true],
+        [],
+      ]);
+
+      await evict(last + 2 * columns);
+      await builder.buildSealed();
+      expect(await search()).toEqual([5, false]);
+    },
+    undefined,
+    true,
+  ));
 
 it('counts the payloads of the open segment', () =>
   withPair(async ({ state, evict }) => {

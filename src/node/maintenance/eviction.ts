@@ -20,6 +20,7 @@ import { payloadsFooter } from '../../storage/sealed/payloads-object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { type SealedSegment, type StoredPayload } from '../../storage/segments/types.ts';
 import { type ArchiveFloor, type NodeClock } from '../node.ts';
+import { createRuleHistories } from '../search/rule-histories.ts';
 import { download, payloadsOf, rowsIn, storedSource } from './archived-objects.ts';
 import { catalogReader } from '../../archive/read/layout.ts';
 
@@ -34,32 +35,35 @@ export interface EvictionOptions extends Pick<NodeClock, 'expiryTime'> {
 /** The pause after writing images, in multiples of the time that they took. */
 const IMAGE_PAUSE = 9;
 
+/** A segment waits for its columns only while the excess is at most this multiple of its size. */
+const COLUMN_WAIT_SEGMENTS = 4;
+
 /** Returns early if a segment is not published yet, or changes meanwhile. */
 export async function evictExcess(options: EvictionOptions, signal: AbortSignal): Promise<void> {
   const { state, cacheBytes } = options;
+  const { files, builder } = state.columns;
   const local = state.sealed.all().filter(({ isLocal }) => isLocal);
-  let bytes = local.reduce(
-    (sum, segment) => sum + bytesOf(state, segment),
-    state.sealed.unsealedPayloadBytes,
-  );
+  // Opening reads the last entry of each image and all later ones.
+  const evictable = local.filter(({ end }) => end < state.balloon.size);
+  const fixedBytes = state.sealed.unsealedPayloadBytes + bytesOf(local.slice(evictable.length));
+  let excess = fixedBytes + bytesOf(evictable) + files.bytes - cacheBytes;
   let imagingMs = 0;
-  for (const segment of local) {
-    // Opening reads the last entry of each image and all later ones.
-    if (bytes <= cacheBytes || segment.end >= state.balloon.size) break;
+  for (const segment of evictable) {
+    const freed = bytesOf([segment]);
+    if (excess <= 0 || (builder.isPending(segment) && excess <= COLUMN_WAIT_SEGMENTS * freed)) break;
     if (!(await isArchived(options, segment)) || signal.aborted) break;
     if (segment.end >= state.imagedSize()) imagingMs += await writeImages(state, segment.end);
-    const freed = bytesOf(state, segment);
     if (!(await state.sealed.evict(segment))) break;
-    bytes -= freed;
+    excess -= freed;
   }
+  // Columns go last, because a search without them downloads the segment.
+  const historiesAt = createRuleHistories(state);
+  await files.trim(cacheBytes - fixedBytes, () => historiesAt(Infinity));
   if (imagingMs > 0) await sleep(IMAGE_PAUSE * imagingMs, signal);
 }
 
-function bytesOf({ signatures }: StateMachine, segment: SealedSegment): number {
-  return filesOf(segment).reduce(
-    (sum, { descriptor }) => sum + descriptor.length,
-    signatures.bytesOf(segment),
-  );
+function bytesOf(segments: readonly SealedSegment[]): number {
+  return segments.flatMap(filesOf).reduce((sum, { descriptor }) => sum + descriptor.length, 0);
 }
 
 /** Returns the milliseconds that it took. */

@@ -24,6 +24,7 @@ import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { type SnapshotTarget } from '../../state/snapshot/install.ts';
 import { type Store } from '../../storage/store.ts';
 import { type TableType } from '../../state/table.ts';
+import { threadJobs } from '../../storage/column-cache/threads.ts';
 import { diskFiles } from '../../storage/segments/disk-files.ts';
 import { hyperOnDisk } from '../../state/hyper-disk/open-hyper.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
@@ -264,6 +265,7 @@ export function stateOnDisk(store: Store, options: StateOptions, archive?: Objec
     hash: nativeHash,
     treesPath,
     openHyper: hyperOnDisk(treesPath),
+    columnJobs: (files) => threadJobs(files, join(path, 'segments')),
     openFiles: () => diskFiles(disk, join(path, 'segments')),
     segmentLength,
     remote: archive && remoteSegments(archive),

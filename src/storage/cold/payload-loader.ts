@@ -78,15 +78,6 @@ export class PayloadLoader {
     return undefined;
   }
 
-  /** The footer of a local file, or of an archived object if its segment is evicted. */
-  async index(object: NamedObject, isEvicted: boolean): Promise<PayloadsIndex> {
-    let index = this.#indexes.peek(object.name);
-    const fetch = new BlockFetch(isEvicted ? this.#parts.remote : localReader(this.#parts.files));
-    if (!index) fetch.add(this.#footerOf(object), (footer) => (index = footer));
-    await fetch.run();
-    return this.#indexes.peekOrLoad(object.name, () => index!);
-  }
-
   /** Reads a prefix of the versions, of at least one and about `bytesMax`. */
   read(
     versions: readonly number[],

@@ -22,13 +22,14 @@ import { groupBy, keyOf, readerOf, readVersions, ROW, writeVersions } from './la
 import { type PayloadFile, type PayloadFiles, type PayloadFilesParts } from './payload-files.ts';
 import { createRenderer, type RendererParts } from './render.ts';
 import { checkSegmentLength } from './sealed-files.ts';
-import { type SealedSegment } from './types.ts';
+import { type DerivedData, type SealedSegment } from './types.ts';
 import { put } from '../store.ts';
 import { ByteWriter } from '../../base/bytes.ts';
 import { gapAt, gapsOf, mergeGaps, type Gaps } from '../sealed/gaps.ts';
 
 interface SealerParts extends RendererParts, PayloadFilesParts {
   readonly payloadFiles: PayloadFiles;
+  readonly derived: DerivedData;
 }
 
 type Objects = Iterable<EncodedObject> | AsyncIterable<EncodedObject>;
@@ -155,6 +156,7 @@ export class Sealer {
       changes.record(first);
       await rewrites.commit(() => [sealed.plan([segment])]);
       this.#parts.entries.forget('sealed');
+      await this.#parts.derived.follow(segment, 'repair');
     });
     await this.#settle(first);
   }

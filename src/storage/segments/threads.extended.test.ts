@@ -7,18 +7,11 @@ import { type Pool } from '../../base/workers.ts';
 import { type BundleHashes, type PackedBundle } from '../sealed/entries-object.ts';
 import { nodeDisk } from '../disk.ts';
 import { nodeCodec } from '../sealed/codec-node.ts';
-import { signBatch } from '../sieve/block-batches.ts';
 import { compressBlock, decodePayloads, encodeReads, payloadBlock } from './payload-block.ts';
 import { diskFiles } from './disk-files.ts';
 import { filesOf } from './sealed-files.ts';
 import { fullLog, STORED } from './sealing.suite.ts';
-import {
-  type BlocksJob,
-  type PayloadJob,
-  type PayloadReads,
-  type PlainBlock,
-  type SegmentFiles,
-} from './types.ts';
+import { type PayloadJob, type PayloadReads, type PlainBlock, type SegmentFiles } from './types.ts';
 
 const noThread = () => Promise.resolve(undefined);
 
@@ -47,7 +40,7 @@ it('seals the same objects with and without threads', async () => {
     'src/storage/segments/compressing-thread',
     (compress) =>
       withThread<PackedBundle, BundleHashes>('src/storage/segments/hashing-thread', async (hash) => {
-        const pools = { compress: counted(compress), hash: counted(hash), read: noThread, sieve: noThread };
+        const pools = { compress: counted(compress), hash: counted(hash), read: noThread };
         expect(await descriptorsWith({ pools })).toEqual(await descriptorsWith({}));
       }),
   );
@@ -65,7 +58,7 @@ it.each(['intact', 'erased', 'truncated'])('reads %s payloads in a thread', (sta
         if (state === 'erased') log.payloads.erase([25], 599);
         return block;
       }
-      const pools = { compress: noThread, hash: noThread, sieve: noThread, read };
+      const pools = { compress: noThread, hash: noThread, read };
       const log = await fullLog(100, { wrapFiles: () => ({ ...diskFiles(nodeDisk, directory), pools }) });
       if (state === 'truncated')
         for (const name of readdirSync(directory)) truncateSync(`${directory}/${name}`, 10);
@@ -111,26 +104,3 @@ function isOpen(path: string): boolean {
     }),
   ),
 );
-
-it('sieves blocks and computes their signatures in a thread, like the main thread', () =>
-  withTempDir((directory) =>
-    withThread<object, number[] | Uint8Array>('src/storage/segments/sieve-thread', async (thread) => {
-      const results: unknown[] = [];
-      async function sieve(job: BlocksJob, bytes: number) {
-        const result = await thread({ directory, ...job }, bytes);
-        results.push(result);
-        return result;
-      }
-      const pools = { compress: noThread, hash: noThread, read: noThread, sieve };
-      const log = await fullLog(100, { wrapFiles: () => ({ ...diskFiles(nodeDisk, directory), pools }) });
-      await log.sealed.seal();
-      await log.signatures.build();
-      const found = await log.scan({ first: 0, end: 600, sieve: [['75']], order: 'desc', limit: 100 });
-      const files = diskFiles(nodeDisk, directory);
-      const blocks = STORED.map((version) => log.payloads.blockOf(version)!);
-      expect(await signBatch({ ...files, pools }, blocks)).toEqual(await signBatch(files, blocks));
-      files.close();
-      await log.close();
-      expect([found, results.includes(undefined)]).toEqual([[575, 475, 375, 275, 175, 75], false]);
-    }),
-  ));

@@ -250,7 +250,6 @@ function nodeOf(served: ServedState): Node {
       firstVersion: () => undefined,
       table: none,
       select: none,
-      candidates: none,
       storedRange: none,
       signed,
       snapshot: (version) => signed(version).signedSnapshot.snapshot,

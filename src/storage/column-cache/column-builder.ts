@@ -1,0 +1,165 @@
+// Decides which column files to build, and builds them.
+//
+// A sealed segment gets as few files as its size allows. The open segment gets small ones as it
+// grows, so that a search scans only its last events, also after a restart.
+import { MIB } from '../../base/memory/budget.ts';
+import { type VersionRange } from '../sealed/object.ts';
+import { type SealedSegment } from '../segments/types.ts';
+import { type ColumnFile, type Content } from './column-file.ts';
+import { type ColumnFiles } from './column-files.ts';
+import { packEvents, sealedSourceOf, versionsIn, type PackedEvents, type StoredLog } from './event-source.ts';
+import type { ColumnJobs } from './jobs.ts';
+
+export interface BuildOptions {
+  /** Stops the build, which then rejects with its reason. */
+  readonly signal?: AbortSignal | undefined;
+  /** Whether the disk has so many bytes beyond its reserve. */
+  readonly hasRoom?: ((bytes: number) => boolean) | undefined;
+}
+
+/** So many new events are worth a file of their own. Fewer are merged with the files before them. */
+export const RUN_EVENTS = 2048;
+/** Bounds the events that the main thread holds for one build. */
+const PACKED_BYTES_MAX = 8 * MIB;
+/** Evicted segments get new columns only up to this share of the limit, so that they last. */
+const REBUILD_SHARE = 0.75;
+
+/** The parts of a range that none of its ascending files covers. */
+export function uncovered(range: VersionRange, files: readonly VersionRange[]): VersionRange[] {
+  return [range.first, ...files.map(({ end }) => end)]
+    .map((first, i) => ({ first, end: files[i]?.first ?? range.end }))
+    .filter(({ first, end }) => first < end);
+}
+
+export class ColumnBuilder {
+  readonly #log: StoredLog;
+  readonly #files: ColumnFiles;
+  readonly #jobs: ColumnJobs | undefined;
+  /** The first versions of the evicted segments that a search had to scan. */
+  readonly #requested = new Set<number>();
+  /** Segments whose build failed. A repair replaces the value, and so ends the wait. */
+  #failed = new WeakSet<SealedSegment>();
+  /** Counts the expiries of local payloads, so that a build notices one that overtook it. */
+  #expiries = 0;
+
+  constructor(log: StoredLog, files: ColumnFiles, jobs: ColumnJobs | undefined) {
+    this.#log = log;
+    this.#files = files;
+    this.#jobs = jobs;
+  }
+
+  /** The sealed segments that await columns, newest first. Needs no I/O. */
+  backlog(): SealedSegment[] {
+    return this.#log.sealed
+      .all()
+      .filter((segment) => this.#nextRange(segment))
+      .reverse();
+  }
+
+  /** True if the segment awaits columns, and its last build has not failed. */
+  isPending(segment: SealedSegment): boolean {
+    return !this.#failed.has(segment) && this.#nextRange(segment) !== undefined;
+  }
+
+  /** An evicted segment is built only on request, because that downloads it. */
+  request(version: number): void {
+    const { sealed } = this.#log;
+    if (sealed.isEvicted(version)) this.#requested.add(sealed.firstOf(version));
+  }
+
+  noteExpiry(): void {
+    this.#expiries += 1;
+  }
+
+  retryFailed(): void {
+    this.#failed = new WeakSet();
+  }
+
+  /** Works off the backlog, and only then throws its first error. Do not call it concurrently. */
+  async buildSealed(options: BuildOptions = {}): Promise<void> {
+    const { sealed, changes } = this.#log;
+    const [taken, errors] = [new Set<number>(), [] as unknown[]];
+    const isNext = (segment: SealedSegment) =>
+      !taken.has(segment.first) && this.isPending(segment) && changes.isSettled(segment.first);
+    const work = async (): Promise<void> => {
+      for (let segment; !options.signal?.aborted && (segment = sealed.all().findLast(isNext));) {
+        taken.add(segment.first);
+        const end = await this.#build(this.#nextRange(segment)!, true, options).catch(
+          (error: unknown) => void errors.push(error),
+        );
+        if (end === undefined) this.#failed.add(segment);
+        if (!this.isPending(segment)) this.#requested.delete(segment.first);
+        taken.delete(segment.first);
+      }
+    };
+    await Promise.all(Array.from({ length: this.#jobs?.builders ?? 0 }, work));
+    if (errors.length > 0) throw errors[0];
+  }
+
+  /** Covers each run of `eventsMin` or more in the open segment. Do not call it concurrently. */
+  async buildOpen(eventsMin: number, options: BuildOptions = {}): Promise<void> {
+    const { sealed, entries } = this.#log;
+    const open = { first: sealed.firstOf(entries.size), end: entries.size };
+    for (const gap of uncovered(open, this.#files.within(open))) {
+      let first: number | undefined = gap.first;
+      while (first !== undefined && gap.end - first >= eventsMin && first >= sealed.end)
+        first = await this.#build(merged({ first, end: gap.end }, this.#files.within(open)), false, options);
+    }
+  }
+
+  #nextRange(segment: SealedSegment): VersionRange | undefined {
+    const files = this.#files;
+    const isWanted = segment.isLocal
+      ? segment.lost.length === 0
+      : this.#requested.has(segment.first) && files.bytes < REBUILD_SHARE * files.bytesMax;
+    if (!isWanted || !this.#jobs) return undefined;
+    return uncovered(
+      segment,
+      files.within(segment).filter(({ origin, bounds }) => origin.isSealed && !bounds),
+    )[0];
+  }
+
+  /** Builds a file for the start of the range, and returns its end. Undefined if it cannot. */
+  async #build(range: VersionRange, isSealed: boolean, options: BuildOptions): Promise<number | undefined> {
+    const { signal, hasRoom = () => true } = options;
+    const expiries = this.#expiries;
+    const built = hasRoom(0) ? await this.#compute(range, isSealed, signal) : undefined;
+    if (!built || !hasRoom(built.columns.length + 2 * built.table.deadlines.byteLength)) return undefined;
+    return (await this.#files.add(built, () => this.#expiries > expiries)) ? built.origin.end : undefined;
+  }
+
+  async #compute(range: VersionRange, isSealed: boolean, signal?: AbortSignal): Promise<Content | undefined> {
+    const source = isSealed ? sealedSourceOf(this.#log, range) : undefined;
+    const pieces: PackedEvents[] = [];
+    let [end, bytes] = [range.end, 0];
+    for await (const piece of source ? [] : packEvents(this.#log, versionsIn(range))) {
+      signal?.throwIfAborted();
+      pieces.push(piece);
+      end = piece.end;
+      bytes += piece.payloads.length + piece.headers.length;
+      if (bytes >= PACKED_BYTES_MAX) break;
+    }
+    const seed = this.#files.seedOf({ first: range.first, end, isSealed });
+    if (seed === undefined) return undefined;
+    const plan = { first: range.first, end, isSealed, seed };
+    return source
+      ? this.#jobs?.run('buildSealed', { plan, source }, signal)
+      : this.#jobs?.run('buildPacked', { plan, pieces }, signal);
+  }
+}
+
+/**
+ * Extends a short range over the files before it that are less than twice as long as the result so
+ * far. A slowly growing segment then has few files, and each event is built only a few times.
+ */
+function merged(range: VersionRange, files: readonly ColumnFile[]): VersionRange {
+  const { end } = range;
+  if (end - range.first >= RUN_EVENTS) return range;
+  let [first, bytes] = [range.first, 0];
+  for (const file of files.filter((one) => one.end <= range.first).reverse()) {
+    bytes += file.origin.sourceBytes;
+    if (file.end < first || file.end - file.first >= 2 * (end - first) || bytes > PACKED_BYTES_MAX / 2) break;
+    first = file.first;
+  }
+  return { first, end };
+}

@@ -1,0 +1,301 @@
+// Answers a search from the column files, and from the payloads of the events that they lack.
+import { assert } from '../../base/errors.ts';
+import { equalBytes, readU64 } from '../../crypto/encoding.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { findLink, HEADER_EXPIRES_AT, HEADER_STORED_AT } from '../../protocol/header.ts';
+import { NO_LABEL } from '../../protocol/labels.ts';
+import { TENANT_ID_BYTES } from '../../protocol/tenant.ts';
+import type { Answer, Question } from '../columns/question.ts';
+import { type VersionRange } from '../sealed/object.ts';
+import { NO_ABSENCES } from '../sealed/payloads-object.ts';
+import { groupBy, split } from '../segments/layout.ts';
+import { uncovered, type ColumnBuilder } from './column-builder.ts';
+import { columnsIn, STATE, tenantIdAt, type ColumnFile, type RowTable } from './column-file.ts';
+import { type ColumnFiles } from './column-files.ts';
+import {
+  PACK_BYTES,
+  PACK_EVENTS,
+  packEvents,
+  sealedSourceOf,
+  versionsIn,
+  type StoredLog,
+} from './event-source.ts';
+import type { ColumnJobs } from './jobs.ts';
+import { type Searcher, type SearchScope, type UnreadableCounts } from './searcher.ts';
+
+/** A thread evaluates so many events of a kilobyte in about 40 ms. */
+const SCAN_EVENTS = 2048;
+
+type Versions = VersionRange | readonly number[];
+
+interface Part extends VersionRange {
+  readonly file?: ColumnFile;
+}
+
+/** The rows of a file for which neither its columns nor its table may speak. */
+interface Exceptions {
+  /** The `absencesRevision` at which they were listed. */
+  readonly revision: number;
+  /** Erased, but not purged yet. */
+  readonly erased: readonly number[];
+  /** Missing now, or when the file was built. */
+  readonly absent: readonly number[];
+}
+
+const among = ({ first, end }: VersionRange, versions: readonly number[]): number[] =>
+  versions.filter((version) => version >= first && version < end);
+
+export class ColumnSearch implements Searcher {
+  readonly concurrency: number;
+  readonly #log: StoredLog;
+  readonly #files: ColumnFiles;
+  readonly #builder: Pick<ColumnBuilder, 'request'>;
+  readonly #givenJobs: ColumnJobs | undefined;
+  readonly #exceptions = new WeakMap<ColumnFile, Exceptions>();
+
+  constructor(log: StoredLog, files: ColumnFiles, builder: ColumnBuilder, jobs: ColumnJobs | undefined) {
+    this.concurrency = jobs?.searchers ?? 1;
+    this.#log = log;
+    this.#files = files;
+    this.#builder = builder;
+    this.#givenJobs = jobs;
+  }
+
+  *steps(range: VersionRange, order: 'asc' | 'desc'): Generator<VersionRange> {
+    const inOrder = <Item>(items: Iterable<Item>) => (order === 'asc' ? [...items] : [...items].reverse());
+    const { segmentLength } = this.#log.sealed;
+    for (const [from, to] of inOrder(split(range.first, range.end, segmentLength))) {
+      for (const { file, ...part } of inOrder(this.#partsOf({ first: from, end: to }))) {
+        const length = file && !file.bounds ? segmentLength : SCAN_EVENTS;
+        for (const [first, end] of inOrder(split(part.first, part.end, length))) yield { first, end };
+      }
+    }
+  }
+
+  async answer(question: Question, versions: Versions, signal?: AbortSignal): Promise<Answer[]> {
+    const { scope } = question;
+    if (!('first' in versions)) return this.#scan(question, among(scope, versions), signal);
+    const range = { first: Math.max(versions.first, scope.first), end: Math.min(versions.end, scope.end) };
+    const answers: Answer[] = [];
+    for (const { file, ...part } of this.#partsOf(range)) {
+      const narrowed = { ...question, scope: { ...scope, ...part } };
+      if (!file || (file.bounds && this.#jobs.mayOverlap(file.bounds, narrowed))) {
+        this.#builder.request(part.first);
+        answers.push(...(await this.#scan(narrowed, versionsIn(part), signal)));
+      } else {
+        const found = await this.#answerFile(narrowed, file, signal);
+        answers.push(...(found ?? (await this.answer(narrowed, part, signal))));
+      }
+    }
+    return answers;
+  }
+
+  async unreadable(versions: Versions, scope: SearchScope): Promise<UnreadableCounts> {
+    const counts = { erased: 0, expired: 0, notStored: 0, withheld: 0 };
+    await ('first' in versions
+      ? this.#countRange(counts, versions, scope)
+      : this.#countByHeader(counts, versions, scope));
+    return counts;
+  }
+
+  get #jobs(): ColumnJobs {
+    assert(this.#givenJobs !== undefined, 'this log was opened without column jobs');
+    return this.#givenJobs;
+  }
+
+  /** Adjacent and ascending. Each lies in one segment. */
+  *#partsOf(range: VersionRange): Generator<Part> {
+    for (const [first, end] of split(range.first, range.end, this.#log.sealed.segmentLength)) {
+      const files = this.#files.within({ first, end });
+      const covered = files.map((file) => ({
+        file,
+        first: Math.max(first, file.first),
+        end: Math.min(end, file.end),
+      }));
+      yield* [...covered, ...uncovered({ first, end }, files)].sort((a, b) => a.first - b.first);
+    }
+  }
+
+  /** Undefined if the file is out of use, because it is damaged or was replaced meanwhile. */
+  async #answerFile(
+    question: Question,
+    file: ColumnFile,
+    signal?: AbortSignal,
+  ): Promise<Answer[] | undefined> {
+    const exceptions = await this.#exceptionsOf(file);
+    if (!exceptions) return undefined;
+    const absent = among(question.scope, exceptions.absent);
+    if (file.columnsBytes === 0) return this.#scan(question, absent, signal);
+    const masked = [...exceptions.erased, ...absent].sort((a, b) => a - b);
+    const answer = await this.#jobs.run(
+      'answerColumns',
+      { question, columns: columnsIn(file), masked },
+      signal,
+    );
+    if (!answer) return void this.#files.discard(file);
+    return [
+      answer,
+      ...(await this.#scan(
+        question,
+        [...answer.ask, ...absent].sort((a, b) => a - b),
+        signal,
+      )),
+    ];
+  }
+
+  /** Evaluates the payloads of ascending versions. For a page by version, it stops when that is full. */
+  async #scan(question: Question, versions: readonly number[], signal?: AbortSignal): Promise<Answer[]> {
+    const { page } = question;
+    const batches = [...groupBy(versions, (version) => this.#log.sealed.firstOf(version)).values()].flatMap(
+      (group) => Array.from(split(0, group.length, SCAN_EVENTS), ([from, to]) => group.slice(from, to)),
+    );
+    const answers: Answer[] = [];
+    for (const batch of page?.order === 'desc' ? batches.reverse() : batches) {
+      const source = sealedSourceOf(this.#log, { first: batch[0]!, end: batch.at(-1)! + 1 });
+      const answer =
+        source && (await this.#jobs.run('answerSealed', { question, source, versions: batch }, signal));
+      if (answer) answers.push(answer);
+      // The main thread also finds files that were replaced, and reports damage.
+      for await (const piece of answer ? [] : packEvents(this.#log, batch)) {
+        signal?.throwIfAborted();
+        if (piece.readable.length > 0)
+          answers.push((await this.#jobs.run('answerPacked', { question, piece }, signal))!);
+      }
+      const found = answers.reduce((sum, { matches }) => sum + matches.length, 0);
+      if (page?.sort === 'version' && found >= page.limit) break;
+    }
+    return answers;
+  }
+
+  /** Undefined if the file is out of use. */
+  async #exceptionsOf(file: ColumnFile): Promise<Exceptions | undefined> {
+    const { payloads, sealed } = this.#log;
+    const revision = payloads.absencesRevision;
+    const known = this.#exceptions.get(file);
+    if (known?.revision === revision) return known;
+    const absences = payloads.mayLack(file) ? await payloads.absences(file) : NO_ABSENCES;
+    const [erased, absent]: [number[], number[]] = [[], []];
+    if (absences.erased.size + absences.missing.length + file.counts[STATE.absent]! > 0) {
+      const table = await this.#files.tableOf(file);
+      if (!table) return undefined;
+      const missing = new Set(absences.missing);
+      table.states.forEach((state, row) => {
+        const version = file.first + row;
+        if (state === STATE.system || state === STATE.notStored || state === STATE.erased) return;
+        if (absences.erased.has(version)) erased.push(version);
+        else if (state === STATE.absent || missing.has(version)) absent.push(version);
+      });
+      // Restored payloads would cost a scan in every search, so they get columns too.
+      const isRestored =
+        missing.size === 0 && !sealed.isEvicted(file.first) && absent.some((one) => payloads.has(one));
+      if (isRestored) return void this.#files.discard(file);
+    }
+    this.#exceptions.set(file, { revision, erased, absent });
+    return { revision, erased, absent };
+  }
+
+  async #countRange(counts: UnreadableCounts, range: VersionRange, scope: SearchScope): Promise<void> {
+    for (const { file, ...part } of this.#partsOf(range)) {
+      scope.signal?.throwIfAborted();
+      if (!file) await this.#countByHeader(counts, this.#unlessStored(part), scope);
+      else if (!(await this.#countFile(counts, file, part, scope)))
+        await this.#countRange(counts, part, scope);
+    }
+  }
+
+  /** Leaves out the versions of the payloads files that have no holes. */
+  #unlessStored(part: VersionRange): number[] {
+    const full = (sealedSourceOf(this.#log, part)?.payloads ?? [])
+      .map(({ descriptor }) => descriptor)
+      .filter(({ first, end, count }) => count === end - first);
+    return uncovered(
+      part,
+      full.sort((a, b) => a.first - b.first),
+    ).flatMap(versionsIn);
+  }
+
+  /** False, with nothing counted, if the file is out of use. */
+  async #countFile(counts: UnreadableCounts, file: ColumnFile, part: VersionRange, scope: SearchScope) {
+    const exceptions = await this.#exceptionsOf(file);
+    if (!exceptions) return false;
+    const isWhole = file.counts[STATE.present]! + file.counts[STATE.system]! === file.end - file.first;
+    if (isWhole && exceptions.erased.length + exceptions.absent.length === 0) return true;
+    const table = await this.#files.tableOf(file);
+    if (!table) return false;
+    const states = table.states.slice();
+    for (const version of exceptions.erased) states[version - file.first] = STATE.erased;
+    for (const version of exceptions.absent) states[version - file.first] = STATE.absent;
+    const { chain } = scope;
+    const tenant = chain && positionOf(table, chain.tenantId);
+    const byState = Object.values(STATE).map((): number[] => []);
+    for (let row = part.first - file.first; row < part.end - file.first; row++)
+      if (states[row] !== STATE.present && (!chain || table.tenants[row] === tenant))
+        byState[states[row]!]!.push(file.first + row);
+    for (const cause of ['erased', 'expired', 'notStored'] as const) {
+      const versions = byState[STATE[cause]]!;
+      if (!chain || equalBytes(chain.labelDigest, NO_LABEL)) counts[cause] += versions.length;
+      else for await (const events of this.#headersInScope(versions, scope)) counts[cause] += events.length;
+    }
+    await this.#countByHeader(counts, byState[STATE.absent]!, scope);
+    return true;
+  }
+
+  async #countByHeader(
+    counts: UnreadableCounts,
+    versions: readonly number[],
+    scope: SearchScope,
+  ): Promise<void> {
+    const { payloads, sealed, files } = this.#log;
+    const lacking: number[] = [];
+    for (const [from, to] of split(0, versions.length, PACK_EVENTS)) {
+      await files.pause();
+      lacking.push(...versions.slice(from, to).filter((version) => !payloads.has(version)));
+    }
+    for await (const events of this.#headersInScope(lacking, scope)) {
+      const evicted = events.filter(({ version, isStored }) => isStored && sealed.isEvicted(version));
+      const archived = new Set<number | undefined>();
+      while (evicted.length > 0) {
+        scope.signal?.throwIfAborted();
+        const rows = await payloads.read(
+          evicted.map(({ version }) => version),
+          PACK_BYTES,
+        );
+        for (const row of rows) archived.add(row?.version);
+        evicted.splice(0, rows.length);
+      }
+      for (const { version, isStored, expiresAt } of events) {
+        if (archived.has(version)) continue;
+        if (!isStored) counts.notStored += 1;
+        else if (payloads.erasedBy(version) !== undefined) counts.erased += 1;
+        else counts[expiresAt > 0 && expiresAt <= scope.now ? 'expired' : 'withheld'] += 1;
+      }
+    }
+  }
+
+  async *#headersInScope(versions: readonly number[], { chain, signal }: SearchScope) {
+    const { entries, files } = this.#log;
+    for (const [from, to] of split(0, versions.length, PACK_EVENTS)) {
+      await files.pause();
+      signal?.throwIfAborted();
+      const some = versions.slice(from, to);
+      yield await entries.loadHeaders(some, () =>
+        some.flatMap((version) => {
+          const header = entries.header(version);
+          if (entries.kind(version) !== KIND.client || (chain && !findLink(header, chain))) return [];
+          return {
+            version,
+            isStored: header[HEADER_STORED_AT] === 1,
+            expiresAt: readU64(header, HEADER_EXPIRES_AT)!,
+          };
+        }),
+      );
+    }
+  }
+}
+
+/** -1 if no row belongs to the tenant. */
+function positionOf(table: RowTable, tenantId: Uint8Array): number {
+  let position = table.tenantIds.length / TENANT_ID_BYTES - 1;
+  while (position >= 0 && !equalBytes(tenantIdAt(table, position), tenantId)) position--;
+  return position;
+}

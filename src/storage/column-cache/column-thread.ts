@@ -1,0 +1,62 @@
+// A thread that runs the jobs of jobs.ts.
+import { closeSync, openSync, readSync } from 'node:fs';
+import { constants, setPriority } from 'node:os';
+import { workerData } from 'node:worker_threads';
+import { serve } from '../../base/workers.ts';
+import { isUnreadable } from '../disk.ts';
+import { runJob } from './jobs.ts';
+import type { ThreadData, ThreadJob, ThreadResult } from './threads.ts';
+
+const { builds, brake } = workerData as ThreadData;
+/** Under the brake, a thread rests for this multiple of the time that it has worked. */
+const REST_FACTOR = builds ? 30 : 12;
+const [WORK_MS, REST_MS_MAX] = [4, 250];
+/** The time worked under the brake since the last rest, up to `countedAt`. */
+let [workedMs, countedAt] = [0, 0];
+
+try {
+  // Only on Linux does a priority belong to the thread, and not to the process.
+  if (builds && process.platform === 'linux') setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
+} catch {
+  // The process has a lower priority already, or may not change it.
+}
+
+function restIfBraked(): void {
+  const level = Atomics.load(brake, 0);
+  if (level === 0) return;
+  const now = performance.now();
+  workedMs += now - countedAt;
+  countedAt = now;
+  if (workedMs < WORK_MS) return;
+  Atomics.wait(brake, 0, level, Math.min(REST_MS_MAX, REST_FACTOR * workedMs));
+  [workedMs, countedAt] = [0, performance.now()];
+}
+
+serve(({ directory, name, input, cancelled }: ThreadJob): ThreadResult => {
+  // A descriptor that stayed open would keep a purged file on the disk.
+  const descriptors = new Map<string, number>();
+  function read(file: string, position: number, length: number): Uint8Array | undefined {
+    try {
+      if (!descriptors.has(file)) descriptors.set(file, openSync(`${directory}/${file}`, 'r'));
+      const bytes = Buffer.allocUnsafe(length);
+      return bytes.subarray(0, readSync(descriptors.get(file)!, bytes, 0, length, position));
+    } catch (error) {
+      if (isUnreadable(error)) return undefined;
+      throw error;
+    }
+  }
+  function checkpoint(): void {
+    if (Atomics.load(cancelled, 0) !== 0) throw new Error('cancelled');
+    restIfBraked();
+  }
+  countedAt = performance.now();
+  try {
+    return { output: runJob(name, input, { read, checkpoint }) };
+  } catch (error) {
+    // Not the message, which could quote a query or an event.
+    const { code, name: kind } = error as NodeJS.ErrnoException;
+    return { failure: `${name} failed with ${code ?? kind}` };
+  } finally {
+    for (const descriptor of descriptors.values()) closeSync(descriptor);
+  }
+});

@@ -1,0 +1,113 @@
+// The threads that answer searches and build columns, and the brake that lets appends come first.
+import { availableParallelism } from 'node:os';
+import { performance } from 'node:perf_hooks';
+import { QedError } from '../../base/errors.ts';
+import { memoryBudget, MIB } from '../../base/memory/budget.ts';
+import { createPool, HAS_THREADS, startWorker, type Pool } from '../../base/workers.ts';
+import { type SegmentFiles } from '../segments/types.ts';
+import { inlineJobs, type ColumnJobs, type JobInput, type JobName, type JobOutput } from './jobs.ts';
+
+export interface ThreadData {
+  /** A thread that builds has a low priority, and rests longer under the brake. */
+  readonly builds: boolean;
+  /** Shared. Above 0 while the brake is on. */
+  readonly brake: Int32Array;
+}
+
+export interface ThreadJob {
+  readonly directory: string;
+  readonly name: JobName;
+  readonly input: JobInput<JobName>;
+  /** Shared. 1 once nobody waits for the result. */
+  readonly cancelled: Int32Array;
+}
+
+export type ThreadResult = { readonly output: JobOutput<JobName> } | { readonly failure: string };
+
+const [SEARCHER_BYTES, BUILDER_BYTES] = [24 * MIB, 80 * MIB];
+/** Under the brake, or beside busier threads, a build of two seconds can take minutes. */
+const SILENCE_MS_MAX = 15 * 60_000;
+/** Parsing makes much garbage. With a bound on its heap, V8 also collects a thread sooner. */
+const HEAP = { maxYoungGenerationSizeMb: 6, maxOldGenerationSizeMb: 256 };
+
+const sharedNumber = () => new Int32Array(new SharedArrayBuffer(4));
+const brake = sharedNumber();
+const atMost = (...limits: number[]): number => Math.max(1, Math.floor(Math.min(...limits)));
+const searchers = () => atMost(availableParallelism(), memoryBudget().searchThreads / SEARCHER_BYTES);
+const builders = () => atMost(availableParallelism() / 3, memoryBudget().columnBuilds / BUILDER_BYTES);
+
+function poolOf(size: () => number, builds: boolean): Pool<ThreadJob, ThreadResult> {
+  const workerData: ThreadData = { builds, brake };
+  const start = () => startWorker('column-thread', import.meta.url, { workerData, resourceLimits: HEAP });
+  return createPool(size, start, SILENCE_MS_MAX);
+}
+
+const searchPool = poolOf(searchers, false);
+/** Separate, so that the newest events do not wait for the build of a whole segment. */
+const buildPools: Partial<Record<JobName, Pool<ThreadJob, ThreadResult>>> = {
+  buildSealed: poolOf(builders, true),
+  buildPacked: poolOf(() => 1, true),
+};
+
+/** For the files in `directory`. No job falls back to the main thread, where it would stall appends. */
+export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
+  const inline = inlineJobs(files);
+  if (!HAS_THREADS) return inline;
+
+  async function run<Name extends JobName>(name: Name, input: JobInput<Name>, signal?: AbortSignal) {
+    signal?.throwIfAborted();
+    const cancelled = sharedNumber();
+    const cancel = () => Atomics.store(cancelled, 0, 1);
+    signal?.addEventListener('abort', cancel);
+    // Callers bound their jobs in flight, so the pool need only count them.
+    const result = await (buildPools[name] ?? searchPool)({ directory, name, input, cancelled }, 1);
+    signal?.removeEventListener('abort', cancel);
+    signal?.throwIfAborted();
+    if (result && 'output' in result) return result.output as JobOutput<Name>;
+    throw new QedError('busy', `cannot use the columns: ${result?.failure ?? 'no thread has responded'}`, {
+      hint: 'Retry, or use another node. The complete search does not need columns.',
+    });
+  }
+  return { ...inline, searchers: searchers(), builders: builders(), run };
+}
+
+export interface Load {
+  readonly cores: number;
+  readonly eventsPerSecond: number;
+  /** The share of the time in which the main thread was busy. */
+  readonly utilization: number;
+}
+
+/** Appends at full speed use up to three cores. A main thread with idle time is not at full speed. */
+export function needsBrake({ cores, eventsPerSecond, utilization }: Load): boolean {
+  return cores <= 3 && eventsPerSecond >= 1000 && utilization >= 0.5;
+}
+
+const SAMPLE_MS = 250;
+
+export const isBraked = (): boolean => Atomics.load(brake, 0) > 0;
+
+/** Brakes all column threads while `size` grows at full speed. Returns the function that stops it. */
+export function watchAppends(size: () => number): () => void {
+  if (!HAS_THREADS) return () => undefined;
+  const cores = availableParallelism();
+  const sample = () => ({ size: size(), loop: performance.eventLoopUtilization() });
+  let [last, isOn] = [sample(), false];
+  function set(next: boolean): void {
+    Atomics.add(brake, 0, Number(next) - Number(isOn));
+    if (isOn && !next) Atomics.notify(brake, 0);
+    isOn = next;
+  }
+  const timer = setInterval(() => {
+    const next = sample();
+    const { idle, active, utilization } = performance.eventLoopUtilization(next.loop, last.loop);
+    set(
+      needsBrake({ cores, utilization, eventsPerSecond: (1000 * (next.size - last.size)) / (idle + active) }),
+    );
+    last = next;
+  }, SAMPLE_MS).unref();
+  return () => {
+    clearInterval(timer);
+    set(false);
+  };
+}
