@@ -162,6 +162,8 @@ export class QedError extends Error {
   declare readonly retryAfterSeconds?: number;
   /** For `key-reused`, if the events differ in nothing else. Not verified. */
   declare readonly original?: OriginalValues;
+  /** For an invalid query, the index of the error in it. */
+  declare readonly position?: number;
 
   constructor(
     code: ErrorCode,
@@ -171,12 +173,14 @@ export class QedError extends Error {
       readonly cause?: unknown;
       readonly retryAfterSeconds?: number | undefined;
       readonly original?: OriginalValues | undefined;
+      readonly position?: number | undefined;
     } = {},
   ) {
     super(message, 'cause' in options ? { cause: options.cause } : undefined);
     this.code = code;
     this.hint = options.hint;
     if (options.retryAfterSeconds !== undefined) this.retryAfterSeconds = options.retryAfterSeconds;
+    if (options.position !== undefined) this.position = options.position;
     // Not enumerable, so that logging the error does not keep a salt beyond its erasure.
     if (options.original) Object.defineProperty(this, 'original', { value: options.original });
   }

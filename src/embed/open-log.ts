@@ -24,7 +24,7 @@ export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
 
 export interface Log extends Pick<
   Client,
-  'record' | 'add' | 'addBulk' | 'findByLabel' | 'list' | 'search' | 'membership' | 'incremental' | 'snapshot'
+  'record' | 'add' | 'addBulk' | 'findByLabel' | 'list' | 'search' | 'quickSearch' | 'membership' | 'incremental' | 'snapshot'
 > {
   /** The key that verifies the log's proofs. */
   readonly vkey: string;
@@ -110,6 +110,7 @@ async function startLog({ path, origin, privateKey, passphrase, allowIncomplete 
     findByLabel: client.findByLabel,
     list: client.list,
     search: client.search,
+    quickSearch: client.quickSearch,
     membership: client.membership,
     incremental: client.incremental,
     snapshot: client.snapshot,

@@ -43,7 +43,8 @@ const queries: (InjectOptions & { url: string })[] = [
   { url: '/tile/0/000' },
   { url: '/nothing' },
   post('/proofs/membership'),
-  post('/events/sieve'),
+  post('/search'),
+  post('/search/stats'),
   post('/proofs/incremental?stale=true'),
 ];
 const additions = ['/events', '/events/bulk', '/events/bulk/digests', '/add'];

@@ -413,7 +413,7 @@ export function sendJson(reply: FastifyReply, json: string | Uint8Array): Fastif
   return reply.header('content-type', 'application/json; charset=utf-8').send(json);
 }
 
-export const errorBody = ({ code, message, hint, original }: QedError) => ({ code, message, hint, original });
+export const errorBody = ({ code, message, hint, original, position }: QedError) => ({ code, message, hint, original, position });
 
 function sendError(error: unknown, request: FastifyRequest, reply: FastifyReply): void {
   const publicError = toPublicError(error, request);
@@ -437,8 +437,10 @@ export function toPublicError(error: unknown, request: FastifyRequest): QedError
   const known = toQedError(error);
   if (known.code === 'unauthorized' && request.credential.rejection)
     return request.server.authFailures.record(request.ip, known);
+  // The rest of the URL can hold a search query.
+  const [url] = request.url.split(/[?#]/, 1);
   if (errorTable[known.code].status >= 500 && !UNLOGGED.includes(known.code))
-    request.log.error({ err: known, method: request.method, url: request.url }, 'request failed');
+    request.log.error({ err: known, method: request.method, url }, 'request failed');
   if (known.kind !== 'bug') return known;
   return new QedError('bug', 'internal error; see the server logs');
 }

@@ -286,6 +286,7 @@ export const errorResponse = z
     code: z.enum(codes),
     message: z.string(),
     hint: z.string().optional(),
+    position: z.int().optional().describe('for an invalid query: the 0-based index of the error in it'),
     original: z
       .strictObject({ salt: z.string(), occurredAt: z.string() })
       .optional()

@@ -19,6 +19,7 @@ import { listRoutes } from '../server/list-routes.ts';
 import { proofRoutes } from '../server/proof-routes.ts';
 import { scanRoutes } from '../server/scan-routes.ts';
 import { scheduledReads } from '../server/scheduled-reads.ts';
+import { searchRoutes } from '../server/search-routes.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { restore, type RestoreOptions } from './restore.ts';
@@ -82,12 +83,13 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
     snapshot,
     lost,
     addRoutes: (app: App, access: () => Access) => {
-      const schedule = scheduledReads();
+      const schedule = scheduledReads(reader.searchThreads);
       app.get('/info', { config: { scope: 'anyone' } }, () => ({ ...info, keepsEvents: true, software }));
       proofRoutes(app, { reader }, schedule);
       labelRoutes(app, { reader }, access, schedule);
       listRoutes(app, { reader }, access, schedule);
       scanRoutes(app, { reader }, schedule);
+      searchRoutes(app, { reader, access, schedule, now: Date.now });
       directoryRoutes(app, { reader });
     },
     close: () => state.close(),

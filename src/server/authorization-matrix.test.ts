@@ -49,7 +49,8 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
   },
   { allowed: VALID, group: 'offsets', get: '/gateways /gateways/:range' },
   { allowed: VALID, get: '/whoami' },
-  { allowed: READERS, post: '/tokens /suggestions/labels /events/sieve' },
+  { allowed: READERS, post: '/tokens /suggestions/labels' },
+  { allowed: READERS, get: '/search /search/stats', post: '/search /search/stats' },
   {
     allowed: AUDITORS,
     get: '/events/:version /private/*',
@@ -279,15 +280,11 @@ describe.each<[string, Partial<Access>, Group[]]>([
       await expectQuery(AUDITORS, { chains: [{ label: 'a' }, { kind }] });
   });
 
-  it('authorizes the scope of a quick search', async () => {
-    const expectScan = (allowed: readonly string[], body: object) =>
-      expectPost(allowed, '/events/sieve', { sieve: [['a']], ...body }, isDefault ? EVERYONE : sample());
-    const acme = [...AUDITORS, 'acme', 'acme-token'];
-    await expectScan(acme, { tenant: 'acme' });
-    await expectScan(acme, { tenant: 'acme', label: 'b' });
-    await expectScan([...acme, 'label-token'], { tenant: 'acme', label: 'a' });
-    await expectScan([...acme, 'globex', 'default-token'], {});
-    await expectScan(AUDITORS, { allTenants: true });
+  it.each(['/search', '/search/stats'])('authorizes the tenant of %s', async (path) => {
+    const expectSearch = (allowed: readonly string[], tenant: string) =>
+      expectPost(allowed, path, { tenant }, isDefault ? EVERYONE : sample());
+    await expectSearch([...AUDITORS, 'acme', 'acme-token', 'label-token'], 'acme');
+    await expectSearch([...AUDITORS, 'default-token'], '');
   });
 
   it('lists headers and payloads only for unbound readers', async () => {

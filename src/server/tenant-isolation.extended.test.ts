@@ -127,9 +127,9 @@ function probesUpTo(last: number): Probe[] {
     ]),
     ['/proofs/label', { chains: Array.from({ length: 64 }, (_, i) => ({ label: `neighbour${i}` })) }],
     ['/proofs/label', { label: 'gateway:1' }],
-    ...[{}, { label: 'common' }, { allTenants: true }].map((scope): Probe => [
-      '/events/sieve',
-      { sieve: [['of']], labels: ['common'], ...scope },
+    ...[{}, { tenant: '' }, { q: 'label:common OR NOT usr:*' }].flatMap((scope): Probe[] => [
+      ['/search', { ...scope, proofs: true }],
+      ['/search/stats', { ...scope, by: ['user', 'message'], fields: true }],
     ]),
     [
       '/proofs/membership/bulk',
@@ -204,8 +204,10 @@ async function guess(call: Caller, { tenant, label, event, writer }: Texts): Pro
       '/proofs/label',
       { tenant, kind },
     ]),
-    ['/events/sieve', { sieve: [[event.toLowerCase(), label.toLowerCase()]], labels: [label], limit: 1 }],
-    ['/events/sieve', { sieve: [['of']], tenant, label: 'common' }],
+    ['/search', { q: `${event} OR label:${label}`, limit: 1 }],
+    ['/search/stats', { q: `${event} OR label:${label}` }],
+    ['/search', { tenant }],
+    ['/search/stats', { tenant }],
     ['/suggestions/labels', { text: label }],
     ['/suggestions/labels', { tenant }],
     ['/suggestions/tenants', { text: tenant }],
@@ -228,7 +230,8 @@ async function guess(call: Caller, { tenant, label, event, writer }: Texts): Pro
       'exists',
       'heads',
       'names',
-      'entries',
+      'count',
+      'unsearched',
       'next',
     ].map((name) => fieldOf(json, name));
     // Any proof under a guessed name links that name to a leaf of the index.

@@ -82,10 +82,10 @@ function listed(
 }
 
 /** One inclusion proof for events in any order, possibly repeated. */
-function proveEvents(
+export function proveEvents(
   { balloon: { view } }: ProofSource,
   events: readonly ListedEntry[],
-  snapshot: Snapshot,
+  snapshot: Pick<Snapshot, 'version'>,
 ): Uint8Array[] {
   const versions = [...new Set(events.map(({ version }) => version))].sort((a, b) => a - b);
   return inclusionsProof(view, versions, snapshot.version + 1);
@@ -131,7 +131,7 @@ export function draftPage(
 }
 
 /** Returns the event unchanged if its payload has expired or is withheld. */
-function withPayload(source: ProofSource, event: ListedEntry, row?: StoredPayload): ListedEntry {
+export function withPayload(source: ProofSource, event: ListedEntry, row?: StoredPayload): ListedEntry {
   const { balloon, payloads, systemPayload, tenantOf } = source;
   const { version } = event;
   if (event.kind !== KIND.client) return { ...event, payload: systemPayload(version) };

@@ -4,8 +4,10 @@ import { type Client } from '../../src/client/client.ts';
 import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { isTenantKind, KIND, kindName } from '../../src/protocol/entry-kinds.ts';
 import { readPolicies } from '../../cmd/retention/retention-policies.ts';
+import { nodeSearch } from '../fixtures/node-search.ts';
+import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';
-import { LABELS, TENANTS, type Context } from './context.ts';
+import { anyNode, LABELS, TENANTS, type Context } from './context.ts';
 import { type NodeName } from './deployment.ts';
 import { httpStatusOf } from './keys.ts';
 import { DAY_MS, type ModelEvent, type Tenant } from './model.ts';
@@ -19,6 +21,7 @@ export const QUERIES: readonly Query[] = [
   findLabels,
   findSystem,
   search,
+  searchOnNode,
   memberships,
   exportRange,
   policy,
@@ -157,6 +160,33 @@ async function search(context: Context, client: Client): Promise<void> {
   assert.deepEqual([found.status.verified, found.status.unknown], [true, 0]);
   const all = model.events.slice(from, to + 1).filter(({ kind }) => kind === 'client');
   await compareEvents(context, client.search('', { from, to, order: 'asc', allTenants: true }), all);
+}
+
+/** Asks for a field without a label, which only the columns or the payloads can decide. */
+async function searchOnNode(context: Context, _operator: Client, node: NodeName): Promise<void> {
+  const { random, model, deployment } = context;
+  const [tenant, label, least] = [random.pick(TENANTS), random.pick(LABELS), random.below(200)];
+  const [from, to] = randomInterval(context, model.events.length);
+  const key = readerOf(context, tenant) ?? OPERATOR_KEY;
+  const [first, other] = [node, anyNode(context)].map((name) => nodeSearch(deployment.url(name), key));
+  const asked = { q: `order>=${least} OR label:"${label}"`, tenant: tenant ?? '', from, to };
+  // A cursor works on any node.
+  const { events, next } = await first!.page({ ...asked, order: 'asc', limit: 3 });
+  const rest = next === null ? [] : (await other!.all({ ...asked, order: 'asc', cursor: next })).events;
+  const { count, unsearched } = await first!.stats(asked);
+
+  const scope = model.events.slice(from, to + 1).filter((one) => one.kind === 'client' && one.tenant === tenant);
+  const possible = scope
+    .filter((one) => one.isStored && !one.erasure && !model.mustBeDeleted(one))
+    .filter(({ text, labels }) => Number(/\d+/.exec(text)) >= least || labels.includes(label));
+  const found = [...events, ...rest].map(({ version, event: text }) => ({ version, text }));
+  const expected = possible.filter((one) => !one.mayBeDeleted || found.some(({ version }) => version === one.version));
+  assert.deepEqual(found, expected.map(({ version, text }) => ({ version, text })));
+  assert.ok(count >= possible.filter((one) => !one.mayBeDeleted).length && count <= possible.length, `count ${count}`);
+  assert.deepEqual(
+    [unsearched.erased, unsearched.notStored, unsearched.withheld],
+    [scope.filter((one) => one.erasure).length, scope.filter((one) => !one.isStored).length, 0],
+  );
 }
 
 function findSystem(context: Context, client: Client): Promise<void> {

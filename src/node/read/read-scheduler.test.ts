@@ -1,11 +1,15 @@
-import { createReadScheduler, OWNER_QUEUE_MAX, OWNER_RUNNING_MAX, QUEUE_MAX } from './read-scheduler.ts';
+import { createReadScheduler, HALF_LIFE_MS, OWNER_QUEUE_MAX, OWNER_RUNNING_MAX, QUEUE_MAX } from './read-scheduler.ts';
 
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
 function setup() {
-  const loop = { turn: 0 };
+  const loop = { turn: 0, now: 0, timer: (): void => undefined };
   const callbacks: (() => void)[] = [];
-  const schedule = createReadScheduler({ soon: (run) => void callbacks.push(run) });
+  const schedule = createReadScheduler({ now: () => loop.now, after, soon: (run) => void callbacks.push(run) }, 1);
+  function after(_ms: number, run: () => void) {
+ loop.timer = run;
+ return () => void (loop.timer = () => undefined);
+ }
   async function drain(): Promise<void> {
     for (await settle(); callbacks.length > 0; await settle()) {
       loop.turn += 1;
@@ -51,4 +55,61 @@ it('admits an owner while others have filled the queue', async () => {
   await drain();
   expect(await admitted).toBe('other');
   await Promise.all(flood);
+});
+
+it('serves the owner that has used the least time, and forgets it gradually', async () => {
+  const { loop, schedule, drain } = setup();
+  async function order(...owners: string[]): Promise<string> {
+    let served = '';
+    for (const owner of owners)
+      void schedule(owner, () => {
+        served += owner;
+        loop.now += owner === 'H' ? 35 : 10;
+      });
+    await drain();
+    return served;
+  }
+  expect(await order('H', 'H', 'l', 'l', 'l', 'l', 'l')).toBe('HllllHl');
+  expect(await order('-', 'H', 'l')).toBe('-lH');
+  loop.now += 10 * HALF_LIFE_MS;
+  expect(await order('-', 'H', 'l')).toBe('-Hl');
+});
+
+/** Search steps that run until they are ended. */
+function setupSteps() {
+  const { schedule, ...rest } = setup();
+  const running: { owner: string; end: () => void }[] = [];
+  const step = (owner: string, signal?: AbortSignal) =>
+    schedule(owner, () => new Promise<void>((end) => void running.push({ owner, end })), { lane: 'threads', signal });
+  return { ...rest, schedule, step, running, owners: () => running.map(({ owner }) => owner) };
+}
+
+it('gives the threads to a short search, until it has used as much time as a long one', async () => {
+  const { loop, step, running, owners, drain, schedule } = setupSteps();
+  for (let i = 0; i < 8; i++) void step('long');
+  await drain();
+  loop.now += 100;
+  void step('short');
+  const proof = schedule('long', () => 'proof');
+  await drain();
+  expect([owners(), await proof]).toEqual([['long', 'long', 'short'], 'proof']);
+  for (const { end } of running.splice(0, 2)) end();
+  await drain();
+  expect(owners()).toEqual(['short']);
+  loop.now += 201;
+  loop.timer();
+  await drain();
+  expect(owners()).toEqual(['short', 'long', 'long']);
+});
+
+it('rejects cancelled reads at once, and never starts those that were queued', async () => {
+  const { step, running, owners, drain } = setupSteps();
+  const cancel = new AbortController();
+  const steps = Promise.allSettled([1, 2, 3].map(() => step('a', cancel.signal)));
+  await drain();
+  cancel.abort('gone');
+  expect(await steps).toEqual([1, 2, 3].map(() => ({ status: 'rejected', reason: 'gone' })));
+  for (const { end } of running.splice(0)) end();
+  await drain();
+  expect(owners()).toEqual([]);
 });

@@ -1,61 +1,176 @@
-// Schedules expensive reads on the thread that also appends. An append needs several turns of the
-// event loop, so at most one read starts in each. No owner can occupy all running slots, which
-// also bounds its share of the requests to the disk and the bucket.
+// Shares a node's time among those who read. Reads differ a hundredfold in cost, so taking turns
+// would be unfair: the owner that has recently used the least time goes first.
+//
+// An append needs several turns of the event loop, so at most one read starts in each. No owner can
+// occupy all slots of a lane, which also bounds its share of the requests to the disk and the bucket.
 import { type Clock } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 
-/** Runs `read` in its turn. Owners take turns. Rejects with `busy` if the queue is full. */
-export type ReadScheduler = <Result>(owner: string, read: () => Result | Promise<Result>) => Promise<Result>;
+/**
+ * What a read occupies while it runs. `main` is the thread that also appends, and `threads` are the
+ * search threads. `memory` is room for the counters of a search, which works in the other two.
+ */
+export type Lane = 'main' | 'threads' | 'memory';
+
+export interface ReadOptions {
+  /** Default: `main`. */
+  readonly lane?: Lane;
+  /** Rejects the call at once. A read that has started keeps its slot until it ends. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Runs `read` when its owner is next. Rejects with `busy` if the queue is full. */
+export type ReadScheduler = <Result>(
+  owner: string,
+  read: () => Result | Promise<Result>,
+  options?: ReadOptions,
+) => Promise<Result>;
 
 export const OWNER_RUNNING_MAX = 4;
-const RUNNING_MAX = 4 * OWNER_RUNNING_MAX;
+/** A lane is full when this many owners use all their slots. */
+const OWNERS_PER_LANE = 4;
 export const OWNER_QUEUE_MAX = 1024;
 export const QUEUE_MAX = 4 * OWNER_QUEUE_MAX;
 /** What an owner may queue beyond `QUEUE_MAX`, so that a few others cannot lock it out. */
 const OWNER_RESERVE = 8;
+/** Used time counts half after this long. */
+export const HALF_LIFE_MS = 2_000;
+/** The order of owners changes while reads run, even if none ends. */
+const RECONSIDER_MS = 50;
+const LANES: readonly Lane[] = ['threads', 'memory', 'main'];
 
-export function createReadScheduler(clock: Pick<Clock, 'soon'>): ReadScheduler {
-  const queues = new Map<string, (() => Promise<void>)[]>();
+interface Owner {
+  usedMs: number;
+  /** The reads that have not started, oldest first. */
+  readonly queues: Record<Lane, (() => Promise<void>)[]>;
+}
+
+const queuedBy = ({ queues }: Owner) => LANES.reduce((sum, lane) => sum + queues[lane].length, 0);
+
+/** `threads` is the number of search steps that can make progress at once. */
+export function createReadScheduler(clock: Clock, threads: number): ReadScheduler {
+  const scheduler = new Scheduler(clock, threads);
+  return (owner, read, options = {}) => scheduler.schedule(owner, read, options);
+}
+
+class Scheduler {
+  readonly #clock: Clock;
+  readonly #threads: number;
+  /** How many reads one owner may run. */
+  readonly #slots: Readonly<Record<Lane, number>>;
+  /** Those with reads, or with recently used time. */
+  readonly #owners = new Map<string, Owner>();
+  /** Those with queued reads, the least recently served first. */
+  readonly #waiting = new Set<Owner>();
   /** The owner of each running read. */
-  const running: string[] = [];
-  let queued = 0;
-  let hasStartedThisTurn = false;
+  readonly #running: Record<Lane, Owner[]> = { main: [], threads: [], memory: [] };
+  #queued = 0;
+  #chargedAt: number;
+  #decayedAt: number;
+  #hasStartedThisTurn = false;
+  #cancelTimer: (() => void) | undefined;
 
-  function dispatch(): void {
-    if (hasStartedThisTurn || running.length === RUNNING_MAX) return;
-    for (const [owner, queue] of queues) {
-      if (running.filter((other) => other === owner).length === OWNER_RUNNING_MAX) continue;
-      const read = queue.shift()!;
-      queues.delete(owner);
-      if (queue.length > 0) queues.set(owner, queue);
-      start(owner, read);
-      return;
+  constructor(clock: Clock, threads: number) {
+    this.#clock = clock;
+    this.#threads = threads;
+    // One more step than threads keeps them busy while the main thread handles an answer.
+    this.#slots = { main: OWNER_RUNNING_MAX, threads: threads + 1, memory: 1 };
+    this.#chargedAt = this.#decayedAt = clock.now();
+  }
+
+  schedule<Result>(name: string, read: () => Result | Promise<Result>, { lane = 'main', signal }: ReadOptions): Promise<Result> {
+    return new Promise((resolve, reject: (reason: unknown) => void) => {
+      signal?.throwIfAborted();
+      const owner: Owner = this.#owners.get(name) ?? { usedMs: 0, queues: { main: [], threads: [], memory: [] } };
+      if (queuedBy(owner) >= (this.#queued < QUEUE_MAX ? OWNER_QUEUE_MAX : OWNER_RESERVE))
+        throw new QedError('busy', 'too many queued reads', { hint: 'Retry later, or use another node.' });
+      const run = async (): Promise<void> => {
+        try {
+          resolve(await read());
+        } catch (error) {
+          reject(error);
+        }
+        signal?.removeEventListener('abort', cancel);
+      };
+      const cancel = (): void => {
+        const position = owner.queues[lane].indexOf(run);
+        if (position >= 0) this.#dequeue(owner, lane, position);
+        reject(signal?.reason);
+      };
+      signal?.addEventListener('abort', cancel, { once: true });
+      owner.queues[lane].push(run);
+      this.#queued += 1;
+      this.#owners.set(name, owner);
+      this.#waiting.add(owner);
+      this.#dispatch();
+    });
+  }
+
+  #dispatch(): void {
+    if (this.#hasStartedThisTurn) return;
+    this.#cancelTimer?.();
+    this.#charge();
+    let next: { owner: Owner; lane: Lane } | undefined;
+    for (const owner of this.#waiting) {
+      if (next && next.owner.usedMs <= owner.usedMs) continue;
+      // Steps first: they have few slots, whereas other reads could take every turn.
+      const lane = LANES.find((one) => owner.queues[one].length > 0 && this.#mayStart(owner, one));
+      if (lane) next = { owner, lane };
+    }
+    if (next) this.#start(next.owner, next.lane);
+    else if (this.#queued > 0 && this.#running.threads.length > 0)
+      this.#cancelTimer = this.#clock.after(RECONSIDER_MS, () => this.#dispatch());
+  }
+
+  #mayStart(owner: Owner, lane: Lane): boolean {
+    const [running, slots] = [this.#running[lane], this.#slots[lane]];
+    if (running.length >= OWNERS_PER_LANE * slots) return false;
+    const own = running.filter((other) => other === owner).length;
+    if (lane !== 'threads') return own < slots;
+    // A step waits only for owners that have used less time. So a short search has the threads to
+    // itself, and a step that hangs on the bucket soon holds up nobody else.
+    const ahead = running.filter((other) => other !== owner && other.usedMs <= owner.usedMs).length;
+    return ahead < this.#threads && ahead + own < slots;
+  }
+
+  #start(owner: Owner, lane: Lane): void {
+    const running = this.#running[lane];
+    running.push(owner);
+    this.#hasStartedThisTurn = true;
+    this.#clock.soon(() => {
+      this.#hasStartedThisTurn = false;
+      this.#dispatch();
+    });
+    const run = this.#dequeue(owner, lane, 0);
+    void run().then(() => {
+      this.#charge();
+      running.splice(running.indexOf(owner), 1);
+      // A search gets the chance to queue its next step, before another takes the thread.
+      if (lane === 'threads') this.#clock.soon(() => this.#dispatch());
+      else this.#dispatch();
+    });
+  }
+
+  #dequeue(owner: Owner, lane: Lane, position: number): () => Promise<void> {
+    const [run] = owner.queues[lane].splice(position, 1);
+    this.#queued -= 1;
+    this.#waiting.delete(owner);
+    if (queuedBy(owner) > 0) this.#waiting.add(owner);
+    return run!;
+  }
+
+  /** Adds the time since the last call to each running read's owner, and forgets idle owners. */
+  #charge(): void {
+    const now = this.#clock.now();
+    for (const owner of [...this.#running.main, ...this.#running.threads]) owner.usedMs += now - this.#chargedAt;
+    this.#chargedAt = now;
+    if (now - this.#decayedAt < HALF_LIFE_MS) return;
+    const factor = 0.5 ** ((now - this.#decayedAt) / HALF_LIFE_MS);
+    this.#decayedAt = now;
+    for (const [name, owner] of this.#owners) {
+      owner.usedMs *= factor;
+      const isActive = this.#waiting.has(owner) || LANES.some((lane) => this.#running[lane].includes(owner));
+      if (owner.usedMs < 1 && !isActive) this.#owners.delete(name);
     }
   }
-
-  function start(owner: string, read: () => Promise<void>): void {
-    queued -= 1;
-    running.push(owner);
-    hasStartedThisTurn = true;
-    clock.soon(() => {
-      hasStartedThisTurn = false;
-      dispatch();
-    });
-    void read().then(() => {
-      running.splice(running.indexOf(owner), 1);
-      dispatch();
-    });
-  }
-
-  return (owner, read) =>
-    new Promise((resolve, reject) => {
-      const queue = queues.get(owner) ?? [];
-      if (queue.length >= (queued < QUEUE_MAX ? OWNER_QUEUE_MAX : OWNER_RESERVE))
-        throw new QedError('busy', 'too many queued reads', { hint: 'Retry later, or use another node.' });
-      const run = async () => read();
-      queue.push(() => run().then(resolve, reject));
-      queues.set(owner, queue);
-      queued += 1;
-      dispatch();
-    });
 }

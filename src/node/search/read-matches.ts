@@ -1,0 +1,84 @@
+// Reads the events of a search page, and proves their inclusion on request.
+import { assert } from '../../base/errors.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
+import { type ListProof } from '../../protocol/proofs/list-proof.ts';
+import { type ListedEntry } from '../../protocol/proofs/listed-entry.ts';
+import { compactBytesMax } from '../../protocol/proofs/page-events.ts';
+import { type JsonDocument } from '../../search/document.ts';
+import { SearchedEvent } from '../../search/event.ts';
+import { rulesAt } from '../../search/rule-history.ts';
+import { headerAt, linkAt } from '../../state/chains/chain.ts';
+import { eventAt, PAGE_BYTES, proveEvents, withPayload } from '../../state/event-page.ts';
+import { type UnreadableCounts } from '../../storage/column-cache/searcher.ts';
+import { historyOf } from './rule-histories.ts';
+import { type SearchRun } from './run.ts';
+
+export interface FoundEvent extends ListedEntry {
+  readonly payload: Uint8Array;
+  readonly eventTime: number;
+  /** The text of the payload, if it is a JSON object or array that can be part of a response. */
+  readonly json: string | undefined;
+}
+
+export interface ReadMatches {
+  /** How many of the versions were read. The others do not fit in the response. */
+  readonly length: number;
+  readonly events: readonly FoundEvent[];
+  /** The matches whose payloads have disappeared since they were found. */
+  readonly gone: UnreadableCounts;
+  readonly proof: ListProof | undefined;
+}
+
+/** Many parsers reject deeper documents, so one such event would make its whole page unreadable. */
+const JSON_DEPTH_MAX = 60;
+
+/** Reads at least one of the versions. `provenAt` is the version of the snapshot for a proof. */
+export async function readMatches(run: SearchRun, versions: readonly number[], provenAt: number | undefined): Promise<ReadMatches> {
+  const { state, chain } = run;
+  // A proof takes base64 and hashes, and must stay within what the SDKs accept.
+  const bytesMax = provenAt === undefined ? PAGE_BYTES : (3 / 4) * PAGE_BYTES;
+  const rows = await state.payloads.read(versions, bytesMax);
+  const read = versions.slice(0, rows.length);
+
+  function collect(): ReadMatches {
+    const events: FoundEvent[] = [];
+    const gone = { erased: 0, expired: 0, notStored: 0, withheld: 0 };
+    let [length, bytes] = [0, 0];
+    for (const version of read) {
+      // Columns are a cache. Only the header decides who may see an event.
+      assert(!chain || linkAt(state, chain, version) !== undefined, 'a match is outside the scope of its search');
+      const event = withPayload(state, eventAt(state, version), rows[length]);
+      bytes += compactBytesMax(event);
+      if (bytes > bytesMax && length > 0) break;
+      length += 1;
+      if (event.payload) events.push(describe(run, event, event.payload));
+      else gone[causeOfAbsence(run, event)] += 1;
+    }
+    const history = provenAt === undefined ? undefined : proveEvents(state, events, { version: provenAt });
+    return { length, events, gone, proof: history && { entries: events, erasures: null, history } };
+  }
+  return provenAt === undefined ? state.entries.loadHeaders(read, collect) : state.entries.load([provenAt, ...read], collect);
+}
+
+function causeOfAbsence({ state, now }: SearchRun, { version, erasedBy }: ListedEntry): keyof UnreadableCounts {
+  if (erasedBy !== undefined) return 'erased';
+  const { expiresAt } = headerAt(state, version);
+  return expiresAt > 0 && expiresAt <= now() ? 'expired' : 'withheld';
+}
+
+function describe({ state, question }: SearchRun, event: ListedEntry, payload: Uint8Array): FoundEvent {
+  const history = historyOf(question.histories, encodeHex(headerAt(state, event.version).tenantId));
+  const [rules, current] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
+  const searched = new SearchedEvent(event, { rules, current, digestOf: undefined });
+  const { source, nodes } = searched.contents();
+  const isJson = nodes.length > 0 && /^\s*[[{]/.test(source) && isShallow(nodes);
+  return { ...event, payload, eventTime: searched.time(), json: isJson ? source : undefined };
+}
+
+function isShallow(nodes: JsonDocument): boolean {
+  const ends: number[] = [];
+  return nodes.every(({ end }, position) => {
+    while (ends.length > 0 && ends.at(-1)! <= position) ends.pop();
+    return ends.push(end) <= JSON_DEPTH_MAX;
+  });
+}
