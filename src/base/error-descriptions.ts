@@ -141,6 +141,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'rate-limited':
     'Too many requests or failed authentications from this address, or events for a tenant. Retry after the delay in Retry-After.',
   'request-timeout': 'The request did not arrive in time, or the connection was never used. Retry.',
+  'search-timeout':
+    'The node could not answer a search within `timeoutMs`. Narrow the time range, select a tenant, or raise the timeout.',
   'search-unsupported':
     'The node cannot answer this search: it is too old, or the search needs system events or strict matching. Run a complete search, as `qed search` does by default.',
   'option-malformed': 'A flag, environment variable or configuration file entry is invalid.',

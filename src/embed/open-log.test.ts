@@ -16,6 +16,9 @@ it('verifies appends, and proves after reopening that the log only grew', () =>
       const membership = (tenant: string) => log.membership({ event: 'one' }, { tenant });
       expect(await membership('acme')).toMatchObject({ exists: true, verified: true });
       expect(await membership('globex')).toMatchObject({ exists: false, verified: true });
+      const found = [];
+      for await (const { text } of log.quickSearch('one', { tenant: 'acme' })) found.push(text);
+      expect(found).toEqual(['one']);
       const { version } = await log.add('two');
       expect(await log.incremental(added.version, version)).toMatchObject({ verified: true });
     } finally {

@@ -7,7 +7,6 @@ import { type FastifyInstance, type FastifyRequest } from 'fastify';
 import { type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import { QedError } from '../base/errors.ts';
 import { isLoopback } from './listen.ts';
-import { SIEVE_PATH } from '../protocol/proofs/sieve-page.ts';
 import { UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { SEARCH_PATH, STATS_PATH } from '../search/wire.ts';
 
@@ -29,7 +28,7 @@ export function allowCrossOriginReads(app: Hooks, origins: readonly string[]): v
   app.addHook('onRoute', ({ method, url, config }) => {
     const isProof =
       config?.scope === 'membership' || config?.scope === 'verify' || url.startsWith('/proofs/');
-    if (method === 'POST' && (isProof || url === SEARCH_PATH || url === STATS_PATH || url === SIEVE_PATH)) readRoutes.add(url);
+    if (method === 'POST' && (isProof || url === SEARCH_PATH || url === STATS_PATH)) readRoutes.add(url);
   });
   const isAll = origins.includes('*');
   app.addHook('onRequest', (request, reply, done) => {

@@ -43,7 +43,7 @@ const SPELLINGS: Readonly<Record<QueryInterface, Readonly<Record<QueryOption, st
 
 export class QueryError extends QedError {
   /** An index into the query. The message counts from 1. */
-  readonly position: number;
+  override readonly position: number;
   /** The corrected query, if it needs no options and so can simply replace the refused one. */
   readonly corrected: string | undefined;
   readonly #reason: string;

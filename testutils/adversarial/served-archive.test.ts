@@ -77,6 +77,10 @@ it.each<[string, Partial<MirrorOptions>, string, string]>([
         expect.stringMatching(/^200/),
       ]);
     }
+    for (const path of ['/search?q=secret&proofs=true', '/search/stats?by=message']) {
+      expect(await send(url + path, undefined, {})).toMatch(/^401/);
+      expect(await (await fetch(url + path, { headers: { 'api-key': 'key' } })).text()).toContain('"secret"');
+    }
   } finally {
     await close();
   }
