@@ -7,6 +7,8 @@ import { type InferredOptionTypes } from 'yargs';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { RECORD_FORMATS } from '../../src/ingest/split.ts';
+import { type LabelRule } from '../../src/protocol/label-rules/rule.ts';
+import { UndatedCounter, type Undated } from '../../src/search/undated.ts';
 import { type InputFile, listFiles } from './import/list-files.ts';
 import { type SkipReason } from './import/read-export.ts';
 import { readEvents } from './import/read-records.ts';
@@ -78,19 +80,26 @@ export const importFiles: Command<typeof options> = {
     const skipped = { system: 0, erased: 0, expired: 0, missing: 0, labels: 0 };
     const onSkip = (reason: SkipReason): void => void (skipped[reason] += 1);
     const suggester = new RuleSuggester();
+    const undated = new UndatedCounter(context.now());
     await runBulk(flags, context, {
       files: isPipe ? undefined : files,
       progressPath,
       async *split(parts, name) {
         for await (const event of readEvents(name, parts, { format, onSkip })) {
           suggester.add(event.payload);
+          // The rows of an export can belong to tenants with other rules.
+          if (event.tenant === undefined) undated.add(event.payload);
           yield event;
         }
       },
       skipped,
     });
+    if (!flags['send-events'] || flags.json) return;
+    const history = await knownRules(flags, context);
+    reportUndated(undated.result(history?.at(-1)?.rules ?? []), history, flags, context);
     const rules = suggester.result();
-    if (rules !== undefined && flags['send-events'] && !flags.json && (await lacksRules(flags, context)))
+    // `rules set` would replace existing rules.
+    if (rules !== undefined && history?.length === 0)
       context.err(
         `Hint: to index further records like these, run qed rules set ${rules}${tenant === undefined ? '' : ' --tenant NAME'}`,
       );
@@ -267,13 +276,32 @@ function withAdvice(error: unknown, progressPath: string | undefined, flags: Fla
   });
 }
 
-/** False if unknown, as with an append-only key: `rules set` would replace existing rules. */
-async function lacksRules(flags: Flags, context: ProcessContext): Promise<boolean> {
+type KnownRules = readonly { readonly rules: readonly LabelRule[] }[] | undefined;
+
+function reportUndated(
+  { count, total, isExact, pointer }: Undated,
+  history: KnownRules,
+  { tenant }: Flags,
+  context: ProcessContext,
+): void {
+  if (count === 0) return;
+  const finding = `Note: no event time was found in ${isExact ? '' : 'about '}${count} of ${counted(total, 'event')}`;
+  const effect = `so searches use the time of this import${history ? '' : ', unless a date rule applies'}.`;
+  const rule = `--date date=${pointer}${tenant === undefined ? '' : ' --tenant NAME'}`;
+  const remedy =
+    history?.length === 0 ? `run qed rules set ${rule}` : `set the existing rules again, and add ${rule}`;
+  context.err(
+    `${finding}, ${effect}${pointer === undefined ? '' : ` To read it from ${pointer}, ${remedy}`}`,
+  );
+}
+
+/** Undefined if they cannot be read, as with an append-only key. */
+async function knownRules(flags: Flags, context: ProcessContext): Promise<KnownRules> {
   try {
     const { history } = await readRuleHistory({ ...flags, forget: false }, context);
-    return history.length === 0;
+    return history;
   } catch (error) {
-    if (error instanceof QedError && error.kind !== 'verification') return false;
+    if (error instanceof QedError && error.kind !== 'verification') return undefined;
     throw error;
   }
 }

@@ -273,7 +273,7 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   printResult({ ...result, verdict }, nearMisses, flags, context);
 }
 
-function nearMissesJson({ spared: { count, versions }, elsewhere, identifiers }: NearMisses) {
+function nearMissesJson({ spared: { count, versions }, elsewhere, byText, identifiers }: NearMisses) {
   return {
     spared: { count, versions },
     elsewhere: elsewhere && {
@@ -282,6 +282,7 @@ function nearMissesJson({ spared: { count, versions }, elsewhere, identifiers }:
       query: elsewhere.query,
       isComplete: elsewhere.isComplete,
     },
+    byText: byText.map(({ samples: _, ...found }) => found),
     nearMisses: identifiers,
   };
 }

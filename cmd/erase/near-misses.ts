@@ -2,8 +2,11 @@
 import { type CheckResult } from '../../src/base/verdict.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { type Match } from '../../src/client/search/api.ts';
-import { decodePayload, parseDocument, textsOf } from '../../src/search/document.ts';
+import { decodePayload, parseDocument, textsOf, valuesAtPath } from '../../src/search/document.ts';
+import { aliasOf } from '../../src/search/event.ts';
 import { ValueCounter, type ValueCounts } from '../../src/search/folds.ts';
+import { linesOf, valuesInLine } from '../../src/search/line.ts';
+import { type Note } from '../../src/search/notes/note.ts';
 import { mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../../src/search/parse.ts';
 import { longerIdentifiers, readingsOf } from '../../src/search/pattern.ts';
 import { formatQuery } from '../../src/search/print.ts';
@@ -15,15 +18,16 @@ const LISTED_MAX = 20;
 
 export interface NearMisses {
   /** The events that a search for the same query returns. */
-  readonly spared: Unselected;
+  readonly spared: Listed;
   /** Undefined if the query has no value of a field. */
   readonly elsewhere: Elsewhere | undefined;
+  readonly byText: readonly DecidedByText[];
   /** The longer identifiers that contain a word or value of the query, and their event counts. */
   readonly identifiers: ValueCounts;
 }
 
-/** Events with a payload that the erasure does not select. */
-export interface Unselected {
+/** Events with a payload that the preview lists. */
+export interface Listed {
   readonly count: number;
   /** The first ones. */
   readonly versions: readonly number[];
@@ -31,14 +35,23 @@ export interface Unselected {
 }
 
 /** The events that have the value of a field term in another spelling or place. */
-interface Elsewhere extends Unselected {
+interface Elsewhere extends Listed {
   /** An erasure with this query also selects them. */
   readonly query: string;
   /** False if there may be others. */
   readonly isComplete: boolean;
 }
 
-const NONE: Unselected = { count: 0, versions: [], samples: [] };
+/** Events whose selection depends on whether text such as `user=ann` counts as a field. */
+export interface DecidedByText extends Listed {
+  /** `in-line` if it counted, in the message of a JSON event; `literal` if it did not. */
+  readonly kind: 'in-line' | 'literal';
+  readonly isSelected: boolean;
+  /** An erasure with this query decides them the other way. */
+  readonly query: string;
+}
+
+const NONE: Listed = { count: 0, versions: [], samples: [] };
 
 export async function findNearMisses(selection: Selection, plan: Plan): Promise<NearMisses> {
   const query = parseQuery(selection.query);
@@ -47,8 +60,12 @@ export async function findNearMisses(selection: Selection, plan: Plan): Promise<
     return word && isSelective(word) ? { type: 'or', operands: [term, word] } : term;
   });
   const isWider = termsOf(wider).length > termsOf(query).length;
+  const { spared, notes } = await findSpared(selection, plan, termsOf(query));
+  const byText: DecidedByText[] = [];
+  for (const note of notes) byText.push(...(await findDecidedByText(selection, plan, note)));
   return {
-    spared: await findSpared(selection, plan, termsOf(query)),
+    spared,
+    byText,
     elsewhere: isWider ? await findElsewhere(selection, plan, formatQuery(wider)) : undefined,
     identifiers: await findIdentifiers(selection, plan, termsOf(wider)),
   };
@@ -60,12 +77,51 @@ function withoutField(term: Term): Query | undefined {
   return term.type === 'network' ? { type: 'address', range: term.range } : undefined;
 }
 
-async function findSpared(selection: Selection, plan: Plan, terms: readonly Term[]): Promise<Unselected> {
-  // Other terms have only one reading.
-  if (!terms.some(({ type }) => type === 'text' || type === 'contains')) return NONE;
-  const { found, checks } = await findUnselected(selection, plan, false);
-  if (checks) requireComplete({ trust: selection.client.trust }, checks, INCOMPLETE_HINT);
-  return found;
+/** Runs the query as an ordinary search. */
+async function findSpared(selection: Selection, plan: Plan, terms: readonly Term[]) {
+  // These terms have only one reading, and no notes.
+  if (terms.every(({ type }) => type === 'label' || type === 'address')) return { spared: NONE, notes: [] };
+  const { found, checks, notes = [] } = await listMatches(selection, plan, false, isUnselected);
+  if (checks && terms.some(({ type }) => type === 'text' || type === 'contains'))
+    requireComplete({ trust: selection.client.trust }, checks, INCOMPLETE_HINT);
+  return { spared: found, notes };
+}
+
+/** Compares the erasure with one that has the query of a note. */
+async function findDecidedByText(
+  selection: Selection,
+  plan: Plan,
+  { kind, query }: Note,
+): Promise<DecidedByText[]> {
+  if ((kind !== 'in-line' && kind !== 'literal') || query === undefined) return [];
+  const fields = termsOf(parseQuery(selection.query)).flatMap((term) =>
+    'field' in term ? (aliasOf(term.field) ?? term.field) : [],
+  );
+  const isListed = (match: Match) => kind === 'literal' || hasOnlyInMessage(match.event!, fields);
+  const inBoth = new Set<number>();
+  const added = await listMatches({ ...selection, query }, plan, true, (match, isSelected) => {
+    if (isSelected) inBoth.add(match.version);
+    return !isSelected && isListed(match);
+  });
+  const removed = await listMatches(
+    selection,
+    plan,
+    true,
+    (match) => !inBoth.has(match.version) && isListed(match),
+  );
+  return [removed, added]
+    .filter(({ found }) => found.count > 0)
+    .map((one) => ({ ...one.found, kind, query, isSelected: one === removed }));
+}
+
+function hasOnlyInMessage(payload: Uint8Array, fields: readonly string[]): boolean {
+  const source = decodePayload(payload);
+  const nodes = parseDocument(source);
+  const lines = nodes.length > 1 ? linesOf(source, nodes) : [];
+  return fields.some(
+    (field) =>
+      valuesAtPath(nodes, field).length === 0 && lines.some((line) => valuesInLine(line, field).length > 0),
+  );
 }
 
 /** This scan may be incomplete where the erasure's own search, by the index, is not. */
@@ -77,15 +133,23 @@ async function findElsewhere(selection: Selection, plan: Plan, query: string): P
     if (error instanceof QueryError) return { ...NONE, query, isComplete: false };
     throw error;
   }
-  const { found, checks = [] } = await findUnselected({ ...selection, query }, plan, true);
+  const { found, checks = [] } = await listMatches({ ...selection, query }, plan, true, isUnselected);
   return { ...found, query, isComplete: checks.every(({ status }) => status === 'verified') };
 }
 
-async function findUnselected(
+const isUnselected = (_: Match, isSelected: boolean): boolean => !isSelected;
+
+/** `keep` receives each match that has a payload, and whether the erasure selects it. */
+async function listMatches(
   { client, tenant, query }: Selection,
   { matched, status }: Plan,
   strict: boolean,
-): Promise<{ readonly found: Unselected; readonly checks?: readonly CheckResult[] }> {
+  keep: (match: Match, isSelected: boolean) => boolean,
+): Promise<{
+  readonly found: Listed;
+  readonly checks?: readonly CheckResult[];
+  readonly notes?: readonly Note[];
+}> {
   const found = { count: 0, versions: [] as number[], samples: [] as Match[] };
   const to = matched[VERSIONS_MAX - 1] ?? status.searched.to;
   if (to < 0) return { found };
@@ -93,11 +157,11 @@ async function findUnselected(
   let at = 0;
   for await (const match of search) {
     while ((matched[at] ?? Infinity) < match.version) at++;
-    if (!match.event || matched[at] === match.version) continue;
+    if (!match.event || !keep(match, matched[at] === match.version)) continue;
     if (++found.count <= SAMPLES_MAX) found.samples.push(match);
     if (found.count <= LISTED_MAX) found.versions.push(match.version);
   }
-  return { found, checks: search.status.verdict.checks };
+  return { found, checks: search.status.verdict.checks, notes: search.status.notes };
 }
 
 async function findIdentifiers(

@@ -4,7 +4,7 @@ import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted, eventLine, visible } from '../client/print-events.ts';
 import { type Plan } from './erase-query.ts';
-import { type NearMisses, type Unselected } from './near-misses.ts';
+import { type DecidedByText, type NearMisses, type Listed } from './near-misses.ts';
 
 const SAMPLE_CHARS_MAX = 400;
 
@@ -34,20 +34,35 @@ export function describePlan(
 const sampleLine = (match: Match) => `  ${eventLine(match).slice(0, SAMPLE_CHARS_MAX)}`;
 
 export function describeNearMisses(nearMisses: NearMisses): readonly string[] {
-  const { spared, identifiers } = nearMisses;
-  return [...describeSpared(spared), ...describeElsewhere(nearMisses), ...describeIdentifiers(identifiers)];
+  const { spared, byText, identifiers } = nearMisses;
+  return [
+    ...describeSpared(spared),
+    ...byText.flatMap(describeDecidedByText),
+    ...describeElsewhere(nearMisses),
+    ...describeIdentifiers(identifiers),
+  ];
 }
 
-function listVersions({ count, versions }: Unselected): string {
+function listVersions({ count, versions }: Listed): string {
   return `${count === 1 ? 'version' : 'versions'} ${versions.join(',')}${count > versions.length ? ',…' : ''}`;
 }
 
-function describeSpared(spared: Unselected): readonly string[] {
+function describeSpared(spared: Listed): readonly string[] {
   if (spared.count === 0) return [];
   return [
     `Not erased: ${counted(spared.count, 'event')} that qed search finds by a part of an identifier or value (${listVersions(spared)}), such as:`,
     ...spared.samples.map(sampleLine),
     'To erase them too, add their whole values to the query, or use *word* or name:*text*.',
+  ];
+}
+
+function describeDecidedByText(found: DecidedByText): readonly string[] {
+  const { kind, isSelected, count, samples, query } = found;
+  const place = kind === 'literal' ? 'as text, not as a field' : 'only in the text of a message';
+  return [
+    `${isSelected ? 'Selected' : 'Not erased'}: ${counted(count, 'event')} with a term of the query ${place} (${listVersions(found)}), such as:`,
+    ...samples.map(sampleLine),
+    `This query ${isSelected ? 'does not select' : 'selects'} them: ${visible(query)}`,
   ];
 }
 

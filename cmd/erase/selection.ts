@@ -26,7 +26,7 @@ export function readSelection(text: string, tenant: TenantOption | undefined, re
   return text;
 }
 
-/** The text of a word or phrase, to be found anywhere. An address or URL parses as a field term. */
+/** The text of a word or phrase, to be found anywhere. Text with a colon can parse as a field. */
 export function wordOf(term: Term): readonly Pattern[] {
   if (term.type === 'text') return [compilePattern(term.literals, 'character')];
   return term.type === 'contains' ? [compilePattern([`${term.field}:${term.value}`], 'character')] : [];

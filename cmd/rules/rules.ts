@@ -17,6 +17,7 @@ import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
 import { parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { showOptions } from '../retention/retention.ts';
+import { warnOfUndated } from './undated-warning.ts';
 
 const ruleOptions = {
   rule: { type: 'string', array: true, describe: 'NAME=POINTER: label each value at a JSON Pointer' },
@@ -68,6 +69,7 @@ const set: Command<typeof setOptions> = {
       );
     print(context, flags.json, json, [...lines, text].join('\n'));
     context.exit(exitCode);
+    if (exitCode === 0) await warnOfUndated(rules, unaffectedTenants, flags, context);
   },
 };
 

@@ -112,9 +112,11 @@ function splitsIdentifier(text: string, at: number): boolean {
   return [before.at(-1), after[0]].every((char) => char === '_' || isLetter(char));
 }
 
-/** Omits the formats other than ISO 8601 and Unix time, which have their own test. */
+/** Omits the formats that name a weekday or lack a year, which have their own test. */
 function isoTime(text: string): string | undefined {
   if (/^[1-9]\d{9}(?:\d{3})?$/.test(text)) return new Date(Number(text.padEnd(13, '0'))).toISOString();
+  if (/^\d\d\/\w{3}\/\d{4}:[\d:]{8} [+-]\d{4}$/.test(text))
+    return new Date(text.replace(':', ' ')).toISOString();
   const [, day, clock = '00:00:00', zone = 'Z'] =
     /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d:\d\d(?:[.,]\d+)?)(Z|[+-]\d\d:\d\d)?)?$/.exec(text) ?? [];
   const full = `${day}T${clock.replace(',', '.')}${zone}`;

@@ -27,12 +27,17 @@ import { isUnscoped, tenantRequired } from '../read-scope.ts';
 import { type Session } from '../session.ts';
 import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, ruleChains, type ChainPage } from './heads.ts';
 import { mapConcurrently, mergePages } from './merge.ts';
-import { rangeSource } from './range-source.ts';
-import { describeScope, hasSuppliedKey, resolveScope, SECRET, UNCONFIRMED_KEY, withoutTenants, type Scope } from './scope.ts';
+import { rangeSource, SMALL_SCOPE_EVENTS } from './range-source.ts';
+import {
+  describeScope,
+  hasSuppliedKey,
+  resolveScope,
+  SECRET,
+  UNCONFIRMED_KEY,
+  withoutTenants,
+  type Scope,
+} from './scope.ts';
 import { type SearchRequest, type Source } from './source.ts';
-
-/** Up to this size, reading the whole scope is fast, and finds the near misses that labels skip. */
-const SMALL_SCOPE_EVENTS = 5_000;
 
 /** `wantsEvents` is false if the first response need not have any. */
 export async function openSource(
@@ -45,13 +50,13 @@ export async function openSource(
     scope = await resolveScope(session, request);
   } catch (error) {
     if (!(error instanceof NoTenantsError)) throw error;
-return { ...withoutTenants(error), strategy: 'chains', total: 0, pages: () => [] };
+    return { ...withoutTenants(error), strategy: 'chains', total: 0, pages: () => [] };
   }
   const heads = await Heads.prove(session, firstQuery(request, scope, wantsEvents), request.signal);
   if (isUnscoped(session, request) && heads.length(SECRET) !== 0) throw tenantRequired('search', true);
-  return (scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
+  return scope.isWholeLog && (request.system || heads.length(SECRET) !== 0)
     ? rangeSource(session, request, heads)
-    : chainSource(session, request, scope, heads));
+    : chainSource(session, request, scope, heads);
 }
 
 /** Proves all heads, and reads the chain that the plan will probably start with. */

@@ -223,6 +223,8 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
         const part: Search = client.search(text, {
           ...options,
           ...next,
+          // For its notes, a field query on a small log would use no sieve.
+          notes: false,
           ...random.pick([{}, { limit: 3 }, { budget: 10 }]),
         });
         found.versions.push(...(await versionsOf(part)));

@@ -11,6 +11,7 @@ import { parseList } from '../../protocol/proofs/list-proof.ts';
 import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { isDefaultTenant, tenantIdOf } from '../../protocol/tenant.ts';
+import { termsOf } from '../../search/parse.ts';
 import { labelClauses } from '../../search/plan.ts';
 import { effectiveHistory, mayHaveDateRule, rulesAt, type RuleHistory } from '../../search/rule-history.ts';
 import { sieveOf } from '../../search/sieve.ts';
@@ -24,6 +25,8 @@ import { mapConcurrently } from './merge.ts';
 import { sievedPages, type Filter } from './scan/sieved-pages.ts';
 import { type Owner, type SearchRequest, type Source, type SourcePage } from './source.ts';
 
+/** Up to this size, reading every event is fast, and gives notes what labels or a sieve skip. */
+export const SMALL_SCOPE_EVENTS = 5_000;
 const TENANTS_CACHED_MAX = 100_000;
 
 /** The name of a tenant is deleted with the payload. */
@@ -68,7 +71,13 @@ export async function rangeSource(
   }
 
   async function* pages() {
-    const openFilter = () => filterOf(session, request, heads, only?.owner);
+    // A sieve would hide the events that have a field of the query, but with other values.
+    const readsAll =
+      request.notes &&
+      total <= Math.min(SMALL_SCOPE_EVENTS, request.budget) &&
+      termsOf(request.query).some((term) => 'field' in term);
+    const openFilter = () =>
+      readsAll ? Promise.resolve(undefined) : filterOf(session, request, heads, only?.owner);
     const scan = { session, pinned, order, signal, readAll, openFilter };
     for await (const page of sievedPages(scan, { from, to })) {
       const ownerOf = await openPage(page.events);

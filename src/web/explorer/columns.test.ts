@@ -18,7 +18,7 @@ it('reads labels and paths, and counts a value once per event', () => {
     ['plain'],
   ]);
   const [top] = summarizeFields([row, rowOf('{"a":{"id":"x"}}'), rowOf('{"a":{"id":"x"}} trailing')]);
-  expect(top).toMatchObject({ name: 'a.id', events: 2, values: [{ value: 'x', count: 2 }, { count: 1 }] });
+  expect(top).toMatchObject({ name: 'a.id', events: 3, values: [{ value: 'x', count: 3 }, { count: 1 }] });
 });
 
 it('reads the pairs and JSON of a log line, but of no other value', () => {

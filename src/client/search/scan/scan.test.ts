@@ -166,8 +166,9 @@ it('counts only the events of the tenant in scope, and stops at its budget', asy
   });
 });
 
-it('says that a note on an unknown field rests on a sample', async () => {
-  const { notes } = await run(connect(), 'acton:theft');
+it('says that a note on an unknown field rests on a sample, unless the log is small', async () => {
+  expect((await run(connect(), 'acton:theft')).notes[0]!.message).toMatch(/^no event has .* adds 3$/);
+  const { notes } = await run(connect(), 'acton:theft', { ...ALL, budget: EVENTS - 1 });
   expect(notes[0]!.message).toMatch(
     /^no event in a sample of \d+ has the field "acton"; .* adds at least 3$/,
   );
