@@ -64,6 +64,7 @@ export function createPool<Input, Output>(
   size: number | (() => number),
   start: () => Worker,
   silenceMsMax = SILENCE_MS_MAX,
+  crashesMax = CRASHES_MAX,
 ): Pool<Input, Output> {
   const threads = new Set<Thread<Output>>();
   const sizeOf = typeof size === 'number' ? () => size : size;
@@ -71,7 +72,7 @@ export function createPool<Input, Output>(
 
   function reportCrash(error: unknown): void {
     crashes += 1;
-    process.emitWarning(`a worker thread failed, and the main thread repeats its work: ${String(error)}`);
+    process.emitWarning(`a worker thread failed: ${String(error)}`);
   }
 
   function addThread(worker: Worker): Thread<Output> {
@@ -96,7 +97,7 @@ export function createPool<Input, Output>(
 
   function leastLoaded(): Thread<Output> | undefined {
     const [best] = [...threads].sort((a, b) => a.bytes - b.bytes);
-    if (best?.jobs.length === 0 || threads.size >= sizeOf() || crashes >= CRASHES_MAX) return best;
+    if (best?.jobs.length === 0 || threads.size >= sizeOf() || crashes >= crashesMax) return best;
     try {
       return addThread(start());
     } catch (error) {

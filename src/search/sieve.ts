@@ -12,11 +12,9 @@ import { type Query, type Term } from './parse.ts';
  */
 export type Sieve = readonly (readonly string[])[];
 
-export const SIEVE_CLAUSES_MAX = 8;
-export const CLAUSE_NEEDLES_MAX = 128;
+const SIEVE_CLAUSES_MAX = 8;
+const CLAUSE_NEEDLES_MAX = 128;
 const NEEDLE_CHARS_MAX = 64;
-/** The unreserved characters of URLs, which encoders have no reason to escape. */
-export const NEEDLE: RegExp = new RegExp(`^[a-z0-9._-]{1,${NEEDLE_CHARS_MAX}}$`);
 /** A letter before a mark may be written as one character with it. */
 const RUNS = /[\w.-]+(?!\p{M})/gu;
 /** A regular expression is faster than an automaton, but may try each of them at every position. */

@@ -8,6 +8,7 @@ import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { type Server } from '../../src/server/server.ts';
 import { groupBy, bundleOf } from '../../src/storage/segments/layout.ts';
 import { type RunResult } from '../fixtures/run-client.ts';
+import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { applyDamage, type Case } from './cases.ts';
 import { Operator, outputOf, refusalOf, Violation } from './operator.ts';
@@ -138,10 +139,13 @@ function mayLose({ file: { holds, first = 0 }, hasSecondCopy, damage }: Case, ve
   return holds === 'entries' && version > first - BATCH_MAX;
 }
 
-async function requireSearchable({ node: { reader } }: Server): Promise<void> {
-  const at = reader.version!;
-  const scan = { sieve: [['event']], labels: [], from: 0, to: at, order: 'asc', limit: 1_000, at } as const;
-  const { versions } = await reader.candidates(scan);
+async function requireSearchable({ addresses }: Server): Promise<void> {
+  const response = await fetch(`http://${addresses.httpAddr}/search?q=event&limit=1000`, {
+    headers: { 'api-key': OPERATOR_KEY },
+  });
+  require(response.ok, `a quick search fails with status ${response.status}`);
+  const { events } = (await response.json()) as { events: { version: number }[] };
+  const versions = events.map(({ version }) => version);
   const omitted = VERSIONS.filter((version) => versions.includes(version) === (version === ERASED));
   require(omitted.length === 0, `a quick search is wrong about version ${omitted[0]}`);
 }

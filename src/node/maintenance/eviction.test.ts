@@ -157,6 +157,15 @@ it('waits for columns, evicts them last, and their time bounds after them', () =
     true,
   ));
 
+it('counts the unreadable events of evicted segments that have no columns', () =>
+  withPair(async ({ state, evict }) => {
+    await append(state, erasureRequest(3));
+    await state.sealed.seal();
+    expect(await evict()).toBe(768);
+    const counts = await state.search.unreadable({ first: 0, end: 769 }, { chain: undefined, now: START });
+    expect(counts).toEqual({ erased: 1, expired: 0, notStored: 0, withheld: 0 });
+  }));
+
 it('counts the payloads of the open segment', () =>
   withPair(async ({ state, evict }) => {
     expect(await evict(200_000)).toBe(0);

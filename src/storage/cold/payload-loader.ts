@@ -78,6 +78,16 @@ export class PayloadLoader {
     return undefined;
   }
 
+  /** The versions without a payload. It reads only footers. */
+  lacking(versions: readonly number[], locate: Locate): Promise<number[]> {
+    const { files, remote } = this.#parts;
+    return relocating(remote, async () => {
+      const fetches = [new BlockFetch(localReader(files)), new BlockFetch(remote)] as const;
+      const locations = await this.#locateAll(versions, locate, fetches);
+      return versions.filter((_, i) => !locations[i]);
+    });
+  }
+
   /** Reads a prefix of the versions, of at least one and about `bytesMax`. */
   read(
     versions: readonly number[],

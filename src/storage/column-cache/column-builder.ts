@@ -17,7 +17,7 @@ export interface BuildOptions {
   readonly hasRoom?: ((bytes: number) => boolean) | undefined;
 }
 
-/** So many new events are worth a file of their own. Fewer are merged with the files before them. */
+/** So many new events are worth a file of their own. Fewer are merged with earlier files. */
 export const RUN_EVENTS = 2048;
 /** Bounds the events that the main thread holds for one build. */
 const PACKED_BYTES_MAX = 8 * MIB;

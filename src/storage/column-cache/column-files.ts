@@ -149,7 +149,7 @@ export class ColumnFiles {
   }
 
   /**
-   * Resolves once no file has the rows of a segment's range that were erased, lost or, for `expiry`,
+   * Resolves once no file has the rows of a segment that were erased, lost or, for `expiry`,
    * whose local payloads have expired. It never reads the archive.
    */
   follow(range: VersionRange, cause: 'absence' | 'expiry'): Promise<void> {

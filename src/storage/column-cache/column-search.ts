@@ -12,14 +12,7 @@ import { groupBy, split } from '../segments/layout.ts';
 import { uncovered, type ColumnBuilder } from './column-builder.ts';
 import { columnsIn, STATE, tenantIdAt, type ColumnFile, type RowTable } from './column-file.ts';
 import { type ColumnFiles } from './column-files.ts';
-import {
-  PACK_BYTES,
-  PACK_EVENTS,
-  packEvents,
-  sealedSourceOf,
-  versionsIn,
-  type StoredLog,
-} from './event-source.ts';
+import { PACK_EVENTS, packEvents, sealedSourceOf, versionsIn, type StoredLog } from './event-source.ts';
 import type { ColumnJobs } from './jobs.ts';
 import { type Searcher, type SearchScope, type UnreadableCounts } from './searcher.ts';
 
@@ -143,7 +136,7 @@ export class ColumnSearch implements Searcher {
     ];
   }
 
-  /** Evaluates the payloads of ascending versions. For a page by version, it stops when that is full. */
+  /** Evaluates the payloads of ascending versions. Stops once a page by version is full. */
   async #scan(question: Question, versions: readonly number[], signal?: AbortSignal): Promise<Answer[]> {
     const { page } = question;
     const batches = [...groupBy(versions, (version) => this.#log.sealed.firstOf(version)).values()].flatMap(
@@ -245,26 +238,15 @@ export class ColumnSearch implements Searcher {
     versions: readonly number[],
     scope: SearchScope,
   ): Promise<void> {
-    const { payloads, sealed, files } = this.#log;
+    const { payloads, files } = this.#log;
     const lacking: number[] = [];
     for (const [from, to] of split(0, versions.length, PACK_EVENTS)) {
       await files.pause();
-      lacking.push(...versions.slice(from, to).filter((version) => !payloads.has(version)));
+      scope.signal?.throwIfAborted();
+      lacking.push(...(await payloads.lacking(versions.slice(from, to))));
     }
     for await (const events of this.#headersInScope(lacking, scope)) {
-      const evicted = events.filter(({ version, isStored }) => isStored && sealed.isEvicted(version));
-      const archived = new Set<number | undefined>();
-      while (evicted.length > 0) {
-        scope.signal?.throwIfAborted();
-        const rows = await payloads.read(
-          evicted.map(({ version }) => version),
-          PACK_BYTES,
-        );
-        for (const row of rows) archived.add(row?.version);
-        evicted.splice(0, rows.length);
-      }
       for (const { version, isStored, expiresAt } of events) {
-        if (archived.has(version)) continue;
         if (!isStored) counts.notStored += 1;
         else if (payloads.erasedBy(version) !== undefined) counts.erased += 1;
         else counts[expiresAt > 0 && expiresAt <= scope.now ? 'expired' : 'withheld'] += 1;

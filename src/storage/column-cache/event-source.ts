@@ -32,7 +32,7 @@ export interface StoredLog {
   readonly entries: Entries;
   readonly payloads: Pick<
     Payloads,
-    'read' | 'has' | 'erasedBy' | 'absences' | 'absencesRevision' | 'mayLack'
+    'read' | 'has' | 'lacking' | 'erasedBy' | 'absences' | 'absencesRevision' | 'mayLack'
   >;
 }
 
@@ -58,7 +58,8 @@ export interface PackedEvents {
 }
 
 /** One read of the main thread. */
-export const [PACK_EVENTS, PACK_BYTES] = [1024, 1024 * 1024];
+export const PACK_EVENTS = 1024;
+const PACK_BYTES = 1024 * 1024;
 
 export const overlaps = (a: VersionRange, b: VersionRange): boolean => a.first < b.end && b.first < a.end;
 

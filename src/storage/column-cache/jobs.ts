@@ -78,7 +78,7 @@ export type JobInput<Name extends JobName> = Parameters<(typeof JOBS)[Name]>[0];
 /** Undefined if a file that the job reads is damaged, or was deleted meanwhile. */
 export type JobOutput<Name extends JobName> = ReturnType<(typeof JOBS)[Name]> | undefined;
 
-/** Runs jobs on the files of one log. It is passed in, because the jobs do not load in a browser. */
+/** Runs jobs on the files of one log. It is passed in, because they do not load in a browser. */
 export interface ColumnJobs {
   /** How many answers, and how many builds of sealed segments, can make progress at once. */
   readonly searchers: number;

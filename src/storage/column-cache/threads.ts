@@ -39,7 +39,8 @@ const builders = () => atMost(availableParallelism() / 3, memoryBudget().columnB
 function poolOf(size: () => number, builds: boolean): Pool<ThreadJob, ThreadResult> {
   const workerData: ThreadData = { builds, brake };
   const start = () => startWorker('column-thread', import.meta.url, { workerData, resourceLimits: HEAP });
-  return createPool(size, start, SILENCE_MS_MAX);
+  // It never gives up after crashes, because nothing else would do its work.
+  return createPool(size, start, SILENCE_MS_MAX, Infinity);
 }
 
 const searchPool = poolOf(searchers, false);
@@ -49,7 +50,7 @@ const buildPools: Partial<Record<JobName, Pool<ThreadJob, ThreadResult>>> = {
   buildPacked: poolOf(() => 1, true),
 };
 
-/** For the files in `directory`. No job falls back to the main thread, where it would stall appends. */
+/** For the files in `directory`. No job falls back to the main thread, which appends need. */
 export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
   const inline = inlineJobs(files);
   if (!HAS_THREADS) return inline;
@@ -78,7 +79,7 @@ export interface Load {
   readonly utilization: number;
 }
 
-/** Appends at full speed use up to three cores. A main thread with idle time is not at full speed. */
+/** Appends at full speed use up to three cores. They leave the main thread little idle time. */
 export function needsBrake({ cores, eventsPerSecond, utilization }: Load): boolean {
   return cores <= 3 && eventsPerSecond >= 1000 && utilization >= 0.5;
 }
@@ -87,7 +88,7 @@ const SAMPLE_MS = 250;
 
 export const isBraked = (): boolean => Atomics.load(brake, 0) > 0;
 
-/** Brakes all column threads while `size` grows at full speed. Returns the function that stops it. */
+/** Brakes the threads while `size` grows at full speed. Returns the function that stops it. */
 export function watchAppends(size: () => number): () => void {
   if (!HAS_THREADS) return () => undefined;
   const cores = availableParallelism();
