@@ -125,7 +125,7 @@ export async function measureSteady(processes: Processes, directory: string): Pr
   });
 }
 
-/** A node is suspended between its turns, so that its background work slows only its own appends. */
+/** A node is suspended between its turns, so that its background work slows only itself. */
 async function inTurn<Result>(qed: Qed, work: () => Promise<Result>): Promise<Result> {
   process.kill(qed.pid(), 'SIGCONT');
   const result = await work();

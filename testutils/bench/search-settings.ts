@@ -17,7 +17,7 @@ const schema = z.object({
   dir: z.string().optional(),
   /** CloudTrail records as NDJSON, instead of generated ones. A short file is repeated. */
   file: z.string().optional(),
-  /** A stopped node's data directory with those records, which is copied instead of loading them. */
+  /** A stopped node's data directory with those records, to copy instead of loading them. */
   log: z.string().optional(),
   /** A built checkout whose appends are the baseline. Default: this one, without searches. */
   baseline: z.string().optional(),

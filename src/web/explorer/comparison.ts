@@ -101,7 +101,7 @@ export interface Remark {
 export const totalOf = ({ erased, expired, notStored, withheld, undecided }: Unsearched): number =>
   erased + expired + notStored + withheld + undecided;
 
-/** Undefined if the counts agree, apart from events without a payload that match by their labels. */
+/** Undefined if the counts agree, apart from events without a payload that match by label. */
 export function compareCounts(node: NodeCount, proven: ProvenCount): Remark | undefined {
   const surplus = proven.count - proven.unreadableMatches - node.count;
   if (surplus === 0 || node.count === proven.count) return undefined;

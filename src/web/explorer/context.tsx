@@ -13,7 +13,7 @@ export interface ExplorerState extends View {
   readonly client: Client;
   /** Passes the job's verdict to `onVerdict`. */
   readonly runJob: RunJob;
-  /** Requests statistics, which nothing verifies. Undefined unless the node has answered the query. */
+  /** Requests unverified statistics. Undefined unless the node has answered the query. */
   readonly askNode: ((request: StatsRequest, signal: AbortSignal) => Promise<QuickStats>) | undefined;
   readonly columns: readonly string[];
   readonly highlight: Highlighter;

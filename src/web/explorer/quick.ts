@@ -56,7 +56,7 @@ export async function readQuick(
     ...bounds,
     fallback: false,
     signal: stop.signal,
-    // At its deadline, the node returns a short page. Those rows are shown without waiting for more.
+    // At its deadline, the node returns a short page. Its rows are shown at once.
     onProgress: ({ matches }) => (matches > 0 && !query.sort ? stop.abort() : undefined),
   });
   const { events, isCut } = await takePage(search);

@@ -110,16 +110,16 @@ it.each([
   }
 });
 
-it.each([6, 3])(
-  'fails for version %i, which the node omits after the complete search has passed it',
-  async (version) => {
-    const { run, scrollToEnd, complete } = await open('q=denied', omitting(version));
-    run.resume();
-    for (let step = 0; step < 3; step++) await run.advance(await head(), false);
-    await scrollToEnd();
-    expect((await complete()).text).toContain(`omitted version ${version} `);
-  },
-);
+it.each([
+  ['listed', 2],
+  ['counted', 1],
+])('fails for a row that the node omits after the complete search has %s it', async (_, page) => {
+  const { run, scrollToEnd, complete } = await open('q=denied', omitting(6), { ...SMALL, page });
+  run.resume();
+  for (let step = 0; step < 2; step++) await run.advance(await head(), false);
+  await scrollToEnd();
+  expect((await complete()).text).toContain('omitted version 6 ');
+});
 
 it('accepts that the node lacks a proven row that was erased since', async () => {
   const { run, versions, scrollToEnd, complete } = await open();

@@ -122,14 +122,14 @@ export class SearchRun {
     const rate = read < this.#limits.step ? EVENTS_PER_MS : read / this.#scanMs;
     return {
       state: read < this.#budget ? 'running' : 'paused',
-      kind: this.#phase === 'complete' ? this.#quick && 'complete' : 'quick',
+      kind: this.#phase === 'rows' || this.#phase === 'stats' ? 'quick' : this.#quick && 'complete',
       read: read + (progress?.read ?? 0),
       total: read + left,
       remainingMs: (left - (progress?.read ?? 0)) / rate,
     };
   }
 
-  /** Starts the requests that are due, and resolves when they have ended. Call it on each change. */
+  /** Starts the requests that are due, and resolves when they end. Call it on each change. */
   async advance(head: Head, isLive: boolean): Promise<void> {
     const shown = this.#quick?.results ?? this.#complete;
     const hasGrown = head.version > this.#seen;
@@ -262,7 +262,7 @@ export class SearchRun {
     this.#complete = addPage(before(), page, 'scan', head.time, this.#limits);
   }
 
-  /** Behind a quick result, the complete search also lists the range of every row that was shown. */
+  /** Behind a quick result, the complete search also lists the range of the node's rows. */
   async #scanBehind(quick: Quick, signal: AbortSignal): Promise<void> {
     const listed = () => ({ from: Math.min(...[...quick.claims].map(({ from }) => from)), to: quick.to });
     const nextStep = (complete = this.#complete): Step | undefined => {

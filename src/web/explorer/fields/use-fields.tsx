@@ -5,7 +5,7 @@ import { type ExplorerState } from '../context.tsx';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
 import { type Results } from '../results.ts';
 
-/** The names do not depend on the query's text, so the node is asked once per scope and `attempt`. */
+/** The query's text does not narrow the names, so the node is asked once per scope and `attempt`. */
 export function useFields(
   query: ExplorerQuery,
   results: Results | undefined,
