@@ -39,6 +39,8 @@ export interface TermTest {
   readonly inLine?: (line: Line) => boolean;
   /** True of a value that `accepts` cannot decide, because the log time supplies its year. */
   readonly needsLogTime?: (value: string) => boolean;
+  /** Set for a comparison of times: `accepts` for a timestamp that has already been read. */
+  readonly acceptsTime?: (time: number) => boolean;
 }
 
 type TextTerm = Exclude<Term, { type: 'label' }>;
@@ -75,7 +77,11 @@ function compileValue(term: TextTerm, isStrict: boolean): TermTest {
         [],
       );
     case 'time':
-      return { ...wholeTest(timeTest(term, NaN), []), needsLogTime: lacksYear };
+      return {
+        ...wholeTest(timeTest(term, NaN), []),
+        needsLogTime: lacksYear,
+        acceptsTime: timeComparison(term),
+      };
     case 'address':
     case 'network': {
       const network = parseNetwork(term.range)!;
@@ -91,10 +97,16 @@ function compileValue(term: TextTerm, isStrict: boolean): TermTest {
 }
 
 /** All of a day is `<=` that day, and none of it is `>`. */
-function timeTest({ operator, time }: Extract<Term, { type: 'time' }>, logTime: number): TermTest['accepts'] {
+function timeComparison({ operator, time }: Extract<Term, { type: 'time' }>): (stated: number) => boolean {
   const [first, last] = readPeriod(time)!;
   const bound = operator === '<=' || operator === '>' ? last : first;
-  return (value) => COMPARE[operator](readPeriod(value, logTime)?.[0] ?? NaN, bound);
+  const compare = COMPARE[operator];
+  return (stated) => compare(stated, bound);
+}
+
+function timeTest(term: Extract<Term, { type: 'time' }>, logTime: number): TermTest['accepts'] {
+  const acceptsTime = timeComparison(term);
+  return (value) => acceptsTime(readPeriod(value, logTime)?.[0] ?? NaN);
 }
 
 function lineTest(
@@ -125,6 +137,18 @@ function pairTest(
     const continues = isExact ? text.startsWith(value, start) : fits(pattern, text.slice(start, end));
     return continues && !splits(isExact || isStrict ? 'identifier' : 'word', text, end);
   };
+}
+
+/**
+ * Returns a test that is true of every value from a line that `pairTest` may accept for one of
+ * these terms although `accepts` does not. Undefined if there can be none.
+ */
+export function needsWholeLine(terms: readonly FieldTerm[]): ((written: string) => boolean) | undefined {
+  const values = terms.flatMap((term) => ('value' in term ? term.value : []));
+  if (values.length === 0) return undefined;
+  const fold = (text: string) => text.normalize().toLowerCase().toUpperCase();
+  const starts = values.map((value) => `\n${fold(value)}`).join('');
+  return (written) => /[^ -~]|[%\\]/.test(written) || starts.includes(`\n${written.toUpperCase()}`);
 }
 
 function wholeTest(accepts: TermTest['accepts'], literals: Literals): TermTest {

@@ -24,6 +24,8 @@ const SEPARATOR = /(?<=\S)(?:=| = |"?:(?!\/\/|\\)[ \t]{0,8})/g;
 const NAME_BEFORE = /(?<=([\p{L}\p{M}\p{Nd}_.@-]*))/uy;
 const END_OF_VALUE = /[\s"',;&)\]}]|\|[\w.-]{1,64}=|$/g;
 const FINAL_PUNCTUATION = /(?<=[^.:])[.:]$/;
+/** Such a name is always the whole word before a separator, and its case is simple to fold. */
+const INDEXED_NAME = /^[a-z_@][\w.@-]*$/iu;
 const START_OF_JSON = /^\s*\[\s*[{"]|\{\s*"/;
 
 export interface Line {
@@ -60,6 +62,10 @@ interface Level {
 export function linesOf(source: string, nodes: JsonDocument): readonly Line[] {
   const text = nodes.length === 0 ? source : nodes[0]!.text;
   if (text !== undefined) return [{ member: 'message', text }];
+  let hasLine = false;
+  for (let i = 1; i < nodes.length && !hasLine; i = nodes[i]!.end)
+    hasLine = LINE_MEMBERS.includes(String(nodes[i]!.key));
+  if (!hasLine) return [];
   return LINE_MEMBERS.flatMap((member) =>
     selectPointer(nodes, [member]).map((position) => ({ member, text: nodes[position]!.text! })),
   );
@@ -79,6 +85,42 @@ export function fieldsOfLine(line: Line): readonly Field[] {
     for (const nodes of documents) for (const [name, value] of scalarsOf(nodes)) add(name, value);
   }
   return fields;
+}
+
+/**
+ * The values of a line for an index, each under a key for its level, its syntax and its name.
+ * Undefined if some cannot be listed.
+ */
+export function indexLine(line: Line): (readonly [key: string, value: string])[] | undefined {
+  const entries: (readonly [string, string])[] = [];
+  for (const [level, { pairs, documents }] of levelsOf(line).entries()) {
+    for (const { name, value } of pairs)
+      if (INDEXED_NAME.test(name)) entries.push([`${level}=${name.toLowerCase().toUpperCase()}`, value]);
+    for (const nodes of documents) {
+      const expected = entries.length + nodes.filter(({ text }) => text !== undefined).length;
+      for (const [path, value] of scalarsOf(nodes)) entries.push([`${level}.${path}`, value]);
+      if (entries.length < expected) return undefined;
+    }
+  }
+  return entries;
+}
+
+/**
+ * Relates the keys of `indexLine` to a field. If a line has one `same` key and otherwise only
+ * `unrelated` ones, that key has its `valuesInLine`. If all are `unrelated`, there are none.
+ * Undefined for a field that the index does not cover.
+ */
+export function relateKeys(
+  field: string,
+  members: readonly string[],
+): ((key: string) => 'same' | 'below' | 'unrelated') | undefined {
+  if (!INDEXED_NAME.test(field) || members.includes(field.split('.', 1)[0]!)) return undefined;
+  const [pair, path] = [`=${field.toLowerCase().toUpperCase()}`, `.${field}`];
+  return (key) => {
+    const name = key.slice(1);
+    if (name === pair || name === path) return 'same';
+    return name.startsWith(`${path}.`) ? 'below' : 'unrelated';
+  };
 }
 
 export function valuesInLine(line: Line, field: string): string[] {

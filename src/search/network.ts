@@ -40,6 +40,15 @@ export function parseNetwork(text: string): Network | undefined {
   return address !== undefined && hostBits >= 0 ? { address, hostBits: BigInt(hostBits) } : undefined;
 }
 
+/** A global expression that finds every text with an address of an IPv4 range, and few others. */
+export function networkNeedle(range: string): RegExp | undefined {
+  const [base = '', length] = range.split('/');
+  const fixedBytes = base.split('.').slice(0, Math.floor(Number(length) / 8));
+  if (base.includes(':') || fixedBytes.length === 0) return undefined;
+  // In IPv6 notation, the bytes follow ffff and may be in hex.
+  return new RegExp(`${fixedBytes.map(Number).join(String.raw`\.0{0,2}`)}|ffff:`, 'gi');
+}
+
 /** A range in the text matches only itself, so that 0.0.0.0/0 finds the open firewall rules. */
 export function locateAddresses(network: Network, text: string, matchesMax: number): readonly Range[] {
   const { hostBits } = network;

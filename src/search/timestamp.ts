@@ -57,6 +57,9 @@ const FORMATS = [
   String.raw`[A-Z][a-z]{2} ${MONTH} {1,2}(?<day>\d\d?) ${CLOCK} (?<year>\d{4})`,
   String.raw`${MONTH} {1,2}(?<day>\d\d?) ${CLOCK}`,
 ];
+/** Valid UTC times that `Date.parse` must read, which is several times faster. No February 29. */
+const USUAL_FORMAT =
+  /^\d{4}-(?!02-29|02-30|(?:0[2469]|11)-31)(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{3})?Z$/;
 const AS_VALUE = FORMATS.map((format) => new RegExp(`^${format}$`));
 const IN_TEXT = [
   // A syslog priority or a bracket may come first.
@@ -66,7 +69,7 @@ const IN_TEXT = [
 
 /** Undefined unless the value is a timestamp. `logTime` supplies a missing year, unless NaN. */
 export function readTimestamp(value: string, logTime = NaN): number | undefined {
-  return firstTime(AS_VALUE, value, logTime);
+  return USUAL_FORMAT.test(value) ? Date.parse(value) : firstTime(AS_VALUE, value, logTime);
 }
 
 /** True of a syslog time, whose year depends on the log time. */

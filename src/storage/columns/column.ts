@@ -24,6 +24,8 @@ export interface ValueTest {
   readonly accepts: (value: string) => boolean;
   /** Every accepted value has at least one of these. They only save work. */
   readonly clues?: readonly Clue[] | undefined;
+  /** Replaces `accepts` for the values whose time the column stores. */
+  readonly acceptsTime?: ((time: number) => boolean) | undefined;
 }
 
 /** Needs no dictionary. */
@@ -33,6 +35,12 @@ export const ANY_VALUE: ValueTest = { accepts: () => true };
 export function clueOf(literals: Literals): Clue {
   const longest = literals.reduce((a, b) => (b.length > a.length ? b : a), '');
   return { words: wordsOf(literals), needle: compilePattern([longest], 'character').parts[0]?.expression };
+}
+
+function needleOfAny(clues: readonly Clue[]): RegExp | undefined {
+  if (clues.length === 1) return clues[0]!.needle;
+  const sources = clues.map(({ needle }) => needle?.source);
+  return sources.includes(undefined) ? undefined : new RegExp(sources.join('|'), 'giu');
 }
 
 /** Parallel lists, ascending by row. A row can have several entries, even equal ones. */
@@ -113,6 +121,10 @@ export class Column {
   /** The rows with an accepted value, if any. It may omit those that are not `within`. */
   findRows(test: ValueTest, within: RowSet): RowSet | undefined {
     if (test === ANY_VALUE) return this.rowsWithCodes(new Uint8Array(this.valueCount()).fill(1));
+    if (test.acceptsTime) {
+      const times = this.times();
+      if (!times.includes(NaN)) return this.rowsWithCodes(acceptedTimes(times, test.acceptsTime));
+    }
     let isAccepted: Uint8Array | undefined;
     // In a large dictionary, it pays to find out first which values the rows have.
     const wanted = this.#pagesWith(test.clues).length > 2 ? this.countCodes(within) : undefined;
@@ -128,7 +140,7 @@ export class Column {
     clues: readonly Clue[] | undefined,
     visit: (value: string, code: number) => void,
   ): void {
-    const needle = clues?.length === 1 ? clues[0]!.needle : undefined;
+    const needle = clues && needleOfAny(clues);
     let chars = 0;
     const visitInTime = (value: string, code: number) => {
       visit(value, code);
@@ -179,6 +191,12 @@ function rowsOf(gaps: Integers): Uint16Array {
   const rows = new Uint16Array(gaps.length);
   for (let i = 0, row = -1; i < gaps.length; i++) rows[i] = row += gaps[i]!;
   return rows;
+}
+
+function acceptedTimes(times: Float64Array, accepts: (time: number) => boolean): Uint8Array {
+  const isAccepted = new Uint8Array(times.length);
+  for (let code = 0; code < times.length; code++) if (accepts(times[code]!)) isAccepted[code] = 1;
+  return isAccepted;
 }
 
 function markRows({ rows, codes }: Entries, isAccepted: Uint8Array, found: RowSet): void {

@@ -14,8 +14,8 @@ export function countValues(
 ): RowSet {
   let missing = within;
   for (const name of namesOf(field)) {
-    const { own, lines } = fields.sources(name);
-    for (const sources of [own, lines])
+    const { own, lineValues, lines } = fields.sources(name);
+    for (const sources of [own, lineValues, lines])
       missing = missing.without(countSources(group, sources, missing, counter));
   }
   return missing;

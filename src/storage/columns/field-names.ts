@@ -1,8 +1,8 @@
 // The names that an event offers as fields: those of its labels, its paths, and those in its lines.
 import { reservedPrefix } from '../../protocol/labels.ts';
-import { scalarsOf, type JsonDocument } from '../../search/document.ts';
+import { scalarsOf } from '../../search/document.ts';
 import { type SearchedEvent } from '../../search/event.ts';
-import { fieldsOfLine, linesOf } from '../../search/line.ts';
+import { fieldsOfLine, linesOf, type Line } from '../../search/line.ts';
 import { FIELD_CHARS_MAX } from '../../search/parse.ts';
 import { type Counter } from './counts.ts';
 import { type Group } from './group.ts';
@@ -14,8 +14,7 @@ function isLabelField(name: string): boolean {
 }
 
 /** Distinct. */
-export function lineFieldsOf(source: string, nodes: JsonDocument): string[] {
-  const lines = linesOf(source, nodes);
+export function lineFieldsOf(lines: readonly Line[]): string[] {
   if (lines.length === 0) return [];
   const names = new Set<string>();
   for (const line of lines)
@@ -27,7 +26,7 @@ export function fieldNamesOf(event: SearchedEvent): ReadonlySet<string> {
   const { source, nodes } = event.contents();
   const names = new Set(event.data.labels?.map(labelName).filter(isLabelField));
   for (const [name] of scalarsOf(nodes)) names.add(name);
-  for (const name of lineFieldsOf(source, nodes)) names.add(name);
+  for (const name of lineFieldsOf(linesOf(source, nodes))) names.add(name);
   return names;
 }
 

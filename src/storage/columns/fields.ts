@@ -3,13 +3,13 @@
 import { unindexedLabel, UNPARSED_LABEL } from '../../protocol/label-rules/derive.ts';
 import { pointerTokens, type LabelRule } from '../../protocol/label-rules/rule.ts';
 import { aliasOf, isPathOnly, rulesCover, valuesOfRule } from '../../search/event.ts';
-import { LINE_MEMBERS, valuesInLine } from '../../search/line.ts';
+import { LINE_MEMBERS, relateKeys, valuesInLine } from '../../search/line.ts';
 import { ANY_VALUE, clueOf, type Clue } from './column.ts';
 import { type Group } from './group.ts';
 import { type RuleHistories } from './question.ts';
 import { type RowSet } from './row-set.ts';
 import { divideByRules, type RuleContext } from './rules.ts';
-import { TEXT } from './schema.ts';
+import { LINE_VALUES, TEXT, UNINDEXED_LINES } from './schema.ts';
 
 /** A column that gives values to a field. */
 export interface ValueSource {
@@ -31,7 +31,9 @@ export interface LineSource extends ValueSource {
 export interface FieldSources {
   /** Labels, rules and members. */
   readonly own: readonly ValueSource[];
-  /** They apply only to rows without a value of their own. */
+  /** The values that the build found in lines. They apply only to rows without own values. */
+  readonly lineValues: readonly ValueSource[];
+  /** Likewise the whole lines, for the rows that `lineValues` cannot decide. */
   readonly lines: readonly LineSource[];
   /** The rows with a rule of this name at the snapshot, for which `name:text` is exact. */
   readonly exact: RowSet;
@@ -81,6 +83,7 @@ export class Fields {
   occursIn(field: string, within: RowSet): boolean {
     const sources = namesOf(field).flatMap((name) => [
       ...this.sources(name).own,
+      ...this.sources(name).lineValues,
       ...this.sources(name).lines,
     ]);
     return sources.some(({ column: number, rows, kind, valuesOf, clues }) => {
@@ -101,7 +104,7 @@ function resolve(group: Group, histories: RuleHistories, field: string): FieldSo
   group.checkpoint();
   if (isPathOnly(field)) {
     const own = schema.atPath(field.slice(1)).map((column) => verbatimSource(column, all));
-    return { own, lines: [], exact: none, unknown: none };
+    return { own, lineValues: [], lines: [], exact: none, unknown: none };
   }
 
   const own = schema.ofLabel(`${field}:`).map((column) => labelSource(column, all, field));
@@ -120,7 +123,7 @@ function resolve(group: Group, histories: RuleHistories, field: string): FieldSo
     if (sources) for (const source of sources) own.push(source);
     else unknown = unknown.or(rows);
   }
-  return { own, lines: lineSources(group, field, uncovered), exact, unknown };
+  return { own, ...resolveInLines(group, field, uncovered), exact, unknown };
 }
 
 /** Undefined if the columns cannot follow a pointer. */
@@ -159,6 +162,36 @@ function labelSource(column: number, rows: RowSet, field: string): ValueSource {
     rows,
     kind: 'label',
     valuesOf: (label) => (label.startsWith(prefix) ? [label.slice(prefix.length)] : []),
+  };
+}
+
+function resolveInLines(
+  group: Group,
+  field: string,
+  rows: RowSet,
+): Pick<FieldSources, 'lineValues' | 'lines'> {
+  const lines = lineSources(group, field, rows);
+  const relationOf = relateKeys(
+    field,
+    lines.map(({ member }) => member),
+  );
+  if (lines.length === 0 || !relationOf) return { lineValues: [], lines };
+
+  const schema = group.schema();
+  const columns: number[] = [];
+  let seen = group.none;
+  let unclear = group.rowsWhere([UNINDEXED_LINES], ANY_VALUE, rows);
+  for (const column of schema.where((one) => schema.paths[one]!.parent === LINE_VALUES)) {
+    const relation = relationOf(String(schema.paths[column]!.key));
+    if (relation === 'unrelated') continue;
+    const found = group.rowsWhere([column], ANY_VALUE, rows);
+    if (relation === 'same') columns.push(column);
+    unclear = unclear.or(relation === 'same' ? found.and(seen) : found);
+    seen = seen.or(found);
+  }
+  return {
+    lineValues: columns.map((column) => verbatimSource(column, rows.without(unclear))),
+    lines: lines.map((source) => ({ ...source, rows: unclear })),
   };
 }
 

@@ -14,16 +14,7 @@ import {
 } from './format.ts';
 import { boundsOf, encodeIntegers, encodeNumbers, IntegerList } from './numbers.ts';
 import { type Checkpoint } from './question.ts';
-import {
-  BUILT_IN_COLUMNS,
-  ELEMENT,
-  encodeSchema,
-  OPAQUE,
-  SHAPE,
-  TENANT,
-  TEXT,
-  type ColumnPath,
-} from './schema.ts';
+import { BUILT_IN_COLUMNS, ELEMENT, encodeSchema, OPAQUE, SHAPE, TENANT, type ColumnPath } from './schema.ts';
 import { WordFilterBuilder } from './word-filter.ts';
 
 /** Estimates of memory. A character counts twice, for the text and for the words in it. */
@@ -92,7 +83,7 @@ export class GroupWriter {
 
   constructor() {
     for (let column = 0; column < BUILT_IN_COLUMNS; column++)
-      this.addColumn({ parent: column, key: ELEMENT, hasValues: column <= TEXT });
+      this.addColumn({ parent: column, key: ELEMENT, hasValues: false });
   }
 
   get rowCount(): number {

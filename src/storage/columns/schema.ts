@@ -12,9 +12,13 @@ export const TEXT = 2;
 /** Their children hold whole labels, and have `labelName` as their key. */
 export const GIVEN_LABELS = 3;
 export const DERIVED_LABELS = 4;
-export const PAYLOAD = 5;
+/** Its children repeat the values inside lines, under the keys of `indexLine`. */
+export const LINE_VALUES = 5;
+/** Has an empty value for each row whose lines are not all in `LINE_VALUES`. */
+export const UNINDEXED_LINES = 6;
+export const PAYLOAD = 7;
 /** Every group starts with those columns. */
-export const BUILT_IN_COLUMNS = 6;
+export const BUILT_IN_COLUMNS = 8;
 
 /** The key of every array element. */
 export const ELEMENT = 0;
@@ -24,7 +28,7 @@ export interface ColumnPath {
   /** An earlier column. A built-in column is its own parent. */
   readonly parent: number;
   readonly key: Key;
-  /** False for objects, arrays and null. A path that also has scalars has two columns. */
+  /** True for a path to scalars. Objects, arrays and null at that path have another column. */
   readonly hasValues: boolean;
 }
 
@@ -32,7 +36,7 @@ export interface ColumnPath {
 export interface Shape {
   /** The columns in which it occurs. */
   readonly columns: readonly number[];
-  /** The names of the fields inside its lines, which have no columns. */
+  /** The names of the fields inside its lines, as they are written. */
   readonly lineFields: readonly string[];
 }
 
@@ -100,6 +104,11 @@ export class Schema {
   ofLabel(label: string): number[] {
     const name = labelName(label);
     return this.where((column) => this.isLabel(column) && this.paths[column]!.key === name);
+  }
+
+  /** True if its key is the name of a member, or `ELEMENT`. */
+  isPath(column: number): boolean {
+    return this.paths[column]!.parent >= PAYLOAD;
   }
 
   isLabel(column: number): boolean {

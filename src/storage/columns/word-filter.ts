@@ -7,8 +7,11 @@ import { aligned, bytesOf, IntegerList } from './numbers.ts';
 /** A slot has 32 bits. With two words in each, about 1 lookup in 150 is a false positive. */
 const WORDS_PER_SLOT = 2;
 const WORDS_PER_SHARD = 4_096;
+/** The filter also has the first letters of each word, for a search such as `fail*`. */
+const PREFIX_LETTERS = 4;
 const RECENT_WORDS = 1 << 14;
 
+const NINE = '9'.charCodeAt(0);
 /** The lower case of each word character, and 0 for other characters. */
 const FOLDED = new Uint8Array(0x10000);
 for (const letter of 'abcdefghijklmnopqrstuvwxyz0123456789')
@@ -17,17 +20,24 @@ for (const letter of 'abcdefghijklmnopqrstuvwxyz0123456789')
 FOLDED[0x212a] = 'k'.charCodeAt(0);
 FOLDED[0x17f] = 's'.charCodeAt(0);
 
-/** Visits the 30-bit hash and the position of each word. */
-function forEachWord(text: string, visit: (word: number, start: number, end: number) => void): void {
+/** Visits the 30-bit hash and the position of each word and prefix. */
+function forEachWord(
+  text: string,
+  visit: (word: number, start: number, end: number, isPrefix: boolean) => void,
+): void {
   for (let at = 0; at < text.length; at++) {
     const start = at;
     let hash = 0x1505;
+    let hasDigit = false;
     for (; at < text.length; at++) {
       const code = FOLDED[text.charCodeAt(at)]!;
       if (code === 0) break;
       hash = Math.imul(hash ^ code, 0x01000193);
+      if (at - start >= PREFIX_LETTERS) continue;
+      hasDigit ||= code <= NINE;
+      if (at + 1 - start === PREFIX_LETTERS && !hasDigit) visit(mix(~hash), start, at + 1, true);
     }
-    if (at > start) visit(mix(hash), start, at);
+    if (at > start) visit(mix(hash), start, at, false);
   }
 }
 
@@ -36,13 +46,14 @@ function mix(value: number): number {
   return Math.imul(product ^ (product >>> 13), 0xc2b2ae35) >>> 2;
 }
 
-/** The words of every text that fits a pattern. One beside a wildcard may be only part of a word. */
+/** The words of every text that fits a pattern. A wildcard may extend the word beside it. */
 export function wordsOf(literals: Literals): number[] {
   const words = new Set<number>();
   literals.forEach((literal, i) => {
     const normalized = readingsOf(literal)[0]!;
-    forEachWord(normalized, (word, start, end) => {
-      const isOpen = (start === 0 && i > 0) || (end === normalized.length && i < literals.length - 1);
+    forEachWord(normalized, (word, start, end, isPrefix) => {
+      const isOpen =
+        (start === 0 && i > 0) || (!isPrefix && end === normalized.length && i < literals.length - 1);
       if (!isOpen) words.add(word);
     });
   });
