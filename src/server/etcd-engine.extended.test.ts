@@ -1,6 +1,7 @@
 // Complete servers on a real etcd: detection of and recovery from etcd data loss.
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import Fastify from 'fastify';
 import { z } from 'zod';
 import {
   add,
@@ -21,6 +22,7 @@ import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { base64, formatEpoch, LogKeys } from '../consensus/etcd/key-layout.ts';
 import { expectCopy, grow, joinWith } from '../node/snapshot/join.suite.ts';
+import { inspectEtcd } from '../consensus/etcd/registration.ts';
 import { etcdTarget } from '../node/startup/open-etcd.ts';
 import { newKey, recoverIn } from '../../testutils/fixtures/recovery.ts';
 import { type Server, type ServerOptions } from './server.ts';
@@ -331,5 +333,18 @@ itHere('passes --no-store-events on to new nodes, until it is reverted', () =>
     await cluster.start('a', { ...on, storeEvents: true });
     const d = await cluster.start('d', on);
     expect([b, c, d].map(({ node }) => node.identity.keepsEvents)).toEqual([false, false, true]);
+  }),
+);
+
+itHere('does not register a node to which a proxy claims that no payloads are stored', () =>
+  withEtcd(async (cluster, _etcd, on) => {
+    const a = await cluster.start('a', on);
+    const { identity } = a.node;
+    const proxy = Fastify();
+    proxy.get('/info', () => ({ origin: identity.origin, vkey: identity.signer.vkey, keepsEvents: false }));
+    const addresses = [await proxy.listen({ host: '127.0.0.1', port: 0 })];
+    const joined = cluster.start('b', { ...on, join: { ...joining(a).join!, addresses } });
+    expect(await codeOfPromise(joined).finally(() => proxy.close())).toBe('option-malformed');
+    expect((await inspectEtcd(etcdTarget(on.etcd!, identity)))?.members).toHaveLength(1);
   }),
 );

@@ -55,12 +55,10 @@ it('does not join a server that cannot prove it has the log key', () =>
   }));
 
 describe('a proxy that changes whether the cluster stores payloads', () => {
-  const etcd = { engine: 'etcd', etcd: { endpoints: ['http://127.0.0.1:1'], prefix: 'qed' } } as const;
   it.each([
     ['off', true, {}, 'node-mismatch'],
     ['on', false, {}, 'node-mismatch'],
     ['off, for a rebuild', true, { isRebuilt: true }, 'node-mismatch'],
-    ['off, on etcd', true, etcd, 'option-malformed'],
   ])('cannot turn it %s', (_name, storeEvents, options, code) =>
     withNodes(async (cluster) => {
       const a = await cluster.start('a', { storeEvents });

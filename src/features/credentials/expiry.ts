@@ -18,7 +18,7 @@ export interface KeyExpiry {
 const WARNING_MS = 14 * 86_400_000;
 const WARNINGS_MAX = 10;
 /** The leader of a new or just upgraded cluster takes about a second to raise its version. */
-const UPGRADE_WAIT_MS = 2_000;
+const UPGRADE_WAIT_MS = 1_500;
 const UPGRADE_POLL_MS = 50;
 
 export function hasExpired(

@@ -102,6 +102,11 @@ async function register(
       const life = (await inspectEtcd(target))?.life;
       // An equal base means that an interrupted start of this directory bootstrapped the cluster.
       if (life && isRestored(path) && life.base !== position) throw restoredCannotJoin(path, 'in etcd');
+      // No join confirms this setting, and a forged one would discard payloads.
+      if (identity.inheritedKeepsEvents === false && !(life && (await readDigestsOnly(target, life))))
+        throw usage('cannot verify that the cluster stores no payloads', {
+          hint: 'Pass --no-store-events or --store-events.',
+        });
       if (canBootstrap && !life && position === 0) context.checkBootstrap();
       const entered = await registerInEtcd({ ...target, node, appliedIndex: position, canBootstrap });
       if (entered) {

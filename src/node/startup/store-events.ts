@@ -38,9 +38,6 @@ export async function resolveStoreEvents(
 ): Promise<boolean> {
   async function inherit(): Promise<boolean> {
     if (await digestsOnly?.read()) return false;
-    // On etcd, no join confirms the setting, and a forged one would discard payloads.
-    if (digestsOnly && identity.inheritedKeepsEvents === false)
-      throw usage('cannot verify that the cluster stores no payloads', { hint: HINT });
     return identity.inheritedKeepsEvents ?? (!ownEntries || (await storesPayloads(ownEntries)));
   }
 
