@@ -58,6 +58,7 @@ export async function startArchiveServer(options: Options, context: ProcessConte
       log: target.key,
       checkHistory,
       software,
+      logger: options.logger,
       path: join(scratch, 'data'),
       now: context.now,
       onProgress: ({ events, of }) => context.progress(events, of),

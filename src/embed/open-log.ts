@@ -24,7 +24,16 @@ export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
 
 export interface Log extends Pick<
   Client,
-  'record' | 'add' | 'addBulk' | 'findByLabel' | 'list' | 'search' | 'quickSearch' | 'membership' | 'incremental' | 'snapshot'
+  | 'record'
+  | 'add'
+  | 'addBulk'
+  | 'findByLabel'
+  | 'list'
+  | 'search'
+  | 'quickSearch'
+  | 'membership'
+  | 'incremental'
+  | 'snapshot'
 > {
   /** The key that verifies the log's proofs. */
   readonly vkey: string;

@@ -413,7 +413,13 @@ export function sendJson(reply: FastifyReply, json: string | Uint8Array): Fastif
   return reply.header('content-type', 'application/json; charset=utf-8').send(json);
 }
 
-export const errorBody = ({ code, message, hint, original, position }: QedError) => ({ code, message, hint, original, position });
+export const errorBody = ({ code, message, hint, original, position }: QedError) => ({
+  code,
+  message,
+  hint,
+  original,
+  position,
+});
 
 function sendError(error: unknown, request: FastifyRequest, reply: FastifyReply): void {
   const publicError = toPublicError(error, request);

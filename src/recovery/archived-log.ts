@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { isArchiveFiles } from '../archive/open-archive.ts';
 import { QedError } from '../base/errors.ts';
+import { type Logger } from '../base/logger.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { directoryRoutes } from '../features/directory/routes.ts';
@@ -11,6 +12,9 @@ import { type Access } from '../http/auth.ts';
 import { type App } from '../http/create-server.ts';
 import { createMetrics } from '../http/metrics.ts';
 import { watchHealth } from '../node/health.ts';
+import { columnService } from '../node/maintenance/columns.ts';
+import { type BackgroundTask } from '../node/node.ts';
+import { SEARCH_PATH } from '../search/wire.ts';
 import { createNotifier } from '../base/notifier.ts';
 import { createReader } from '../node/read/reader.ts';
 import { signedOf, type Signed } from '../node/read/snapshot-signer.ts';
@@ -40,11 +44,12 @@ export interface ArchivedLog {
 
 type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'checkHistory' | 'onProgress'> & {
   readonly software: string;
+  readonly logger: Logger;
 };
 
 /** A state snapshot is not trusted here, because clients verify every response. */
 export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
-  const { files, log, path, software } = options;
+  const { files, log, path, software, logger, now = Date.now } = options;
   const { size, note, lost } = await restore({
     ...options,
     tables: TABLES,
@@ -79,6 +84,7 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
     createNotifier().next,
   );
   const info = { origin: log.name, vkey: formatVkey(log), role: 'archive', version: snapshot.version };
+  let building: BackgroundTask | undefined;
   return {
     snapshot,
     lost,
@@ -89,9 +95,18 @@ export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
       labelRoutes(app, { reader }, access, schedule);
       listRoutes(app, { reader }, access, schedule);
       scanRoutes(app, { reader }, schedule);
-      searchRoutes(app, { reader, access, schedule, now: Date.now });
+      searchRoutes(app, { reader, access, schedule, now });
+      // Only a search on the node needs columns. Without them, each would download the archive.
+      app.addHook('preHandler', ({ routeOptions }, _reply, done) => {
+        if (routeOptions.url?.startsWith(SEARCH_PATH))
+          building ??= columnService({ state, logger, now }, undefined).start?.();
+        done();
+      });
       directoryRoutes(app, { reader });
     },
-    close: () => state.close(),
+    async close() {
+      await building?.close();
+      await state.close();
+    },
   };
 }

@@ -8,10 +8,10 @@ import { seedList } from '../../testutils/fixtures/seeds.ts';
 import { isReady, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
 import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { post } from '../../testutils/model/deployment.ts';
 import { openDirectory } from '../archive/store/directory.ts';
 import { createClient, type Client } from '../client/client.ts';
 import { type Match } from '../client/search/api.ts';
+import { originHeader } from '../protocol/origin-header.ts';
 import { Histogram } from '../search/folds.ts';
 import { TOP_MAX } from '../search/wire.ts';
 import { type Server } from './server.ts';
@@ -57,7 +57,8 @@ function randomPayload(random: Random): string {
     `"timestamp":"${randomTime(random)}"`,
     `"seen":"${randomTime(random)}"`,
   ].filter(() => random.chance(0.6));
-  if (random.chance(0.1)) members.push(random.pick(['"qed:truncated":true', `"a":"${word()}"`, `"deep.c":"${word()}"`]));
+  if (random.chance(0.1))
+    members.push(random.pick(['"qed:truncated":true', `"a":"${word()}"`, `"deep.c":"${word()}"`]));
   return `{${members.join()}}`;
 }
 
@@ -83,26 +84,54 @@ function randomQuery(random: Random, depth = random.below(3)): string {
 function connect(server: Server) {
   const url = `http://${server.addresses.httpAddr}`;
   const { identity, reader } = server.node;
-  const options = { endpoints: [url], discover: false, trust: identity.signer.vkey, apiKey: OPERATOR_KEY, primitives: NATIVE, allowIncomplete: true };
-  return { url, reader, client: createClient(options), hasher: createClient({ ...options, sendEvents: false }) };
+  const options = {
+    endpoints: [url],
+    discover: false,
+    trust: identity.signer.vkey,
+    apiKey: OPERATOR_KEY,
+    primitives: NATIVE,
+    allowIncomplete: true,
+  };
+  async function post(path: string, body: object): Promise<void> {
+    const headers = {
+      'api-key': OPERATOR_KEY,
+      'content-type': 'application/json',
+      ...originHeader(identity.origin),
+    };
+    const response = await fetch(url + path, { method: 'POST', headers, body: JSON.stringify(body) });
+    if (!response.ok) throw new Error(await response.text());
+  }
+  return {
+    url,
+    post,
+    reader,
+    client: createClient(options),
+    hasher: createClient({ ...options, sendEvents: false }),
+  };
 }
 type Log = ReturnType<typeof connect>;
 
 async function append(random: Random, client: Client, length: number): Promise<void> {
   const many = <Item>(make: () => Item) => Array.from({ length }, make);
-  await client.addBulk(many(() => randomPayload(random)), {
-    labels: many(() => (random.chance(0.2) ? [`a:${random.pick(WORDS)}`] : [])),
-    tenants: many(() => (random.chance(0.03) ? 'rare' : random.pick(TENANTS))),
-  });
+  await client.addBulk(
+    many(() => randomPayload(random)),
+    {
+      labels: many(() => (random.chance(0.2) ? [`a:${random.pick(WORDS)}`] : [])),
+      tenants: many(() => (random.chance(0.03) ? 'rare' : random.pick(TENANTS))),
+    },
+  );
 }
 
-const changeRules = (random: Random, { url }: Log) =>
-  post(`${url}/rules`, { rules: RULES.filter(() => random.chance(0.5)), tenant: random.pick([undefined, undefined, 'acme']) });
+const changeRules = (random: Random, { post }: Log) =>
+  post('/rules', {
+    rules: RULES.filter(() => random.chance(0.5)),
+    tenant: random.pick([undefined, undefined, 'acme']),
+  });
 
-async function erase(random: Random, { url, reader }: Log): Promise<void> {
+async function erase(random: Random, { post, reader }: Log): Promise<void> {
   for (const tenant of [undefined, 'acme']) {
     const first = random.below(reader.version! - 40);
-    await post(`${url}/erasures`, { ranges: [[first, first + 40]], reason: 'request', tenant });
+    await post('/erasures', { ranges: [[first, first + 40]], reason: 'request', tenant });
   }
 }
 
@@ -121,7 +150,7 @@ function randomQuestion(random: Random, last: number) {
     tenant: random.pick([undefined, undefined, undefined, '', 'acme', 'acme', 'brief', 'rare']),
     from: sometimes(random.below(last / 2)),
     to: sometimes(last - random.below(last / 2)),
-    since: sometimes(time ? '1d' : earlier),
+    since: sometimes(time ? new Date(Date.now() - random.pick([1, 4]) * DAY_MS).toISOString() : earlier),
     until: time ? undefined : sometimes(later),
     time,
   };
@@ -130,12 +159,17 @@ function randomQuestion(random: Random, last: number) {
 /** Returns the number of matches. */
 async function compareOne(random: Random, { url, reader, client }: Log, stage: string): Promise<number> {
   const question = randomQuestion(random, reader.version!);
-  const sorting = { sort: random.pick(['version', 'time'] as const), order: random.pick(['asc', 'desc'] as const) };
+  const sorting = {
+    sort: random.pick(['version', 'time'] as const),
+    order: random.pick(['asc', 'desc'] as const),
+  };
   const [field, buckets] = [random.pick(FIELDS), 2 + random.below(60)];
   const { q, tenant, ...bounds } = question;
   const scope = tenant === undefined ? { allTenants: true } : { tenant: tenant === '' ? null : tenant };
   const options = { ...bounds, ...scope, notes: false };
-  const expected = (await collect(client.search(q, { ...options, ...sorting }))).filter(({ payload }) => payload === 'present');
+  const expected = (await collect(client.search(q, { ...options, ...sorting }))).filter(
+    ({ payload }) => payload === 'present',
+  );
   const { values } = await client.search(q, options).countBy(field);
   const histogram = new Histogram(buckets);
   for (const { eventTime } of expected) histogram.add(eventTime);
@@ -147,7 +181,9 @@ async function compareOne(random: Random, { url, reader, client }: Log, stage: s
   const asked = { stage, ...question, ...sorting, field };
   expect({
     [JSON.stringify(asked)]: {
-      rows: events.map((one) => [one.version, one.tenant, question.time ? one.time : one.eventTime, one.event].join()),
+      rows: events.map((one) =>
+        [one.version, one.tenant, question.time ? one.time : one.eventTime, one.event].join(),
+      ),
       shortPages: pages.slice(0, -1).filter((page) => page.events.length < limit),
       count: stats.count,
       values: stats.by[field]!.values,
@@ -189,64 +225,76 @@ function damage(random: Random, path: string): void {
   writeFileSync(path, bytes);
 }
 
-it.each(seedList(1))('answers as the complete search does (seed %i)', (seed) =>
-  withTestCluster(async (cluster) => {
-    const random = seededRandom(seed);
-    let [behindMs, matches] = [3 * DAY_MS, 0];
-    const now = () => Date.now() - behindMs;
-    const directory = join(cluster.path, 'a', 'segments');
-    const columns = () => readdirSync(directory).filter((name) => name.endsWith('.columns')).map((name) => join(directory, name));
+it.each(seedList(1))(
+  'answers as the complete search does (seed %i)',
+  (seed) =>
+    withTestCluster(async (cluster) => {
+      const random = seededRandom(seed);
+      let [behindMs, matches] = [3 * DAY_MS, 0];
+      const now = () => Date.now() - behindMs;
+      const directory = join(cluster.path, 'a', 'segments');
+      const columns = () =>
+        readdirSync(directory)
+          .filter((name) => name.endsWith('.columns'))
+          .map((name) => join(directory, name));
 
-    async function restart(cacheBytes?: number): Promise<Log> {
-      await cluster.stop(...cluster.servers);
-      const archive = { store: openDirectory(join(cluster.path, 'archive')), everyMs: 50 };
-      const server = await cluster.start('a', { now, monotonic: now, segmentLength: SEGMENT, archive, cacheBytes });
-      await until('the node is ready', () => isReady(server));
-      return connect(server);
-    }
-    async function compare(stage: string): Promise<void> {
-      for (let i = 0; i < QUESTIONS_PER_STAGE; i++) matches += await compareOne(random, log, stage);
-      await compareUnsearched(log, stage);
-    }
-    const built = () => until('both sealed segments have columns', () => columns().length >= 2);
+      async function restart(cacheBytes?: number): Promise<Log> {
+        await cluster.stop(...cluster.servers);
+        const archive = { store: openDirectory(join(cluster.path, 'archive')), everyMs: 50 };
+        const server = await cluster.start('a', {
+          now,
+          monotonic: now,
+          segmentLength: SEGMENT,
+          archive,
+          cacheBytes,
+        });
+        await until('the node is ready', () => isReady(server));
+        return connect(server);
+      }
+      async function compare(stage: string): Promise<void> {
+        for (let i = 0; i < QUESTIONS_PER_STAGE; i++) matches += await compareOne(random, log, stage);
+        await compareUnsearched(log, stage);
+      }
+      const built = () => until('both sealed segments have columns', () => columns().length >= 2);
 
-    let log = await restart();
-    await post(`${log.url}/retention`, { tenant: 'brief', lifetimeMs: DAY_MS });
-    for (let i = 0; i < 3; i++) {
-      await append(random, log.client, 180);
-      await append(random, log.hasher, 5);
+      let log = await restart();
+      await log.post('/retention', { tenant: 'brief', lifetimeMs: DAY_MS });
+      for (let i = 0; i < 3; i++) {
+        await append(random, log.client, 180);
+        await append(random, log.hasher, 5);
+        await changeRules(random, log);
+      }
+      await built();
+      await compare('built');
+
       await changeRules(random, log);
-    }
-    await built();
-    await compare('built');
+      await erase(random, log);
+      await compare('erased');
 
-    await changeRules(random, log);
-    await erase(random, log);
-    await compare('erased');
+      const brief = (await collect(log.client.search('', { tenant: 'brief' }))).map(({ version }) => version);
+      behindMs = 0;
+      await until('the payloads expire', async () => !(await log.reader.payloads(brief)).some(Boolean));
+      await append(random, log.client, 30);
+      await compare('expired');
 
-    const brief = (await collect(log.client.search('', { tenant: 'brief' }))).map(({ version }) => version);
-    behindMs = 0;
-    await until('the payloads expire', async () => !(await log.reader.payloads(brief)).some(Boolean));
-    await append(random, log.client, 30);
-    await compare('expired');
+      const [missing, damaged] = columns();
+      rmSync(missing!);
+      damage(random, damaged!);
+      await compare('damaged');
 
-    const [missing, damaged] = columns();
-    rmSync(missing!);
-    damage(random, damaged!);
-    await compare('damaged');
+      await built();
+      await cluster.stop(...cluster.servers);
+      log = await restart(columns().reduce((sum, path) => sum + 2 * statSync(path).size, 0));
+      await until('the first segment is evicted', () => log.reader.isEvicted(0));
+      await built();
+      await erase(random, log);
+      await compare('evicted, with columns');
 
-    await built();
-    await cluster.stop(...cluster.servers);
-    log = await restart(columns().reduce((sum, path) => sum + 2 * statSync(path).size, 0));
-    await until('the first segment is evicted', () => log.reader.isEvicted(0));
-    await built();
-    await erase(random, log);
-    await compare('evicted, with columns');
-
-    log = await restart(0);
-    await until('the columns are evicted', () => log.reader.isEvicted(SEGMENT) && columns().length < 2);
-    await changeRules(random, log);
-    await compare('evicted, without columns');
-    expect(matches).toBeGreaterThan(200);
-  }),
-60_000);
+      log = await restart(0);
+      await until('the columns are evicted', () => log.reader.isEvicted(SEGMENT) && columns().length < 2);
+      await changeRules(random, log);
+      await compare('evicted, without columns');
+      expect(matches).toBeGreaterThan(200);
+    }),
+  60_000,
+);

@@ -9,13 +9,24 @@ import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts
 import { type PageJson } from '../search/wire.ts';
 
 const NOW = Date.now();
-const QUERIES = ['', 'one', 'NOT one', 'one OR NOT label:mine', 'label:a', 'secret0:*', 'secret1=x', 'secrets:x', 'wort:one'];
+const QUERIES = [
+  '',
+  'one',
+  'NOT one',
+  'one OR NOT label:mine',
+  'label:a',
+  'secret0:*',
+  'secret1=x',
+  'secrets:x',
+  'wort:one',
+];
 
 /** Every `period`th event is in the scope: of the tenant "acme" and, for a token, with the label "mine". */
 async function populate(api: TestApi, inside: Random, outside: Random, isToken: boolean, period: number) {
   const events = Array.from({ length: 300 }, (_, i) => {
     const random = i % period === 0 ? inside : outside;
-    const tenant = random === inside ? 'acme' : random.pick([undefined, 'globex', isToken ? 'acme' : 'initech']);
+    const tenant =
+      random === inside ? 'acme' : random.pick([undefined, 'globex', isToken ? 'acme' : 'initech']);
     const labels = [random.pick(['a', 'b']), ...(random === inside || tenant !== 'acme' ? ['mine'] : [])];
     const json = {
       word: random.pick(['one', 'two']),
@@ -25,10 +36,15 @@ async function populate(api: TestApi, inside: Random, outside: Random, isToken: 
     };
     return { tenant, labels, ...(random.chance(0.15) ? { eventDigest: 'ab'.repeat(32) } : { json }) };
   });
-  const post = async (path: string, body: object) => expect((await postAs(api, 'root', path, body)).statusCode).toBe(201);
+  const post = async (path: string, body: object) =>
+    expect((await postAs(api, 'root', path, body)).statusCode).toBe(201);
   await post('/events/bulk', { events });
-  await post('/rules', { tenant: 'globex', rules: [{ name: outside.pick(['word', 'secret0']), pointer: '/word', type: 'value' }] });
-  for (const tenant of ['acme', 'globex']) await post('/erasures', { ranges: [[100, 140]], reason: 'r', tenant });
+  await post('/rules', {
+    tenant: 'globex',
+    rules: [{ name: outside.pick(['word', 'secret0']), pointer: '/word', type: 'value' }],
+  });
+  for (const tenant of ['acme', 'globex'])
+    await post('/erasures', { ranges: [[100, 140]], reason: 'r', tenant });
 }
 
 /** Moves the cursor to any version and time. */
@@ -39,7 +55,12 @@ function forge(cursor: string, random: Random): string {
 }
 
 async function responses(seed: number, world: number, isToken: boolean, period: number): Promise<string[]> {
-  const api = await openTestApi({ storeEvents: true, segmentLength: 256, now: () => NOW, api: { access: administrators('root') } });
+  const api = await openTestApi({
+    storeEvents: true,
+    segmentLength: 256,
+    now: () => NOW,
+    api: { access: administrators('root') },
+  });
   const random = seededRandom(seed);
   const bodies: string[] = [];
   try {
@@ -56,8 +77,19 @@ async function responses(seed: number, world: number, isToken: boolean, period: 
     for (const hasColumns of [false, true]) {
       if (hasColumns) await buildColumns(api);
       for (const q of QUERIES) {
-        await ask('/search/stats', { q, by: ['word', 'secret0'], buckets: 9, fields: true, from: random.below(99) });
-        const page = { q, limit: 2, sort: random.pick(['version', 'time']), order: random.pick(['asc', 'desc']) };
+        await ask('/search/stats', {
+          q,
+          by: ['word', 'secret0'],
+          buckets: 9,
+          fields: true,
+          from: random.below(99),
+        });
+        const page = {
+          q,
+          limit: 2,
+          sort: random.pick(['version', 'time']),
+          order: random.pick(['asc', 'desc']),
+        };
         await ask('/search', page);
         // The cursor of an administrator, who searches all tenants.
         const { next } = (await postAs(api, 'root', '/search', page)).json<PageJson>();
@@ -78,7 +110,8 @@ describe.each(seedList(1))('seed %i', (seed) => {
   ])('responds alike to %s, whatever is outside its scope', async (_name, isToken, period) => {
     const seen = await responses(seed, 1, isToken, period);
     expect(await responses(seed, 2, isToken, period)).toEqual(seen);
-    for (const text of [/"json":/, /"erased":[1-9]/, /"unknown-field"/, /"name":"word"/]) expect(seen.join()).toMatch(text);
+    for (const text of [/"json":/, /"erased":[1-9]/, /"unknown-field"/, /"name":"word"/])
+      expect(seen.join()).toMatch(text);
     expect(seen.join()).not.toMatch(/globex|secret\d\d|"x"/);
   });
 });

@@ -65,15 +65,33 @@ describe('pages', () => {
     const response = await get('/search?order=asc');
     expect(response.body).toContain(`"json":${event}}`);
     const [first, ...others] = pageResponse.parse(response.json()).events;
-    expect(first).toMatchObject({ version: 1, tenant: 'acme', eventTime: Date.UTC(2024, 4), labels: ['a'], event });
-    expect(others.map((one) => [one.tenant, one.event ?? one.eventBase64, one.json])).toEqual([...notJson, '/w=='].map((text) => [null, text, undefined]));
+    expect(first).toMatchObject({
+      version: 1,
+      tenant: 'acme',
+      eventTime: Date.UTC(2024, 4),
+      labels: ['a'],
+      event,
+    });
+    expect(others.map((one) => [one.tenant, one.event ?? one.eventBase64, one.json])).toEqual(
+      [...notJson, '/w=='].map((text) => [null, text, undefined]),
+    );
   });
 
   it('finds nothing in an empty log, or in a tenant without events', async () => {
-    expect(parseProvenPage(await search.page({ proofs: true }))).toMatchObject({ at: null, next: null, proof: null });
-    expect(await search.stats({ by: ['a'], buckets: 2 })).toMatchObject({ count: 0, by: { a: { values: [] } } });
+    expect(parseProvenPage(await search.page({ proofs: true }))).toMatchObject({
+      at: null,
+      next: null,
+      proof: null,
+    });
+    expect(await search.stats({ by: ['a'], buckets: 2 })).toMatchObject({
+      count: 0,
+      by: { a: { values: [] } },
+    });
     await add('of the default tenant');
-    expect(await search.page({ tenant: 'acme', q: 'NOT a=b', proofs: true })).toMatchObject({ events: [], notes: [] });
+    expect(await search.page({ tenant: 'acme', q: 'NOT a=b', proofs: true })).toMatchObject({
+      events: [],
+      notes: [],
+    });
     await add({ event: 'named', tenant: 'acme' });
     expect((await search.all({ tenant: '' })).versions).toEqual([0]);
   });
@@ -118,13 +136,21 @@ describe('pages', () => {
 
   it('returns no event of another tenant, even if the columns select it', async () => {
     await add({ event: 'mine', tenant: 'acme' }, { event: 'secret', tenant: 'globex' });
-    replaceMethod(api.state.search, 'answer', (answer, question, ...rest) => answer({ ...question, scope: { first: 0, end: 3 } }, ...rest));
+    replaceMethod(api.state.search, 'answer', (answer, question, ...rest) =>
+      answer({ ...question, scope: { first: 0, end: 3 } }, ...rest),
+    );
     expect((await get('/search?tenant=acme')).json()).toMatchObject({ code: 'bug' });
   });
 
   it('reads only the chain of a small tenant, or of a rare label', async () => {
     const tenantOf = (i: number) => (i % 15 === 0 ? 'small' : 'large');
-    await add(...many(1_100, (i) => ({ json: { [`f${i % 2}`]: i }, tenant: tenantOf(i), labels: i === 7 ? ['rare'] : [] })));
+    await add(
+      ...many(1_100, (i) => ({
+        json: { [`f${i % 2}`]: i },
+        tenant: tenantOf(i),
+        labels: i === 7 ? ['rare'] : [],
+      })),
+    );
     let read = 0;
     replaceMethod(api.state.search, 'answer', (answer, question, versions, signal) => {
       read += 'first' in versions ? versions.end - versions.first : versions.length;
@@ -142,14 +168,28 @@ describe('pages', () => {
 });
 
 it('counts by several fields, and lists the field names of the scope', async () => {
-  await add(...['x', 'x', 'y'].map((a) => ({ json: { a, ok: true } })), { json: { ok: true } }, { json: { z: 1 } });
+  await add(
+    ...['x', 'x', 'y'].map((a) => ({ json: { a, ok: true } })),
+    { json: { ok: true } },
+    { json: { z: 1 } },
+  );
   await clientOf(api, { apiKey: 'k', sendEvents: false }).add('only a digest');
   const response = await get('/search/stats?q=ok=true&by=a,ok&by=z&top=1&buckets=5&fields=true&stale=true');
   expect(statsResponse.parse(response.json())).toMatchObject({
     count: 4,
-    by: { a: { values: [{ value: 'x', count: 2 }], other: 1, missing: 1, isApproximate: false }, ok: { missing: 0 }, z: { missing: 4 } },
+    by: {
+      a: { values: [{ value: 'x', count: 2 }], other: 1, missing: 1, isApproximate: false },
+      ok: { missing: 0 },
+      z: { missing: 4 },
+    },
     histogram: { buckets: [{ count: 4 }] },
-    fields: { names: [{ name: 'ok', count: 4 }, { name: 'a', count: 3 }, { name: 'z', count: 1 }] },
+    fields: {
+      names: [
+        { name: 'ok', count: 4 },
+        { name: 'a', count: 3 },
+        { name: 'z', count: 1 },
+      ],
+    },
     unsearched: { ...NOTHING_UNSEARCHED, notStored: 1 },
   });
 });
@@ -158,9 +198,12 @@ it.each([false, true])('notes a field that no event has, and no other (columns: 
   await add({ json: { early: { on: 1 } } }, ...many(300, () => ({ json: { outcome: 'failure' } })));
   if (hasColumns) await buildColumns(api);
   for (const ask of [search.page, search.stats]) {
-    expect((await ask({ q: 'outcom:failure' })).notes).toMatchObject([{ kind: 'unknown-field', query: 'outcome:failure' }]);
+    expect((await ask({ q: 'outcom:failure' })).notes).toMatchObject([
+      { kind: 'unknown-field', query: 'outcome:failure' },
+    ]);
     expect((await ask({ q: 'NOT outcom:failure' })).notes).toMatchObject([{ kind: 'unknown-field' }]);
-    for (const q of ['outcome:success', '.outcome:x', '@outcome:x', 'NOT early:*']) expect((await ask({ q })).notes).toEqual([]);
+    for (const q of ['outcome:success', '.outcome:x', '@outcome:x', 'NOT early:*'])
+      expect((await ask({ q })).notes).toEqual([]);
   }
 });
 
@@ -168,7 +211,8 @@ it('bounds the size of responses, and says what it has left out', async () => {
   for (let i = 0; i < 5; i++) await add({ json: { a: `${i}`.repeat(900_000) } });
   const { pages, versions } = await search.all({ proofs: true, encoding: 'compact' });
   const stats = await search.stats({ by: ['a'] });
-  for (const response of [...pages, stats]) expect(JSON.stringify(response).length).toBeLessThan(RESPONSE_BYTES_MAX);
+  for (const response of [...pages, stats])
+    expect(JSON.stringify(response).length).toBeLessThan(RESPONSE_BYTES_MAX);
   expect([versions, stats.by['a']!.other, stats.by['a']!.isApproximate]).toEqual([[4, 3, 2, 1, 0], 3, true]);
 });
 
@@ -197,12 +241,19 @@ it('refuses what it would otherwise ignore or misread', async () => {
 describe('at the timeout', () => {
   /** Runs the timer of a request once every step before the stalled ones has been answered. */
   async function timeOut<Result>(stalled: AbortSignal[], send: (timeoutMs: number) => Promise<Result>) {
-    const timers = jest.spyOn(globalThis, 'setTimeout');
+    const TIMEOUT_MS = 54_321;
+    let expire = (): void => undefined;
+    const timers: { setTimeout: (run: () => void, ms: number) => unknown } = globalThis;
+    const restore = replaceMethod(timers, 'setTimeout', (start, run, ms, ...rest) => {
+      if (ms === TIMEOUT_MS) expire = run;
+      return start(run, ms, ...rest);
+    });
     const before = stalled.length;
-    const response = send(54_321);
-    await until('all steps in flight stall', () => stalled.length > before + api.state.search.concurrency);
-    const [expire] = timers.mock.calls.find(([, ms]) => ms === 54_321)!;
-    timers.mockRestore();
+    const response = send(TIMEOUT_MS);
+    await until(
+      'all steps in flight stall',
+      () => stalled.length > before + api.state.search.concurrency,
+    ).finally(restore);
     expire();
     return response;
   }
@@ -212,22 +263,36 @@ describe('at the timeout', () => {
     ['asc', 'n281', 281, 29],
     ['desc', 'absent', 512, 28],
     ['desc', 'n501', 501, 29],
-  ] as const)('ends a page (%s, %s) at a fixed boundary or at its last row', async (order, q, end, notStored) => {
-    await add(...many(800, (i) => (i % 10 === 0 ? { eventDigest: 'ab'.repeat(32) } : `n${i}`)));
-    let isSlow = true;
-    const stalled = stall(({ first }) => isSlow && first >= 300 && first < 500);
-    const { next, unsearched } = await timeOut(stalled, (timeoutMs) => search.page({ q, order, timeoutMs }));
-    expect([Buffer.from(next!, 'base64url').toString().split(',')[2], unsearched.notStored]).toEqual([`${end}`, notStored]);
-    isSlow = false;
-    expect(await search.all({ q, order, cursor: next! })).toMatchObject({ events: [], unsearched: { notStored: 80 - notStored } });
-  });
+  ] as const)(
+    'ends a page (%s, %s) at a fixed boundary or at its last row',
+    async (order, q, end, notStored) => {
+      await add(...many(800, (i) => (i % 10 === 0 ? { eventDigest: 'ab'.repeat(32) } : `n${i}`)));
+      let isSlow = true;
+      const stalled = stall(({ first }) => isSlow && first >= 300 && first < 500);
+      const { next, unsearched } = await timeOut(stalled, (timeoutMs) =>
+        search.page({ q, order, timeoutMs }),
+      );
+      expect([Buffer.from(next!, 'base64url').toString().split(',')[2], unsearched.notStored]).toEqual([
+        `${end}`,
+        notStored,
+      ]);
+      isSlow = false;
+      expect(await search.all({ q, order, cursor: next! })).toMatchObject({
+        events: [],
+        unsearched: { notStored: 80 - notStored },
+      });
+    },
+  );
 
   it('fails if a partial answer would mislead, or the cursor would not advance', async () => {
     await add(...many(300, (i) => `n${i}`));
     const stalled = stall(({ first }) => first >= 100);
     for (const url of ['/search/stats?by=a', '/search?sort=time&order=asc', '/search?q=absent&order=asc']) {
       const response = await timeOut(stalled, (timeoutMs) => get(`${url}&timeoutMs=${timeoutMs}`));
-      expect([response.statusCode, response.body]).toEqual([422, expect.stringMatching(/search-timeout.*Narrow/)]);
+      expect([response.statusCode, response.body]).toEqual([
+        422,
+        expect.stringMatching(/search-timeout.*Narrow/),
+      ]);
     }
     expect(stalled.every(({ aborted }) => aborted)).toBe(true);
   });
@@ -237,7 +302,10 @@ it('cancels the work when the client disconnects', async () => {
   await add(...many(800, (i) => `n${i}`));
   const stalled = stall(() => true);
   const url = await api.app.listen({ host: '127.0.0.1', port: 0 });
-  const request = httpGet(`${url}/search/stats?timeoutMs=60000`, { headers: { 'api-key': 'k' }, agent: false });
+  const request = httpGet(`${url}/search/stats?timeoutMs=60000`, {
+    headers: { 'api-key': 'k' },
+    agent: false,
+  });
   await until('the search runs', () => stalled.length > 0);
   await once(request.destroy(), 'error');
   await until('it is cancelled', () => stalled.every(({ aborted }) => aborted));
@@ -249,10 +317,15 @@ it('counts each search as a read, and never logs its query', async () => {
   const counted: unknown[] = [];
   api.app.countRead = (_request, ...read) => void counted.push(read);
   for (const path of ['/search', '/search/stats']) await get(`${path}?q=confidential`);
-  expect(counted).toEqual([['reads', []], ['reads', '/search/stats 0']]);
+  expect(counted).toEqual([
+    ['reads', []],
+    ['reads', '/search/stats 0'],
+  ]);
   await get('/search?q=confidential|');
   replaceMethod(api.state.search, 'answer', () => Promise.reject(new QedError('store-failed', 'disk error')));
   await get('/search?q=confidential');
   expect(logged.join()).toContain('request failed');
-  expect([...logged, ...api.logged, await api.metrics.registry.metrics()].join()).not.toContain('confidential');
+  expect([...logged, ...api.logged, await api.metrics.registry.metrics()].join()).not.toContain(
+    'confidential',
+  );
 });

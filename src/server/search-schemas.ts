@@ -33,52 +33,92 @@ function between(min: number, max: number) {
 }
 
 const bound = (side: string) =>
-  z.union([text, z.int()]).optional().describe(`${side} time, inclusive: an age such as 1h, a UTC day, a timestamp or milliseconds since 1970`);
+  z
+    .union([text, z.int()])
+    .optional()
+    .describe(
+      `${side} time, inclusive: an age such as 1h, a UTC day, a timestamp or milliseconds since 1970`,
+    );
 
 const searchParameters = z.strictObject({
   q: text.optional().meta({ description: 'the query; default: every event', examples: ['outcome:failure'] }),
-  tenant: text.optional().describe('the name of a tenant, or empty for the default tenant; default: all that the credential may read'),
+  tenant: text
+    .optional()
+    .describe(
+      'the name of a tenant, or empty for the default tenant; default: all that the credential may read',
+    ),
   since: bound('earliest'),
   until: bound('latest'),
-  time: z.enum(['event', 'log']).optional().describe('the time for the range, the histogram and sorting; default: event, which the payload states'),
+  time: z
+    .enum(['event', 'log'])
+    .optional()
+    .describe('the time for the range, the histogram and sorting; default: event, which the payload states'),
   from: version.optional().describe('first version, inclusive'),
   to: version.optional().describe('last version, inclusive'),
   at: version.optional().describe('searches the snapshot of an earlier response; default: the latest'),
-  timeoutMs: between(1, TIMEOUT_MS_MAX).optional().describe(`how long to search; default: ${TIMEOUT_MS_DEFAULT}`),
+  timeoutMs: between(1, TIMEOUT_MS_MAX)
+    .optional()
+    .describe(`how long to search; default: ${TIMEOUT_MS_DEFAULT}`),
 });
 
 export const pageParameters = searchParameters.extend({
   sort: z.enum(['version', 'time']).optional().describe('default: version, the order of the log'),
   order: z.enum(['desc', 'asc']).optional().describe('default: desc, newest first'),
   limit: between(1, PAGE_EVENTS_MAX).optional().describe(`events per page; default: ${PAGE_EVENTS_DEFAULT}`),
-  cursor: text.max(CURSOR_CHARS_MAX).optional().describe('`next` of the previous page, whose parameters must be repeated'),
+  cursor: text
+    .max(CURSOR_CHARS_MAX)
+    .optional()
+    .describe('`next` of the previous page, whose parameters must be repeated'),
   proofs: flag.optional().describe('adds `proof`, which shows that the events are in the log'),
-  encoding: z.enum(PAGE_ENCODINGS).optional().describe('of `proof`; with compact, only the proof has the payloads and labels; default: readable'),
+  encoding: z
+    .enum(PAGE_ENCODINGS)
+    .optional()
+    .describe('of `proof`; with compact, only the proof has the payloads and labels; default: readable'),
 });
 
 export const statsParameters = searchParameters.extend({
-  by: z.array(text.min(1).max(FIELD_CHARS_MAX)).max(BY_FIELDS_MAX).optional().describe('the fields whose most frequent values to count; in a URL, repeated or separated by commas'),
+  by: z
+    .array(text.min(1).max(FIELD_CHARS_MAX))
+    .max(BY_FIELDS_MAX)
+    .optional()
+    .describe('the fields whose most frequent values to count; in a URL, repeated or separated by commas'),
   top: between(1, TOP_MAX).optional().describe(`values per field; default: ${TOP_DEFAULT}`),
   buckets: between(2, BUCKETS_MAX).optional().describe('adds a histogram with at most this many buckets'),
   fields: flag.optional().describe('adds the field names of all events in the scope and range'),
 });
 
-export const pageBody = pageParameters.meta({ id: 'SearchRequest', examples: [{ q: 'outcome:failure', since: '1h', limit: 10 }] });
-export const statsBody = statsParameters.meta({ id: 'SearchStatsRequest', examples: [{ q: 'outcome:failure', by: ['actor.id'], buckets: 24 }] });
+export const pageBody = pageParameters.meta({
+  id: 'SearchRequest',
+  examples: [{ q: 'outcome:failure', since: '1h', limit: 10 }],
+});
+export const statsBody = statsParameters.meta({
+  id: 'SearchStatsRequest',
+  examples: [{ q: 'outcome:failure', by: ['actor.id'], buckets: 24 }],
+});
 
 /** Reads the body of a POST, or else the URL. An ignored parameter would silently widen a search. */
-export function readParameters<Schema extends z.ZodObject<Record<string, z.ZodOptional>>>(schema: Schema, request: FastifyRequest): z.output<Schema> {
+export function readParameters<Schema extends z.ZodObject<Record<string, z.ZodOptional>>>(
+  schema: Schema,
+  request: FastifyRequest,
+): z.output<Schema> {
   const { stale: _readBefore, ...inUrl } = fieldsOf(request.query);
   const hasBody = request.method === 'POST';
   const unknown = Object.keys(inUrl).find((name) => hasBody || !Object.hasOwn(schema.shape, name));
   if (unknown !== undefined)
-    throw new QedError('bad-request', `unknown parameter ${JSON.stringify(unknown.slice(0, 40))} in the URL`, {
-      hint: hasBody
-        ? 'A POST takes its parameters in the JSON body.'
-        : `To filter by a field, write q=name:value. The parameters are ${Object.keys(schema.shape).join(', ')}.`,
-    });
+    throw new QedError(
+      'bad-request',
+      `unknown parameter ${JSON.stringify(unknown.slice(0, 40))} in the URL`,
+      {
+        hint: hasBody
+          ? 'A POST takes its parameters in the JSON body.'
+          : `To filter by a field, write q=name:value. The parameters are ${Object.keys(schema.shape).join(', ')}.`,
+      },
+    );
   if (hasBody) return jsonBody(schema, request);
-  const typed = Object.entries(inUrl).map(([name, value]) => [name, fromUrl(schema.shape[name]!.unwrap(), value)]);
+  const typed = Object.entries(inUrl).map(([name, value]) => [
+    name,
+    fromUrl(schema.shape[name]!.unwrap(), value),
+  ]);
   return validate(schema, Object.fromEntries(typed));
 }
 
@@ -105,7 +145,13 @@ const common = {
     })
     .describe('the events of the scope that could not be searched; pages by version add up'),
   notes: z
-    .array(z.strictObject({ kind: text, message: text, query: text.nullable().describe('the query to run instead') }))
+    .array(
+      z.strictObject({
+        kind: text,
+        message: text,
+        query: text.nullable().describe('the query to run instead'),
+      }),
+    )
     .describe('likely mistakes in the query, such as a field that no event has'),
 };
 const COMMON_EXAMPLE = { at: 7, language: LANGUAGE_VERSION, unsearched: NOTHING_UNSEARCHED, notes: [] };
@@ -126,15 +172,30 @@ const match = z.strictObject({
 export const pageResponse = z
   .strictObject({
     events: z.array(match),
-    next: text.nullable().describe('the cursor of the next page; only null means that there are no more matches'),
+    next: text
+      .nullable()
+      .describe('the cursor of the next page; only null means that there are no more matches'),
     ...common,
-    proof: listResponse.nullable().optional().describe('with `proofs`: the same events; null if the log is empty'),
+    proof: listResponse
+      .nullable()
+      .optional()
+      .describe('with `proofs`: the same events; null if the log is empty'),
   })
   .meta({
     id: 'SearchPage',
     examples: [
       {
-        events: [{ version: 7, tenant: 'acme', eventTime: EXAMPLE_TIME, time: EXAMPLE_TIME, labels: [], event: JSON.stringify(EXAMPLE_EVENT), json: EXAMPLE_EVENT }],
+        events: [
+          {
+            version: 7,
+            tenant: 'acme',
+            eventTime: EXAMPLE_TIME,
+            time: EXAMPLE_TIME,
+            labels: [],
+            event: JSON.stringify(EXAMPLE_EVENT),
+            json: EXAMPLE_EVENT,
+          },
+        ],
         next: null,
         ...COMMON_EXAMPLE,
       },
@@ -145,15 +206,21 @@ const topValues = z.strictObject({
   values: z.array(z.strictObject({ value: text, count })).describe('the most frequent first'),
   other: count.describe('the occurrences of the values that are not listed'),
   missing: count.describe('the matches without the field'),
-  isApproximate: flag.describe('the values were too many or too long: counts may be too low, and values absent'),
+  isApproximate: flag.describe(
+    'the values were too many or too long: counts may be too low, and values absent',
+  ),
 });
 
 export const statsResponse = z
   .strictObject({
     count: count.describe('the number of matches'),
     by: z.record(text, topValues),
-    histogram: z.strictObject({ widthMs: count, buckets: z.array(z.strictObject({ start: z.int(), count })) }).nullable(),
-    fields: z.strictObject({ names: z.array(z.strictObject({ name: text, count })), isTruncated: flag }).nullable(),
+    histogram: z
+      .strictObject({ widthMs: count, buckets: z.array(z.strictObject({ start: z.int(), count })) })
+      .nullable(),
+    fields: z
+      .strictObject({ names: z.array(z.strictObject({ name: text, count })), isTruncated: flag })
+      .nullable(),
     ...common,
   })
   .meta({
@@ -161,7 +228,9 @@ export const statsResponse = z
     examples: [
       {
         count: 1,
-        by: { 'actor.id': { values: [{ value: 'usr_81', count: 1 }], other: 0, missing: 0, isApproximate: false } },
+        by: {
+          'actor.id': { values: [{ value: 'usr_81', count: 1 }], other: 0, missing: 0, isApproximate: false },
+        },
         histogram: { widthMs: 1_000, buckets: [{ start: EXAMPLE_TIME, count: 1 }] },
         fields: null,
         ...COMMON_EXAMPLE,

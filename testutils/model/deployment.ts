@@ -158,8 +158,13 @@ export class Deployment {
   /** Later operations then have columns to keep up to date, and searches read them. */
   async untilColumnsBuilt(name: NodeName): Promise<void> {
     const url = `http://${this.server(name).addresses.metricsAddr}/metrics`;
-    const isBuilt = (metrics: string) => /^qed_column_bytes [1-9]/m.test(metrics) && /^qed_column_backlog_files 0$/m.test(metrics);
-    await until(`${name} has built its columns`, async () => isBuilt(await (await fetch(url)).text()), TIMEOUT_MS);
+    const isBuilt = (metrics: string) =>
+      /^qed_column_bytes [1-9]/m.test(metrics) && /^qed_column_backlog_files 0$/m.test(metrics);
+    await until(
+      `${name} has built its columns`,
+      async () => isBuilt(await (await fetch(url)).text()),
+      TIMEOUT_MS,
+    );
   }
 
   async untilArchived(size: number): Promise<void> {

@@ -90,7 +90,8 @@ export async function evict(context: Context): Promise<void> {
       () => deployment.server(name).node.reader.isEvicted(size),
       TIMEOUT_MS,
     );
-  for (const name of deployment.running) if (!EVICTING.includes(name)) await deployment.untilColumnsBuilt(name);
+  for (const name of deployment.running)
+    if (!EVICTING.includes(name)) await deployment.untilColumnsBuilt(name);
 }
 
 export async function erase(context: Context): Promise<void> {

@@ -175,14 +175,24 @@ async function searchOnNode(context: Context, _operator: Client, node: NodeName)
   const rest = next === null ? [] : (await other!.all({ ...asked, order: 'asc', cursor: next })).events;
   const { count, unsearched } = await first!.stats(asked);
 
-  const scope = model.events.slice(from, to + 1).filter((one) => one.kind === 'client' && one.tenant === tenant);
+  const scope = model.events
+    .slice(from, to + 1)
+    .filter((one) => one.kind === 'client' && one.tenant === tenant);
   const possible = scope
     .filter((one) => one.isStored && !one.erasure && !model.mustBeDeleted(one))
     .filter(({ text, labels }) => Number(/\d+/.exec(text)) >= least || labels.includes(label));
   const found = [...events, ...rest].map(({ version, event: text }) => ({ version, text }));
-  const expected = possible.filter((one) => !one.mayBeDeleted || found.some(({ version }) => version === one.version));
-  assert.deepEqual(found, expected.map(({ version, text }) => ({ version, text })));
-  assert.ok(count >= possible.filter((one) => !one.mayBeDeleted).length && count <= possible.length, `count ${count}`);
+  const expected = possible.filter(
+    (one) => !one.mayBeDeleted || found.some(({ version }) => version === one.version),
+  );
+  assert.deepEqual(
+    found,
+    expected.map(({ version, text }) => ({ version, text })),
+  );
+  assert.ok(
+    count >= possible.filter((one) => !one.mayBeDeleted).length && count <= possible.length,
+    `count ${count}`,
+  );
   assert.deepEqual(
     [unsearched.erased, unsearched.notStored, unsearched.withheld],
     [scope.filter((one) => one.erasure).length, scope.filter((one) => !one.isStored).length, 0],

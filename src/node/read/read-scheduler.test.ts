@@ -1,15 +1,24 @@
-import { createReadScheduler, HALF_LIFE_MS, OWNER_QUEUE_MAX, OWNER_RUNNING_MAX, QUEUE_MAX } from './read-scheduler.ts';
+import {
+  createReadScheduler,
+  HALF_LIFE_MS,
+  OWNER_QUEUE_MAX,
+  OWNER_RUNNING_MAX,
+  QUEUE_MAX,
+} from './read-scheduler.ts';
 
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
 function setup() {
   const loop = { turn: 0, now: 0, timer: (): void => undefined };
   const callbacks: (() => void)[] = [];
-  const schedule = createReadScheduler({ now: () => loop.now, after, soon: (run) => void callbacks.push(run) }, 1);
+  const schedule = createReadScheduler(
+    { now: () => loop.now, after, soon: (run) => void callbacks.push(run) },
+    1,
+  );
   function after(_ms: number, run: () => void) {
- loop.timer = run;
- return () => void (loop.timer = () => undefined);
- }
+    loop.timer = run;
+    return () => void (loop.timer = () => undefined);
+  }
   async function drain(): Promise<void> {
     for (await settle(); callbacks.length > 0; await settle()) {
       loop.turn += 1;
@@ -80,7 +89,10 @@ function setupSteps() {
   const { schedule, ...rest } = setup();
   const running: { owner: string; end: () => void }[] = [];
   const step = (owner: string, signal?: AbortSignal) =>
-    schedule(owner, () => new Promise<void>((end) => void running.push({ owner, end })), { lane: 'threads', signal });
+    schedule(owner, () => new Promise<void>((end) => void running.push({ owner, end })), {
+      lane: 'threads',
+      signal,
+    });
   return { ...rest, schedule, step, running, owners: () => running.map(({ owner }) => owner) };
 }
 

@@ -78,10 +78,17 @@ class Scheduler {
     this.#chargedAt = this.#decayedAt = clock.now();
   }
 
-  schedule<Result>(name: string, read: () => Result | Promise<Result>, { lane = 'main', signal }: ReadOptions): Promise<Result> {
+  schedule<Result>(
+    name: string,
+    read: () => Result | Promise<Result>,
+    { lane = 'main', signal }: ReadOptions,
+  ): Promise<Result> {
     return new Promise((resolve, reject: (reason: unknown) => void) => {
       signal?.throwIfAborted();
-      const owner: Owner = this.#owners.get(name) ?? { usedMs: 0, queues: { main: [], threads: [], memory: [] } };
+      const owner: Owner = this.#owners.get(name) ?? {
+        usedMs: 0,
+        queues: { main: [], threads: [], memory: [] },
+      };
       if (queuedBy(owner) >= (this.#queued < QUEUE_MAX ? OWNER_QUEUE_MAX : OWNER_RESERVE))
         throw new QedError('busy', 'too many queued reads', { hint: 'Retry later, or use another node.' });
       const run = async (): Promise<void> => {
@@ -162,7 +169,8 @@ class Scheduler {
   /** Adds the time since the last call to each running read's owner, and forgets idle owners. */
   #charge(): void {
     const now = this.#clock.now();
-    for (const owner of [...this.#running.main, ...this.#running.threads]) owner.usedMs += now - this.#chargedAt;
+    for (const owner of [...this.#running.main, ...this.#running.threads])
+      owner.usedMs += now - this.#chargedAt;
     this.#chargedAt = now;
     if (now - this.#decayedAt < HALF_LIFE_MS) return;
     const factor = 0.5 ** ((now - this.#decayedAt) / HALF_LIFE_MS);

@@ -27,7 +27,10 @@ export function encodeCursor({ at, startedAt, after }: Cursor, search: string): 
 }
 
 export function decodeCursor(text: string, search: string): Cursor {
-  const [at = NaN, startedAt = NaN, version = NaN, time = NaN] = Buffer.from(text, 'base64url').toString().split(',').map(Number);
+  const [at = NaN, startedAt = NaN, version = NaN, time = NaN] = Buffer.from(text, 'base64url')
+    .toString()
+    .split(',')
+    .map(Number);
   const cursor = { at, startedAt, after: { version, time } };
   const isValid = [at, startedAt, version, Math.abs(time)].every(isSize);
   if (isValid && encodeCursor(cursor, search) === text) return cursor;

@@ -20,7 +20,9 @@ export class FieldNotes {
 
   constructor(run: SearchRun) {
     this.#run = run;
-    this.#fields = [...new Set(termsOf(run.question.query).flatMap((term) => ('field' in term ? term.field : [])))];
+    this.#fields = [
+      ...new Set(termsOf(run.question.query).flatMap((term) => ('field' in term ? term.field : []))),
+    ];
   }
 
   /** The fields that no event has had so far. */
@@ -47,7 +49,9 @@ export class FieldNotes {
     });
     const { since, until } = this.#run.question.range.bounds;
     const where = (since ?? until) === undefined ? '' : 'in this time range, ';
-    return notes.slice(0, NOTES_MAX).map(({ kind, message, query = null }) => ({ kind, message: where + message, query }));
+    return notes
+      .slice(0, NOTES_MAX)
+      .map(({ kind, message, query = null }) => ({ kind, message: where + message, query }));
   }
 
   /** Looks for the missing fields, and collects names to suggest. Returns false if it was cut short. */
@@ -55,15 +59,18 @@ export class FieldNotes {
     const question = { ...this.#run.question, query: parseQuery(''), listsFields: true };
     return withTimeout(SURVEY_MS, this.#run.deadline, async (deadline) => {
       try {
-        await runSteps({ ...this.#run, question, deadline }, {
-          order: 'desc',
-          ask: () => ({ soughtFields: this.sought() }),
-          visit: (result) => {
-            this.observe(result);
-            for (const { fields } of result.answers) names.fields.merge(fields);
+        await runSteps(
+          { ...this.#run, question, deadline },
+          {
+            order: 'desc',
+            ask: () => ({ soughtFields: this.sought() }),
+            visit: (result) => {
+              this.observe(result);
+              for (const { fields } of result.answers) names.fields.merge(fields);
+            },
+            isDone: () => this.sought().length === 0,
           },
-          isDone: () => this.sought().length === 0,
-        });
+        );
         return true;
       } catch (error) {
         // The result stands without a note, even if other events of the scope are unavailable.

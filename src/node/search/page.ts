@@ -45,7 +45,11 @@ interface Selection extends Pick<FoundPage, 'next'> {
  */
 export const CURSOR_WINDOW = 256;
 
-export async function searchPage(source: SearchSource, request: PageSearch, control: SearchControl): Promise<FoundPage> {
+export async function searchPage(
+  source: SearchSource,
+  request: PageSearch,
+  control: SearchControl,
+): Promise<FoundPage> {
   const { page, hasProof, at } = request;
   // Log times are in the order of versions.
   const isByVersion = page.sort === 'version' || request.range.time === 'log';
@@ -59,7 +63,13 @@ export async function searchPage(source: SearchSource, request: PageSearch, cont
     const versions = matches.map(({ version }) => version);
     const { length, events, gone, proof } = await readMatches(run, versions, hasProof ? at : undefined);
     const next = length < matches.length ? matches[length - 1] : selection.next;
-    return { events, proof, next, notes, unsearched: addUnsearched(await selection.unsearchedUpTo(next), gone) };
+    return {
+      events,
+      proof,
+      next,
+      notes,
+      unsearched: addUnsearched(await selection.unsearchedUpTo(next), gone),
+    };
   }
   return run.schedule(finish, { signal: run.cancelled });
 }
@@ -72,7 +82,11 @@ function remainderOf(request: PageSearch): SearchRequest {
     : { ...request, to: Math.min(request.to, after.version - 1) };
 }
 
-async function selectByVersion(run: SearchRun, { order, limit }: PageRequest, fields: FieldNotes): Promise<Selection> {
+async function selectByVersion(
+  run: SearchRun,
+  { order, limit }: PageRequest,
+  fields: FieldNotes,
+): Promise<Selection> {
   const sign = order === 'asc' ? 1 : -1;
   const results: StepResult[] = [];
   const matches: Match[] = [];
@@ -86,7 +100,9 @@ async function selectByVersion(run: SearchRun, { order, limit }: PageRequest, fi
       }),
       visit(result) {
         const found = result.answers.flatMap((answer) => answer.matches);
-        matches.push(...found.sort((a, b) => sign * (a.version - b.version)).slice(0, limit - matches.length));
+        matches.push(
+          ...found.sort((a, b) => sign * (a.version - b.version)).slice(0, limit - matches.length),
+        );
         results.push(result);
         fields.observe(result);
       },
@@ -110,9 +126,15 @@ function boundaryOf({ first, end }: VersionRange, order: PageRequest['order']): 
 
 const isEmpty = ({ first, end }: VersionRange): boolean => first >= end;
 
-function partUpTo({ first, end }: VersionRange, last: Match | undefined, order: PageRequest['order']): VersionRange {
+function partUpTo(
+  { first, end }: VersionRange,
+  last: Match | undefined,
+  order: PageRequest['order'],
+): VersionRange {
   if (!last) return { first, end };
-  return order === 'asc' ? { first, end: Math.min(end, last.version + 1) } : { first: Math.max(first, last.version), end };
+  return order === 'asc'
+    ? { first, end: Math.min(end, last.version + 1) }
+    : { first: Math.max(first, last.version), end };
 }
 
 /** Counts again only in the step in which the page ends. */
@@ -131,7 +153,9 @@ async function countUnsearched(
       isWhole || Object.values(unreadable).every((count) => count === 0)
         ? unreadable
         : await state.search.unreadable(part, { chain, now: now(), signal: cancelled });
-    const undecided = answers.flatMap((answer) => answer.undecided).filter((version) => version >= part.first && version < part.end);
+    const undecided = answers
+      .flatMap((answer) => answer.undecided)
+      .filter((version) => version >= part.first && version < part.end);
     sum = addUnsearched(sum, { ...counts, undecided: undecided.length });
   }
   return sum;

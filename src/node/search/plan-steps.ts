@@ -34,7 +34,12 @@ const EVENTS_PER_STEP_COST = 24;
 const CHAIN_STEP_EVENTS = 64;
 
 /** `tenant` is the one that the question's scope names, if any. */
-export async function planSteps(source: Source, question: Question, tenant: Tenant | undefined, order: Order): Promise<StepPlan> {
+export async function planSteps(
+  source: Source,
+  question: Question,
+  tenant: Tenant | undefined,
+  order: Order,
+): Promise<StepPlan> {
   const { first, end, tenantId, label } = question.scope;
   const range = { first, end };
   if (first >= end) return { steps: [], isNarrowed: false };
@@ -53,7 +58,11 @@ function* rangeSteps({ search }: Source, whole: VersionRange, order: Order): Ste
 const headOf = ({ balloon }: Source, id: ChainId) => balloon.index.latest(indexKey(balloon.view.hash, id));
 
 /** The chain that the complete search would read, or that of the scope if it would read several. */
-function shortestChain(source: Source, { query, scope, histories, listsFields }: Question, tenant: Tenant | undefined) {
+function shortestChain(
+  source: Source,
+  { query, scope, histories, listsFields }: Question,
+  tenant: Tenant | undefined,
+) {
   const idOf = (selector: ChainSelector) => chainIdOf(source.balloon.view.hash, selector, tenant);
   const length = (selector: ChainSelector) => headOf(source, idOf(selector))?.count ?? 0;
   const whole: ChainSelector = { label: scope.label };
@@ -68,7 +77,12 @@ function shortestChain(source: Source, { query, scope, histories, listsFields }:
   return { selector, id: idOf(selector), length: length(selector) };
 }
 
-async function chainSteps(source: Source, id: ChainId, range: VersionRange, order: Order): Promise<StepPlan['steps']> {
+async function chainSteps(
+  source: Source,
+  id: ChainId,
+  range: VersionRange,
+  order: Order,
+): Promise<StepPlan['steps']> {
   const head = headOf(source, id);
   // Steps run concurrently, and a `Chain` remembers where it has walked.
   const open = () => new Chain(source, id, head);
@@ -83,6 +97,11 @@ async function chainSteps(source: Source, id: ChainId, range: VersionRange, orde
     const first = from === start ? range.first : candidates[0]!;
     return { range: { first, end: to === end ? range.end : candidates.pop()! }, candidates };
   }
-  const steps = Array.from(split(start, end, CHAIN_STEP_EVENTS), ([from, to]) => () => stepOf(from, to));
+  const steps = Array.from(
+    split(start, end, CHAIN_STEP_EVENTS),
+    ([from, to]) =>
+      () =>
+        stepOf(from, to),
+  );
   return order === 'asc' ? steps : steps.toReversed();
 }

@@ -33,7 +33,11 @@ export interface ReadMatches {
 const JSON_DEPTH_MAX = 60;
 
 /** Reads at least one of the versions. `provenAt` is the version of the snapshot for a proof. */
-export async function readMatches(run: SearchRun, versions: readonly number[], provenAt: number | undefined): Promise<ReadMatches> {
+export async function readMatches(
+  run: SearchRun,
+  versions: readonly number[],
+  provenAt: number | undefined,
+): Promise<ReadMatches> {
   const { state, chain } = run;
   // A proof takes base64 and hashes, and must stay within what the SDKs accept.
   const bytesMax = provenAt === undefined ? PAGE_BYTES : (3 / 4) * PAGE_BYTES;
@@ -46,7 +50,10 @@ export async function readMatches(run: SearchRun, versions: readonly number[], p
     let [length, bytes] = [0, 0];
     for (const version of read) {
       // Columns are a cache. Only the header decides who may see an event.
-      assert(!chain || linkAt(state, chain, version) !== undefined, 'a match is outside the scope of its search');
+      assert(
+        !chain || linkAt(state, chain, version) !== undefined,
+        'a match is outside the scope of its search',
+      );
       const event = withPayload(state, eventAt(state, version), rows[length]);
       bytes += compactBytesMax(event);
       if (bytes > bytesMax && length > 0) break;
@@ -57,10 +64,15 @@ export async function readMatches(run: SearchRun, versions: readonly number[], p
     const history = provenAt === undefined ? undefined : proveEvents(state, events, { version: provenAt });
     return { length, events, gone, proof: history && { entries: events, erasures: null, history } };
   }
-  return provenAt === undefined ? state.entries.loadHeaders(read, collect) : state.entries.load([provenAt, ...read], collect);
+  return provenAt === undefined
+    ? state.entries.loadHeaders(read, collect)
+    : state.entries.load([provenAt, ...read], collect);
 }
 
-function causeOfAbsence({ state, now }: SearchRun, { version, erasedBy }: ListedEntry): keyof UnreadableCounts {
+function causeOfAbsence(
+  { state, now }: SearchRun,
+  { version, erasedBy }: ListedEntry,
+): keyof UnreadableCounts {
   if (erasedBy !== undefined) return 'erased';
   const { expiresAt } = headerAt(state, version);
   return expiresAt > 0 && expiresAt <= now() ? 'expired' : 'withheld';

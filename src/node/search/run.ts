@@ -21,7 +21,10 @@ import { planSteps, type Step } from './plan-steps.ts';
 import { type ReadRuleHistories } from './rule-histories.ts';
 
 export interface SearchSource {
-  readonly state: Pick<StateReader, 'balloon' | 'entries' | 'payloads' | 'search' | 'systemPayload' | 'tenantOf'>;
+  readonly state: Pick<
+    StateReader,
+    'balloon' | 'entries' | 'payloads' | 'search' | 'systemPayload' | 'tenantOf'
+  >;
   readonly histories: ReadRuleHistories;
 }
 
@@ -74,7 +77,11 @@ export function searchTimeout(timeoutMs: number): QedError {
   });
 }
 
-export function openSearch(source: SearchSource, request: SearchRequest, control: SearchControl): Promise<SearchRun> {
+export function openSearch(
+  source: SearchSource,
+  request: SearchRequest,
+  control: SearchControl,
+): Promise<SearchRun> {
   const { state } = source;
   const { query, range, owner, at } = request;
   const tenant = state.tenantOf(owner?.tenant);
@@ -93,7 +100,10 @@ export function openSearch(source: SearchSource, request: SearchRequest, control
 }
 
 /** Event time is never after log time, so `since` bounds the versions for both. */
-async function versionsOf(state: SearchSource['state'], { from, to, at, range }: SearchRequest): Promise<VersionRange> {
+async function versionsOf(
+  state: SearchSource['state'],
+  { from, to, at, range }: SearchRequest,
+): Promise<VersionRange> {
   const { since = 0, until = Infinity } = range.bounds;
   const loggedUntil = range.time === 'log' ? until : Infinity;
   const snapshot = await state.entries.load([at, at + 1], () => pinSnapshot(state, at));
@@ -121,7 +131,11 @@ export async function runSteps(run: SearchRun, { order, ask, visit, isDone }: St
 
   async function answer({ range, candidates }: Step, signal: AbortSignal): Promise<StepResult> {
     // Counted first: in the other order, a payload that is refilled in between would be in neither.
-    const unreadable = await state.search.unreadable(isNarrowed ? range : (candidates ?? range), { chain, now: now(), signal });
+    const unreadable = await state.search.unreadable(isNarrowed ? range : (candidates ?? range), {
+      chain,
+      now: now(),
+      signal,
+    });
     const answers = await state.search.answer({ ...question, ...ask() }, candidates ?? range, signal);
     return { range, answers, unreadable, isNarrowed };
   }

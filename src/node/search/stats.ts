@@ -39,7 +39,11 @@ export type FoundStats = Omit<SearchStats, 'at' | 'language'>;
 
 const FIELD_NAMES_BYTES = PAGE_BYTES / 4;
 
-export async function searchStats(source: SearchSource, request: StatsSearch, control: SearchControl): Promise<FoundStats> {
+export async function searchStats(
+  source: SearchSource,
+  request: StatsSearch,
+  control: SearchControl,
+): Promise<FoundStats> {
   const { top: _, ...asked } = request.aggregates;
   const opened = await openSearch(source, request, control);
   const run = { ...opened, question: { ...opened.question, ...asked } };
@@ -61,7 +65,9 @@ export async function searchStats(source: SearchSource, request: StatsSearch, co
     return { ...statsOf(request.aggregates, merger), unsearched };
   }
   const hasCounters = asked.by.length > 0 || asked.listsFields;
-  const stats = await (hasCounters ? run.schedule(compute, { lane: 'memory', signal: run.deadline }) : compute());
+  const stats = await (hasCounters
+    ? run.schedule(compute, { lane: 'memory', signal: run.deadline })
+    : compute());
   return { ...stats, notes: await fields.notes(stats.count > 0, true) };
 }
 
