@@ -4,7 +4,7 @@ import { decodePayload, parseDocument, type JsonDocument } from './document.ts';
 import { statedTime } from './event.ts';
 import { readTimestamp, timeOfText } from './timestamp.ts';
 
-/** Parsing every record would slow a large import. The step is prime, as input is often periodic. */
+/** Parsing every record would slow a large import. The step is prime, as input can be periodic. */
 const [EXACT_EVENTS_MAX, SAMPLE_STEP] = [5_000, 101];
 const SHAPES_MAX = 1_024;
 const KEPT_CHARS_MAX = 8_000_000;

@@ -69,6 +69,7 @@ function randomPayload(random: Random, isTidy: boolean): string {
   if (isOdd()) return `${unlabelledTime(random)} text`;
   if (isOdd()) return random.pick(['plain text', `a=${random.below(4)} b: ${random.below(4)}`]);
   if (isOdd()) return `{"a":"\\u003${random.below(4)}","b":"%3${random.below(4)}"}`;
+  if (isOdd()) return JSON.stringify({ msg: `a=${random.below(4)} {"b":${random.below(4)}}`, agent: 'a=1' });
   // Only `name:text` without a rule finds the longer values.
   const [a, b, c] = [0, 1, 2].map(() => (random.chance(0.2) ? `x ${random.below(4)}` : random.below(4)));
   const deep: unknown = isOdd() ? JSON.parse('['.repeat(70) + ']'.repeat(70)) : undefined;
@@ -81,9 +82,12 @@ function randomPayload(random: Random, isTidy: boolean): string {
 
 function randomQuery(random: Random, depth = 2): string {
   if (random.chance(0.25)) return random.pick(WORD_TERMS);
+  if (random.chance(0.1))
+    return random.pick(['date=', 'at>', 'time<=']) + randomTime(random).toISOString().slice(0, 10);
   if (depth === 0 || random.chance(0.4))
     return (
-      random.pick(['a:', 'a:', 'a=', 'b:', 'b=', 'label:a:', '.a:', 'c:>', '']) + String(random.below(4))
+      random.pick(['a:', 'a:', 'a=', 'b:', 'b=', 'label:a:', '.a:', '@a:', 'c:>', '']) +
+      String(random.below(4))
     );
   const [left, right] = [randomQuery(random, depth - 1), randomQuery(random, depth - 1)];
   return random.pick([
@@ -223,8 +227,6 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
         const part: Search = client.search(text, {
           ...options,
           ...next,
-          // For its notes, a field query on a small log would use no sieve.
-          notes: false,
           ...random.pick([{}, { limit: 3 }, { budget: 10 }]),
         });
         found.versions.push(...(await versionsOf(part)));
