@@ -12,14 +12,19 @@ const [SEGMENTS, SEGMENT_LENGTH] = [24, 256];
 const EVENTS = SEGMENTS * SEGMENT_LENGTH + 200;
 /** One in each segment. */
 const isSecret = (n: number) => n % SEGMENT_LENGTH === 7;
-const headers = { 'content-type': 'application/json', 'api-key': 'the-key-of-the-administrator' };
+const ORIGIN = 'example.org/log';
+const headers = {
+  'qed-origin': ORIGIN,
+  'content-type': 'application/json',
+  'api-key': 'the-key-of-the-administrator',
+};
 
 it('leaves no erased name or value after kill -9 during a build, and rebuilds a damaged file', () =>
   withProcesses(async (processes, directory) => {
     const http = `127.0.0.1:${await freePort()}`;
     const [data, segments] = [join(directory, 'data'), join(directory, 'data', 'segments')];
     async function start() {
-      const line = `start -p ${data} --http-addr ${http} --mgmt-addr 127.0.0.1:0 --metrics-addr 127.0.0.1:0 --gossip-addr off`;
+      const line = `start -p ${data} --origin ${ORIGIN} --http-addr ${http} --mgmt-addr 127.0.0.1:0 --metrics-addr 127.0.0.1:0 --gossip-addr off`;
       const env = { TEST_SEGMENT_LENGTH: String(SEGMENT_LENGTH), QED_API_KEY: headers['api-key'] };
       const started = processes.start(line, { env });
       await waitForResponse(`http://${http}/readyz`);

@@ -80,7 +80,8 @@ it('erases and expires evicted payloads in the archive, and keeps held ones', ()
     const { server, store, clock } = await evictedLog(cluster);
     const { node } = server;
     const archived = (...versions: number[]) => versions.filter((one) => storeContains(store, textOf(one)));
-    expect(filesContaining(join(cluster.path, 'a', 'segments'), encodeUtf8(textOf(9)))).toEqual([]);
+    const localCopies = () => filesContaining(join(cluster.path, 'a', 'segments'), encodeUtf8(textOf(9)));
+    await until('the columns are evicted too', () => localCopies().length === 0);
     expect([await textAt(server, 9), await metric(server, 'qed_evicted_events')]).toEqual([textOf(9), 512]);
 
     store.onCall = ({ method, name }) =>
