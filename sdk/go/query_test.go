@@ -84,6 +84,9 @@ func TestQueries(t *testing.T) {
 			equal(t, found.Count, count)
 			offline, err := verifier.FindByLabels(found.Proof, c.clauses, o)
 			must(t, err)
+			// A saved proof has no label rules, so only the client explains an empty result.
+			equal(t, len(found.Notes) > 0, found.Count == 0)
+			found.Notes = nil
 			equal(t, offline, found)
 			save(t, "label", found.Proof)
 		}

@@ -69,7 +69,7 @@ class TenantsTest(unittest.TestCase):
         client._secret = bytes(32)
         conflict = QedError("consistency-mismatch", "the log was restored")
         issued = patch.object(client._pool, "call")
-        with issued, patch.object(client._session, "search", side_effect=conflict):
+        with issued, patch.object(client._session, "query_labels", side_effect=conflict):
             self.assertRaisesRegex(QedError, "restored", client.tenant, "acme")
             self.assertRaisesRegex(QedError, "restored", client.create_viewer_token, tenant="acme")
 

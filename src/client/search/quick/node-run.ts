@@ -6,8 +6,16 @@ import { checkListedEntries } from '../../../protocol/proofs/listed-entry.ts';
 import { accountPayloads } from '../../../protocol/proofs/payloads.ts';
 import { matcher } from '../../../search/evaluate.ts';
 import {
-  PAGE_EVENTS_MAX, parseProvenPage, parseStats, SEARCH_PATH, STATS_PATH, TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX,
-  type PageParameters, type ProvenPage, type StatsParameters,
+  PAGE_EVENTS_MAX,
+  parseProvenPage,
+  parseStats,
+  SEARCH_PATH,
+  STATS_PATH,
+  TIMEOUT_MS_DEFAULT,
+  TIMEOUT_MS_MAX,
+  type PageParameters,
+  type ProvenPage,
+  type StatsParameters,
 } from '../../../search/wire.ts';
 import { requireComplete } from '../../../verify/checks.ts';
 import { acceptSnapshot, checkPinned, deadline, postJson, type Session } from '../../session.ts';
@@ -54,6 +62,7 @@ export class NodeRun implements Run {
     try {
       const scope = await this.#open();
       const stats = scope ? await this.#readStats(scope, options) : new StatsCounter(options).result();
+      this.#request.signal?.throwIfAborted();
       this.#progress.finishCount(stats.count);
       return stats;
     } catch (error) {
@@ -63,8 +72,8 @@ export class NodeRun implements Run {
   }
 
   /**
-   * Undefined if there is nothing to search. That includes a wrong tenant key, under which the
-   * node's honest answer would look forged.
+   * Undefined if there is nothing to search. A scope can also look empty under a wrong tenant key,
+   * and the node's honest answer would then look forged.
    */
   async #open(): Promise<NodeScope | undefined> {
     const scope = await openNodeScope(this.#session, this.#request);
@@ -114,7 +123,8 @@ export class NodeRun implements Run {
     const limit = Math.min(PAGE_EVENTS_MAX, this.#request.limit - this.#progress.matches);
     const parameters = { sort, order, limit, cursor, proofs: true, encoding: 'compact' } as const;
     const page = parseProvenPage(await this.#ask(SEARCH_PATH, scope, parameters));
-    if (page.proof && page.proof.proof.entries.length > limit) throw mismatch(`returned over ${limit} events`);
+    if (page.proof && page.proof.proof.entries.length > limit)
+      throw mismatch(`returned over ${limit} events`);
     return page;
   }
 
@@ -128,7 +138,10 @@ export class NodeRun implements Run {
     const tenant = owner && (owner.tenant?.name ?? '');
     const body = { q, tenant, ...bounds, time, at: this.#progress.at, timeoutMs, ...own };
     try {
-      return await caller.callJson({ ...postJson(path, body), isNewRoute: true, waitMs, signal }, deadline(this.#session));
+      return await caller.callJson(
+        { ...postJson(path, body), isNewRoute: true, waitMs, signal },
+        deadline(this.#session),
+      );
     } catch (error) {
       if (!hasCode(error, 'not-found')) throw error;
       throw new QedError('search-unsupported', 'the node is too old for a quick search', {
@@ -167,9 +180,11 @@ export class NodeRun implements Run {
     const { hash } = session.primitives;
     const { snapshot } = signedSnapshot;
     // A cursor can be from an earlier snapshot.
-    if (at === pinned.signedSnapshot.snapshot.version) await checkPinned(session, signedSnapshot, pinned.signedSnapshot);
+    if (at === pinned.signedSnapshot.snapshot.version)
+      await checkPinned(session, signedSnapshot, pinned.signedSnapshot);
     else await acceptSnapshot(session, signedSnapshot, -1, deadline(session));
-    if (snapshot.version !== at) throw mismatch(`returned a page from version ${snapshot.version}, not ${at}`);
+    if (snapshot.version !== at)
+      throw mismatch(`returned a page from version ${snapshot.version}, not ${at}`);
     const events = checkListedEntries(hash, proof.entries, proof.history, snapshot);
     return accountPayloads({ events, erasures: null, snapshot, isRequested: () => true }, {}, hash);
   }
@@ -178,7 +193,9 @@ export class NodeRun implements Run {
     const { versions, last, isSameLanguage } = this.#progress;
     const { version } = match;
     const isOrderKnown = isSameLanguage || this.#request.sort === 'version';
-    const isNext = isOrderKnown ? follows(match, previous ?? last, this.#request) : !this.#unordered.has(version);
+    const isNext = isOrderKnown
+      ? follows(match, previous ?? last, this.#request)
+      : !this.#unordered.has(version);
     if (!isNext || version < versions.from || version > versions.to)
       throw mismatch(`returned version ${version} twice, out of order or out of range`);
     if (!isOrderKnown) this.#unordered.add(version);

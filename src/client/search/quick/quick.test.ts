@@ -55,8 +55,11 @@ async function versionsOf(matches: AsyncIterable<Match>): Promise<number[]> {
 }
 
 const addDated = () =>
-  client.addBulk([3, 1, 2, 2, 5].map((day, i) => ({ time: `2020-01-0${day}T00:00:00Z`, user: i % 2 ? 'bob' : 'ann', i })));
-const erase = (version: number) => postAs(api, 'k', '/erasures', { ranges: [[version, version]], reason: 'r' });
+  client.addBulk(
+    [3, 1, 2, 2, 5].map((day, i) => ({ time: `2020-01-0${day}T00:00:00Z`, user: i % 2 ? 'bob' : 'ann', i })),
+  );
+const erase = (version: number) =>
+  postAs(api, 'k', '/erasures', { ranges: [[version, version]], reason: 'r' });
 
 it('verifies each match, but is never verified as a whole', async () => {
   await client.addBulk(['Failed password', 'accepted', { message: 'failed PASSWORD' }, 'password failed']);
@@ -130,14 +133,17 @@ it.each([
   await expect(refused.stats()).rejects.toMatchObject({ code: 'search-unsupported' });
 });
 
-it.each(['version', 'time'] as const)('counts an event that is erased meanwhile once, by %s', async (sort) => {
-  await addDated();
-  const before = async () => requests === 1 && erase(2);
-  const search = connect({ asked: { limit: 1 }, before }).quickSearch('user', { sort });
-  expect((await versionsOf(search)).sort()).toEqual([0, 1, 3, 4]);
-  expect(search.status).toMatchObject({ verdict: { status: 'partial' }, unsearched: { erased: 1 } });
-  expect(search.status.summary).toMatch(/; 1 erased event could not be searched$/);
-});
+it.each(['version', 'time'] as const)(
+  'counts an event that is erased meanwhile once, by %s',
+  async (sort) => {
+    await addDated();
+    const before = async () => requests === 1 && erase(2);
+    const search = connect({ asked: { limit: 1 }, before }).quickSearch('user', { sort });
+    expect((await versionsOf(search)).sort()).toEqual([0, 1, 3, 4]);
+    expect(search.status).toMatchObject({ verdict: { status: 'partial' }, unsearched: { erased: 1 } });
+    expect(search.status.summary).toMatch(/; 1 erased event could not be searched$/);
+  },
+);
 
 it('evaluates a later page under the rules of its snapshot', async () => {
   await client.addBulk([{ user: 'Ann Ng' }, { user: 'Ann Li' }]);
@@ -150,14 +156,18 @@ it('evaluates a later page under the rules of its snapshot', async () => {
 
 it('drops the rows of another language version that do not match', async () => {
   await addDated();
-  const search = connect({ asked: { q: '' }, answered: { language: LANGUAGE_VERSION + 1 } }).quickSearch('bob');
+  const search = connect({ asked: { q: '' }, answered: { language: LANGUAGE_VERSION + 1 } }).quickSearch(
+    'bob',
+  );
   expect(await versionsOf(search)).toEqual([3, 1]);
   expect(search.status).toMatchObject({ verdict: { status: 'partial' }, isSameLanguage: false });
 });
 
 it('is incomplete if the node withholds a payload', async () => {
   await addDated();
-  const search = connect({ answered: { unsearched: { ...NOTHING_UNSEARCHED, withheld: 1 } } }).quickSearch('');
+  const search = connect({ answered: { unsearched: { ...NOTHING_UNSEARCHED, withheld: 1 } } }).quickSearch(
+    '',
+  );
   await expect(versionsOf(search)).rejects.toMatchObject({ code: 'payload-withheld' });
   await expect(search.stats()).rejects.toMatchObject({ code: 'payload-withheld' });
   expect(search.status.verdict.status).toBe('incomplete');
@@ -167,20 +177,24 @@ describe('with tenants', () => {
   const TENANTS = ['acme', 'globex', 'acme', 'globex', 'acme'];
   beforeEach(async () => {
     const labels = [['x'], ['x'], [], [], ['x']];
-    await client.addBulk(TENANTS.map((tenant) => `login of ${tenant}`), { tenants: TENANTS, labels });
+    await client.addBulk(
+      TENANTS.map((tenant) => `login of ${tenant}`),
+      { tenants: TENANTS, labels },
+    );
     await client.add('login');
   });
 
   it('selects the events of a tenant, a bound key or a token', async () => {
     const token = async (options: object) => (await client.createViewerToken(options)).token;
-    const found = (apiKey: string, options = {}) => versionsOf(connect({ apiKey }).quickSearch('login', options));
+    const found = (apiKey: string, options = {}) =>
+      versionsOf(connect({ apiKey }).quickSearch('login', options));
     expect(await found('k', { allTenants: true })).toEqual([6, 5, 4, 3, 2, 1]);
     expect(await found('k', { tenant: null })).toEqual([6]);
     expect(await found('k', { tenant: 'globex' })).toEqual([4, 2]);
     expect(await found(await createBoundKey(api, 'acme', ['read']))).toEqual([5, 3, 1]);
     expect(await found(await token({ tenant: 'acme', label: 'x' }))).toEqual([5, 1]);
     await expect(found('k')).rejects.toMatchObject({ code: 'tenant-required' });
-    const tenant = { name: 'acme', key: new Uint8Array(16) };
+    const tenant = await client.tenantKey('without-events');
     await expect(found('k', { tenant })).rejects.toMatchObject({ code: 'tenant-unproven' });
   });
 
