@@ -28,6 +28,7 @@ const TOOLS = {
     'crash-balloon': 'chaos/crash/balloon.ts',
     'crash-gateways': 'chaos/crash/gateways.ts',
     'crash-server': 'chaos/crash/server.ts',
+    expensive: 'chaos/expensive/run.ts',
     faults: 'chaos/faults/run.ts',
     fuzz: 'chaos/fuzz/verifier.ts',
     maintenance: 'maintenance-sim/run.ts',

@@ -89,3 +89,14 @@ export function parseStored<Value>(
     });
   }
 }
+
+/** The offset of a string's closing quote. Most of a body is strings, so this validates nothing. */
+export function stringEnd(bytes: Uint8Array, start: number): number {
+  const { length } = bytes;
+  for (let at = start; at < length; at++) {
+    const byte = bytes[at];
+    if (byte === 0x22) return at;
+    if (byte === 0x5c) at++;
+  }
+  return length;
+}

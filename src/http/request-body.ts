@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { type FastifyRequest } from 'fastify';
 import { type z } from 'zod';
 import { QedError } from '../base/errors.ts';
+import { stringEnd } from '../base/json.ts';
 import { countKeys } from '../crypto/canonical.ts';
 import { JSON_TYPE } from './create-server.ts';
 import { validate } from './validation.ts';
@@ -86,17 +87,6 @@ function checkStructure(bytes: Uint8Array, { depthMax, valuesMax, onValues }: Js
   }
   onValues?.(values);
   return keys;
-}
-
-/** The position of the closing quote. Most of a bulk body is strings, so this loop is minimal. */
-function stringEnd(bytes: Uint8Array, start: number): number {
-  const { length } = bytes;
-  for (let at = start; at < length; at++) {
-    const byte = bytes[at];
-    if (byte === 0x22) return at;
-    if (byte === 0x5c) at++;
-  }
-  return length;
 }
 
 export function badRequest(message: string): QedError {

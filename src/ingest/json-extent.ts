@@ -9,6 +9,7 @@ import {
   scanEscape,
   scanLiteral,
   scanUnquoted,
+  skipPlain,
   skipSpace,
 } from '../protocol/label-rules/scanner.ts';
 
@@ -78,9 +79,9 @@ function scanScalar(bytes: Uint8Array, at: number): number {
   return bytes[at] === NULL[0] ? scanLiteral(bytes, at, NULL) : scanUnquoted(bytes, at);
 }
 
-export function scanString(bytes: Uint8Array, start: number): number {
+function scanString(bytes: Uint8Array, start: number): number {
   const { length } = bytes;
-  for (let at = start + 1; at < length;) {
+  for (let at = skipPlain(bytes, start + 1); at < length; at = skipPlain(bytes, at)) {
     const byte = bytes[at]!;
     if (byte === 0x22) return at + 1;
     if (byte < 0x20) break;

@@ -5,57 +5,83 @@ import { type Hash } from '../crypto/hash.ts';
 import { UNPARSED_MEMBER } from '../protocol/label-rules/derive.ts';
 import { INVALID, skipSpace } from '../protocol/label-rules/scanner.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
-import { COMMA, OPEN_ARRAY, OPEN_OBJECT, scanName, scanValue } from './json-extent.ts';
+import { COMMA, OPEN_ARRAY, OPEN_OBJECT, scanItems, scanValue } from './json-extent.ts';
 
-const VALUE_BYTES_MAX = 16 * 1024;
+/** A longer value of an oversized record is replaced by its start. */
+export const VALUE_BYTES_MAX = 16 * 1024;
 const MEMBERS_MAX = 1_000;
-/** Each level scans the record again. */
 const LEVELS_MAX = 4;
 const [OPEN, SEPARATOR, CLOSE] = [Uint8Array.of(OPEN_OBJECT), Uint8Array.of(COMMA), encodeUtf8('}')];
 
-/** Returns a JSON object with the size and digest of the record, and a part of its content. */
-export function truncateRecord(record: Uint8Array, hash: Hash): Uint8Array {
-  const original = { bytes: record.length, sha256: encodeHex(hash.digest(record)) };
+/**
+ * Returns a JSON object with a part of the record's content, and the size and digest of `source`:
+ * the record itself, or what it was decoded from.
+ */
+export function truncateRecord(record: Uint8Array, hash: Hash, source = record): Uint8Array {
+  const original = { bytes: source.length, sha256: encodeHex(hash.digest(source)) };
   const endWith = (extra = {}) =>
     encodeUtf8(JSON.stringify({ ...extra, 'qed:truncated': original }).slice(1));
-  for (const levels of [LEVELS_MAX, 1]) {
-    // A query must not take an event that has lost fields for one that does not match.
-    let marker = {};
-    const members = truncateMembers(record, levels, () => (marker = UNPARSED_MEMBER));
-    const event = members && concatAll([OPEN, ...members, endWith(marker)]);
-    if (event && event.length <= EVENT_BYTES_MAX) return event;
+  const start = skipSpace(record, 0);
+  const { end, members } =
+    record[start] === OPEN_OBJECT ? outlineObject(record, start, LEVELS_MAX) : NO_OBJECT;
+  if (members?.length && end !== INVALID && skipSpace(record, end) === record.length) {
+    for (const isNested of [true, false]) {
+      // A query must not take an event that has lost fields for one that does not match.
+      let marker = {};
+      const parts = truncateMembers(record, members, isNested, () => (marker = UNPARSED_MEMBER));
+      const event = concatAll([OPEN, ...parts, endWith(marker)]);
+      if (event.length <= EVENT_BYTES_MAX) return event;
+    }
   }
   return concatAll([encodeUtf8('{"prefix":'), prefixOf(record), SEPARATOR, endWith(UNPARSED_MEMBER)]);
+}
+
+/** Where a value ends, and the members of an object, unless it has too many. */
+interface Outline {
+  readonly end: number;
+  readonly members?: readonly Member[] | undefined;
+}
+
+interface Member extends Outline {
+  readonly nameAt: number;
+  readonly valueAt: number;
+}
+
+const NO_OBJECT: Outline = { end: INVALID };
+/** Bounds the members that are kept in memory, of all levels together. */
+const OUTLINED_MAX = 50 * MEMBERS_MAX;
+
+/** Scans each byte once, however deep it is: a record can have 16 MiB. */
+function outlineObject(record: Uint8Array, start: number, levels: number, total = { members: 0 }): Outline {
+  const members: Member[] = [];
+  const end = scanItems(record, start, (valueAt, nameAt) => {
+    if (members.length > MEMBERS_MAX) return scanValue(record, valueAt);
+    const isOutlined = ++total.members < OUTLINED_MAX && levels > 1 && record[valueAt] === OPEN_OBJECT;
+    const value: Outline = isOutlined
+      ? outlineObject(record, valueAt, levels - 1, total)
+      : { end: scanValue(record, valueAt) };
+    members.push({ nameAt, valueAt, end: value.end, members: value.members });
+    return value.end;
+  });
+  return { end, members: members.length <= MEMBERS_MAX ? members : undefined };
 }
 
 /** Short members stay as they are, so that label rules still apply to them. */
 function truncateMembers(
   record: Uint8Array,
-  levels: number,
+  members: readonly Member[],
+  isNested: boolean,
   onLostFields: () => void,
-): Uint8Array[] | undefined {
-  let at = skipSpace(record, 0);
-  if (record[at] !== OPEN_OBJECT) return undefined;
-  const parts: Uint8Array[] = [];
-  for (let count = 0; count < MEMBERS_MAX; count++) {
-    const nameAt = skipSpace(record, at + 1);
-    const valueAt = scanName(record, nameAt);
-    const end = scanValue(record, valueAt);
-    if (end === INVALID) break;
+): Uint8Array[] {
+  function truncateValue({ valueAt, end, members: inner }: Member): Uint8Array {
     const value = record.subarray(valueAt, end);
-    parts.push(record.subarray(nameAt, valueAt), truncateValue(value, levels - 1, onLostFields), SEPARATOR);
-    at = skipSpace(record, end);
-    if (record[at] !== COMMA) return skipSpace(record, at + 1) === record.length ? parts : undefined;
+    if (value.length <= VALUE_BYTES_MAX) return value;
+    if (isNested && inner)
+      return concatAll([OPEN, ...truncateMembers(record, inner, true, onLostFields).slice(0, -1), CLOSE]);
+    if (value[0] === OPEN_OBJECT || value[0] === OPEN_ARRAY) onLostFields();
+    return prefixOf(value);
   }
-  return undefined;
-}
-
-function truncateValue(value: Uint8Array, levels: number, onLostFields: () => void): Uint8Array {
-  if (value.length <= VALUE_BYTES_MAX) return value;
-  const members = levels > 0 ? truncateMembers(value, levels, onLostFields) : undefined;
-  if (members) return concatAll([OPEN, ...members.slice(0, -1), CLOSE]);
-  if (value[0] === OPEN_OBJECT || value[0] === OPEN_ARRAY) onLostFields();
-  return prefixOf(value);
+  return members.flatMap((one) => [record.subarray(one.nameAt, one.valueAt), truncateValue(one), SEPARATOR]);
 }
 
 /** The first bytes as a JSON string. Invalid UTF-8 is replaced. */

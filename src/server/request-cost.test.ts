@@ -1,17 +1,21 @@
 // Requests that are small on arrival, but expand to much work.
-import { clientOf } from '../../testutils/fixtures/api-client.ts';
+import { administrators, clientOf } from '../../testutils/fixtures/api-client.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
+import { decodeJson, encodeHex } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { readAll } from '../ingest/http/append-bodies.ts';
+import { writeProtobuf } from '../ingest/otlp/protobuf.ts';
 import { countedLabels, countLabels } from '../state/request-labels.ts';
 import { randomSeed } from '../state/request.ts';
 
 let api: TestApi;
-beforeEach(async () => (api = await openTestApi({ storeEvents: true })));
+beforeEach(
+  async () => (api = await openTestApi({ storeEvents: true, api: { access: administrators('root') } })),
+);
 afterEach(() => api.close());
 
 const post = (url: string, body: object | string, headers = {}) =>
-  api.app.inject({ method: 'POST', url, body, headers });
+  api.app.inject({ method: 'POST', url, body, headers: { 'api-key': 'root', ...headers } });
 const NDJSON = { 'content-type': 'application/x-ndjson' };
 
 it('bounds the stored events that the conflicts of one request read', async () => {
@@ -37,6 +41,26 @@ it('counts the values of all lines of a bulk request together', async () => {
   });
 });
 
+it('rejects a request with too many distinct labels, which it counts for each tenant', async () => {
+  const labels = Array.from({ length: 15 }, (_, i) => `l${i}`);
+  const send = (tenants: number) =>
+    post('/events/bulk', {
+      events: Array.from({ length: 1_667 }, (_, i) => ({ event: 'a', labels, tenant: `t${i % tenants}` })),
+    });
+  expect([(await send(1_667)).statusCode, (await send(2)).statusCode]).toEqual([413, 201]);
+});
+
+it('cuts the long strings of an OTLP record before it escapes them', async () => {
+  const record = writeProtobuf({ 3: new Uint8Array(3_000_000), 12: 'login' });
+  const body = writeProtobuf({ 1: writeProtobuf({ 2: writeProtobuf({ 2: record }) }) });
+  await post('/v1/logs', Buffer.from(body), { 'content-type': 'application/x-protobuf' });
+  const [stored] = await api.node.reader.payloads([0]);
+  expect(decodeJson(stored!.payload)).toMatchObject({
+    eventName: 'login',
+    'qed:truncated': { bytes: record.length, sha256: encodeHex(nativeHash.digest(record)) },
+  });
+});
+
 describe('with rules that derive 240 labels from an event', () => {
   const rules = Array.from({ length: 15 }, (_, i) => ({ name: `r${i}`, pointer: '/list', type: 'value' }));
   const list = Array.from({ length: 16 }, (_, i) => i);
@@ -52,7 +76,7 @@ describe('with rules that derive 240 labels from an event', () => {
   });
 
   it('gives requests separate records if they have too many together', async () => {
-    const client = clientOf(api);
+    const client = clientOf(api, { apiKey: 'root' });
     const added = await Promise.all([client.addBulk(eventsOf(210)), client.addBulk(eventsOf(210))]);
     expect(added.map(({ signedSnapshot }) => signedSnapshot.snapshot.version)).toEqual([210, 420]);
   });

@@ -62,6 +62,8 @@ import { type EncodedBatch } from './batch.ts';
  * milliseconds.
  */
 const GROUP_EVENTS = 4_096;
+/** The same for events with many labels: about 16,000 labels. */
+const GROUP_HEADER_BYTES = 512 * 1024;
 
 /** One of several records that go into one write. */
 interface Step {
@@ -139,12 +141,14 @@ export async function openStateMachine(options: StateMachineOptions): Promise<St
     const steps: Step[] = [];
     last = [];
     const sizeBefore = balloon.size;
+    let headerBytes = 0;
     for (const record of next) {
-      if (balloon.size - sizeBefore >= GROUP_EVENTS) break;
+      if (balloon.size - sizeBefore >= GROUP_EVENTS || headerBytes >= GROUP_HEADER_BYTES) break;
       try {
         const step = takePrepared(record) ?? stepOf(record);
         if (step.commit) storage.atomically(step.commit);
         steps.push(step);
+        headerBytes += step.plan?.headers.bytes.length ?? 0;
       } catch (error) {
         // The record is tried again, alone, after those before it are written.
         if (steps.length > 0 && !storage.hasFailed()) break;

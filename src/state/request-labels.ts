@@ -1,12 +1,12 @@
-// Counts the labels of a request before it is proposed. Each costs every node an index update, and
-// a committed record must be applied whatever it costs.
+// Counts the labels of a request before it is proposed. Afterwards it is too late: every node must
+// apply a committed record, whatever it costs.
 //
 // Counting derives the labels. They are kept for the batch builder, so that the proposing node
 // scans each payload only once.
 import { type Hash } from '../crypto/hash.ts';
 import { candidateLabels, RULE_LABELS_MAX } from '../protocol/label-rules/derive.ts';
 import { LABEL_BYTES_MAX, labelDigest } from '../protocol/labels.ts';
-import { REQUEST_LABELS_MAX } from '../protocol/limits.ts';
+import { DISTINCT_LABELS_MAX, REQUEST_LABELS_MAX } from '../protocol/limits.ts';
 import { effectiveRules } from '../protocol/system-events/label-rules.ts';
 import { type LogView } from '../protocol/system-events/log-view.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
@@ -34,14 +34,15 @@ const derived = new WeakMap<Uint8Array, Derived>();
 
 /**
  * At least the number of labels that a client request gives, or that rules derive from it. A long
- * label counts once more for every 256 characters. Stops counting above REQUEST_LABELS_MAX, which
- * no single event reaches.
+ * label counts once more for every 256 characters. Infinity if there are more than
+ * REQUEST_LABELS_MAX, or than DISTINCT_LABELS_MAX distinct ones. No single event has that many.
  */
 export function countLabels(context: LabelContext, request: AppendRequest): number {
   const { view } = context;
   const { events, tenants, gateway } = request;
   let count = labelCountOf(request);
-  if (view.rules.size === 0) return count;
+  if (view.rules.size === 0)
+    return count > DISTINCT_LABELS_MAX && hasTooManyDistinct(request) ? Infinity : count;
   const length = entryCountOf(request);
   let { rules, digestOf } = rulesOf(context, tenants?.[0]);
   // Single appends are frequent, and even at this bound a record holds hundreds of them.
@@ -56,9 +57,10 @@ export function countLabels(context: LabelContext, request: AppendRequest): numb
     for (const name of names) count += weightOf(name);
     // A request that a node would accept must also be deliverable with a gateway's label.
     if (gateway) count -= 1;
-    if (count > REQUEST_LABELS_MAX) return count;
+    if (count > REQUEST_LABELS_MAX) return Infinity;
     candidates.push(names);
   }
+  if (count > DISTINCT_LABELS_MAX && hasTooManyDistinct(request, candidates)) return Infinity;
   if (isChecked(request)) derived.set(request.eventDigests, { view, tenants, gateway, candidates });
   return count;
 }
@@ -69,6 +71,21 @@ export function countedLabels(view: LogView, request: AppendRequest): Candidates
   const isValid =
     known?.view === view && known.tenants === request.tenants && known.gateway === request.gateway;
   return isValid ? known.candidates : undefined;
+}
+
+function hasTooManyDistinct(request: AppendRequest, candidates?: Candidates): boolean {
+  const byTenant = new Map<string | undefined, Set<string>>();
+  let distinct = 0;
+  for (let i = 0; i < entryCountOf(request) && distinct <= DISTINCT_LABELS_MAX; i++) {
+    const tenant = request.tenants?.[i];
+    const seen = byTenant.get(tenant) ?? new Set<string>();
+    byTenant.set(tenant, seen);
+    distinct -= seen.size;
+    for (const name of request.labels?.[i] ?? []) seen.add(name);
+    for (const name of candidates?.[i] ?? []) seen.add(name);
+    distinct += seen.size;
+  }
+  return distinct > DISTINCT_LABELS_MAX;
 }
 
 function rulesOf({ hash, view, tenantOf }: LabelContext, name: string | undefined) {

@@ -9,7 +9,7 @@ import { UNCHECKED, type ClientVerdict } from '../../../src/verify/checks.ts';
 import { type Client } from '../../../src/client/client.ts';
 import { tenantName } from '../../../src/client/session.ts';
 import { LABELS_MAX } from '../../../src/protocol/labels.ts';
-import { REQUEST_LABELS_MAX } from '../../../src/protocol/limits.ts';
+import { DISTINCT_LABELS_MAX } from '../../../src/protocol/limits.ts';
 import { hasCode, usage, type QedError } from '../../../src/base/errors.ts';
 import { type EventReader, type InputEvent } from './stream-input.ts';
 import { findChunk, readSize } from './find-chunk.ts';
@@ -173,7 +173,7 @@ async function readChunk(
   // A chunk that was sent before must be sent with the same events again.
   const isFull = (): boolean =>
     pending === null
-      ? events.length === chunkEvents || bytes >= CHUNK_BYTES_MAX || labels + LABELS_MAX > REQUEST_LABELS_MAX
+      ? events.length === chunkEvents || bytes >= CHUNK_BYTES_MAX || labels + LABELS_MAX > DISTINCT_LABELS_MAX
       : events.length === pending.events;
   let timer: NodeJS.Timeout | undefined;
   let flush: Promise<undefined> | undefined;

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { tenantFor } from '../../http/tenant-access.ts';
-import { sendJson, type App } from '../../http/create-server.ts';
+import { checkConnected, REAUTHORIZE_AFTER_MS, sendJson, type App } from '../../http/create-server.ts';
 import { DEFAULT_JSON_LIMITS, jsonBody } from '../../http/request-body.ts';
 import { decimal, systemEventResponse, tenant, TEXT_EXPECTED, version } from '../../http/schemas.ts';
 import { validate } from '../../http/validation.ts';
@@ -11,6 +11,7 @@ import { type Node, type ArchiveProgress } from '../../node/node.ts';
 import { withSnapshot } from '../../node/read/snapshot-signer.ts';
 import { ORIGIN_HEADER } from '../../protocol/origin-header.ts';
 import { nonceQuery, saltFor } from '../change-nonce.ts';
+import { createTurns } from '../../ingest/http/turns.ts';
 import { eraseEvents } from './service.ts';
 import { pollUntil } from '../../base/sleep.ts';
 
@@ -63,6 +64,7 @@ const archiveQuery = z.strictObject({
 });
 
 export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }: ArchiveProgress): void {
+  const turns = createTurns();
   let isClosing = false;
   app.addHook('preClose', (done) => {
     isClosing = true;
@@ -138,11 +140,12 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
         });
       // Erasures are permanent events, so a bound key could otherwise grow the log at any rate.
       if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
-      const { version, ignored } = await eraseEvents(
-        node,
-        { ...erasure, salt: saltFor(request) },
-        request.credential.name,
-      );
+      // An erasure reads up to 10,000 scattered headers before it is proposed.
+      const { version, ignored } = await turns.exclusive(request, async () => {
+        checkConnected(reply);
+        if (reply.elapsedTime >= REAUTHORIZE_AFTER_MS) await request.reauthorize();
+        return eraseEvents(node, { ...erasure, salt: saltFor(request) }, request.credential.name);
+      });
       const signed = node.reader.signed(version);
       const archive = await waitForArchive(since, version, wait);
       return sendJson(reply.code(201), withSnapshot({ version, ...archive, ignored }, signed));

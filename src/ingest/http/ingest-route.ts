@@ -7,6 +7,7 @@ import { nativeHash } from '../../crypto/hash-node.ts';
 import { errorBody, JSON_TYPE, NDJSON, sendJson, type App } from '../../http/create-server.ts';
 import { octets } from '../../http/schemas.ts';
 import { validate } from '../../http/validation.ts';
+import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 import { RECORD_FORMATS, splitRecords, type RecordFormat } from '../split.ts';
 import { truncateRecord } from '../truncate.ts';
 import {
@@ -54,11 +55,18 @@ export function ingestRoute(app: App, add: AddPart): void {
     { config: { scope: 'append' }, bodyLimit: SHIPPED_BYTES_MAX, schema },
     async (request) => {
       const { body, format } = parseRequest(request);
-      const decode = () =>
-        splitRecords(body, format, RECORDS_MAX, 0, (record) => truncateRecord(record, nativeHash));
+      const decode = () => eventsOf(body, format);
       return { accepted: await append(request, { body, format, decode }) };
     },
   );
+}
+
+/** Splitting and truncating each scan the bytes, so they are separate steps. */
+function* eventsOf(body: Uint8Array, format: RecordFormat): Generator<Uint8Array | undefined> {
+  const records = splitRecords(body, format, RECORDS_MAX, 0, (oversized) => oversized);
+  yield;
+  for (const record of records)
+    yield record.length > EVENT_BYTES_MAX ? truncateRecord(record, nativeHash) : record;
 }
 
 function parseRequest(request: FastifyRequest) {

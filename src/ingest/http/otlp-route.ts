@@ -75,11 +75,11 @@ async function addExport(
       groups.push(group);
       yield;
     }
-    for (const { event, error } of readEvents(groups)) {
+    for (const { event, error, cutFrom } of readEvents(groups)) {
       if (error !== undefined) warning ??= `a log record was logged as qed:invalid: ${error}`;
-      const isOversized = Buffer.byteLength(event) > EVENT_BYTES_MAX;
+      const isOversized = cutFrom !== undefined || Buffer.byteLength(event) > EVENT_BYTES_MAX;
       if (isOversized) warning ??= `a log record was truncated: the limit is ${EVENT_BYTES_MAX} bytes`;
-      yield isOversized ? truncateRecord(Buffer.from(event), nativeHash) : event;
+      yield isOversized ? truncateRecord(Buffer.from(event), nativeHash, cutFrom) : event;
     }
   }
 

@@ -18,6 +18,8 @@ declare module 'fastify' {
 export interface Turns {
   /** Runs a synchronous step: at once if this turn of the event loop has time left. */
   readonly step: <Result>(request: Sender, step: () => Result) => Promise<Result>;
+  /** The first step of a request. It does not queue behind the later steps of others. */
+  readonly start: (request: Sender, step: () => void) => Promise<void>;
   /** Runs a task that holds much memory, after the earlier tasks of its queue have ended. */
   readonly exclusive: <Result>(request: Sender, task: () => Promise<Result>) => Promise<Result>;
 }
@@ -33,7 +35,7 @@ const STEP_BYTES_MIN = 2 * 1024;
 
 const lengthOf = ({ body }: Sender): number => (body instanceof Uint8Array ? body.length : 0);
 
-/** Each tenant or unbound key has two queues, so that its small requests pass its large ones. */
+/** Each tenant or unbound key has queues by size, so that small requests pass large ones. */
 function queueOf(request: Sender): string {
   return `${lengthOf(request) <= SMALL_BODY_BYTES ? 'small' : 'large'} ${ownerOf(request.credential) ?? ''}`;
 }
@@ -72,16 +74,19 @@ export function createTurns(clock: Clock = nodeClock): Turns {
     runSteps();
   }
 
+  function enqueue<Result>(name: string, step: () => Result): Promise<Result> {
+    return new Promise((resolve) => {
+      const queue = queues.get(name) ?? [];
+      // The inner promise turns an exception into a rejection.
+      queue.push(() => resolve(new Promise((done) => done(step()))));
+      queues.set(name, queue);
+      runSteps();
+    });
+  }
+
   return {
-    step: (request, step) =>
-      new Promise((resolve) => {
-        const name = queueOf(request);
-        const queue = queues.get(name) ?? [];
-        // The inner promise turns an exception into a rejection.
-        queue.push(() => resolve(new Promise((done) => done(step()))));
-        queues.set(name, queue);
-        runSteps();
-      }),
+    step: (request, step) => enqueue(queueOf(request), step),
+    start: (request, step) => enqueue(`new ${queueOf(request)}`, step),
     exclusive(request, task) {
       const name = queueOf(request);
       const queue = tasks.get(name) ?? { mutex: new Mutex(), count: 0 };
@@ -98,7 +103,7 @@ export function takeTurns(app: App): void {
   app.decorate('turns', turns);
   function awaitTurn(request: FastifyRequest, _reply: FastifyReply, done: () => void): void {
     if (lengthOf(request) < STEP_BYTES_MIN) done();
-    else void turns.step(request, done);
+    else void turns.start(request, done);
   }
   app.addHook('onRoute', (route) => {
     if (route.config?.scope === 'append') route.preHandler = [route.preHandler ?? [], awaitTurn].flat();

@@ -7,15 +7,28 @@
 //
 // Protobuf and JSON encodings of a record produce the same event.
 import { canonicalJson } from '../../crypto/canonical.ts';
-import { decodeUtf8, encodeBase64 } from '../../crypto/encoding.ts';
+import { decodeUtf8, encodeBase64, encodeUtf8 } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
+import { isObject } from '../../base/json.ts';
 import { UNPARSED_MEMBER } from '../../protocol/label-rules/derive.ts';
+import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
+import { VALUE_BYTES_MAX } from '../truncate.ts';
 import { RequestBudget } from '../request-budget.ts';
 import { JsonText } from './json-text.ts';
 import { type Message, type ReadMessage } from './messages.ts';
 
 /** What each record counts as repeated bytes, in addition to its resource and scope. */
 const RECORD_BYTES_MIN = 64;
+/** No more text of one message is serialized, because escaping can make it six times as long. */
+const TEXT_MAX = 2 * EVENT_BYTES_MAX;
+
+interface LogEvent {
+  readonly event: string;
+  /** Why the record, its resource or its scope is logged as invalid. */
+  readonly error?: string;
+  /** The record as it was sent, if strings were cut. The event must then be marked as truncated. */
+  readonly cutFrom?: Uint8Array;
+}
 
 /** Records of one resource and scope, not yet read. */
 interface Group {
@@ -70,6 +83,7 @@ export function* openExport(read: ReadMessage, input: unknown): Generator<Group>
 /** Accepts invalid input, because a collector sends the records of many applications together. */
 function readOrigin(read: ReadMessage, name: 'Resource' | 'Scope', input: unknown, url: unknown): Origin {
   try {
+    if (lengthOf(input) + lengthOf(url) > TEXT_MAX) throw tooLong();
     const schemaUrl = url instanceof Uint8Array ? decodeUtf8(url) : (url ?? '');
     if (typeof schemaUrl !== 'string') throw new QedError('bad-request', 'schemaUrl: expected a string');
     const json = plainMessage({ ...(input === undefined ? {} : read(name, input)), schemaUrl });
@@ -89,12 +103,12 @@ function readOrigin(read: ReadMessage, name: 'Resource' | 'Scope', input: unknow
  * Yields an event for each record, even an invalid one: an attacker may control its values, and
  * exporters never resend a rejected record.
  */
-export function* readEvents(groups: Iterable<Group>): Generator<{ event: string; error?: string }> {
+export function* readEvents(groups: Iterable<Group>): Generator<LogEvent> {
   for (const group of groups) {
     const originError = group.resource.error ?? group.scope.error;
     for (const record of group.records) {
       try {
-        yield { event: eventOf(group, record), ...(originError === undefined ? {} : { error: originError }) };
+        yield { ...eventOf(group, record), ...(originError === undefined ? {} : { error: originError }) };
       } catch (error) {
         const invalid = describeInvalid(error, record);
         yield {
@@ -112,16 +126,58 @@ function describeInvalid(error: unknown, input: unknown): Json & { readonly erro
   return { error: error.message.replaceAll(/\p{Cs}/gu, '\ufffd'), ...encodingOf(input) };
 }
 
-function encodingOf(record: unknown): Json {
-  if (record === undefined) return {};
-  if (record instanceof Uint8Array) return { protobuf: encodeBase64(record) };
-  return { json: record instanceof JsonText ? decodeUtf8(record.bytes) : JSON.stringify(record) };
+function encodingOf(input: unknown): Json {
+  if (input === undefined) return {};
+  const bytes = bytesOf(input);
+  const kept = bytes.length > TEXT_MAX ? bytes.subarray(0, VALUE_BYTES_MAX) : bytes;
+  return {
+    ...(input instanceof Uint8Array
+      ? { protobuf: encodeBase64(kept) }
+      : { json: new TextDecoder().decode(kept) }),
+    ...(kept === bytes ? {} : { omittedBytes: bytes.length - kept.length }),
+  };
 }
 
-function eventOf(group: Group, record: unknown): string {
-  const { body, ...fields } = group.read('LogRecord', record);
-  return withOrigin({ ...plainMessage(fields), ...(body ? { body: plainValue(body) } : {}) }, group);
+/** A message as it was sent. */
+function bytesOf(input: unknown): Uint8Array {
+  if (input instanceof JsonText) return input.bytes;
+  return input instanceof Uint8Array ? input : encodeUtf8(JSON.stringify(input));
 }
+
+function lengthOf(input: unknown): number {
+  if (input instanceof JsonText) return input.bytes.length;
+  return input instanceof Uint8Array || typeof input === 'string' ? input.length : 0;
+}
+
+function eventOf(group: Group, record: unknown): LogEvent {
+  const json = plainMessage(group.read('LogRecord', record));
+  const cut = lengthOf(record) > TEXT_MAX ? cutStrings(json) : undefined;
+  return cut
+    ? { event: withOrigin(cut, group), cutFrom: bytesOf(record) }
+    : { event: withOrigin(json, group) };
+}
+
+/** Keeps as much of each string as truncation will. Undefined if the text is short enough. */
+function cutStrings(json: Json): Json | undefined {
+  let [kept, removed] = [0, 0];
+  function cut(value: unknown): unknown {
+    if (Array.isArray(value)) return value.map(cut);
+    if (isObject(value)) {
+      for (const name in value) kept += name.length;
+      return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, cut(item)]));
+    }
+    if (typeof value !== 'string') return value;
+    const start = value.length > VALUE_BYTES_MAX ? value.slice(0, VALUE_BYTES_MAX).toWellFormed() : value;
+    kept += start.length;
+    removed += value.length - start.length;
+    return start;
+  }
+  const result = cut(json) as Json;
+  if (kept > TEXT_MAX) throw tooLong();
+  return kept + removed > TEXT_MAX ? result : undefined;
+}
+
+const tooLong = (): QedError => new QedError('body-too-large', `it has more than ${TEXT_MAX} bytes`);
 
 function withOrigin(fields: Json, { resource, scope }: Group): string {
   return canonicalJson({
@@ -134,20 +190,20 @@ function withOrigin(fields: Json, { resource, scope }: Group): string {
 }
 
 /**
- * Converts attributes to an object. Omits zero and empty fields, which protobuf cannot distinguish
- * from absent ones.
+ * Converts attributes and the body to plain values. Omits zero and empty fields, which protobuf
+ * cannot distinguish from absent ones.
  */
-function plainMessage({
-  attributes = [],
-  ...fields
-}: Json & { readonly attributes?: readonly Message<'KeyValue'>[] | undefined }): Json {
-  const present = Object.entries(fields).filter(([, value]) => {
-    return value !== undefined && value !== '' && value !== 0 && value !== '0';
-  });
-  return {
-    ...Object.fromEntries(present),
-    ...(attributes.length === 0 ? {} : { attributes: plainMap(attributes) }),
-  };
+function plainMessage(message: Json & Pick<Message<'LogRecord'>, 'attributes' | 'body'>): Json {
+  const { attributes = [], body } = message;
+  const plain: Record<string, unknown> = {};
+  for (const name in message) {
+    const value = message[name];
+    if (name !== 'attributes' && value !== undefined && value !== '' && value !== 0 && value !== '0')
+      plain[name] = value;
+  }
+  if (attributes.length > 0) plain['attributes'] = plainMap(attributes);
+  if (body) plain['body'] = plainValue(body);
+  return plain;
 }
 
 function plainMap(pairs: readonly Message<'KeyValue'>[]): Json {

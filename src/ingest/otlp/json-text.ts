@@ -2,10 +2,11 @@
 // of a request stay encoded until each is read, because parsing a whole body at once can take
 // seconds and twenty times its size. Unlike JSON.parse alone, this keeps all digits of an integer.
 import { QedError } from '../../base/errors.ts';
+import { stringEnd } from '../../base/json.ts';
 import { countKeys } from '../../crypto/canonical.ts';
 import { decodeUtf8 } from '../../crypto/encoding.ts';
 import { INVALID, scanUnquoted, skipSpace } from '../../protocol/label-rules/scanner.ts';
-import { COMMA, OPEN_ARRAY, OPEN_OBJECT, QUOTE, scanItems, scanString, scanValue } from '../json-extent.ts';
+import { COMMA, OPEN_ARRAY, OPEN_OBJECT, QUOTE, scanItems, scanValue } from '../json-extent.ts';
 import { readJson } from './json.ts';
 import { countValue, type Message, type MessageName, type ValueCount } from './messages.ts';
 
@@ -83,7 +84,7 @@ function parseExactly(bytes: Uint8Array, count: ValueCount): unknown {
   let [text, copied, keys] = ['', 0, 0];
   for (let at = 0; at < bytes.length;) {
     const byte = bytes[at]!;
-    if (byte === QUOTE) at = checked(scanString(bytes, at));
+    if (byte === QUOTE) at = stringEnd(bytes, at + 1) + 1;
     else if (byte === MINUS || (byte >= ZERO && byte <= ZERO + 9)) {
       const end = checked(scanUnquoted(bytes, at));
       // The shortest large integer is 1e16.
@@ -96,7 +97,7 @@ function parseExactly(bytes: Uint8Array, count: ValueCount): unknown {
       at += 1;
     }
   }
-  const json: unknown = JSON.parse(text + textOf(copied));
+  const json: unknown = JSON.parse(copied === 0 ? decodeUtf8(bytes)! : text + textOf(copied));
   if (keys !== countKeys(json)) throw duplicateKey();
   return json;
 }

@@ -14,20 +14,18 @@ import {
 } from './messages.ts';
 
 const DOUBLE_WORDS = ['NaN', 'Infinity', '-Infinity'];
-/** Ignoring these as unknown fields would acknowledge records without logging them. */
-const ORIGINAL_NAMES = new Map(
-  Object.values<Fields>(MESSAGES)
-    .flatMap((fields) => Object.keys(fields))
-    .map((name) => [name, name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)]),
-);
-const KNOWN_NAMES = new Map(
-  Object.entries<Fields>(MESSAGES).map(([message, fields]) => [
-    message,
-    new Set(Object.keys(fields).flatMap((name) => [name, ORIGINAL_NAMES.get(name)])),
-  ]),
-);
+/**
+ * The fields of each message, by both spellings. Ignoring the original names as unknown fields
+ * would acknowledge records without logging them.
+ */
 const FIELDS = new Map(
-  Object.entries<Fields>(MESSAGES).map(([message, fields]) => [message, Object.entries(fields)]),
+  Object.entries<Fields>(MESSAGES).map(([message, fields]) => {
+    const spellings = Object.entries(fields).flatMap(([name, [, kind]]) => {
+      const original = name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+      return [name, original].map((spelling) => [spelling, { name, kind }] as const);
+    });
+    return [message, new Map(spellings)];
+  }),
 );
 
 export function readJson<Name extends MessageName>(name: Name, input: unknown): Message<Name> {
@@ -43,20 +41,24 @@ function readFields(
   if (depth > DEPTH_MAX) throw typeError(where, `at most ${DEPTH_MAX} levels of nesting`);
   if (!isObject(input)) throw typeError(where, 'an object');
   const read: Record<string, unknown> = {};
-  for (const [name, [, kind]] of FIELDS.get(message)!) {
-    const original: unknown = Reflect.get(input, ORIGINAL_NAMES.get(name)!);
-    const value: unknown = Reflect.get(input, name) ?? original;
-    if (value === undefined || value === null) continue;
+  const fields = FIELDS.get(message)!;
+  let hasUnknownFields = false;
+  for (const spelling in input) {
+    const field = fields.get(spelling);
+    const value = input[spelling];
+    hasUnknownFields ||= !field;
+    if (!field || value === undefined || value === null) continue;
+    const { name, kind } = field;
     const path = `${where}.${name}`;
-    if (value !== (original ?? value)) throw typeError(path, 'only one spelling of this field');
+    if (spelling !== name && value !== (input[name] ?? value))
+      throw typeError(path, 'only one spelling of this field');
     if (typeof kind === 'string') read[name] = readValue(kind, value, path, depth);
     else if (Array.isArray(value))
       read[name] = value.map((item, at) => readValue(kind[0], item, `${path}[${at}]`, depth));
     else throw typeError(path, 'a list');
   }
-  const missing = missingContent(message, read);
-  if (missing !== undefined && Object.keys(input).some((name) => !KNOWN_NAMES.get(message)!.has(name)))
-    throw typeError(where, missing);
+  const missing = hasUnknownFields ? missingContent(message, read) : undefined;
+  if (missing !== undefined) throw typeError(where, missing);
   return read;
 }
 

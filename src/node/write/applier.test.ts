@@ -199,3 +199,21 @@ it('rejects waiting readers on abort or close', async () => {
   expect(await other).toBe('store-closed');
   expect(applier.failure).toBeUndefined();
 });
+
+it('lets other work run between the slow groups of a backlog', async () => {
+  const { clock, engine, state, steps, submit, open } = openBench(1);
+  submit(1, 1, 1, 1, 1, 1);
+  await clock.run();
+  const position = engine.status().committed;
+  const applier = await settle(
+    clock,
+    open({
+      // Each group seems to take 100 ms.
+      clock: { ...clock, now: () => clock.now() + 100 * steps.length },
+      onApplied: () => clock.soon(() => steps.push('other')),
+    }),
+  );
+  await clock.run(() => state.position === position);
+  expect(steps.slice(0, 3).map((step) => step.split(' ')[0])).toEqual(['apply', 'other', 'apply']);
+  await settle(clock, applier.close());
+});

@@ -75,6 +75,8 @@ const WRITE_MS = 500;
 const RETRY_MS = 1_000;
 /** The pause of a follower between groups, by which its stale reads may lag. */
 export const GROUP_DELAY_MS = 40;
+/** How long a backlog is applied before other work runs. */
+const YIELD_AFTER_MS = 50;
 /** A larger group gains nothing from waiting for more. */
 const GROUP_BYTES = 64 * 1024;
 /**
@@ -138,7 +140,12 @@ export async function openApplier(options: ApplierOptions): Promise<Applier> {
   }
 
   async function apply(records: readonly CommittedRecord[], upTo: number): Promise<void> {
-    for (let at = 0; at < records.length;) {
+    for (let at = 0, yieldedAt = clock.now(); at < records.length;) {
+      // A backlog must not delay heartbeats and acknowledgements until all of it is applied.
+      if (clock.now() - yieldedAt >= YIELD_AFTER_MS) {
+        await new Promise<void>((resolve) => clock.soon(resolve));
+        yieldedAt = clock.now();
+      }
       const end = at + (await state.applyAll(at === 0 ? records : records.slice(at)));
       unsyncedRecords += end - at;
       for (; at < end; at += 1) unsyncedBytes += records[at]!.payload.length;

@@ -17,7 +17,7 @@ import { dueAt, initialRetryState, afterRejected, afterAccepted, type RetryState
 import { type QueueLimits, type Weight, RequestQueue, shiftWhile } from './request-queue.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { labelCountOf } from '../../state/request-codec.ts';
-import { REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
+import { REQUEST_LABELS_MAX, DISTINCT_LABELS_MAX } from '../../protocol/limits.ts';
 
 export type AddRequest = AppendRequest;
 
@@ -57,7 +57,7 @@ export interface ProposerOptions {
   readonly limits: ProposerLimits;
   /** Resolves when these requests may be logged. Rejects with the error for their callers. */
   readonly admit?: ((requests: readonly AddRequest[]) => Promise<void>) | undefined;
-  /** The labels that applying a client request will index. Default: its given labels. */
+  /** The labels of a client request, or Infinity to reject it. Default: its given labels. */
   readonly countLabels?: ((request: AddRequest) => number) | undefined;
   readonly makeRecord: (requests: readonly AddRequest[]) => ProposedRecord;
   /**
@@ -345,14 +345,14 @@ function rejectAll(waiters: readonly Waiter[], makeError: () => unknown): void {
   for (const { reject } of waiters) reject(error);
 }
 
-function hasTooManyLabels({ request, labels = 0 }: Waiter): boolean {
-  return request.kind === undefined && labels > REQUEST_LABELS_MAX;
+function hasTooManyLabels({ request, labels }: Waiter): boolean {
+  return request.kind === undefined && labels === Infinity;
 }
 
 function tooManyLabels(): QedError {
   return new QedError(
     'batch-too-large',
-    `the request has more than ${REQUEST_LABELS_MAX} labels, including those that label rules derive`,
+    `the request has more than ${REQUEST_LABELS_MAX} labels or ${DISTINCT_LABELS_MAX} distinct ones, including those that label rules derive`,
     { hint: 'Send fewer events at once.' },
   );
 }

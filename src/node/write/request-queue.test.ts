@@ -84,7 +84,7 @@ it('matches a reference list', () => {
 
 it('ends a record at the label limit, and isolates a request with unbounded labels', () => {
   const queue = new RequestQueue<Weight & { labels: number }>({ eventsMax: 100, bytesMax: 100 });
-  for (const labels of [50_000, 50_000, 1, Infinity, Infinity, 0, 0])
+  for (const labels of [12_500, 12_500, 1, Infinity, Infinity, 0, 0])
     queue.offer({ events: 1, bytes: 1, labels });
   expect(Array.from({ length: 5 }, () => queue.takeRecord(({ labels }) => labels).length)).toEqual([
     2, 1, 1, 1, 2,

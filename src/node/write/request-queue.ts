@@ -3,7 +3,7 @@
 // Records of small requests alternate with records of bulk requests, so a small append waits for
 // at most one bulk record. Within each size, writers take turns, and each keeps its order.
 import { RECORD_BYTES_MAX, RECORD_HEADER_BYTES } from '../../state/record.ts';
-import { BATCH_EVENTS_MAX, REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
+import { BATCH_EVENTS_MAX, DISTINCT_LABELS_MAX } from '../../protocol/limits.ts';
 
 export interface Weight {
   readonly events: number;
@@ -111,9 +111,9 @@ export class RequestQueue<Item extends Weight> {
       const isFirst = next === candidates[0];
       events += next.item.events;
       bytes += next.item.bytes;
-      if (!isFirst && (labels > REQUEST_LABELS_MAX || !fits(events, bytes, this.#recordLimits))) break;
+      if (!isFirst && (labels > DISTINCT_LABELS_MAX || !fits(events, bytes, this.#recordLimits))) break;
       labels += labelsOf(next.item);
-      if (!isFirst && labels > REQUEST_LABELS_MAX) break;
+      if (!isFirst && labels > DISTINCT_LABELS_MAX) break;
       next.isTaken = true;
       size.round = next.round;
     }

@@ -163,7 +163,7 @@ const IS_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
 );
 
 /** Most of an event is strings, so this loop is minimal. */
-function skipPlain(bytes: Uint8Array, start: number): number {
+export function skipPlain(bytes: Uint8Array, start: number): number {
   const { length } = bytes;
   let at = start;
   while (at < length && IS_PLAIN[bytes[at]!] === 1) at++;
