@@ -9,7 +9,7 @@ import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { QedError } from '../base/errors.ts';
 import { type ClusterEngine, type NodeHooks } from '../consensus/cluster-engine.ts';
 import { type StateMachine } from '../state/state-machine.ts';
-import { countLabels } from '../state/request-labels.ts';
+import { countLabels } from '../state/chains/request-labels.ts';
 import { pooledRandom } from '../state/request.ts';
 import { createArchiveFloor } from './archive/archive-floor.ts';
 import { catchUpRoutes } from './catch-up/catch-up-server.ts';

@@ -5,7 +5,7 @@ import { decodeJson, encodeHex } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { readAll } from '../ingest/http/append-bodies.ts';
 import { writeProtobuf } from '../ingest/otlp/protobuf.ts';
-import { countedLabels, countLabels } from '../state/request-labels.ts';
+import { countedLabels, countLabels } from '../state/chains/request-labels.ts';
 import { randomSeed } from '../state/request.ts';
 
 let api: TestApi;

@@ -30,7 +30,7 @@ import { formatWriter } from '../protocol/writer-identity.ts';
 import { type NewPayload } from '../storage/segments/types.ts';
 import { type HeaderRun } from './chains/label-index.ts';
 import { entryCountOf } from './request-codec.ts';
-import { countedLabels } from './request-labels.ts';
+import { countedLabels } from './chains/request-labels.ts';
 import { type AppendRequest } from './request.ts';
 import { addRun, type WriterRun } from './table.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';

@@ -3,16 +3,16 @@
 //
 // Counting derives the labels. They are kept for the batch builder, so that the proposing node
 // scans each payload only once.
-import { type Hash } from '../crypto/hash.ts';
-import { candidateLabels, RULE_LABELS_MAX } from '../protocol/label-rules/derive.ts';
-import { LABEL_BYTES_MAX, labelDigest } from '../protocol/labels.ts';
-import { DISTINCT_LABELS_MAX, REQUEST_LABELS_MAX } from '../protocol/limits.ts';
-import { effectiveRules } from '../protocol/system-events/label-rules.ts';
-import { type LogView } from '../protocol/system-events/log-view.ts';
-import { type TenantOf } from '../protocol/tenant-cache.ts';
-import { tenantIdOf } from '../protocol/tenant.ts';
-import { entryCountOf, labelCountOf } from './request-codec.ts';
-import { isChecked, type AppendRequest } from './request.ts';
+import { type Hash } from '../../crypto/hash.ts';
+import { candidateLabels, RULE_LABELS_MAX } from '../../protocol/label-rules/derive.ts';
+import { LABEL_BYTES_MAX, labelDigest } from '../../protocol/labels.ts';
+import { DISTINCT_LABELS_MAX, REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
+import { effectiveRules } from '../../protocol/system-events/label-rules.ts';
+import { type LogView } from '../../protocol/system-events/log-view.ts';
+import { type TenantOf } from '../../protocol/tenant-cache.ts';
+import { tenantIdOf } from '../../protocol/tenant.ts';
+import { entryCountOf, labelCountOf } from '../request-codec.ts';
+import { isChecked, type AppendRequest } from '../request.ts';
 
 interface LabelContext {
   readonly hash: Hash;
