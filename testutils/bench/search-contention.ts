@@ -58,6 +58,7 @@ export async function measureFairness(processes: Processes, directory: string): 
     // No word filter applies to a pattern, and every match has a value of its own.
     const question = { q: '*a*1*z* OR *0*f*', by: 'eventID', buckets: '60' };
     const query = async () => heavyRuns.push(await elapsed(() => ask(qed, question, heavy.token)));
+    await ask(qed, question, heavy.token);
     await timePages();
     const idle = await timePages();
     const busy = await beside(

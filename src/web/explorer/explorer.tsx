@@ -3,22 +3,17 @@ import { type ComponentChildren } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { QedError } from '../../base/errors.ts';
 import { FailureListener, needsKey } from '../console/components.tsx';
-import { useCounter, useHead } from '../console/hooks.tsx';
+import { useCounter, useHead, type LogHeadState } from '../console/hooks.tsx';
 import { useFields } from './fields/use-fields.tsx';
 import { ExportMenu } from './export/export-menu.tsx';
-import { Histogram } from './histogram/histogram.tsx';
 import { TenantMenu, TimeMenu } from './menus.tsx';
 import { type View } from './query.ts';
 import { InvalidQuery, SearchBar } from './search-bar.tsx';
 import { notesOfResults, summarize } from './summary.ts';
-import { Table } from './table.tsx';
+import { ResultsArea } from './results-area.tsx';
 import { useSearchRun } from './use-search-run.tsx';
 import { VerdictLine } from './verdict-line.tsx';
-import { FieldList } from './fields/field-list.tsx';
-import { NoMatches } from './no-matches.tsx';
 import { readQuery } from './query-text.ts';
-import { ScanProgress } from './scan-progress.tsx';
-import { DetailPanel } from './detail/detail-panel.tsx';
 import { ExplorerContext, type ExplorerState } from './context.tsx';
 import { type Findings, type LogConnection } from '../console/connect.tsx';
 import { type Info } from '../../client/responses.ts';
@@ -46,6 +41,17 @@ interface ExplorerProps {
   readonly renderDenied: (error: QedError) => ComponentChildren;
 }
 
+/** A failed verification in any part of the page stays until the user starts again. */
+function useErrors({ evidence }: Findings, searchError: QedError | undefined, head: LogHeadState) {
+  const [earlier, setFailure] = useState<QedError>();
+  const errors = [evidence && CONTRADICTION, earlier, searchError, head.error];
+  const failure = errors.find((one) => one?.kind === 'verification');
+  useEffect(() => setFailure((before) => before ?? failure), [failure]);
+  const error =
+    failure ?? errors.find(needsKey) ?? searchError ?? head.error ?? (head.isEmpty ? EMPTY : undefined);
+  return { failure, error, setFailure };
+}
+
 export function Explorer(props: ExplorerProps) {
   const { log, view, onNavigate, canSwitchTenant, fixedFilter } = props;
   const head = useHead(log.client, log.info?.version === null);
@@ -57,25 +63,14 @@ export function Explorer(props: ExplorerProps) {
   );
   const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
   const run = useSearchRun(log.runJob, query, problem ? undefined : head.newest, isLive);
-  // A failed verification in any part of the page stays until the user starts again.
-  const [earlier, setFailure] = useState<QedError>();
-  const errors = [props.findings.evidence && CONTRADICTION, earlier, run.error, head.error];
-  const failure = errors.find((one) => one?.kind === 'verification');
-  useEffect(() => setFailure((before) => before ?? failure), [failure]);
-  const error =
-    failure ?? errors.find(needsKey) ?? run.error ?? head.error ?? (head.isEmpty ? EMPTY : undefined);
+  const { failure, error, setFailure } = useErrors(props.findings, run.error, head);
   const summary = summarize(query, run.results, error, view.utc, Date.now());
   // After a failure, no earlier response is displayed either.
   const results = summary.status === 'failed' || needsKey(error) ? undefined : run.results;
-  const notes = results && !error ? notesOfResults(query, results) : [];
-  const columns = view.columns ?? run.columns ?? [];
   const askNode: ExplorerState['askNode'] = run.hasNodeAnswer
     ? (request, signal) => log.runJob('readStats', request, { signal })
     : undefined;
   const fields = useFields(query, results, run.scan.kind === 'quick' ? undefined : askNode, attempt);
-  const hasRows = results !== undefined && results.rows.length > 0;
-  const isEmpty = results !== undefined && !hasRows && (results.quick !== undefined || !results.scan.next);
-  const isUnfinished = run.scan.state !== 'done' && !error;
 
   const state: ExplorerState = {
     ...view,
@@ -88,7 +83,7 @@ export function Explorer(props: ExplorerProps) {
     },
     askNode,
     query,
-    columns,
+    columns: view.columns ?? run.columns ?? [],
     highlight,
     canFilter: fixedFilter === undefined,
     navigate: (change) => onNavigate({ ...view, ...change }),
@@ -120,7 +115,7 @@ export function Explorer(props: ExplorerProps) {
           <VerdictLine
             summary={summary}
             verdict={results?.verdict}
-            notes={notes}
+            notes={results && !error ? notesOfResults(query, results) : []}
             remark={error ? undefined : run.remark}
             rules={error ? [] : (results?.rules ?? [])}
             error={error}
@@ -128,57 +123,42 @@ export function Explorer(props: ExplorerProps) {
             {head.newest && props.renderBasis(head.newest)}
           </VerdictLine>
           <div class="actions">
-            <button type="button" aria-pressed={isLive} onClick={() => setLive(!isLive)}>
-              Live
-            </button>
+            <Toggle name="Live" isOn={isLive} onChange={setLive} />
             <button type="button" onClick={refresh}>
               Refresh
             </button>
-            <button type="button" aria-pressed={showsFields} onClick={() => setShowsFields(!showsFields)}>
-              Fields
-            </button>
+            <Toggle name="Fields" isOn={showsFields} onChange={setShowsFields} />
             {!failure && <ExportMenu key={JSON.stringify(query)} />}
           </div>
         </div>
       )}
-      {isUnfinished && !problem && <ScanProgress run={run} />}
-      {hasRows && results.times.buckets.length > 0 && <Histogram results={results} />}
-      <div class="results">
-        {isUnfinished && !problem && !hasRows && !isEmpty && <div class="panel rows" />}
-        {failure && (
-          <div class="panel rows nothing">
-            <h2>Do not trust this result</h2>
-            <p>
-              The log, or something between it and this browser, sent a response that contradicts the signed
-              log. No rows are shown. Report this to the operator and to your auditor.
-            </p>
-          </div>
-        )}
-        {isEmpty && <NoMatches results={results} />}
-        {hasRows && showsFields && fields.length + columns.length > 0 && (
-          <FieldList results={results} fields={fields} />
-        )}
-        {hasRows && (
-          <Table
-            key={query}
-            results={results}
-            onEdge={(move) => head.newest && void run.move(move, head.newest.snapshot)}
-          />
-        )}
-        {results && view.event !== undefined && (
-          <DetailPanel
-            key={view.event}
-            version={view.event}
-            rows={results.rows}
-            link={props.linkTo?.(view)}
-          />
-        )}
-      </div>
+      <ResultsArea
+        results={results}
+        unfinished={run.scan.state === 'done' || error || problem ? undefined : run}
+        hasFailed={failure !== undefined}
+        fields={showsFields ? fields : undefined}
+        link={props.linkTo?.(view)}
+        onEdge={(move) => head.newest && void run.move(move, head.newest.snapshot)}
+      />
     </div>
   );
   return (
     <FailureListener.Provider value={setFailure}>
       <ExplorerContext.Provider value={state}>{page}</ExplorerContext.Provider>
     </FailureListener.Provider>
+  );
+}
+
+interface ToggleProps {
+  readonly name: string;
+  readonly isOn: boolean;
+  readonly onChange: (isOn: boolean) => void;
+}
+
+function Toggle({ name, isOn, onChange }: ToggleProps) {
+  return (
+    <button type="button" aria-pressed={isOn} onClick={() => onChange(!isOn)}>
+      {name}
+    </button>
   );
 }

@@ -8,6 +8,7 @@ import {
   type SearchOptions,
 } from '../../client/search/api.ts';
 import { EMPTY_TALLY } from '../../search/notes/note.ts';
+import { parseQuery, termsOf } from '../../search/parse.ts';
 import { type StatsParameters } from '../../search/wire.ts';
 import { totalOf, type NodePage } from './comparison.ts';
 import { countTimes, mergeTimes, withinRange } from './histogram/buckets.ts';
@@ -72,6 +73,16 @@ export function readStats(
   return client
     .quickSearch(query.text, { ...searchOptionsOf(query), to, fallback: false, signal })
     .stats(wanted);
+}
+
+/**
+ * False if the first page is empty although the node could not tell: no event confirms the tenant
+ * key, or the query needs no payloads and the scope lacks some, as a log of digests does.
+ */
+export function isUseful({ text }: ExplorerQuery, { events, status }: QuickPage): boolean {
+  if (events.length > 0) return true;
+  if (status.verdict.checks.some(({ code }) => code === 'tenant-unproven')) return false;
+  return totalOf(status.unsearched) === 0 || termsOf(parseQuery(text)).some(({ type }) => type !== 'label');
 }
 
 /** The first page as a window over the whole scope. Its totals count only what `live` steps add. */

@@ -162,6 +162,11 @@ it('counts what the node cannot search, and accepts erased events that match by 
   expect(run.remark).toBeUndefined();
 });
 
+it('lists a large scope without payloads, in which the node finds nothing', async () => {
+  await erase(0, 11);
+  expect((await open('')).versions()).toEqual([11, 10]);
+});
+
 it('accepts a match that a new rule has made', async () => {
   await client.add({ user: { name: 'ann' } });
   const { summary, complete } = await open('q=actor=ann');

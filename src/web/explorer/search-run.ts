@@ -16,7 +16,7 @@ import {
 } from './comparison.ts';
 import { BUCKETS_MAX } from './histogram/buckets.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
-import { firstRequest, moveRequest, quickResults, withStats, type QuickPage } from './quick.ts';
+import { firstRequest, isUseful, moveRequest, quickResults, withStats, type QuickPage } from './quick.ts';
 import {
   addPage,
   addVerdict,
@@ -226,8 +226,7 @@ export class SearchRun {
     const request = firstRequest(this.#query, this.#limits);
     const page = await this.#ask(this.#runJob('readQuick', request, { signal }), signal);
     this.#phase = 'complete';
-    // Without an event that confirms the tenant key, the client has not asked the node.
-    if (!page || page.status.verdict.checks.some(({ code }) => code === 'tenant-unproven')) return;
+    if (!page || !isUseful(this.#query, page)) return;
     const results = quickResults(this.#query, page, head.time);
     this.#quick = { to: results.to, head, results, claims: new Set() };
     this.#addClaim(this.#quick, page);

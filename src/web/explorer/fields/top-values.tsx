@@ -12,6 +12,8 @@ import { type Progress } from '../worker/jobs.ts';
 import { Value } from './value.tsx';
 
 const VALUE_CHARS = 200;
+/** More would push the other fields out of view. */
+const SHOWN_FIRST = 5;
 
 interface Props {
   readonly results: Results;
@@ -51,12 +53,12 @@ export function TopValues({ results, field }: Props) {
     const { status, unreadable, overflow } = proven.value;
     return (
       <>
-        <Bars name={name} {...proven.value} total={status.matches} />
         <p>
           Counted in {formatCount(status.matches, 'event')}.
           {unreadable > 0 && ` ${formatNumber(unreadable)} could not be read.`}
           {overflow > 0 && ` ${formatCount(overflow, 'further value')} did not fit in memory.`}
         </p>
+        <Bars name={name} {...proven.value} total={status.matches} />
       </>
     );
   }
@@ -66,11 +68,11 @@ export function TopValues({ results, field }: Props) {
     <>
       {node.value && top ? (
         <>
-          <Bars name={name} {...top} total={node.value.count} />
           <p>
             The node's {top.isApproximate ? 'approximate count' : 'count'} in{' '}
             {formatCount(node.value.count, 'event')}, not verified.
           </p>
+          <Bars name={name} {...top} total={node.value.count} />
         </>
       ) : (
         <Sample results={results} field={field} />
@@ -101,10 +103,10 @@ function Sample({ results, field }: Props) {
   const isAll = sample === results.count && !results.scan.next;
   return (
     <>
-      <Bars {...field} missing={missing} total={sample} isSample={!isAll} />
       <p>
         In {formatNumber(field.events)} of {formatCount(sample, isAll ? 'event' : 'sampled event')}.
       </p>
+      <Bars {...field} missing={missing} total={sample} isSample={!isAll} />
     </>
   );
 }
@@ -117,21 +119,31 @@ interface BarsProps extends Omit<FieldSummary, 'events'> {
 }
 
 function Bars({ name, values, missing, total, isSample }: BarsProps) {
+  const [shown, setShown] = useState(SHOWN_FIRST);
   const share = (count: number) => ({ '--share': `${(100 * count) / total}%` });
   return (
-    <ol class="top-values" data-sample={isSample || undefined}>
-      {values.slice(0, TOP_VALUES).map(({ value, count }) => (
-        <li key={value} style={share(count)}>
-          <Value name={name} value={value} chars={VALUE_CHARS} />
-          <span class="quiet">{formatNumber(count)}</span>
-        </li>
-      ))}
-      {missing > 0 && (
-        <li class="missing" style={share(missing)}>
-          <i class="quiet">(missing)</i>
-          <span class="quiet">{formatNumber(missing)}</span>
-        </li>
+    <>
+      <ol class="top-values" data-sample={isSample || undefined}>
+        {values.slice(0, shown).map(({ value, count }) => (
+          <li key={value} style={share(count)}>
+            <Value name={name} value={value} chars={VALUE_CHARS} />
+            <span class="quiet">{formatNumber(count)}</span>
+          </li>
+        ))}
+        {missing > 0 && (
+          <li class="missing" style={share(missing)}>
+            <i class="quiet">(missing)</i>
+            <span class="quiet">{formatNumber(missing)}</span>
+          </li>
+        )}
+      </ol>
+      {shown < Math.min(values.length, TOP_VALUES) && (
+        <p>
+          <button type="button" class="link" onClick={() => setShown(TOP_VALUES)}>
+            More values
+          </button>
+        </p>
       )}
-    </ol>
+    </>
   );
 }
