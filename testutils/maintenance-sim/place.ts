@@ -29,7 +29,7 @@ export class Place {
 
   /** Records the present content of a file, or its deletion. */
   update(name: string, bytes: Uint8Array | undefined): void {
-    if (name.endsWith('.columns')) return this.#updateColumns(name, bytes);
+    if (name.endsWith('.columns')) this.#updateColumns(name, bytes);
     if (!name.includes('payloads')) return;
     this.#count(name, -1);
     // After a crash, opening cuts off the blocks that the database does not know, corrupt or not.

@@ -54,7 +54,10 @@ export function columnService(
   return {
     start() {
       const releaseBrake = watchAppends(() => state.balloon.size);
-      const retry = () => Promise.resolve(builder.retryFailed());
+      const retry = () => {
+        builder.retryFailed();
+        return Promise.resolve();
+      };
       const loops = [repeat(POLL_MS, buildSealed), repeat(POLL_MS, buildOpen), repeat(RETRY_MS, retry)];
       return {
         async close() {

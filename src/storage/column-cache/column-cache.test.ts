@@ -94,7 +94,7 @@ async function open(disk = createFakeDisk(), db = memoryDisk()) {
       await state.columns.builder.buildOpen(1);
     },
     /** The number of matches, and whether payloads were read for it. */
-    async search(query = 'kind=login') {
+    search: async (query = 'kind=login') => {
       jobs.length = 0;
       return [
         await countOf(state, query),

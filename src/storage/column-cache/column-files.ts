@@ -191,8 +191,10 @@ export class ColumnFiles {
       await this.#change(async () => {
         if (!this.#unchecked.has(file)) return;
         const columns = columnsIn(file);
-        if (columns.length > 0 && !(await this.#jobs?.run('check', { columns }, signal)))
-          return this.discard(file);
+        if (columns.length > 0 && !(await this.#jobs?.run('check', { columns }, signal))) {
+          this.discard(file);
+          return;
+        }
         const mayHaveExpired = file.deadline > 0 && (file.deadline <= now || !file.origin.isSealed);
         await this.#revise(file, mayHaveExpired ? 'local' : undefined);
         this.#unchecked.delete(file);

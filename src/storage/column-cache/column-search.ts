@@ -125,7 +125,10 @@ export class ColumnSearch implements Searcher {
       { question, columns: columnsIn(file), masked },
       signal,
     );
-    if (!answer) return void this.#files.discard(file);
+    if (!answer) {
+      this.#files.discard(file);
+      return undefined;
+    }
     return [
       answer,
       ...(await this.#scan(
@@ -181,7 +184,10 @@ export class ColumnSearch implements Searcher {
       // Restored payloads would cost a scan in every search, so they get columns too.
       const isRestored =
         missing.size === 0 && !sealed.isEvicted(file.first) && absent.some((one) => payloads.has(one));
-      if (isRestored) return void this.#files.discard(file);
+      if (isRestored) {
+        this.#files.discard(file);
+        return undefined;
+      }
     }
     this.#exceptions.set(file, { revision, erased, absent });
     return { revision, erased, absent };
