@@ -1,7 +1,7 @@
 // What one request may expand to. A body limit counts only what arrives: a few kilobytes can decode
 // to millions of values, repeat a resource in every event, or name megabytes of stored events.
 //
-// Labels depend on the rules in force, so the proposer counts them (state/chains/request-labels.ts).
+// Labels depend on the rules, so the proposer counts them (state/chains/request-labels.ts).
 import { QedError } from '../base/errors.ts';
 
 export const REQUEST_BUDGET = {
