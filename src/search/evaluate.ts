@@ -27,6 +27,9 @@ const COMPARE: Readonly<Record<Comparison, (a: number, b: number) => boolean>> =
   '<=': (a, b) => a <= b,
 };
 
+/** The limit on patterns exempts exact values, but a needle can cost its length per character. */
+const NEEDLE_CHARS_MAX = 256;
+
 /** A term as tests on text. Search, erasure, feeds and highlighting all use these. */
 export interface TermTest {
   /** Tests a value of the term's field or, if it has none, any text. */
@@ -70,7 +73,10 @@ function compileValue(term: TextTerm, isStrict: boolean): TermTest {
     case 'pattern':
       return patternTest(compilePattern(term.literals, 'value'), term.literals);
     case 'equals':
-      return wholeTest((value) => value === term.value, [term.value]);
+      return wholeTest(
+        (value) => value === term.value,
+        term.value.length <= NEEDLE_CHARS_MAX ? [term.value] : [],
+      );
     case 'compare':
       return wholeTest(
         (value) => isDecimal(value) && COMPARE[term.operator](compareDecimals(value, term.number), 0),
@@ -163,8 +169,9 @@ function patternTest(pattern: Pattern, literals: Literals): TermTest {
   };
 }
 
-export function evaluate(query: Query, event: SearchedEvent): Truth {
-  return truthOf(query, event, false);
+/** `onStep` is called between terms, and can throw to stop a long query on a huge event. */
+export function evaluate(query: Query, event: SearchedEvent, onStep?: () => void): Truth {
+  return truthOf(query, event, false, onStep);
 }
 
 /**
@@ -176,9 +183,9 @@ export function evaluateStrictly(query: Query, event: SearchedEvent): Truth {
   return truth !== false && truthOf(query, event, true) && truth;
 }
 
-function truthOf(query: Query, event: SearchedEvent, isStrict: boolean): Truth {
+function truthOf(query: Query, event: SearchedEvent, isStrict: boolean, onStep?: () => void): Truth {
   if (query.type === 'not') {
-    const truth = truthOf(query.operand, event, isStrict);
+    const truth = truthOf(query.operand, event, isStrict, onStep);
     return truth === undefined ? undefined : !truth;
   }
   if (query.type === 'label') return event.carries(query.label);
@@ -193,7 +200,8 @@ function truthOf(query: Query, event: SearchedEvent, isStrict: boolean): Truth {
   const decisive = query.type === 'or';
   let result: Truth = !decisive;
   for (const operand of query.operands) {
-    const truth = truthOf(operand, event, isStrict);
+    onStep?.();
+    const truth = truthOf(operand, event, isStrict, onStep);
     if (truth === decisive) return decisive;
     if (truth === undefined) result = undefined;
   }

@@ -57,12 +57,7 @@ const JOBS = {
     timeBoundsOf(open(columns, read), histories),
 
   answerColumns: (job: { question: Question; columns: Columns; masked: readonly number[] }, context) =>
-    answerFromColumns(
-      job.question,
-      open(job.columns, context.read),
-      { masked: job.masked },
-      context.checkpoint,
-    ),
+    answerFromColumns(job.question, open(job.columns, context.read), job.masked, context.checkpoint),
 
   answerSealed(job: { question: Question; source: SealedSource; versions: readonly number[] }, context) {
     const events = readSealedEvents(nodeCodec, context.read, job.source, job.versions);

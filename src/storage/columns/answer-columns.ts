@@ -22,19 +22,11 @@ import { rowTimes, type RowTimes } from './row-times.ts';
 import { TENANT } from './schema.ts';
 import { select } from './select.ts';
 
-/** The rows that are still in the columns, but must not influence an answer. */
-export interface Mask {
-  /** Versions, such as the erased ones. */
-  readonly masked?: readonly number[] | undefined;
-  /** Also masks the events that expire at or before this time. */
-  readonly now?: number | undefined;
-}
-
-/** Throws `DamagedColumns`. */
+/** The `masked` versions, such as erased ones, influence nothing. Throws `DamagedColumns`. */
 export function answerFromColumns(
   question: Question,
   source: ColumnsSource,
-  mask: Mask = {},
+  masked: readonly number[] = [],
   checkpoint: Checkpoint = () => undefined,
 ): ColumnsAnswer {
   const { scope, page } = question;
@@ -47,19 +39,24 @@ export function answerFromColumns(
   for (const stored of page?.order === 'desc' ? groups.reverse() : groups) {
     if (!isWanted(stored.header.first)) break;
     const group = new Group(stored, checkpoint);
-    for (const row of answerGroup(question, group, mask, merger).list()) ask.push(group.versionOf(row));
+    for (const row of answerGroup(question, group, masked, merger).list()) ask.push(group.versionOf(row));
   }
   return { ...merger.answer(), ask: ask.filter(isWanted).sort((a, b) => a - b) };
 }
 
 /** Returns the rows to ask. */
-function answerGroup(question: Question, group: Group, mask: Mask, merger: AnswerMerger): RowSet {
+function answerGroup(
+  question: Question,
+  group: Group,
+  masked: readonly number[],
+  merger: AnswerMerger,
+): RowSet {
   const { scope, range, histories, page, buckets, by = [], soughtFields = [] } = question;
   const { since = -Infinity, until = Infinity } = range.bounds;
   const usesTime = since > -Infinity || until < Infinity || Boolean(buckets) || page?.sort === 'time';
   // Log times cost nothing until they are read, and are never unknown.
   const times = rowTimes(group, usesTime ? range.time : 'log', histories);
-  const candidates = rowsInScope(group, scope, mask, rowsInRange(group, times, since, until));
+  const candidates = rowsInScope(group, scope, masked, rowsInRange(group, times, since, until));
   if (candidates.isEmpty()) return group.none;
 
   const fields = new Fields(group, histories);
@@ -91,13 +88,11 @@ function rowsInRange(group: Group, times: RowTimes, since: number, until: number
 }
 
 /** Includes the opaque rows that may have the label of the scope. */
-function rowsInScope(group: Group, scope: Scope, { masked = [], now = 0 }: Mask, within: RowSet): RowSet {
+function rowsInScope(group: Group, scope: Scope, masked: readonly number[], within: RowSet): RowSet {
   if (within.isEmpty()) return within;
   const { first, end, tenantId, label } = scope;
   let rows = within.and(group.rowsBetween(first, end));
   if (masked.length > 0) rows = rows.without(group.rowsOfVersions(masked));
-  if (now >= group.header.earliestExpiry)
-    rows = rows.without(rows.between(group.times('expiryTimes'), 1, now));
   if (tenantId !== undefined) rows = group.rowsWhere([TENANT], { accepts: (id) => id === tenantId }, rows);
   return label === undefined ? rows : group.rowsWithLabel(label, rows).or(rows.and(group.opaqueRows()));
 }
@@ -125,12 +120,16 @@ function pick(numbers: Float64Array, rows: Uint16Array): Float64Array {
   return picked;
 }
 
+function countByBucket(times: Float64Array, start: number, widthMs: number, counts: Uint32Array): void {
+  for (let i = 0; i < times.length; i++) counts[Math.floor((times[i]! - start) / widthMs)]!++;
+}
+
 function addToHistogram(times: Float64Array, bucketsMax: number, merger: AnswerMerger): void {
   const [earliest, latest] = boundsOf(times);
   const widthMs = bucketWidth(earliest, latest, bucketsMax);
   const start = Math.floor(earliest / widthMs) * widthMs;
   const counts = new Uint32Array(Math.floor((latest - start) / widthMs) + 1);
-  for (let i = 0; i < times.length; i++) counts[Math.floor((times[i]! - start) / widthMs)]!++;
+  countByBucket(times, start, widthMs, counts);
   const buckets = Array.from(counts, (count, i) => ({ start: start + i * widthMs, count }));
   for (const [time, count] of timesOf({ widthMs, buckets }, earliest, latest)) merger.addTime(time, count);
 }

@@ -29,23 +29,33 @@ export function answerFromRows(
     if (!histories.has(tenantId)) histories.set(tenantId, historyOf(question.histories, tenantId));
     const history = histories.get(tenantId)!;
     const event = eventOfRow(row, { rules: rulesAt(history, version), current: rulesAt(history, Infinity) });
-    addEvent(question, version, event, merger);
+    addEvent(question, version, event, merger, checkpoint);
   }
   return merger.answer();
 }
 
-function addEvent(question: Question, version: number, event: SearchedEvent, merger: AnswerMerger): void {
+function addEvent(
+  question: Question,
+  version: number,
+  event: SearchedEvent,
+  merger: AnswerMerger,
+  checkpoint: Checkpoint,
+): void {
   const { query, range, page, buckets, listsFields, soughtFields = [] } = question;
   const { since, until } = range.bounds;
   const time = () => (range.time === 'log' ? event.data.time : event.time());
-  const truth = evaluate(query, event);
+  const valuesOf = (field: string) => {
+    checkpoint();
+    return event.values(field);
+  };
+  const truth = evaluate(query, event, checkpoint);
   const sought = soughtFields.filter((field) => !merger.foundFields.has(field));
   // Most events end here, without having been parsed.
   if (truth === false && !listsFields && sought.length === 0) return;
   if ((since !== undefined && time() < since) || (until !== undefined && time() > until)) return;
 
   if (listsFields) for (const name of fieldNamesOf(event)) merger.fields.add(name);
-  for (const field of sought) if (event.values(field).length > 0) merger.foundFields.add(field);
+  for (const field of sought) if (valuesOf(field).length > 0) merger.foundFields.add(field);
   if (truth === undefined) merger.undecided.push(version);
   if (truth !== true) return;
   if (page) {
@@ -55,7 +65,7 @@ function addEvent(question: Question, version: number, event: SearchedEvent, mer
   merger.count++;
   if (buckets) merger.addTime(time());
   for (const counts of merger.by) {
-    const values = event.values(counts.field);
+    const values = valuesOf(counts.field);
     if (values.length === 0) counts.missing++;
     for (const value of values) counts.values.add(value);
   }

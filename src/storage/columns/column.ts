@@ -10,6 +10,10 @@ import { wordsOf } from './word-filter.ts';
 
 /** The values that are visited between checkpoints, in characters. */
 const CHECKPOINT_CHARS = 2_048;
+/** So many pages are cheap to test and to keep. A larger dictionary is read a page at a time. */
+const FEW_PAGES = 2;
+/** A needle can cost its length for each character of a page. */
+const NEEDLE_CHARS_MAX = 256;
 
 /** What some reading of a value must contain to fit a pattern. */
 export interface Clue {
@@ -34,7 +38,8 @@ export const ANY_VALUE: ValueTest = { accepts: () => true };
 /** For a pattern whose matches do not split words, except at a wildcard. */
 export function clueOf(literals: Literals): Clue {
   const longest = literals.reduce((a, b) => (b.length > a.length ? b : a), '');
-  return { words: wordsOf(literals), needle: compilePattern([longest], 'character').parts[0]?.expression };
+  const { parts } = compilePattern(longest.length <= NEEDLE_CHARS_MAX ? [longest] : [], 'character');
+  return { words: wordsOf(literals), needle: parts[0]?.expression };
 }
 
 function needleOfAny(clues: readonly Clue[]): RegExp | undefined {
@@ -47,6 +52,8 @@ function needleOfAny(clues: readonly Clue[]): RegExp | undefined {
 export interface Entries {
   readonly rows: Uint16Array;
   readonly codes: Integers;
+  /** True if entry n belongs to row n. */
+  readonly isDense: boolean;
 }
 
 /** What a column needs of its group. */
@@ -58,7 +65,7 @@ interface Sections {
 }
 
 const EVERY_ROW = new Uint16Array(65_536).map((_, row) => row);
-const NO_ENTRIES: Entries = { rows: new Uint16Array(0), codes: new Uint8Array(0) };
+const NO_ENTRIES: Entries = { rows: new Uint16Array(0), codes: new Uint8Array(0), isDense: true };
 
 export class Column {
   readonly #group: Sections;
@@ -103,7 +110,9 @@ export class Column {
   /** For each code, the number of these rows that have it. */
   countCodes(within: RowSet): Uint32Array {
     const counts = new Uint32Array(this.valueCount());
-    countRows(this.entries(), within, counts);
+    const entries = this.entries();
+    if (entries.isDense) countDenseRows(entries.codes, within.list(), counts);
+    else countRows(entries, within, counts);
     return counts;
   }
 
@@ -111,15 +120,17 @@ export class Column {
   rowsWithCodes(isAccepted: Uint8Array): RowSet {
     const { rowCount } = this.#group.header;
     const entries = this.entries();
-    const isDense = entries.rows.buffer === EVERY_ROW.buffer;
-    if (isDense && !isAccepted.includes(0)) return RowSet.of(rowCount, 0, entries.rows.length);
-    const found = RowSet.of(rowCount);
-    markRows(entries, isAccepted, found);
+    const { isDense } = entries;
+    if (isDense && !isAccepted.includes(0)) return RowSet.range(rowCount, 0, entries.rows.length);
+    const found = RowSet.create(rowCount);
+    if (isDense) found.addByCode(entries.codes, isAccepted);
+    else markRows(entries, isAccepted, found);
     return found;
   }
 
-  /** The rows with an accepted value, if any. It may omit those that are not `within`. */
-  findRows(test: ValueTest, within: RowSet): RowSet | undefined {
+  /** The rows with an accepted value. It may omit those that are not `within`. */
+  findRows(test: ValueTest, within: RowSet): RowSet {
+    if (this.isEmpty()) return RowSet.NONE;
     if (test === ANY_VALUE) return this.rowsWithCodes(new Uint8Array(this.valueCount()).fill(1));
     if (test.acceptsTime) {
       const times = this.times();
@@ -127,11 +138,11 @@ export class Column {
     }
     let isAccepted: Uint8Array | undefined;
     // In a large dictionary, it pays to find out first which values the rows have.
-    const wanted = this.#pagesWith(test.clues).length > 2 ? this.countCodes(within) : undefined;
+    const wanted = this.#pagesWith(test.clues).length > FEW_PAGES ? this.countCodes(within) : undefined;
     this.forEachValue(wanted, test.clues, (value, code) => {
       if (test.accepts(value)) (isAccepted ??= new Uint8Array(this.valueCount()))[code] = 1;
     });
-    return isAccepted && this.rowsWithCodes(isAccepted);
+    return isAccepted ? this.rowsWithCodes(isAccepted) : RowSet.NONE;
   }
 
   /** Skips the codes whose entry in `wanted` is 0, and most values that have none of the clues. */
@@ -153,7 +164,8 @@ export class Column {
       const firstCode = index === 0 ? 0 : this.#pageEnds()[index - 1]!;
       if (wanted?.subarray(firstCode, this.#pageEnds()[index]).every((count) => count === 0)) continue;
       this.#group.checkpoint();
-      const page = (this.#pages[index] ??= new Page(this.#section(COLUMN_SECTION.firstPage + index)));
+      const page = this.#pages[index] ?? new Page(this.#section(COLUMN_SECTION.firstPage + index));
+      if (this.#pageCount <= FEW_PAGES) this.#pages[index] = page;
       page.forEach(firstCode, wanted, needle, visitInTime);
     }
   }
@@ -174,8 +186,10 @@ export class Column {
   #readEntries(): Entries {
     const codes = decodeIntegers(this.#section(COLUMN_SECTION.codes));
     const gaps = this.#section(COLUMN_SECTION.rowGaps);
+    const isDense = gaps.length === 0;
     return {
-      rows: gaps.length === 0 ? EVERY_ROW.subarray(0, codes.length) : rowsOf(decodeIntegers(gaps)),
+      isDense,
+      rows: isDense ? EVERY_ROW.subarray(0, codes.length) : rowsOf(decodeIntegers(gaps)),
       codes,
     };
   }
@@ -201,6 +215,10 @@ function acceptedTimes(times: Float64Array, accepts: (time: number) => boolean):
 
 function markRows({ rows, codes }: Entries, isAccepted: Uint8Array, found: RowSet): void {
   for (let i = 0; i < rows.length; i++) if (isAccepted[codes[i]!] === 1) found.add(rows[i]!);
+}
+
+function countDenseRows(codes: Integers, rows: Uint16Array, counts: Uint32Array): void {
+  for (let i = 0; i < rows.length && rows[i]! < codes.length; i++) counts[codes[rows[i]!]!]!++;
 }
 
 function countRows({ rows, codes }: Entries, within: RowSet, counts: Uint32Array): void {

@@ -167,23 +167,27 @@ describe('limits', () => {
     expect(topValues(result, 1)[0]!.value).toBe('late');
   });
 
-  it('stops between long values when the checkpoint throws', () => {
+  it('stops between long values and between terms when the checkpoint throws', () => {
     const rows = listOf(100, (i) => rowOf(i, `${i} ${'a'.repeat(3_000)}`));
     const stopSoon =
       (calls = 0) =>
       () => {
         if (++calls > 50) throw new Error('deadline');
       };
-    expect(() => answerFromColumns(questionOf('*aa*b'), columnsOf(rows), {}, stopSoon())).toThrow('deadline');
+    expect(() => answerFromColumns(questionOf('*aa*b'), columnsOf(rows), [], stopSoon())).toThrow('deadline');
     expect(() => answerFromRows(questionOf('*aa*b'), rows, stopSoon())).toThrow('deadline');
     expect(() => buildColumns(SEED, rows, stopSoon())).toThrow('deadline');
+    const list = questionOf(`n IN (${listOf(100, String).join()})`);
+    expect(() => answerFromRows(list, rows.slice(0, 1), stopSoon())).toThrow('deadline');
   });
 });
 
-it.each(['s1234', 'session=s1234', 'session IN (s1234, absent)'])(
+it.each(['s1234', 'session=s1234', 'rejec*', 'took>1998', 'session IN (s1234, absent)'])(
   'reads few pages of text for %s',
   (text) => {
-    const rows = listOf(2_000, (i) => rowOf(i, `accepted password, session=s${i}`));
+    const rows = listOf(2_000, (i) =>
+      rowOf(i, `${i === 7 ? 'rejected' : 'accepted'} password, session=s${i} took=${i}`),
+    );
     const source = columnsOf(rows, { pageChars: 500 });
     let reads = 0;
     const read = (offset: number, length: number) => {

@@ -28,19 +28,20 @@ function countSources(
   within: RowSet,
   counter: Counter,
 ): RowSet {
-  const found = RowSet.of(group.header.rowCount);
+  if (sources.length === 0 || within.isEmpty()) return group.none;
   const repeating = repeatingRows(group, sources, within);
   const others = within.without(repeating);
-  for (const source of sources) countByCode(group, source, others.and(source.rows), counter, found);
-  if (!repeating.isEmpty()) countByRow(group, sources, repeating, counter, found);
+  let found = repeating.isEmpty() ? group.none : countByRow(group, sources, repeating, counter);
+  for (const source of sources)
+    found = found.or(countByCode(group, source, others.and(source.rows), counter));
   return found;
 }
 
 /** The rows in which different codes may yield the same value. */
 function repeatingRows(group: Group, sources: readonly ValueSource[], within: RowSet): RowSet {
   if (sources.length === 1 && sources[0]!.kind !== 'computed') return group.none;
-  const repeating = RowSet.of(group.header.rowCount);
-  const seen = RowSet.of(group.header.rowCount);
+  const repeating = RowSet.create(group.header.rowCount);
+  const seen = RowSet.create(group.header.rowCount);
   for (const source of sources) {
     const applicable = within.and(source.rows);
     if (applicable.isEmpty()) continue;
@@ -52,33 +53,22 @@ function repeatingRows(group: Group, sources: readonly ValueSource[], within: Ro
 }
 
 /** The fast way: counts integers, and looks at each distinct value once. */
-function countByCode(
-  group: Group,
-  source: ValueSource,
-  within: RowSet,
-  counter: Counter,
-  found: RowSet,
-): void {
-  if (within.isEmpty()) return;
+function countByCode(group: Group, source: ValueSource, within: RowSet, counter: Counter): RowSet {
+  if (within.isEmpty()) return within;
   const column = group.column(source.column);
   const counts = column.countCodes(within);
-  const hasValue = new Uint8Array(counts.length);
+  const hasValue = new Uint8Array(counts.length).fill(source.kind === 'verbatim' ? 1 : 0);
   column.forEachValue(counts, source.clues, (stored, code) => {
     const values = source.valuesOf(stored);
     if (values.length > 0) hasValue[code] = 1;
     for (const value of values.length > 1 ? new Set(values) : values) counter.add(value, counts[code]);
   });
-  found.addAll(column.rowsWithCodes(hasValue).and(within));
+  return column.rowsWithCodes(hasValue).and(within);
 }
 
 /** Walks the entries of all sources side by side. */
-function countByRow(
-  group: Group,
-  sources: readonly ValueSource[],
-  within: RowSet,
-  counter: Counter,
-  found: RowSet,
-): void {
+function countByRow(group: Group, sources: readonly ValueSource[], within: RowSet, counter: Counter): RowSet {
+  const found = RowSet.create(group.header.rowCount);
   const cursors = sources.map((source) => {
     const column = group.column(source.column);
     return { source, stored: column.values(), ...column.entries(), at: 0 };
@@ -95,4 +85,5 @@ function countByRow(
     if (values.size > 0) found.add(row);
     for (const value of values) counter.add(value);
   }
+  return found;
 }

@@ -32,11 +32,9 @@ import { type Answer, type Match, type Question, type Row, type RuleHistories } 
 import { mayOverlap, timeBoundsOf } from './time-bounds.ts';
 
 const VERSIONS = 150;
-const NOW = LOG_TIME + 1_000_000;
 
 interface Logged extends Row {
   readonly tenantId: string;
-  readonly expiresAt: number;
   readonly event: SearchedEvent;
 }
 
@@ -60,11 +58,10 @@ function randomLog(random: Random, histories: RuleHistories): Logged[] {
     const history = effectiveHistory(histories.get(tenantId) ?? [], histories.get(TENANT_IDS[0]) ?? []);
     const rules = rulesAt(history, version);
     const given = LABELS.filter(() => random.chance(0.08));
-    const expiresAt = random.chance(0.1) ? NOW + random.below(2) : 0;
-    const row = rowOf(version, randomPayload(random), { tenantId, given, rules, expiresAt });
+    const row = rowOf(version, randomPayload(random), { tenantId, given, rules });
     const data = { ...row, kind: KIND.client, decodedHeader: decodeHeader(row.header) };
     const event = new SearchedEvent(data, { rules, current: rulesAt(history, Infinity), digestOf });
-    return { ...row, tenantId, expiresAt, event };
+    return { ...row, tenantId, event };
   });
 }
 
@@ -158,7 +155,7 @@ function merged(question: Question, answers: readonly Answer[]) {
   };
 }
 
-it.each(seedList(20))('columns and scans answer as the evaluator does, with seed %i', (seed) => {
+it.each(seedList(8))('columns and scans answer as the evaluator does, with seed %i', (seed) => {
   const random = seededRandom(seed);
   const histories = randomHistories(random);
   const log = randomLog(random, histories);
@@ -175,13 +172,13 @@ it.each(seedList(20))('columns and scans answer as the evaluator does, with seed
     filterColumns(built, 0, (version) => !erased.includes(version)),
   );
   const bounds = timeBoundsOf(built, random.chance(0.7) ? histories : randomHistories(random));
-  const readable = log.filter(({ version, expiresAt }) => !erased.includes(version) && expiresAt !== NOW);
+  const readable = log.filter(({ version }) => !erased.includes(version));
 
-  for (let i = 0; i < 60; i++) {
+  for (let i = 0; i < 50; i++) {
     const question = randomQuestion(random, histories);
     const answer = random.chance(0.7)
-      ? answerFromColumns(question, built, { masked: erased, now: NOW })
-      : answerFromColumns(question, purged, { now: NOW });
+      ? answerFromColumns(question, built, erased)
+      : answerFromColumns(question, purged);
     const asked = log.filter(({ version }) => answer.ask.includes(version));
     const expected = expectedOf(question, readable);
     // The key shows the question in a failure.

@@ -55,7 +55,6 @@ function copyGroup(group: Group, keeps: (version: number) => boolean): GroupWrit
       shape: (newShapes[shapeCodes[row]!] ??= copyShape(shapes[shapeCodes[row]!]!)),
       logTime: group.times('logTimes')[row]!,
       detectedTime: group.times('detectedTimes')[row]!,
-      expiresAt: group.times('expiryTimes')[row]!,
     });
   }
 

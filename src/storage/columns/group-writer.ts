@@ -22,6 +22,8 @@ const COLUMN_BYTES = 1_024;
 const VALUE_BYTES = 56;
 const CHAR_BYTES = 2;
 const ENTRY_BYTES = 3;
+/** Codes that compress worse stay plain, because inflating them would dominate a query. */
+const CODES_RATIO_MAX = 0.4;
 
 /** What every row has, even an opaque one. */
 export interface RowFacts {
@@ -31,8 +33,6 @@ export interface RowFacts {
   readonly logTime: number;
   /** Its event time in the absence of date rules. */
   readonly detectedTime: number;
-  /** 0 for never. */
-  readonly expiresAt: number;
 }
 
 /** An entry is one value in one row. */
@@ -77,7 +77,6 @@ export class GroupWriter {
   readonly #versions: number[] = [];
   readonly #logTimes: number[] = [];
   readonly #detectedTimes: number[] = [];
-  readonly #expiryTimes: number[] = [];
   #opaqueCount = 0;
   #memoryBytes = 0;
 
@@ -107,11 +106,10 @@ export class GroupWriter {
   }
 
   /** Returns its number. Versions must ascend. */
-  addRow({ version, tenantId, shape, logTime, detectedTime, expiresAt }: RowFacts): number {
+  addRow({ version, tenantId, shape, logTime, detectedTime }: RowFacts): number {
     const row = this.#versions.push(version) - 1;
     this.#logTimes.push(logTime);
     this.#detectedTimes.push(detectedTime);
-    this.#expiryTimes.push(expiresAt);
     this.addValue(TENANT, row, tenantId);
     this.addValue(SHAPE, row, shape);
     if (shape === OPAQUE) this.#opaqueCount++;
@@ -130,7 +128,6 @@ export class GroupWriter {
     sections[SECTION.versions] = deflatedSection(encodeNumbers(this.#versions.map((one, row) => one - row)));
     sections[SECTION.logTimes] = deflatedSection(encodeNumbers(this.#logTimes));
     sections[SECTION.detectedTimes] = plainSection(encodeNumbers(this.#detectedTimes));
-    sections[SECTION.expiryTimes] = deflatedSection(encodeNumbers(this.#expiryTimes));
     sections[SECTION.schemaLinks] = plainSection(links);
     sections[SECTION.schemaKeys] = plainSection(keys);
     sections[SECTION.columnStarts] = plainSection();
@@ -180,7 +177,6 @@ export class GroupWriter {
       earliestDetectedTime,
       latestDetectedTime,
       timeColumn,
-      earliestExpiry: boundsOf(this.#expiryTimes.filter((time) => time > 0))[0],
       opaqueCount: this.#opaqueCount,
     };
   }
@@ -195,7 +191,7 @@ function columnSections(
   let valueCount = 0;
   return [
     column.isDense ? plainSection() : deflatedSection(encodeIntegers(column.rowGaps.items())),
-    deflatedSection(encodeIntegers(column.codes.items())),
+    deflatedSection(encodeIntegers(column.codes.items()), CODES_RATIO_MAX),
     plainSection(times && encodeNumbers(times)),
     plainSection(encodeIntegers(Uint32Array.from(pages, ({ length }) => (valueCount += length)))),
   ];

@@ -15,9 +15,8 @@ const ESCAPE_WORDS = wordsOf([ESCAPE_MARKER]);
 export class Group {
   readonly header: GroupSummary;
   readonly checkpoint: Checkpoint;
-  /** Shared, so do not add to them. */
   readonly all: RowSet;
-  readonly none: RowSet;
+  readonly none: RowSet = RowSet.NONE;
   readonly #stored: StoredGroup;
   readonly #columns = new Map<number, Column>();
   readonly #numbers = new Map<number, Float64Array>();
@@ -31,8 +30,7 @@ export class Group {
     this.#stored = stored;
     this.header = stored.header;
     this.checkpoint = checkpoint;
-    this.all = RowSet.of(rowCount, 0, rowCount);
-    this.none = RowSet.of(rowCount);
+    this.all = RowSet.range(rowCount, 0, rowCount);
   }
 
   section(index: number): Uint8Array {
@@ -45,7 +43,7 @@ export class Group {
   }
 
   /** By row. */
-  times(kind: 'logTimes' | 'detectedTimes' | 'expiryTimes'): Float64Array {
+  times(kind: 'logTimes' | 'detectedTimes'): Float64Array {
     return this.#numbersOf(SECTION[kind]);
   }
 
@@ -57,11 +55,11 @@ export class Group {
 
   /** The rows with versions from `first` up to, but excluding, `end`. */
   rowsBetween(first: number, end: number): RowSet {
-    return RowSet.of(this.header.rowCount, this.#rowFrom(first), this.#rowFrom(end));
+    return RowSet.range(this.header.rowCount, this.#rowFrom(first), this.#rowFrom(end));
   }
 
   rowsOfVersions(versions: Iterable<number>): RowSet {
-    const rows = RowSet.of(this.header.rowCount);
+    const rows = RowSet.create(this.header.rowCount);
     for (const version of versions) {
       const row = this.#rowFrom(version);
       if (row < this.header.rowCount && this.versionOf(row) === version) rows.add(row);
@@ -78,11 +76,8 @@ export class Group {
   /** Those of `within` that have an accepted value in any of the columns. */
   rowsWhere(columns: readonly number[], test: ValueTest, within: RowSet): RowSet {
     if (columns.length === 0 || within.isEmpty()) return this.none;
-    const found = RowSet.of(this.header.rowCount);
-    for (const column of columns) {
-      const rows = this.column(column).findRows(test, within);
-      if (rows) found.addAll(rows);
-    }
+    let found = this.none;
+    for (const column of columns) found = found.or(this.column(column).findRows(test, within));
     return found.and(within);
   }
 

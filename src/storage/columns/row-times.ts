@@ -79,7 +79,7 @@ function applyColumn(group: Group, number: number, within: RowSet, times: Float6
   const { rows, codes } = column.entries();
   const statedTimes = column.times();
   const logTimes = group.times('logTimes');
-  const dated = RowSet.of(times.length);
+  const dated = RowSet.create(times.length);
   let values: string[] | undefined;
   for (let i = 0; i < rows.length; i++) {
     const row = rows[i]!;
