@@ -1,6 +1,12 @@
 // Formats matches, counts and the verdict of a search.
 import { formatCsvRow } from '../../src/search/csv.ts';
-import { type FieldCounts, type Match, type NodeNote, type Note, type SearchStatus } from '../../src/client/search/api.ts';
+import {
+  type FieldCounts,
+  type Match,
+  type NodeNote,
+  type Note,
+  type SearchStatus,
+} from '../../src/client/search/api.ts';
 import { hasControls } from '../cli/escape-controls.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -93,7 +99,10 @@ export const noSuchField = (field: string): string => `No match has the field ${
 const MISSING = '(missing)';
 
 /** The last row counts the matches without the field. Its value is null, or an empty cell. */
-export function countLines({ values, missing }: Pick<FieldCounts, 'values' | 'missing'>, format: Format): readonly string[] {
+export function countLines(
+  { values, missing }: Pick<FieldCounts, 'values' | 'missing'>,
+  format: Format,
+): readonly string[] {
   const rows = [...values, ...(missing > 0 ? [{ count: missing, value: null }] : [])];
   if (format === 'ndjson') return rows.map(({ count, value }) => JSON.stringify({ count, value }));
   if (format === 'csv')
@@ -130,7 +139,7 @@ export function printStatus(
 export function printNotes(notes: Outcome['notes'], context: ProcessContext): void {
   for (const note of notes) {
     const { message, query } = note;
-    const suggestion = 'time' in note && note.time ? `--time ${note.time}` : (query ?? undefined);
+    const suggestion = 'time' in note ? `--time ${note.time}` : (query ?? undefined);
     context.err(`Note: ${visible(suggestion === undefined ? message : `${message}: ${suggestion}`)}`);
   }
 }

@@ -99,7 +99,10 @@ export class NodeRun implements Run {
     const progress = this.#progress;
     const { limit, signal, report } = this.#request;
     const scope = await this.#open();
-    if (!scope) return progress.endPage(null);
+    if (!scope) {
+      progress.endPage(null);
+      return;
+    }
     let cursor: string | null | undefined = this.#request.cursor?.next;
     for (let pages = 0; cursor !== null && progress.matches < limit; pages++) {
       const page: ProvenPage = await this.#readPage(scope, cursor);
