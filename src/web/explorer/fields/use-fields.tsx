@@ -5,7 +5,7 @@ import { type ExplorerState } from '../context.tsx';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
 import { type Results } from '../results.ts';
 
-/** The query's text does not narrow the names, so the node is asked once per scope and `attempt`. */
+/** The query's text does not narrow the names, so they load once per scope and `attempt`. */
 export function useFields(
   query: ExplorerQuery,
   results: Results | undefined,
