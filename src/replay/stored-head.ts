@@ -82,7 +82,7 @@ export interface StoredHeads {
   /** Changes nothing. A tree that only lags is no conflict. */
   readonly compare: (signed: SignedTree) => Promise<HeadComparison>;
   /**
-   * Stores the checkpoint if it provably extends the heads and satisfies the trust file. Throws for a
+   * Stores the checkpoint if it extends the heads and satisfies the trust file. Throws for a
    * conflict with a head that was stored meanwhile, and once with `history-lost` after a recovery.
    */
   readonly advance: (signed: SignedTree) => Promise<void>;

@@ -63,7 +63,8 @@ const SHARES = {
     uploads: [48, 48],
     /** For a pool, beyond its first thread. About two pools grow at a time. */
     threads: [24, 96, 2],
-    // Not charged: columns use what the other parts leave, which never all peak together.
+    // Columns are not charged to the trees. The other parts do not all peak together, and garbage
+    // would fill what they leave: `watchMemory` keeps that much room free for columns instead.
     /** The threads that answer searches. The minimum allows two. */
     searchThreads: [48, 192, 0, 48],
     /** The threads that build the columns of sealed segments. The minimum allows one. */

@@ -3,7 +3,7 @@
 // peak of each thread for reuse.
 //
 // V8's own heap limits are no substitute. They ignore buffers, and reaching one ends the process.
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { MIB, type MemoryBudget } from './budget.ts';
 
@@ -39,10 +39,16 @@ function allocatedBytes(): number {
   return heap + buffers;
 }
 
+/** Leaves out the young generation, which has a fixed size and is collected often. */
+function retainedBytes(): number {
+  const old = getHeapSpaceStatistics().filter(({ space_name: name }) => !name.startsWith('new_'));
+  return old.reduce((sum, space) => sum + space.space_used_size, bufferBytes());
+}
+
 /** Returns a function for a worker thread to call between jobs, when hardly anything is live. */
 export function createThreadCollector(): () => void {
   const young = collectAfter(4 * MIB, bufferBytes, 'minor');
-  const old = collectAfter(16 * MIB, bufferBytes, 'major');
+  const old = collectAfter(16 * MIB, retainedBytes, 'major');
   return () => {
     young();
     old();
@@ -57,16 +63,18 @@ const PAUSE_FACTOR = 9;
 
 /** Bounds the garbage of the main thread near the limit. Returns the function that stops it. */
 export function watchMemory(
-  { limit, garbage }: MemoryBudget,
+  { limit, garbage, searchThreads, columnBuilds, columnTables }: MemoryBudget,
   onExceeded: (resident: number) => void,
 ): () => void {
   const check = collectAfter(garbage, allocatedBytes, 'major');
+  // A search or a build can start at any time, so garbage must not fill their room.
+  const pressure = PRESSURE * (limit - searchThreads - columnBuilds - columnTables);
   let checkAt = 0;
   const timer = setInterval(() => {
     const resident = process.memoryUsage.rss();
     if (resident > limit) onExceeded(resident);
     const begin = performance.now();
-    if (resident < PRESSURE * limit || begin < checkAt) return;
+    if (resident < pressure || begin < checkAt) return;
     check();
     const end = performance.now();
     checkAt = end + PAUSE_FACTOR * (end - begin);
