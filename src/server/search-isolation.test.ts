@@ -21,7 +21,7 @@ const QUERIES = [
   'wort:one',
 ];
 
-/** Every `period`th event is in the scope: of the tenant "acme" and, for a token, with the label "mine". */
+/** Every `period`th event is in the scope: tenant "acme" and, for a token, label "mine". */
 async function populate(api: TestApi, inside: Random, outside: Random, isToken: boolean, period: number) {
   const events = Array.from({ length: 300 }, (_, i) => {
     const random = i % period === 0 ? inside : outside;

@@ -1,4 +1,4 @@
-// The search routes as curl sees them. search-equivalence.test.ts checks which events they select.
+// The search routes as curl sees them. The equivalence test checks which events they select.
 import { once } from 'node:events';
 import { get as httpGet } from 'node:http';
 import pino from 'pino';

@@ -96,7 +96,7 @@ export const statsBody = statsParameters.meta({
   examples: [{ q: 'outcome:failure', by: ['actor.id'], buckets: 24 }],
 });
 
-/** Reads the body of a POST, or else the URL. An ignored parameter would silently widen a search. */
+/** Reads the body of a POST, or else the URL. An ignored parameter would widen a search. */
 export function readParameters<Schema extends z.ZodObject<Record<string, z.ZodOptional>>>(
   schema: Schema,
   request: FastifyRequest,

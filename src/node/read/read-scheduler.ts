@@ -2,7 +2,7 @@
 // would be unfair: the owner that has recently used the least time goes first.
 //
 // An append needs several turns of the event loop, so at most one read starts in each. No owner can
-// occupy all slots of a lane, which also bounds its share of the requests to the disk and the bucket.
+// occupy all slots of a lane, which also bounds its share of the disk and the bucket.
 import { type Clock } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 
@@ -83,7 +83,7 @@ class Scheduler {
     read: () => Result | Promise<Result>,
     { lane = 'main', signal }: ReadOptions,
   ): Promise<Result> {
-    return new Promise((resolve, reject: (reason: unknown) => void) => {
+    return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       const owner: Owner = this.#owners.get(name) ?? {
         usedMs: 0,
@@ -91,17 +91,15 @@ class Scheduler {
       };
       if (queuedBy(owner) >= (this.#queued < QUEUE_MAX ? OWNER_QUEUE_MAX : OWNER_RESERVE))
         throw new QedError('busy', 'too many queued reads', { hint: 'Retry later, or use another node.' });
+      const attempt = async () => read();
       const run = async (): Promise<void> => {
-        try {
-          resolve(await read());
-        } catch (error) {
-          reject(error);
-        }
+        await attempt().then(resolve, reject);
         signal?.removeEventListener('abort', cancel);
       };
       const cancel = (): void => {
         const position = owner.queues[lane].indexOf(run);
         if (position >= 0) this.#dequeue(owner, lane, position);
+        // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- as `throwIfAborted`
         reject(signal?.reason);
       };
       signal?.addEventListener('abort', cancel, { once: true });

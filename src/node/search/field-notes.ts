@@ -54,7 +54,7 @@ export class FieldNotes {
       .map(({ kind, message, query = null }) => ({ kind, message: where + message, query }));
   }
 
-  /** Looks for the missing fields, and collects names to suggest. Returns false if it was cut short. */
+  /** Looks for the missing fields, and collects names to suggest. False if it was cut short. */
   #survey(names: AnswerMerger): Promise<boolean> {
     const question = { ...this.#run.question, query: parseQuery(''), listsFields: true };
     return withTimeout(SURVEY_MS, this.#run.deadline, async (deadline) => {

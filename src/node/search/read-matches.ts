@@ -1,6 +1,9 @@
 // Reads the events of a search page, and proves their inclusion on request.
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { assert } from '../../base/errors.ts';
+import { Mutex } from '../../base/mutex.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
+import { decodeHeader } from '../../protocol/header.ts';
 import { type ListProof } from '../../protocol/proofs/list-proof.ts';
 import { type ListedEntry } from '../../protocol/proofs/listed-entry.ts';
 import { compactBytesMax } from '../../protocol/proofs/page-events.ts';
@@ -31,6 +34,9 @@ export interface ReadMatches {
 
 /** Many parsers reject deeper documents, so one such event would make its whole page unreadable. */
 const JSON_DEPTH_MAX = 60;
+/** Parsing a megabyte can take 100 ms of the thread that appends, so large pages take turns. */
+const PARSED_BYTES_PER_TURN = 128 * 1024;
+const parsing = new Mutex();
 
 /** Reads at least one of the versions. `provenAt` is the version of the snapshot for a proof. */
 export async function readMatches(
@@ -44,8 +50,8 @@ export async function readMatches(
   const rows = await state.payloads.read(versions, bytesMax);
   const read = versions.slice(0, rows.length);
 
-  function collect(): ReadMatches {
-    const events: FoundEvent[] = [];
+  function collect() {
+    const events: ListedEntry[] = [];
     const gone = { erased: 0, expired: 0, notStored: 0, withheld: 0 };
     let [length, bytes] = [0, 0];
     for (const version of read) {
@@ -58,15 +64,30 @@ export async function readMatches(
       bytes += compactBytesMax(event);
       if (bytes > bytesMax && length > 0) break;
       length += 1;
-      if (event.payload) events.push(describe(run, event, event.payload));
+      if (event.payload) events.push(event);
       else gone[causeOfAbsence(run, event)] += 1;
     }
     const history = provenAt === undefined ? undefined : proveEvents(state, events, { version: provenAt });
     return { length, events, gone, proof: history && { entries: events, erasures: null, history } };
   }
-  return provenAt === undefined
+  const page = await (provenAt === undefined
     ? state.entries.loadHeaders(read, collect)
-    : state.entries.load([provenAt, ...read], collect);
+    : state.entries.load([provenAt, ...read], collect));
+  return { ...page, events: await describeAll(run, page.events) };
+}
+
+async function describeAll(run: SearchRun, events: readonly ListedEntry[]): Promise<FoundEvent[]> {
+  const found: FoundEvent[] = [];
+  let bytes = 0;
+  for (const event of events) {
+    bytes += event.payload!.length;
+    if (bytes > PARSED_BYTES_PER_TURN) {
+      await parsing.run(() => nextTurn());
+      bytes = 0;
+    }
+    found.push(describe(run, event, event.payload!));
+  }
+  return found;
 }
 
 function causeOfAbsence(
@@ -78,8 +99,8 @@ function causeOfAbsence(
   return expiresAt > 0 && expiresAt <= now() ? 'expired' : 'withheld';
 }
 
-function describe({ state, question }: SearchRun, event: ListedEntry, payload: Uint8Array): FoundEvent {
-  const history = historyOf(question.histories, encodeHex(headerAt(state, event.version).tenantId));
+function describe({ question }: SearchRun, event: ListedEntry, payload: Uint8Array): FoundEvent {
+  const history = historyOf(question.histories, encodeHex(decodeHeader(event.header!)!.tenantId));
   const [rules, current] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
   const searched = new SearchedEvent(event, { rules, current, digestOf: undefined });
   const { source, nodes } = searched.contents();

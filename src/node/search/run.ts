@@ -115,7 +115,7 @@ async function versionsOf(
 
 export interface StepVisitor {
   readonly order: 'asc' | 'desc';
-  /** What to ask besides `run.question`. Called as each step starts, so it can use earlier results. */
+  /** What to ask besides `run.question`. Called as each step starts, to use earlier results. */
   readonly ask: () => Partial<Question>;
   /** Receives the results in order. */
   readonly visit: (result: StepResult) => void;

@@ -266,6 +266,7 @@ it.each(seedList(1))(
       }
       await built();
       await compare('built');
+      const columnBytes = columns().reduce((sum, path) => sum + statSync(path).size, 0);
 
       await changeRules(random, log);
       await erase(random, log);
@@ -277,14 +278,18 @@ it.each(seedList(1))(
       await append(random, log.client, 30);
       await compare('expired');
 
-      const [missing, damaged] = columns();
-      rmSync(missing!);
+      const [emptied, damaged] = columns();
+      writeFileSync(emptied!, '');
       damage(random, damaged!);
       await compare('damaged');
 
-      await built();
       await cluster.stop(...cluster.servers);
-      log = await restart(columns().reduce((sum, path) => sum + 2 * statSync(path).size, 0));
+      for (const path of columns()) rmSync(path);
+      log = await restart();
+      await compare('deleted');
+
+      await built();
+      log = await restart(2 * columnBytes);
       await until('the first segment is evicted', () => log.reader.isEvicted(0));
       await built();
       await erase(random, log);
@@ -296,5 +301,5 @@ it.each(seedList(1))(
       await compare('evicted, without columns');
       expect(matches).toBeGreaterThan(200);
     }),
-  60_000,
+  120_000,
 );
