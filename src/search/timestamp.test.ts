@@ -53,3 +53,12 @@ it.each([
 ])('takes the first readable usual member of %s', (json, time) => {
   expect(timeOfMembers(parseDocument(json), LOGGED)).toBe(time);
 });
+
+it('reads the end of each month alike with Z and with an offset', () => {
+  for (const year of ['0001', '2024', '2026'])
+    for (let month = 0; month <= 13; month++)
+      for (const rest of ['28T24:00:00', '28T23:59:60', '29T10:00:00.123', '30T10:00:00', '31T10:00:00']) {
+        const text = `${year}-${String(month).padStart(2, '0')}-${rest}`;
+        expect([text, readTimestamp(`${text}Z`)]).toEqual([text, readTimestamp(`${text}+00:00`)]);
+      }
+});

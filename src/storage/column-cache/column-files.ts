@@ -187,18 +187,24 @@ export class ColumnFiles {
 
   /** Checks and revises the files of an earlier process, and deletes those that are out of use. */
   async tidy(now: number, signal?: AbortSignal): Promise<void> {
-    for (const file of this.#unchecked) {
-      await this.#change(async () => {
-        if (!this.#unchecked.has(file)) return;
-        const columns = columnsIn(file);
-        if (columns.length > 0 && !(await this.#jobs?.run('check', { columns }, signal))) {
-          this.discard(file);
-          return;
-        }
-        const mayHaveExpired = file.deadline > 0 && (file.deadline <= now || !file.origin.isSealed);
-        await this.#revise(file, mayHaveExpired ? 'local' : undefined);
-        this.#unchecked.delete(file);
-      });
+    const isIntact = async (file: ColumnFile) =>
+      file.columnsBytes === 0 || this.#jobs?.run('check', { columns: columnsIn(file) }, signal);
+    const files = [...this.#unchecked];
+    while (files.length > 0) {
+      // A file for each search thread. That also starts them, which the first search would wait for.
+      const batch = files.splice(0, this.#jobs?.searchers ?? 1);
+      const results = await Promise.all(batch.map(isIntact));
+      for (const [i, file] of batch.entries())
+        await this.#change(async () => {
+          if (!this.#unchecked.has(file)) return;
+          if (!results[i]) {
+            this.discard(file);
+            return;
+          }
+          const mayHaveExpired = file.deadline > 0 && (file.deadline <= now || !file.origin.isSealed);
+          await this.#revise(file, mayHaveExpired ? 'local' : undefined);
+          this.#unchecked.delete(file);
+        });
     }
     if (this.#obsolete.size > 0) await this.#change(() => undefined);
   }

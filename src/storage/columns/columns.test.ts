@@ -198,3 +198,17 @@ it.each(['s1234', 'session=s1234', 'rejec*', 'took>1998', 'session IN (s1234, ab
     expect(reads).toBeLessThan(40);
   },
 );
+
+it.each([
+  ['error="not authorized"', 'error: not authorized'],
+  ['error:"NOT authorized"', 'error: not authorized'],
+  ['user=ann', 'user=%61nn'],
+  ['user=ann', 'USER=ann'],
+  ['user:bob', String.raw`app {"user":{"names":"ann\nbob"}}`],
+  ['message.user:bob', String.raw`app {"user":"ann\nbob"}`],
+  ['user=ann NOT user=bob', 'user=ann msg="user=bob"'],
+  ['user=ann', 'a=1 b=2 c=3 d=4 e=5 user=ann'],
+])('finds %s in the line %s', (text, line) => {
+  const source = columnsOf([rowOf(0, line), rowOf(1, 'error: not found')], { tenantColumns: 8 });
+  expect(answerFromColumns(questionOf(text), source)).toMatchObject({ count: 1, ask: [] });
+});

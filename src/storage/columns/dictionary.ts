@@ -1,7 +1,7 @@
 // The distinct values of a column, in pages. A page is a single string, so one regular expression
 // finds the few values that are worth testing.
 //
-//   page = integers(2 × length + flag(is irregular), for each value) ‖ text ‖ u32 offset of the text
+//   page = integers(2 × length + flag(irregular) of each value) ‖ text ‖ u32 offset of the text
 import { isPlain, readingsOf } from '../../search/pattern.ts';
 import { bytesOf, decodeIntegers, encodeIntegers, IntegerList, type Integers } from './numbers.ts';
 
