@@ -38,7 +38,7 @@ export interface LabelResult extends AsyncIterable<LoggedEvent> {
    */
   readonly count: number | undefined;
   /**
-   * Set after an empty result: a sentence for each name, as in `name:value`, that has no label rule.
+   * After an empty result: a sentence for each name, as in `name:value`, that has no label rule.
    * Payloads can then have that value although no event carries the label.
    */
   readonly notes: readonly string[];

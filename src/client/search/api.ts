@@ -2,13 +2,29 @@
 import { type QedError } from '../../base/errors.ts';
 import { type TimeCounts, type ValueCounts } from '../../search/folds.ts';
 import { type Note, type NoteKind, type Tally } from '../../search/notes/note.ts';
-import { type FieldNames, type NodeNote, type SearchStats, type TopValues, type Unsearched } from '../../search/wire.ts';
+import {
+  type FieldNames,
+  type NodeNote,
+  type SearchStats,
+  type TopValues,
+  type Unsearched,
+} from '../../search/wire.ts';
 import { type Checked } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { type WideScope } from '../read-scope.ts';
 import { type Strategy } from './strategy.ts';
 
-export type { FieldNames, NodeNote, Strategy, TopValues, Unsearched, Note, NoteKind, TimeCounts, ValueCounts };
+export type {
+  FieldNames,
+  NodeNote,
+  Strategy,
+  TopValues,
+  Unsearched,
+  Note,
+  NoteKind,
+  TimeCounts,
+  ValueCounts,
+};
 
 export interface SearchBounds {
   /** The first version. */
@@ -113,7 +129,7 @@ export interface Search extends AsyncIterable<Match> {
   /** By event time, it omits erased and expired events. */
   readonly histogram: (bucketsMax?: number) => Promise<TimeCounts>;
   /**
-   * Streams a file for `verifyFile`. It proves completeness if a `findByLabel` query or a range has the
+   * Streams a file for `verifyFile`. It proves completeness if a label query or a range has the
    * same result, and otherwise only that the matches are in the log. `status.summary` says which.
    * Exact terms of one tenant within whole UTC days qualify if rules have labelled every match.
    * An empty query over all tenants saves a range, which includes system events.

@@ -14,8 +14,12 @@ const COMPLETENESS_UNCHECKED: Check = {
   message: 'a quick search relies on the node for its counts, and to return every match',
 };
 
-/** `usesIndexedRules` is true if a scan relies on label rules from versions that it has not read. */
-export function strategyChecks(strategy: Strategy, summary: string, usesIndexedRules = false): readonly Check[] {
+/** `usesIndexedRules` is true if a scan relies on rules from versions that it has not read. */
+export function strategyChecks(
+  strategy: Strategy,
+  summary: string,
+  usesIndexedRules = false,
+): readonly Check[] {
   switch (strategy) {
     case 'scan':
       return [passed('search', summary, usesIndexedRules ? 'completeness' : undefined)];

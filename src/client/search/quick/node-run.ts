@@ -34,7 +34,7 @@ export class NodeRun implements Run {
   readonly #session: Session;
   readonly #request: QuickRequest;
   readonly #progress: NodeProgress;
-  /** The versions returned by a node that may date events differently, so their order is unknown. */
+  /** The versions from a node that may date events differently, so their order is unknown. */
   readonly #unordered = new Set<number>();
 
   constructor(session: Session, request: QuickRequest) {
