@@ -191,7 +191,7 @@ export class ColumnFiles {
       file.columnsBytes === 0 || this.#jobs?.run('check', { columns: columnsIn(file) }, signal);
     const files = [...this.#unchecked];
     while (files.length > 0) {
-      // A file for each search thread. That also starts them, which the first search would wait for.
+      // One file for each search thread. This also starts them before the first search.
       const batch = files.splice(0, this.#jobs?.searchers ?? 1);
       const results = await Promise.all(batch.map(isIntact));
       for (const [i, file] of batch.entries())
