@@ -48,7 +48,7 @@ export interface Credential {
   readonly digest?: Uint8Array;
   /** Why the presented key is unusable. Thrown only if the request needs a key. */
   readonly rejection?: () => QedError;
-  /** For the access log: the person whose token is authentic, but rejected. */
+  /** For the access and request logs: the name of a credential that is authentic, but rejected. */
   readonly rejectedName?: string;
 }
 

@@ -1,5 +1,6 @@
 // Limits the memory for bodies across all connections of a listener. Memory is reserved for bytes
 // that exist, never for a declared length, and released when the response ends.
+// `keepReserved` delays that for a body that is still in use.
 import { type IncomingMessage, type ServerResponse } from 'node:http';
 import { finished, Transform, type Readable } from 'node:stream';
 import { QedError } from '../base/errors.ts';
@@ -43,6 +44,18 @@ export function ownerOf(credential: Credential): string | undefined {
 }
 
 const ifSmall = (bytes: number): number => (bytes <= SMALL_BODY_BYTES ? bytes : 0);
+
+/** By response, the work that uses the body of its request. */
+const bodyUsers = new WeakMap<ServerResponse, Promise<unknown>>();
+
+/**
+ * Keeps the body of a request reserved until `work` settles, and returns `work`. A disconnect ends
+ * the response, but does not free a body that waits in a queue. Call while the client is connected.
+ */
+export function keepReserved<Result>(response: ServerResponse, work: Promise<Result>): Promise<Result> {
+  bodyUsers.set(response, work);
+  return work;
+}
 
 export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
   let reserved = 0;
@@ -98,7 +111,11 @@ export function createBodyMemoryLimit(bytesMax: number): BodyMemoryLimit {
       if (account.bytes === 0) accounts.delete(owner);
     }
 
-    finished(response, release);
+    finished(response, () => {
+      const work = bodyUsers.get(response);
+      if (work) void work.then(release, release);
+      else release();
+    });
     const counted = new Transform({
       transform(chunk: Buffer, _encoding, done) {
         // The body of a rejected request may still be arriving.

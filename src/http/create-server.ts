@@ -385,8 +385,10 @@ function checkBodySize(bytes: number, bytesMax: number): void {
 
 /** Call before reserving anything that the `close` event releases. */
 export function checkConnected({ raw }: FastifyReply): void {
-  if (raw.destroyed) throw new QedError('bad-request', 'the client has disconnected');
+  if (raw.destroyed) throw disconnected();
 }
+
+export const disconnected = (): QedError => new QedError('bad-request', 'the client has disconnected');
 
 function noCompiler(): never {
   throw new QedError('bug', 'a route has a schema that fastify would check');

@@ -1,4 +1,5 @@
 import pino from 'pino';
+import { administrators, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
 
 async function logOf(logsRequests: boolean) {
@@ -38,3 +39,28 @@ it('logs who called which route, and nothing that the client chose', async () =>
 });
 
 it('logs no request by default', async () => expect((await logOf(false)).lines).toEqual([]));
+
+it('names an expired, rotated or revoked key, so that its remaining users can be found', () => {
+  const lines: { status?: number; credential?: string }[] = [];
+  const logger = pino({}, { write: (line) => lines.push(JSON.parse(line) as object) });
+  let now = Date.now();
+  const options = { now: () => now, api: { access: administrators('root'), logger, logsRequests: true } };
+  return withApi(options, async (api) => {
+    const names = ['expired', 'rotated', 'revoked'];
+    const keys: string[] = [];
+    for (const name of names) {
+      const created = await postAs(api, 'root', '/keys', {
+        name,
+        scopes: ['append'],
+        expiresAt: now + 1_000,
+      });
+      keys.push(created.json<{ key: string }>().key);
+    }
+    await postAs(api, 'root', '/keys/rotated/rotate', {});
+    await postAs(api, 'root', '/keys/revoked/revoke', {});
+    now += 1_000;
+    for (const key of keys) await postAs(api, key, '/events', { event: 'a' });
+    await new Promise(setImmediate);
+    expect(lines.filter(({ status }) => status === 401).map(({ credential }) => credential)).toEqual(names);
+  });
+});

@@ -63,8 +63,11 @@ export async function appendLines(
     progress = next;
     if (progressPath !== undefined) writeProgress(progressPath, next);
   };
+  /** The events of refused chunks, which precede the rest of the input. */
+  const refused: InputEvent[] = [];
+  let eventsMax = chunkEvents;
   for (;;) {
-    const chunk = await readChunk(reader, progress, chunkEvents);
+    const chunk = await readChunk(reader, refused, progress, eventsMax);
     const pending = {
       events: chunk.events.length,
       digest: encodeHex(hash('sha256', chunk.digests, 'buffer')),
@@ -83,11 +86,14 @@ export async function appendLines(
     const sentAt = progress.pending ? progress.sentAt : now();
     const sentBy = progress.pending && progress.sentBy !== sender ? '' : sender;
     const mayResize = progress.pending === null || resend;
-    const onFailure = (error: unknown): never => {
+    const onFailure = (error: unknown): undefined => {
       // Nothing was logged, so a resumed run can send smaller chunks.
       if (mayResize && hasCode(error, 'body-too-large', 'batch-too-large'))
         saveProgress({ ...progress, pending: null });
-      throw error;
+      if (!mayResize || !hasCode(error, 'batch-too-large') || pending.events === 1) throw error;
+      // Only the log knows how many labels its rules derive.
+      refused.unshift(...chunk.events);
+      eventsMax = Math.ceil(pending.events / 2);
     };
     saveProgress({ ...progress, pending, sentAt, sentBy });
     const idempotencyKey = chunkKey(progress.run, progress.events);
@@ -104,11 +110,13 @@ export async function appendLines(
             hasReceipt: progress.versionLast !== null,
           });
     if (found) resumedAt += pending.events;
-    const { versionFirst, versionLast, signedSnapshot, verdict } =
+    const added =
       found ??
       (await client
         .addBulk(payloads, { labels, tenants, idempotencyKey, keyCreatedAt: sentAt })
         .catch(onFailure));
+    if (!added) continue;
+    const { versionFirst, versionLast, signedSnapshot, verdict } = added;
     const open = client.trust && verdict.checks.find(({ status }) => status !== 'verified');
     runningHash.update(chunk.digests);
     const mark = { events: progress.events + pending.events, digest: digestSoFar(runningHash), versionLast };
@@ -165,6 +173,7 @@ async function skipDone(reader: EventReader, { events, digest }: Progress, runni
 
 async function readChunk(
   reader: EventReader,
+  refused: InputEvent[],
   { pending }: Progress,
   chunkEvents: number,
 ): Promise<{ events: InputEvent[]; digests: Uint8Array }> {
@@ -178,7 +187,7 @@ async function readChunk(
   let timer: NodeJS.Timeout | undefined;
   let flush: Promise<undefined> | undefined;
   while (!isFull()) {
-    const value = await reader.next(flush);
+    const value = refused.shift() ?? (await reader.next(flush));
     if (value === undefined) break;
     events.push(value);
     bytes += value.payload.length + Buffer.byteLength(namesOf(value));

@@ -47,6 +47,9 @@ const NO_LEADER = rejected(
     }),
 );
 
+/** The logs name a key that has ended, so that operators can find who still uses it. */
+const ended = (reason: Credential, name: string): Credential => ({ ...reason, rejectedName: name });
+
 /** Extends the local configuration with the keys and tenants of the log. */
 export function createAccess(node: Node, local: () => Access): () => Access {
   const barrier = createReadBarrier(node);
@@ -85,8 +88,9 @@ function createResolver(node: Node, local: () => Access, barrier: ReadBarrier): 
   function ifActive(credential: Credential): Credential {
     const logged = reader.view.credentials.get(credential.name);
     if (!logged) return credential;
-    if (local().deniedKeys?.has(logged.name)) return REVOKED;
-    if (hasExpired(logged, node.clock)) return credential.isToken ? INVALID_TOKEN : EXPIRED;
+    if (local().deniedKeys?.has(logged.name)) return ended(REVOKED, logged.name);
+    if (hasExpired(logged, node.clock))
+      return credential.isToken ? INVALID_TOKEN : ended(EXPIRED, logged.name);
     // A read-only restore can log neither lost revocations nor a suspension.
     if (node.isReadOnly) return SUSPENDED;
     return credentialStatus(reader.view, logged) === 'active' ? credential : SUSPENDED;
@@ -96,7 +100,8 @@ function createResolver(node: Node, local: () => Access, barrier: ReadBarrier): 
     const digest = nativeDigest(presented);
     const key = apiKeyOf(credentialOfKey(reader.view, digest));
     if (key) return ifActive(key);
-    return reader.view.credentialNames.get(encodeHex(digest)) === undefined ? INVALID : REVOKED;
+    const name = reader.view.credentialNames.get(encodeHex(digest));
+    return name === undefined ? INVALID : ended(REVOKED, name);
   }
 
   async function findToken(token: string): Promise<Credential> {
@@ -121,7 +126,9 @@ function createResolver(node: Node, local: () => Access, barrier: ReadBarrier): 
       );
     // An expiry is as final as a revocation, because only a new secret can get a later one.
     const isDefinite = (found: Credential) =>
-      found === REVOKED || found === EXPIRED || !(found.rejection || isLinearizable);
+      found.rejection === REVOKED.rejection ||
+      found.rejection === EXPIRED.rejection ||
+      !(found.rejection || isLinearizable);
     const confirm = (found: Credential) => (isDefinite(found) ? found : retry());
     return isKey ? confirm(findKey(presented)) : findToken(presented).then(confirm);
   };

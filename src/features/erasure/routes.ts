@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { waitAtMost } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
 import { tenantFor } from '../../http/tenant-access.ts';
+import { keepReserved } from '../../http/body-memory-limit.ts';
 import { checkConnected, REAUTHORIZE_AFTER_MS, sendJson, type App } from '../../http/create-server.ts';
 import { DEFAULT_JSON_LIMITS, jsonBody } from '../../http/request-body.ts';
 import { decimal, systemEventResponse, tenant, TEXT_EXPECTED, version } from '../../http/schemas.ts';
@@ -140,12 +141,13 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
         });
       // Erasures are permanent events, so a bound key could otherwise grow the log at any rate.
       if (request.credential.tenant !== undefined) node.writer.chargeErasure(request.credential.tenant);
+      checkConnected(reply);
       // An erasure reads up to 10,000 scattered headers before it is proposed.
-      const { version, ignored } = await turns.exclusive(request, async () => {
-        checkConnected(reply);
+      const erased = turns.exclusive(request, async () => {
         if (reply.elapsedTime >= REAUTHORIZE_AFTER_MS) await request.reauthorize();
         return eraseEvents(node, { ...erasure, salt: saltFor(request) }, request.credential.name);
       });
+      const { version, ignored } = await keepReserved(reply.raw, erased);
       const signed = node.reader.signed(version);
       const archive = await waitForArchive(since, version, wait);
       return sendJson(reply.code(201), withSnapshot({ version, ...archive, ignored }, signed));

@@ -1,11 +1,11 @@
 // Lets append requests take turns on the main thread. The budget of a request bounds one step of
 // its work. Without turns, the steps of hundreds of requests would still run back to back, and
 // delay heartbeats and other tenants' appends for seconds.
-import { type FastifyReply, type FastifyRequest } from 'fastify';
+import { type FastifyRequest } from 'fastify';
 import { nodeClock, type Clock } from '../../base/clock.ts';
 import { Mutex } from '../../base/mutex.ts';
-import { ownerOf, SMALL_BODY_BYTES } from '../../http/body-memory-limit.ts';
-import { type App } from '../../http/create-server.ts';
+import { keepReserved, ownerOf, SMALL_BODY_BYTES } from '../../http/body-memory-limit.ts';
+import { checkConnected, disconnected, type App } from '../../http/create-server.ts';
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -19,12 +19,15 @@ export interface Turns {
   /** Runs a synchronous step: at once if this turn of the event loop has time left. */
   readonly step: <Result>(request: Sender, step: () => Result) => Promise<Result>;
   /** The first step of a request. It does not queue behind the later steps of others. */
-  readonly start: (request: Sender, step: () => void) => Promise<void>;
-  /** Runs a task that holds much memory, after the earlier tasks of its queue have ended. */
+  readonly start: <Result>(request: Sender, step: () => Result) => Promise<Result>;
+  /**
+   * Runs a task that holds much memory, after the earlier tasks of its queue have ended. Rejects
+   * instead if the client has disconnected by then, so that abandoned work cannot pile up.
+   */
   readonly exclusive: <Result>(request: Sender, task: () => Promise<Result>) => Promise<Result>;
 }
 
-type Sender = Pick<FastifyRequest, 'credential' | 'body'>;
+type Sender = Pick<FastifyRequest, 'credential' | 'body'> & Partial<Pick<FastifyRequest, 'socket'>>;
 
 /** No step starts once steps have taken this long in one turn of the event loop. */
 export const TURN_MS = 10;
@@ -92,7 +95,9 @@ export function createTurns(clock: Clock = nodeClock): Turns {
       const queue = tasks.get(name) ?? { mutex: new Mutex(), count: 0 };
       tasks.set(name, queue);
       queue.count += 1;
-      return queue.mutex.run(task).finally(() => --queue.count === 0 && tasks.delete(name));
+      return queue.mutex
+        .run(() => (request.socket?.destroyed ? Promise.reject(disconnected()) : task()))
+        .finally(() => --queue.count === 0 && tasks.delete(name));
     },
   };
 }
@@ -101,11 +106,19 @@ export function createTurns(clock: Clock = nodeClock): Turns {
 export function takeTurns(app: App): void {
   const turns = createTurns();
   app.decorate('turns', turns);
-  function awaitTurn(request: FastifyRequest, _reply: FastifyReply, done: () => void): void {
-    if (lengthOf(request) < STEP_BYTES_MIN) done();
-    else void turns.start(request, done);
-  }
   app.addHook('onRoute', (route) => {
-    if (route.config?.scope === 'append') route.preHandler = [route.preHandler ?? [], awaitTurn].flat();
+    if (route.config?.scope !== 'append') return;
+    const { handler } = route;
+    route.handler = function (request, reply) {
+      // After a disconnect, the body is no longer reserved, and may be only partly decompressed.
+      checkConnected(reply);
+      if (lengthOf(request) < STEP_BYTES_MIN) return handler.call(this, request, reply);
+      const work = turns.start(request, () => {
+        checkConnected(reply);
+        // A handler that returns nothing answers later. Awaiting its reply waits for that.
+        return handler.call(this, request, reply) ?? reply;
+      });
+      return keepReserved(reply.raw, work);
+    };
   });
 }

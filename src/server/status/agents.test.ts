@@ -147,3 +147,10 @@ it('distinguishes unknown alerts from none', async () => {
   expect((await judge([], new Error('refused'))).alerts).toBeNull();
   expect(diagnoseAgents({ message: 'timeout' })).toMatchObject({ alerts: null, warnings: [{}] });
 });
+
+it('does not let the name of a stranger read like the state of a confirmed agent', async () => {
+  const name = 'a (ready, heard 1 s ago), b';
+  const { agents } = await judge([{ ...member({}, stranger), name: name.padEnd(512, 'b') }], []);
+  expect(agents).toMatchObject([{ name: 'a__ready__heard_1_s_ago___b'.padEnd(64, 'b') }]);
+  expect((await judge([{ ...member(), name }], [])).agents).toMatchObject([{ name }]);
+});

@@ -98,23 +98,21 @@ export async function reportAgents(
   { gossipView, mirrors = [] }: AgentSources,
 ): Promise<AgentsReport> {
   const gossip = gossipView?.();
-  const agents = gossip
-    ?.members()
-    .flatMap(({ id, name, vkeys, agent, silentMs }) =>
-      agent && vkeys.includes(log.vkey)
-        ? [
-            {
-              id,
-              name,
-              agent: {
-                ...agent,
-                isConfirmed: gossip.isConfigured(id),
-                silentSeconds: Math.floor(silentMs / 1000),
-              },
+  const agents = gossip?.members().flatMap(({ id, name, vkeys, agent, silentMs }) =>
+    agent && vkeys.includes(log.vkey)
+      ? [
+          {
+            id,
+            name: gossip.isConfigured(id) ? name : plainName(name),
+            agent: {
+              ...agent,
+              isConfirmed: gossip.isConfigured(id),
+              silentSeconds: Math.floor(silentMs / 1000),
             },
-          ]
-        : [],
-    );
+          },
+        ]
+      : [],
+  );
 
   /** Matched by key, because anyone can announce the name of an agent. */
   function stateOfAuthor({ agent: { vkey } }: StoredAlert) {
@@ -182,6 +180,11 @@ export async function reportAgents(
       null,
     stores: (await Promise.all(mirrors.map(read))).flat(),
   };
+}
+
+/** One short word, so that a stranger's name cannot imitate a state or an instruction. */
+function plainName(name: string): string {
+  return name.slice(0, 64).replaceAll(/[^\w.-]/g, '_');
 }
 
 function isConclusive(evidence: unknown, vkey: string): boolean {
