@@ -462,7 +462,7 @@ function toQedError(error: unknown): QedError {
     return new QedError('body-too-large', 'the body is larger than the limit');
   if (code === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') {
     return new QedError('media-unsupported', 'unsupported content type', {
-      hint: 'See GET /openapi.json.',
+      hint: 'For JSON, set Content-Type: application/json. GET /openapi.json lists the types of each route.',
     });
   }
   if (typeof statusCode === 'number' && statusCode >= 400 && statusCode < 500)

@@ -207,6 +207,34 @@ it.each([false, true])('notes a field that no event has, and no other (columns: 
   }
 });
 
+it('lets no event make a response unreadable for jq or Python', async () => {
+  const halves = String.raw`{"a":"cut \uD83D","\ude00":"\ud83d\ude00 \\ud83d"}`;
+  const long = `{"n": ${'9'.repeat(4301)}}`;
+  await add(halves, long);
+  const { events } = pageResponse.parse((await get('/search?order=asc')).json());
+  expect(events.map(({ event, json }) => [event, json])).toEqual([
+    [halves, { a: 'cut \ufffd', '\ufffd': '\u{1f600} \\ud83d' }],
+    [long, undefined],
+  ]);
+  const { by, fields } = await search.stats({ by: ['a'], fields: true });
+  expect(by['a']!.values).toEqual([{ value: 'cut \ufffd', count: 1 }]);
+  expect(fields!.names.map(({ name }) => name)).toEqual(['a', 'n', '\ufffd']);
+});
+
+it('holds a bounded number of large values while it counts them', async () => {
+  for (let i = 0; i < 6; i++) await add({ json: { a: `${i}`.repeat(600_000) } });
+  let held: readonly string[] = [];
+  replaceMethod(api.state.search, 'answer', async (answer, ...step) => {
+    const answers = await answer(...step);
+    held = answers.flatMap(({ by }) => by[0]!.values);
+    return answers;
+  });
+  // Each of eight fields has the memory for two such values.
+  const { count, by } = await search.stats({ by: ['a', ...many(7, (i) => `b${i}`)] });
+  expect([count, by['a']!.other, by['a']!.isApproximate]).toEqual([6, 6, true]);
+  expect(held.length).toBeLessThanOrEqual(2);
+});
+
 it('bounds the size of responses, and says what it has left out', async () => {
   for (let i = 0; i < 5; i++) await add({ json: { a: `${i}`.repeat(900_000) } });
   const { pages, versions } = await search.all({ proofs: true, encoding: 'compact' });
@@ -214,6 +242,11 @@ it('bounds the size of responses, and says what it has left out', async () => {
   for (const response of [...pages, stats])
     expect(JSON.stringify(response).length).toBeLessThan(RESPONSE_BYTES_MAX);
   expect([versions, stats.by['a']!.other, stats.by['a']!.isApproximate]).toEqual([[4, 3, 2, 1, 0], 3, true]);
+});
+
+it('reads a time zone whose plus sign was not encoded', async () => {
+  await add('2024-05-01T09:00:00Z early', '2024-05-01T11:00:00Z late');
+  expect((await get('/search/stats?since=2024-05-01T12:00:00+02:00')).json()).toMatchObject({ count: 1 });
 });
 
 it('refuses what it would otherwise ignore or misread', async () => {

@@ -127,9 +127,15 @@ function fromUrl(type: unknown, value: unknown): unknown {
   if (type instanceof z.ZodArray) return [value].flat().flatMap((item) => String(item).split(','));
   if (typeof value !== 'string') return value;
   if (type instanceof z.ZodNumber) return decodeDecimal(value) ?? value;
-  // Fewer digits are more likely a year, a date or seconds, which must not pass for 1970.
-  if (type instanceof z.ZodUnion) return /^(?:0|\d{12,13})$/.test(value) ? Number(value) : value;
+  if (type instanceof z.ZodUnion) return timeFromUrl(value);
   return type instanceof z.ZodBoolean && (value === 'true' || value === 'false') ? value === 'true' : value;
+}
+
+function timeFromUrl(value: string): string | number {
+  // Fewer digits are more likely a year, a date or seconds, which must not pass for 1970.
+  if (/^(?:0|\d{12,13})$/.test(value)) return Number(value);
+  // The plus sign of a zone arrives as a space, unless it was encoded.
+  return value.replace(/(T[\d:.]+) (?=\d\d:\d\d$)/, '$1+');
 }
 
 const common = {

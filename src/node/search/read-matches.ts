@@ -34,6 +34,10 @@ export interface ReadMatches {
 
 /** Many parsers reject deeper documents, so one such event would make its whole page unreadable. */
 const JSON_DEPTH_MAX = 60;
+/** Python rejects a document with such an integer. */
+const HUGE_INTEGER = /[:,[]\s*-?\d{4301}/;
+/** An escaped backslash, an escaped surrogate pair or, captured, half of one. */
+const SURROGATE_ESCAPES = /\\\\|\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)/gi;
 /** Parsing a megabyte can take 100 ms of the thread that appends, so large pages take turns. */
 const PARSED_BYTES_PER_TURN = 128 * 1024;
 const parsing = new Mutex();
@@ -104,8 +108,14 @@ function describe({ question }: SearchRun, event: ListedEntry, payload: Uint8Arr
   const [rules, current] = [rulesAt(history, event.version), rulesAt(history, Infinity)];
   const searched = new SearchedEvent(event, { rules, current, digestOf: undefined });
   const { source, nodes } = searched.contents();
-  const isJson = nodes.length > 0 && /^\s*[[{]/.test(source) && isShallow(nodes);
-  return { ...event, payload, eventTime: searched.time(), json: isJson ? source : undefined };
+  const isJson =
+    nodes.length > 0 && /^\s*[[{]/.test(source) && isShallow(nodes) && !HUGE_INTEGER.test(source);
+  return { ...event, payload, eventTime: searched.time(), json: isJson ? wellFormed(source) : undefined };
+}
+
+/** Replaces lone surrogates, which jq rejects. Truncating inside an emoji leaves one. */
+function wellFormed(json: string): string {
+  return json.replace(SURROGATE_ESCAPES, (escape, lone?: string) => (lone ? '\\ufffd' : escape));
 }
 
 function isShallow(nodes: JsonDocument): boolean {

@@ -5,6 +5,7 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { findLink, HEADER_EXPIRES_AT, HEADER_STORED_AT } from '../../protocol/header.ts';
 import { NO_LABEL } from '../../protocol/labels.ts';
 import { TENANT_ID_BYTES } from '../../protocol/tenant.ts';
+import { AnswerMerger } from '../columns/merge.ts';
 import type { Answer, Question } from '../columns/question.ts';
 import { type VersionRange } from '../sealed/object.ts';
 import { NO_ABSENCES } from '../sealed/payloads-object.ts';
@@ -141,26 +142,27 @@ export class ColumnSearch implements Searcher {
 
   /** Evaluates the payloads of ascending versions. Stops once a page by version is full. */
   async #scan(question: Question, versions: readonly number[], signal?: AbortSignal): Promise<Answer[]> {
+    if (versions.length === 0) return [];
     const { page } = question;
     const batches = [...groupBy(versions, (version) => this.#log.sealed.firstOf(version)).values()].flatMap(
       (group) => Array.from(split(0, group.length, SCAN_EVENTS), ([from, to]) => group.slice(from, to)),
     );
-    const answers: Answer[] = [];
+    // Merged as they arrive: large events make thousands of pieces, each with values of its own.
+    const merger = new AnswerMerger(question);
     for (const batch of page?.order === 'desc' ? batches.reverse() : batches) {
       const source = sealedSourceOf(this.#log, { first: batch[0]!, end: batch.at(-1)! + 1 });
       const answer =
         source && (await this.#jobs.run('answerSealed', { question, source, versions: batch }, signal));
-      if (answer) answers.push(answer);
+      if (answer) merger.add(answer);
       // The main thread also finds files that were replaced, and reports damage.
       for await (const piece of answer ? [] : packEvents(this.#log, batch)) {
         signal?.throwIfAborted();
         if (piece.readable.length > 0)
-          answers.push((await this.#jobs.run('answerPacked', { question, piece }, signal))!);
+          merger.add((await this.#jobs.run('answerPacked', { question, piece }, signal))!);
       }
-      const found = answers.reduce((sum, { matches }) => sum + matches.length, 0);
-      if (page?.sort === 'version' && found >= page.limit) break;
+      if (page?.sort === 'version' && merger.answer().matches.length === page.limit) break;
     }
-    return answers;
+    return [merger.answer()];
   }
 
   /** Undefined if the file is out of use. */
