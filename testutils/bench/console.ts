@@ -140,7 +140,7 @@ async function measure(browser: Browser, small: Client, large: Client): Promise<
   );
   await visit(browser, large, async (page) => {
     const bytes = await page.evaluate<number>(TRANSFERRED);
-    console.log(`compressed size: ${(bytes / 1000).toFixed(1)} kB (target: at most 150)`);
+    console.log(`compressed size: ${(bytes / 1000).toFixed(1)} kB (target: at most 170)`);
     const frames = await page.evaluate<number[]>(SCROLL);
     await page.waitForFunction(VERIFIED_ROWS);
     const [median, p95, p99, max] = [0.5, 0.95, 0.99, 1].map((share) => quantile(frames, share).toFixed(0));
