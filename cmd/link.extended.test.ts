@@ -19,7 +19,8 @@ itUnless(!built && 'there is no dist; run npm run build')(
       const calls = [1, 2, 3].map(() =>
         promisify(execFile)('npx', ['--no', 'qed', 'version'], { cwd: ROOT, env }),
       );
-      for (const { stdout } of await Promise.all(calls)) expect(stdout).toBe(`${software}\n`);
+      for (const { stdout } of await Promise.all(calls))
+        expect(stdout.split('+')).toEqual([software, expect.stringMatching(/^[0-9a-f]{10}\n$/)]);
       expect(existsSync(join(cache, '_npx'))).toBe(false);
     });
   },

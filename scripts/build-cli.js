@@ -4,6 +4,7 @@
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
+import { buildId } from './build-id.js';
 import { bundlePrograms } from './bundle-programs.js';
 import { bundledLicenses } from './licenses.js';
 
@@ -12,13 +13,14 @@ const PROGRAMS = join(ROOT, 'dist', 'bin');
 const LINKS = join(ROOT, 'node_modules', '.bin');
 
 rmSync(PROGRAMS, { recursive: true, force: true });
-const { metafile } = await bundlePrograms(PROGRAMS, [
+const sources = [
   'cmd/qed.ts',
   'cmd/health-probe.ts',
   // The package's exports share chunks with the command, and one QedError class with each other.
   { in: 'src/index.ts', out: 'library' },
   { in: 'src/client/index-node.ts', out: 'library-client' },
-]);
+];
+const { metafile } = await bundlePrograms(PROGRAMS, sources, { BUILD_ID: JSON.stringify(buildId(ROOT)) });
 writeFileSync(join(PROGRAMS, 'LICENSES'), bundledLicenses(metafile.inputs).join('\n\n'));
 writeFileSync(join(PROGRAMS, 'qed'), "#!/usr/bin/env node\nimport './qed.js';\n", { mode: 0o755 });
 

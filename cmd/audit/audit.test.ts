@@ -1,10 +1,15 @@
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { openSqliteSink } from '../../agents/publisher/sqlite-sink.ts';
+import { encodeManifest, parseManifest } from '../../src/archive/manifest.ts';
+import { createKeyFiles } from '../../src/crypto/keys.ts';
+import { LOG_KEY } from '../../src/crypto/vkey.ts';
+import { readLogKey } from '../../src/node/startup/identity.ts';
+import { openHead } from '../../src/verify/head.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
 import { recoveryEvent } from '../../src/protocol/system-events/recovery.ts';
 import { systemRequest } from '../../src/state/request.ts';
-import { continueTrust } from '../../src/verify/trust.ts';
+import { continueTrust, parseTrust } from '../../src/verify/trust.ts';
 import { salt } from '../../testutils/fixtures/replay-inputs.ts';
 import { publishLog } from '../../testutils/fixtures/publish-log.ts';
 import { payloadRequest } from '../../testutils/fixtures/records.ts';
@@ -191,3 +196,38 @@ describe('a recovered log', () => {
     }),
   );
 });
+
+it('tells an archive that a new key has just taken over from a forged one', () =>
+  withTempDir(async (directory) => {
+    const { path, vkey } = await archive(directory, 'one');
+    const manifest = parseManifest(readFileSync(join(path, 'manifest')));
+    const head = openHead(parseTrust(vkey), manifest.checkpoint, 'saved');
+    function signerOf(file: string, name: string) {
+      createKeyFiles(join(directory, file), { name, type: LOG_KEY });
+      return readLogKey(join(directory, file), {});
+    }
+    async function exitCodeWith(trust: string, bytes: Uint8Array) {
+      writeFileSync(join(path, 'manifest'), bytes);
+      writeFileSync(join(directory, 'trust.txt'), trust);
+      const files = ['--trust', join(directory, 'trust.txt'), '--evidence', join(directory, 'evidence')];
+      return (await runCommand(auditCommand, ['audit', path, '--wait', '0', ...files])).exitCode;
+    }
+    const second = signerOf('second', 'log/2');
+    const continued = continueTrust(vkey, second.verifier, head, false);
+    const revoked = continueTrust(continued, signerOf('third', 'log/3').verifier, head, true);
+    const honest = encodeManifest(manifest, second);
+    expect(await exitCodeWith(continued, honest)).toBe(0);
+    expect(await exitCodeWith(vkey, honest)).toBe(2);
+    expect(await exitCodeWith(revoked, honest)).toBe(2);
+
+    expect(await exitCodeWith(continued, encodeManifest(manifest, signerOf('forger', 'log/2')))).toBe(1);
+    expect(await exitCodeWith(vkey, encodeManifest(manifest, signerOf('impostor', head.origin)))).toBe(1);
+    // An unlisted signer does not hide other events under the genuine checkpoint.
+    cpSync((await archive(directory, 'other')).path, path, {
+      recursive: true,
+      filter: (name) => !name.endsWith('checkpoints'),
+    });
+    const { tail } = parseManifest(readFileSync(join(path, 'manifest')));
+    for (const trust of [vkey, continued])
+      expect(await exitCodeWith(trust, encodeManifest({ ...manifest, tail }, second))).toBe(1);
+  }));

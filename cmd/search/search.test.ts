@@ -169,7 +169,8 @@ it.each(['--limit=9', '--count'])('exits with 2 after --quick %s if a payload is
     const { err, exitCode } = await search(log, ['alice', '--quick', flag], transport);
     expect(err).toMatch(/^Verify: INCOMPLETE: .*1 withheld event could not be searched$/m);
     expect(exitCode).toBe(2);
-  }));
+  }),
+);
 
 it('estimates a long scan, and mentions --quick where it helps', () => {
   const status = { notice: 'Scanning up to 10000000 events.', total: 10_000_000 };

@@ -74,7 +74,11 @@ async function searchOnce(
   const { order = flags.save === undefined ? 'desc' : 'asc' } = flags;
   const settings = { ...scope, limit, sort: flags.sort, order, signal: output.failed };
   const answer = flags.quick
-    ? quickAnswer(client.quickSearch(query, { ...settings, onProgress: ({ scan }) => onProgress(scan) }), flags, context)
+    ? quickAnswer(
+        client.quickSearch(query, { ...settings, onProgress: ({ scan }) => onProgress(scan) }),
+        flags,
+        context,
+      )
     : completeAnswer(client.search(query, { ...settings, onProgress }), flags, context);
   try {
     if (flags.json) {

@@ -121,6 +121,23 @@ it('does not suggest a removal without a majority', () => {
   expect(problems[1]?.next).toBe('Run qed start on b, or check the network.');
 });
 
+it.each<[string, Fault[], string, string, boolean]>([
+  ['unreachable', [], 'unavailable', 'unreachable', true],
+  ['unreachable', [fault('peer-incompatible')], 'unavailable', 'unreachable', false],
+  ['server-failed', [], 'unknown', 'unknown', false],
+  ['key-unconfirmed', [], 'unknown', 'unknown', false],
+])(
+  'mentions recovery only if the other nodes are gone: %s, %j',
+  (code, warnings, health, state, isMentioned) => {
+    const diagnosis = diagnosisOf({
+      a: report('a', { error: fault('no-leader'), warnings }, { leaderId: null }),
+      b: fault(code),
+    });
+    expect(formatDiagnosis(diagnosis).includes('qed recover')).toBe(isMentioned);
+    expect([diagnosis.health, diagnosis.nodes[1]?.state]).toEqual([health, state]);
+  },
+);
+
 it.each([
   ['--mgmt-endpoint', 'mgmtAddr'],
   ['-e', 'httpAddr'],

@@ -20,7 +20,13 @@ import { configuredEndpoint, mgmtTarget, sendAdminRequest } from '../client/admi
 import { dirFlag } from '../cluster/flags.ts';
 import { DEFAULT_DIRECTORY, openCluster } from '../cluster/local/layout.ts';
 
-const EXIT_CODES = { healthy: 0, degraded: 1, tampering: 1, unavailable: EXIT_INCOMPLETE };
+const EXIT_CODES = {
+  healthy: 0,
+  degraded: 1,
+  tampering: 1,
+  unavailable: EXIT_INCOMPLETE,
+  unknown: EXIT_INCOMPLETE,
+};
 /** The rest are in --json. */
 const ALERTS_SHOWN = 5;
 

@@ -4,7 +4,12 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type CommandNode } from '../cli/command.ts';
 
-export const software = `qed ${packageVersion(dirname(fileURLToPath(import.meta.url)))}`;
+/** Set by scripts/build-cli.js. It does not exist when the sources run directly. */
+declare const BUILD_ID: string | undefined;
+const build = typeof BUILD_ID === 'string' ? `+${BUILD_ID}` : '';
+
+/** The release and the build, such as `qed 1.0.0+5d41402abc`. */
+export const software = `qed ${packageVersion(dirname(fileURLToPath(import.meta.url)))}${build}`;
 
 /** Reads the nearest package.json in this or a parent directory. */
 function packageVersion(directory: string): string {

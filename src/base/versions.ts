@@ -6,8 +6,9 @@ import { QedError } from './errors.ts';
 /** The layout of a data directory, and of the keys in etcd. */
 export const STORAGE_VERSION = 2;
 /**
- * Replicated records and peer requests. A release that adds or changes one raises this number, and
- * uses the change only once the cluster version has reached it (node/cluster-version.ts).
+ * Replicated records, peer requests and their transport. A release that adds or changes one raises
+ * this number, and uses the change only once the cluster version has reached it
+ * (node/cluster-version.ts).
  */
 export const PEER_VERSION = 3;
 /** The oldest supported peer version, and the cluster version of a new log. */
@@ -23,6 +24,9 @@ export const PEER_PROTOCOLS: readonly string[] = Array.from(
   { length: PEER_VERSION - PEER_VERSION_MIN + 1 },
   (_, age) => peerProtocol(PEER_VERSION - age),
 );
+
+export const INCOMPATIBLE_HINT =
+  'Compare qed version on the nodes, and run the build of the majority on all; see "Upgrade" in docs/guides/operations.md.';
 
 export function upgradeRequired(unsupported: string): QedError {
   return new QedError('upgrade-required', `this release of qed does not support ${unsupported}`, {

@@ -4,6 +4,8 @@
 //
 // A damaged segment fails only the requests that need it. It is listed here until it is repaired.
 import { QedError } from '../base/errors.ts';
+import { INCOMPATIBLE_HINT } from '../base/versions.ts';
+import { type MemberStatus } from '../consensus/cluster-engine.ts';
 import { DamageError, type Damage } from '../storage/sealed/damage.ts';
 import { GapError } from '../storage/sealed/gaps.ts';
 
@@ -123,6 +125,14 @@ export function watchHealth(
 
 export function damageWarning([first, ...others]: readonly Damage[]): string | undefined {
   return first && `missing or corrupt: ${first.name}${others.length > 0 ? ` and ${others.length} more` : ''}`;
+}
+
+/** Only a warning, because the other members may still form a majority with this node. */
+export function incompatibilityWarning(members: readonly MemberStatus[]): Warning | undefined {
+  const names = members.filter(({ isIncompatible }) => isIncompatible).map(({ nodeId }) => nodeId);
+  if (names.length === 0) return undefined;
+  const message = `the build of this node is incompatible with that of ${names.join(', ')}`;
+  return { code: 'peer-incompatible', message, hint: INCOMPATIBLE_HINT };
 }
 
 function isCorruption({ code }: QedError): boolean {

@@ -2,7 +2,7 @@
 import { errorTable } from '../base/errors.ts';
 import { type App, type AppOptions } from '../http/create-server.ts';
 import { livenessRoute } from '../http/monitoring-routes.ts';
-import { damageWarning } from '../node/health.ts';
+import { damageWarning, incompatibilityWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
 import { healthResponse, infoResponse, shardsResponse } from '../http/schemas.ts';
 
@@ -102,10 +102,12 @@ function readinessRoute(app: App, path: string, node: Node): void {
     },
     (_request, reply) => {
       const { error, damage, warning = damageWarning(damage) } = node.health.status();
-      if (error === undefined) return { status: 'ready', warning };
+      const peers = incompatibilityWarning(node.cluster.members())?.message;
+      const withPeers = (text: string | undefined) => (text && peers ? `${text}; ${peers}` : (text ?? peers));
+      if (error === undefined) return { status: 'ready', warning: withPeers(warning) };
       const { code, message } = error;
       const reason = errorTable[code].kind === 'bug' ? 'internal error; see the server logs' : message;
-      return reply.code(503).send({ status: 'not ready', code, reason });
+      return reply.code(503).send({ status: 'not ready', code, reason: withPeers(reason) });
     },
   );
 }

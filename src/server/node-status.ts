@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { PEER_VERSION } from '../base/versions.ts';
 import { keysExpiringSoon } from '../features/credentials/expiry.ts';
-import { damageWarning, type Warning } from '../node/health.ts';
+import { damageWarning, incompatibilityWarning, type Warning } from '../node/health.ts';
 import { type Node, type ArchiveProgress } from '../node/node.ts';
 import { type AcceptedLoss } from '../node/maintenance/repair/losses.ts';
 import { EXPIRES_AT_MAX } from '../protocol/system-events/credential.ts';
@@ -71,6 +71,8 @@ export async function statusOf(node: Node, options: StatusOptions): Promise<Node
   if (warning !== undefined) warnings.push({ code: 'record-malformed', message: warning });
   if (damaged !== undefined) warnings.push({ code: 'block-damaged', message: damaged });
   if (archiveWarning) warnings.push(archiveWarning);
+  const incompatibility = incompatibilityWarning(node.cluster.members());
+  if (incompatibility) warnings.push(incompatibility);
   for (const message of etcdFailures)
     warnings.push({
       code: 'etcd-unhealthy',

@@ -162,7 +162,11 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     profiles: ['key'],
     async run(c) {
       const out = await qedClient(c, ['login OR theft', '--quick'], 'search');
-      const { events: found, verified, strategy } = z.object({ events, verified: z.boolean(), strategy: z.string() }).parse(decodeJson(out));
+      const {
+        events: found,
+        verified,
+        strategy,
+      } = z.object({ events, verified: z.boolean(), strategy: z.string() }).parse(decodeJson(out));
       const truths = c.log.states.flatMap((state) =>
         eventsOf(state, ({ payload }) => payload === 'login' || payload === 'theft'),
       );

@@ -1,15 +1,21 @@
-// A rolling upgrade under load, to a patched build that appends with a new record type.
-import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+// Rolling upgrades under load: from a real earlier build to this one, and from this one to a
+// patched build that appends with a new record type.
+import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { logPath, type Cluster, type ClusterNode } from '../../cmd/cluster/local/layout.ts';
-import { findLeader, untilAgree, untilSettled } from '../../cmd/cluster/local/node-status.ts';
+import { z } from 'zod';
+import { dataPath, logPath, type Cluster, type ClusterNode } from '../../cmd/cluster/local/layout.ts';
+import { fetchJson, findLeader, untilAgree, untilSettled } from '../../cmd/cluster/local/node-status.ts';
 import { startNode, stopNode } from '../../cmd/cluster/local/processes.ts';
 import { sleep } from '../../src/base/sleep.ts';
-import { PEER_VERSION } from '../../src/base/versions.ts';
+import { PEER_VERSION, PEER_VERSION_MIN } from '../../src/base/versions.ts';
+import { encodeHex } from '../../src/crypto/encoding.ts';
+import { nativeDigest } from '../../src/crypto/hash-node.ts';
+import { reportSchema } from '../../src/server/status/diagnose.ts';
 import { clientOf } from '../chaos/faults/requests.ts';
 import { itUnless } from '../fixtures/prerequisites.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { withCluster } from './harness/cluster.ts';
+import { earlierBuildMissing, earlierProgram } from './harness/earlier-build.ts';
 import { etcdMissing } from './harness/etcd.ts';
 import { programPath } from './harness/programs.ts';
 
@@ -19,6 +25,8 @@ const NEW_TYPE = 99;
 const MARKER = 'decoded the new record type';
 const WRITERS = 4;
 const PACE_MS = 250;
+/** Enough for a node to build columns. */
+const EARLIER_EVENTS = 500;
 const LIMIT_MS = 120_000;
 
 /** Spaces in a pattern match any whitespace, because the bundler breaks lines. */
@@ -120,7 +128,82 @@ async function upgrade(current: Cluster, first: ClusterNode): Promise<void> {
     expect(await client.membership(event)).toMatchObject({ exists: true });
 }
 
-describe('a rolling upgrade with one rollback fails no append', () => {
+function columnFiles(cluster: Cluster, node: ClusterNode): string[] {
+  const segments = join(dataPath(cluster, node), 'segments');
+  return readdirSync(segments).flatMap((name) => (name.endsWith('.columns') ? join(segments, name) : []));
+}
+
+/** Follows "Upgrade" in docs/guides/operations.md. */
+async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promise<void> {
+  const { nodes } = earlier;
+  const current: Cluster = { ...earlier, launcher: () => [process.execPath, programPath('qed')] };
+  const [first, second] = nodes.filter((node) => node !== leader) as [ClusterNode, ClusterNode];
+  /** With the schema of this build, as `qed status` reads it. */
+  const statusOf = async (node: ClusterNode) =>
+    (await fetchJson(earlier, node, 'mgmt', '/members', reportSchema, LIMIT_MS)).status;
+  const clusterVersions = async () =>
+    (await Promise.all(nodes.map(statusOf))).map((one) => one.clusterVersion);
+  const { peerVersion: earlierVersion } = await statusOf(leader);
+  expect(earlierVersion).toBe(PEER_VERSION_MIN);
+
+  const existing = Array.from({ length: EARLIER_EVENTS }, (_, count) => `event before/${count}`);
+  await clientOf(earlier, nodes).addBulk(existing);
+  const load = startLoad(earlier);
+  async function restart(node: ClusterNode, release: Cluster): Promise<void> {
+    await stopNode(earlier, node);
+    if (release === earlier) for (const path of columnFiles(earlier, node)) rmSync(path);
+    await startNode(release, node);
+    await untilSettled(earlier, LIMIT_MS);
+    expect((await statusOf(node)).peerVersion).toBe(release === earlier ? earlierVersion : PEER_VERSION);
+    await load.expectProgress();
+    // Each build must apply what the other proposes.
+    for (const one of nodes) {
+      const event = `event through/${existing.length}`;
+      await clientOf(earlier, [one]).add(event);
+      existing.push(event);
+    }
+  }
+  try {
+    await restart(first, current);
+    await until('the upgraded node has columns', () => columnFiles(earlier, first).length > 0);
+    await restart(first, earlier);
+    await restart(first, current);
+    await restart(second, current);
+    // Now the earlier build follows this one.
+    while ((await untilSettled(earlier, LIMIT_MS)).node === leader) await restart(leader, earlier);
+    expect(await clusterVersions()).toEqual(nodes.map(() => earlierVersion));
+    await restart(leader, current);
+    await until('the cluster version rises', async () =>
+      (await clusterVersions()).every((one) => one === PEER_VERSION),
+    );
+    await load.expectProgress();
+  } finally {
+    await load.stop();
+  }
+  expect(load.errors).toEqual([]);
+  await expectEachOnce(current, [...existing, ...load.acknowledged]);
+}
+
+/** Every node lists and counts exactly these events. */
+async function expectEachOnce(cluster: Cluster, events: readonly string[]): Promise<void> {
+  await untilAgree(cluster, 'latest', { limitMs: LIMIT_MS });
+  for (const node of cluster.nodes) {
+    const listed: string[] = [];
+    for await (const { eventDigest } of clientOf(cluster, [node]).list()) listed.push(encodeHex(eventDigest));
+    expect(listed.toSorted()).toEqual(events.map((event) => encodeHex(nativeDigest(event))).toSorted());
+    const stats = await fetchJson(cluster, node, 'http', '/search/stats?q=event', z.unknown(), LIMIT_MS);
+    expect(stats).toMatchObject({ count: events.length });
+  }
+}
+
+describe('a rolling upgrade from the earlier build, with one rollback, logs each event once', () => {
+  const run = (etcdMembers: number) => async () =>
+    withCluster(3, upgradeFromEarlier, etcdMembers, [await earlierProgram()]);
+  itUnless(earlierBuildMissing)('on the embedded engine', run(0), 8 * LIMIT_MS);
+  itUnless(earlierBuildMissing || etcdMissing)('on etcd', run(1), 8 * LIMIT_MS);
+});
+
+describe('a rolling upgrade to the next version with one rollback fails no append', () => {
   it('on the embedded engine', () => withCluster(3, upgrade), 4 * LIMIT_MS);
   itUnless(etcdMissing)('on etcd', () => withCluster(3, upgrade, 1), 4 * LIMIT_MS);
 });

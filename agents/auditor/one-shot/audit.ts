@@ -37,7 +37,7 @@ import { type PayloadCounts } from '../../../src/replay/payload-rules.ts';
 import { openPrivateReaders, type PrivateReaders } from '../../../src/archive/private-reader.ts';
 import { isAccessDenied, openReplayer, PRIVATE_CHECKS, READ_KEY_HINT, type AuditScope } from '../pass.ts';
 import { isArchiveFiles } from '../../../src/archive/open-archive.ts';
-import { readManifest } from '../../../src/archive/read/layout.ts';
+import { readTrustedManifest } from '../../../src/archive/read/layout.ts';
 import { type Manifest } from '../../../src/archive/manifest.ts';
 import { readHead } from '../../../src/archive/signed-notes.ts';
 import { gapCheck } from '../../../src/archive/copy-verdict.ts';
@@ -216,7 +216,7 @@ async function runChecks(options: AuditOptions, found: Findings): Promise<void> 
     // The audit does not rely on this signature, but nodes that start from the archive do.
     if (isArchiveFiles(files))
       await attempt('manifest', async () => {
-        found.manifest = await readManifest(files.store, target.key);
+        found.manifest = await readTrustedManifest(files.store, trust, target);
         return gapCheck(found.manifest.lost);
       });
     const tree = await openTree({ files, hash, checkpoint: target });

@@ -2,11 +2,11 @@
 import { QedError } from '../../base/errors.ts';
 import { Lru, shared } from '../../base/lru.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
-import { openNote } from '../../crypto/note.ts';
+import { openNote, parseNote } from '../../crypto/note.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { missingFile } from '../../storage/archive-files.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
-import { openHead } from '../../verify/head.ts';
+import { openHead, pastOf, unlistedOrigin, type Head } from '../../verify/head.ts';
 import { keysOf, type TrustRoot } from '../../verify/trust.ts';
 import {
   decodeCatalogPage,
@@ -32,8 +32,24 @@ const CACHED_PAGES = 16;
 
 /** Throws unless the manifest exists and is signed by the key. */
 export async function readManifest(store: ObjectStore, log: Verifier): Promise<Manifest> {
+  return openManifest(await readManifestBytes(store), [log]);
+}
+
+/** Throws unless the manifest is signed by the key of the head, or by one that has succeeded it. */
+export async function readTrustedManifest(
+  store: ObjectStore,
+  trust: TrustRoot,
+  { note }: Head,
+): Promise<Manifest> {
+  const bytes = await readManifestBytes(store);
+  const manifest = parseManifest(bytes);
+  checkSigner(store, bytes, note, trust);
+  return manifest;
+}
+
+async function readManifestBytes(store: ObjectStore): Promise<Uint8Array> {
   const found = await store.get(MANIFEST);
-  if (found) return openManifest(found.bytes, [log]);
+  if (found) return found.bytes;
   throw new QedError('not-found', `there is no archive at ${store.name}: it has no manifest`, {
     hint: 'Check the location. If the manifest was lost, run qed archive repair.',
   });
@@ -71,7 +87,7 @@ export function manifestLoader(store: ObjectStore, trust?: TrustRoot): LoadLayou
     const found = await store.get(MANIFEST);
     if (!found) return undefined;
     const manifest = parseManifest(found.bytes);
-    if (trust) checkSigner(store, found.bytes, manifest, trust);
+    if (trust) checkSigner(store, found.bytes, manifest.checkpoint, trust);
     const partAt = async (version: number): Promise<Part> =>
       (await segmentAt(manifest.catalog, version)) ?? covering(manifest.tail, version)!;
     return { ...manifest, partAt };
@@ -79,16 +95,18 @@ export function manifestLoader(store: ObjectStore, trust?: TrustRoot): LoadLayou
 }
 
 /** After a recovery, the new key signs for the old key's checkpoint, but never the reverse. */
-function checkSigner(
-  { name }: PageSource,
-  bytes: Uint8Array,
-  { checkpoint }: Manifest,
-  trust: TrustRoot,
-): void {
+function checkSigner({ name }: PageSource, bytes: Uint8Array, checkpoint: string, trust: TrustRoot): void {
   const keys = keysOf(trust);
   try {
     const { key } = openHead(trust, checkpoint, 'stored', nativeVerify);
-    openNote(bytes, keys.slice(0, keys.indexOf(key) + 1), nativeVerify);
+    const origins = parseNote(bytes).signatures.map((signature) => signature.name);
+    // An earlier trust file cannot tell the new key from a forger's.
+    if (!keys.some((one) => origins.includes(one.name))) throw unlistedOrigin(trust, origins[0]!);
+    const { signatures } = openNote(bytes, keys.slice(0, keys.indexOf(key) + 1), nativeVerify);
+    if (signatures.every(({ name: origin }) => origin !== key.name && pastOf(trust, { origin })?.isRevoked))
+      throw new QedError('key-revoked', 'the key that took it over is revoked', {
+        hint: `Use the archive of ${trust.log.name}.`,
+      });
   } catch (cause) {
     if (!(cause instanceof QedError)) throw cause;
     throw new QedError(cause.code, `the manifest of ${name}: ${cause.message}`, { cause, hint: cause.hint });

@@ -147,8 +147,8 @@ export class Progress {
 
   /** -1 until the search has begun. */
   get snapshotVersion(): number {
- return this.#source?.pinned.signedSnapshot.snapshot.version ?? -1;
-}
+    return this.#source?.pinned.signedSnapshot.snapshot.version ?? -1;
+  }
 
   get searched(): SearchStatus['searched'] {
     const { from, to } = this.#interval;
@@ -200,7 +200,7 @@ export class Progress {
   }
 
   get #needsTenant(): boolean {
-return this.hasUnknownTenant && decisiveLabels(this.request.query).length > 0;
+    return this.hasUnknownTenant && decisiveLabels(this.request.query).length > 0;
   }
 
   /** A scan by version can find events that the index lacks. */

@@ -13,11 +13,7 @@ import { type SearchRequest } from './source.ts';
 
 const SYSTEM_KINDS = Object.values(KIND).filter((kind) => kind !== KIND.client);
 
-export function readRequest(
-  text: string,
-  options: SearchOptions,
-  now: number,
-): SearchRequest {
+export function readRequest(text: string, options: SearchOptions, now: number): SearchRequest {
   const { tenant, system, time = 'event', sort = 'version', order = 'desc', signal, onProgress } = options;
   // JavaScript callers are not type-checked.
   if (typeof text !== 'string') throw new QedError('bad-request', 'search: the query must be a string');
@@ -46,7 +42,9 @@ export function readRequest(
 
 /** The kinds of system events that the query names, as in `label:qed:erasure`. */
 export function namedKinds(query: Query): readonly number[] {
-  const labels = termsOf(query).flatMap((term) => term.type === 'label' ? clausesOf(term.label).flat() : []);
+  const labels = termsOf(query).flatMap((term) =>
+    term.type === 'label' ? clausesOf(term.label).flat() : [],
+  );
   return labels.flatMap((label) => kindOfChainName(label) ?? []);
 }
 

@@ -55,7 +55,11 @@ export function describeScope({ tenant, chain: { label }, isWholeLog: isAll }: S
 }
 
 /** True if the caller chose the tenant key, which the log has therefore not proven. */
-export function hasSuppliedKey(session: Session, request: SearchRequest, tenant: Tenant | undefined): boolean {
+export function hasSuppliedKey(
+  session: Session,
+  request: SearchRequest,
+  tenant: Tenant | undefined,
+): boolean {
   return [request.tenant, session.tenant].some(
     (given) => typeof given === 'object' && given !== null && given.name === tenant?.name,
   );
@@ -63,5 +67,11 @@ export function hasSuppliedKey(session: Session, request: SearchRequest, tenant:
 
 /** The scope of a named tenant in a log that has none. */
 export function withoutTenants({ pinned }: NoTenantsError): ProvenScope {
-  return { pinned, scope: 'this tenant (the log has no tenants)', isScopeEmpty: true, checks: [], owner: undefined };
+  return {
+    pinned,
+    scope: 'this tenant (the log has no tenants)',
+    isScopeEmpty: true,
+    checks: [],
+    owner: undefined,
+  };
 }

@@ -125,7 +125,11 @@ export async function* streamMatches(progress: Progress): AsyncGenerator<Match, 
 }
 
 /** Yields nothing once aborted, because the first of some matches would pass for those of all. */
-export async function* sortMatches(progress: Progress, limit: number, isWanted = (_match: Match) => true): AsyncGenerator<Match, void> {
+export async function* sortMatches(
+  progress: Progress,
+  limit: number,
+  isWanted = (_match: Match) => true,
+): AsyncGenerator<Match, void> {
   const { order, signal } = progress.request;
   const top = new TopByTime<Match>(order, limit);
   for await (const match of streamMatches(progress)) if (isWanted(match)) top.add(match);
@@ -139,8 +143,7 @@ async function* matchesOf(
   shown = progress.request,
 ): AsyncGenerator<Match, void> {
   for await (const { hits } of evaluatePages(source, progress))
-    for (const hit of hits)
-yield matchOf(progress.session, hit, shown);
+    for (const hit of hits) yield matchOf(progress.session, hit, shown);
 }
 
 export function matchOf({ trust }: Session, hit: Hit, request: SearchRequest): Match {

@@ -146,6 +146,7 @@ export async function openEmbeddedEngine(options: EmbeddedEngineOptions): Promis
       isVoter: membership.voters.includes(member.id),
       isLeader: driver.leader === member.id,
       roundTripMs: member.id === ownId ? undefined : transport.roundTripMs(member.id),
+      isIncompatible: transport.isIncompatible(member.id),
       matchIndex: progress.get(member.id)?.match,
     }));
   }

@@ -321,6 +321,7 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       isVoter: true,
       isLeader: member.nodeId === leader,
       roundTripMs: member.id === ownId ? undefined : transport.roundTripMs(member.id),
+      isIncompatible: transport.isIncompatible(member.id),
       matchIndex: member.id === ownId ? records.applied : positions.get(member.id),
     }));
   }

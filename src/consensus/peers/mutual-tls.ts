@@ -20,6 +20,10 @@ import { tryParseAddress } from '../../base/address.ts';
 /** The version is negotiated with ALPN, so that incompatible nodes exchange no data. */
 export const VERSION_MISMATCH = `the peer does not support ${PEER_PROTOCOLS.join(' or ')}`;
 
+/** True for an error of `connectTo` if the two nodes have no version in common. */
+export const isVersionMismatch = (error: unknown): boolean =>
+  error instanceof QedError && error.message.endsWith(VERSION_MISMATCH);
+
 export interface Credentials {
   readonly cert: string;
   readonly key: string;

@@ -17,7 +17,15 @@ import {
   type Frame,
 } from './frames.ts';
 import { createDelayQueue, type Fault } from './fault-injection.ts';
-import { connectTo, type Credentials, type Target } from './mutual-tls.ts';
+import { connectTo, isVersionMismatch, type Credentials, type Target } from './mutual-tls.ts';
+import { toQedError } from './peer-error.ts';
+
+/** Why a connection has ended or could not be made. */
+export interface StreamFailure {
+  readonly reason: string;
+  /** The peer is running, but speaks another protocol, so reconnecting cannot help. */
+  readonly isIncompatible: boolean;
+}
 
 export interface PeerStreamOptions {
   readonly target: Target;
@@ -32,7 +40,7 @@ export interface PeerStreamOptions {
   readonly retryMs: number;
   readonly onConnected?: () => void;
   /** Called when the connection has ended or could not be made. */
-  readonly onUnreachable: () => void;
+  readonly onUnreachable: (failure: StreamFailure) => void;
   /** Called when the peer reports that this node was removed from the cluster. */
   readonly onRemoved?: () => void;
 }
@@ -73,20 +81,22 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
       (socket) => {
         if (isClosed) return void socket.destroy();
         stream = socket;
-        socket.on('close', () => disconnect(socket));
+        socket.on('close', () => disconnect(socket, 'the connection was closed'));
         upgrade(socket);
       },
-      () => disconnect(undefined),
+      (error: unknown) => disconnect(undefined, toQedError(error).message, isVersionMismatch(error)),
     );
   }
 
   function upgrade(socket: Socket): void {
     const headers = { connection: 'upgrade', upgrade: FRAMES_PROTOCOL, 'x-qed-member': String(options.from) };
     request({ path: '/stream', headers, createConnection: () => socket })
-      .on('error', () => disconnect(socket))
+      .on('error', ({ message }) => disconnect(socket, message))
       .on('response', ({ statusCode }) => {
         if (statusCode === 410) options.onRemoved?.();
-        disconnect(socket);
+        // Every supported version has this route.
+        const isIncompatible = statusCode === 404;
+        disconnect(socket, `it refused the message stream with status ${statusCode}`, isIncompatible);
       })
       // Nothing follows the response before the first ping.
       .on('upgrade', () => {
@@ -101,7 +111,7 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
       .end();
   }
 
-  function disconnect(old: Socket | undefined): void {
+  function disconnect(old: Socket | undefined, reason: string, isIncompatible = false): void {
     if (stream !== old) return;
     old?.destroy();
     stream = undefined;
@@ -110,17 +120,17 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
     waiting = [];
     waitingBytes = 0;
     retryAt = now() + backoffMs(failures++, { initialMs: options.retryMs, maxMs: options.retryMs * 20 });
-    if (!isClosed) options.onUnreachable();
+    if (!isClosed) options.onUnreachable({ reason, isIncompatible });
   }
 
   function readPongs(socket: Socket): void {
     const read = createFrameReader();
     const take = (frame: Frame): void => {
-      if (stream === socket && !handlePong(frame)) disconnect(socket);
+      if (stream === socket && !handlePong(frame)) disconnect(socket, 'it sent a malformed pong');
     };
     socket.on('data', (chunk: Buffer) => {
       const frames = read(chunk);
-      if (!frames) disconnect(socket);
+      if (!frames) disconnect(socket, 'it sent a malformed frame');
       else if (!options.fault().cutFrom) frames.forEach(take);
     });
   }
@@ -182,7 +192,7 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
     send: (message: Uint8Array) => sendFrame(formatFrame(MESSAGE_FRAME, message)),
     ping: () => {
       missedPings += 1;
-      if (isOpen && missedPings > MISSED_PINGS_MAX) disconnect(stream);
+      if (isOpen && missedPings > MISSED_PINGS_MAX) disconnect(stream, 'it does not answer pings');
       sendFrame(formatFrame(PING_FRAME, encodeU64(Math.round(now() * 1000))));
     },
     get roundTripMs() {
@@ -195,7 +205,7 @@ export function openPeerStream(options: PeerStreamOptions): PeerStream {
       isClosed = true;
       closing.abort();
       outbound.close();
-      disconnect(stream);
+      disconnect(stream, 'this node closed the stream');
     },
   };
 }

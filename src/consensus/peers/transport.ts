@@ -13,6 +13,7 @@ import { type FetchOptions, type Peer } from './peer.ts';
 import { parseError } from './peer-error.ts';
 import { openPeerServer, type PeerServerOptions } from './peer-server.ts';
 import { openPeerStream, type PeerStream, type PeerStreamOptions } from './peer-stream.ts';
+import { Reachability } from './reachability.ts';
 
 export interface TransportOptions
   extends Omit<PeerServerOptions, 'faultOf'>, Pick<PeerStreamOptions, 'onConnected' | 'onRemoved'> {
@@ -29,6 +30,8 @@ export interface Transport {
   readonly ping: () => void;
   readonly roundTripMs: (id: number) => number | undefined;
   readonly isConnected: (id: number) => boolean;
+  /** True if the last attempt to connect found a build with another protocol. */
+  readonly isIncompatible: (id: number) => boolean;
   /** Its requests settle as soon as they time out or are aborted, whatever the peer does. */
   readonly peer: (record: MemberRecord) => Peer;
   /** Sends an admin command to the leader. */
@@ -38,6 +41,13 @@ export interface Transport {
   readonly disconnect: () => Promise<void>;
   /** Also fails pending and later requests. Never waits for a peer. */
   readonly close: () => Promise<void>;
+}
+
+interface Link {
+  readonly record: MemberRecord;
+  readonly stream: PeerStream;
+  readonly reachability: Reachability;
+  readonly pool: Agent;
 }
 
 const FETCH_BYTES_MAX = 16 * 1024 * 1024;
@@ -52,7 +62,7 @@ const IDLE_MS = 12_000;
 
 export async function openTransport(options: TransportOptions): Promise<Transport> {
   const { credentials, ownId, tickMs } = options;
-  const links = new Map<number, { record: MemberRecord; stream: PeerStream; pool: Agent }>();
+  const links = new Map<number, Link>();
   const faults = new Map<number, Fault>();
   const faultOf = (id: number): Fault => faults.get(id) ?? {};
   const connectMs = Math.max(CONNECT_MS_MIN, 10 * tickMs);
@@ -71,17 +81,26 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
     });
   }
 
-  function openStream(record: MemberRecord): PeerStream {
+  function openLink(record: MemberRecord): Link {
     const { id } = record;
-    return openPeerStream({
+    const reachability = new Reachability(record, options.logger);
+    const stream = openPeerStream({
       ...options,
       target: record,
       from: ownId,
       connectMs,
       retryMs: Math.max(10, tickMs / 4),
       fault: () => faultOf(id),
-      onUnreachable: () => options.onUnreachable?.(id),
+      onConnected() {
+        reachability.connected();
+        options.onConnected?.();
+      },
+      onUnreachable(failure) {
+        reachability.failed(failure);
+        options.onUnreachable?.(id);
+      },
     });
+    return { record, stream, reachability, pool: openPool(record) };
   }
 
   async function sendRequest(to: MemberRecord, what: PeerRequest): Promise<Uint8Array> {
@@ -109,8 +128,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
     setPeers(peers: readonly MemberRecord[]) {
       const wanted = new Map(peers.filter(({ id }) => id !== ownId).map((record) => [record.id, record]));
       for (const [id, { record }] of links) if (wanted.get(id)?.raftAddr !== record.raftAddr) closeLink(id);
-      for (const [id, record] of wanted)
-        if (!links.has(id)) links.set(id, { record, stream: openStream(record), pool: openPool(record) });
+      for (const [id, record] of wanted) if (!links.has(id)) links.set(id, openLink(record));
       server.recheck();
     },
     send: (to: number, message: Uint8Array) => links.get(to)?.stream.send(message) ?? false,
@@ -119,6 +137,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
     },
     roundTripMs: (id: number) => links.get(id)?.stream.roundTripMs,
     isConnected: (id: number) => links.get(id)?.stream.isConnected ?? false,
+    isIncompatible: (id: number) => links.get(id)?.reachability.isIncompatible ?? false,
     peer: (record: MemberRecord) => peerOf(record, (what) => sendRequest(record, what)),
     async sendCommand(to: MemberRecord, command: unknown, signal?: AbortSignal) {
       const body = JSON.stringify(command);

@@ -34,7 +34,8 @@ export type Responses = ReadonlyMap<string, Report | Fault>;
 
 export interface NodeSummary extends Omit<Member, 'isVoter'> {
   readonly role: 'leader' | 'follower' | 'learner';
-  readonly state: 'ready' | 'not ready' | 'joining' | 'catching up' | 'unreachable';
+  /** `unknown`: it responded, but not with a report that could be read. It may be working. */
+  readonly state: 'ready' | 'not ready' | 'joining' | 'catching up' | 'unreachable' | 'unknown';
   readonly status: NodeStatus | null;
 }
 
@@ -46,7 +47,7 @@ export interface Problem extends Finding {
 export interface Diagnosis extends Omit<AgentsDiagnosis, 'tampering'> {
   readonly origin: string;
   /** `healthy` covers only what was checked. The `warnings` name the rest. */
-  readonly health: 'healthy' | 'degraded' | 'unavailable' | 'tampering';
+  readonly health: 'healthy' | 'degraded' | 'unavailable' | 'unknown' | 'tampering';
   readonly leaderId: string | null;
   readonly events: number;
   readonly clusterVersion: number;
@@ -82,13 +83,15 @@ export function diagnose(responses: Responses, agentsReport: AgentsReport | Faul
       next: nextStep(nodeId, fault, isAvailable, node?.role === 'learner'),
     }));
   });
+  const unread = nodes.filter(({ state }) => state === 'unknown').map(({ nodeId }) => nodeId);
   const all = [
     ...tampering.map((one) => ({ nodeId: null, ...one })),
     ...problems,
-    ...(leaderId === null ? [NO_LEADER] : []),
+    ...(leaderId === null ? [noLeader(unread, problems)] : []),
   ];
   const archived = nodes.find(({ role }) => role === 'leader')?.status?.archivedEvents ?? null;
-  const health = isAvailable ? (all.length > 0 ? 'degraded' : 'healthy') : 'unavailable';
+  const withoutReadyNode = unread.length > 0 ? 'unknown' : 'unavailable';
+  const health = isAvailable ? (all.length > 0 ? 'degraded' : 'healthy') : withoutReadyNode;
   return {
     origin: vkey.split('+')[0]!,
     health: tampering.length > 0 ? 'tampering' : health,
@@ -129,6 +132,19 @@ const NO_LEADER: Problem = {
   next: 'Start a majority of the nodes, or of etcd; until then, read with --stale. If their data is lost, see qed recover --help.',
 };
 
+/** Does not mention recovery while other nodes may be accepting appends, which it would lose. */
+function noLeader(unread: readonly string[], problems: readonly Problem[]): Problem {
+  const message = 'no node that has reported knows a leader';
+  if (unread.length > 0)
+    return {
+      ...NO_LEADER,
+      message,
+      next: `The cluster may be working. Run qed status on ${unread.join(' or ')}.`,
+    };
+  const incompatibility = problems.find(({ code }) => code === 'peer-incompatible');
+  return incompatibility ? { ...NO_LEADER, message, next: incompatibility.next } : NO_LEADER;
+}
+
 function summarize(
   { isVoter, ...member }: Member,
   response: Report | Fault,
@@ -136,7 +152,13 @@ function summarize(
   events: number,
 ): NodeSummary {
   const role = member.nodeId === leaderId ? 'leader' : isVoter ? 'follower' : 'learner';
-  if (!('status' in response)) return { ...member, role, state: 'unreachable', status: null };
+  if (!('status' in response))
+    return {
+      ...member,
+      role,
+      state: response.code === 'unreachable' ? 'unreachable' : 'unknown',
+      status: null,
+    };
   const { status } = response;
   return { ...member, role, state: stateOf(response, isVoter), eventsBehind: events - status.events, status };
 }
@@ -173,6 +195,8 @@ function nextStep(nodeId: string, { code, hint }: Fault, isAvailable: boolean, i
         : `Run qed start on ${nodeId}, or check the network.`;
       return isAvailable ? `${restart} If it is lost, run qed member remove ${nodeId}.` : restart;
     }
+    case 'server-failed':
+      return `Run qed status on ${nodeId}, whose build may differ from this one, and read its log.`;
     case 'key-unconfirmed':
       return `Repeat qed status with a local key of ${nodeId}.`;
     case 'no-leader':

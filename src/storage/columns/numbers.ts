@@ -53,7 +53,9 @@ export function decodeIntegers(bytes: Uint8Array): Integers {
   const width = bytes[length - 1]!;
   const count = (length - 1) / width;
   if (width === 1) return new Uint8Array(buffer, byteOffset, count);
-  return width === 2 ? new Uint16Array(buffer, byteOffset, count) : new Uint32Array(buffer, byteOffset, count);
+  return width === 2
+    ? new Uint16Array(buffer, byteOffset, count)
+    : new Uint32Array(buffer, byteOffset, count);
 }
 
 /** The least and the greatest number. Both are NaN if any number is. */

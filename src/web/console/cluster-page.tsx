@@ -75,6 +75,7 @@ const HEADLINES = {
   unconfirmed: ['warn', 'The nodes are healthy, but there are warnings'],
   degraded: ['warn', 'The cluster is degraded'],
   unavailable: ['bad', 'The cluster is unavailable'],
+  unknown: ['warn', 'The state of the cluster is unknown, because some nodes sent no readable report'],
   tampering: ['bad', 'An agent reports tampering'],
 } as const;
 

@@ -9,9 +9,10 @@ export function withCluster<Result>(
   count: number,
   work: (cluster: Cluster, leader: ClusterNode) => Promise<Result>,
   etcdMembers = 0,
+  program = programArgs('qed'),
 ): Promise<Result> {
   return withTempDir(async (directory) => {
-    const launcher = () => [process.execPath, ...programArgs('qed')] as const;
+    const launcher = () => [process.execPath, ...program] as const;
     const cluster = await createCluster({ directory, count, launcher, etcdMembers });
     try {
       const { node: leader } = await startAll(cluster);

@@ -142,7 +142,7 @@ describeUnless(missing)('a release', () => {
       const cwd = emptyDirectory('server');
       await run(cwd, guideCommand('The server'), { npm_config_prefix: cwd });
       const executable = join(cwd, 'bin/qed');
-      expect(await run(cwd, 'bin/qed version')).toBe(`qed ${VERSION}\n`);
+      expect(await run(cwd, 'bin/qed version')).toMatch(new RegExp(`^qed ${VERSION}\\+[0-9a-f]{10}\n$`));
       const listeners = ['http', 'mgmt', 'metrics', 'raft'].map((name) => `--${name}-addr 127.0.0.1:0`);
       const server = start(`start -p ${cwd}/data ${listeners.join(' ')} --gossip-addr off`, { executable });
       const [url, vkey] = await server.waitForOutput(/^ *api +(\S+)/m, /^ *vkey +(\S+)$/m);

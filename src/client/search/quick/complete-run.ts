@@ -33,7 +33,8 @@ export class CompleteRun implements Run {
   async *matches(): AsyncGenerator<Match, void> {
     const { sort, limit, cursor } = this.#request;
     const isNew = (match: Match) => follows(match, cursor?.last, this.#request);
-    const matches = sort === 'time' ? sortMatches(this.#progress, limit, isNew) : streamMatches(this.#progress);
+    const matches =
+      sort === 'time' ? sortMatches(this.#progress, limit, isNew) : streamMatches(this.#progress);
     for await (const match of matches) {
       this.#matches++;
       this.#last = match;
@@ -46,7 +47,9 @@ export class CompleteRun implements Run {
     const counter = new StatsCounter(options);
     const { matches } = await fold(this.#progress, (source, progress) =>
       forEachHit(source, progress, (hit) =>
-        counter.add(hit.searched, () => (isCharted(request.time, hit.event.status) ? timeOfHit(hit, request) : undefined)),
+        counter.add(hit.searched, () =>
+          isCharted(request.time, hit.event.status) ? timeOfHit(hit, request) : undefined,
+        ),
       ),
     );
     request.signal?.throwIfAborted();

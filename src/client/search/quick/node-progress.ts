@@ -3,7 +3,12 @@ import { QedError } from '../../../base/errors.ts';
 import { checkFromError } from '../../../base/verdict.ts';
 import { describeRules } from '../../../search/explain.ts';
 import { type Timed } from '../../../search/time-order.ts';
-import { LANGUAGE_VERSION, NOTHING_UNSEARCHED, type SearchResponse, type Unsearched } from '../../../search/wire.ts';
+import {
+  LANGUAGE_VERSION,
+  NOTHING_UNSEARCHED,
+  type SearchResponse,
+  type Unsearched,
+} from '../../../search/wire.ts';
 import { conclude, requireComplete, type Check } from '../../../verify/checks.ts';
 import { type Session } from '../../session.ts';
 import { type QuickStatus } from '../api.ts';
@@ -59,7 +64,10 @@ export class NodeProgress {
     this.at = this.#request.cursor?.at ?? latest;
     // The rules are proven only up to there.
     if (this.at > latest)
-      throw new QedError('version-unknown', `the cursor is for version ${this.at}, but the node has only ${latest}`);
+      throw new QedError(
+        'version-unknown',
+        `the cursor is for version ${this.at}, but the node has only ${latest}`,
+      );
   }
 
   /** Throws for a withheld payload, before the search passes it. */
@@ -68,7 +76,8 @@ export class NodeProgress {
     this.#notes ??= notes;
     // Every page by time covers the whole scope.
     const combine = this.#request.sort === 'time' ? Math.max : (a: number, b: number) => a + b;
-    for (const [cause] of CAUSES) this.#unsearched[cause] = combine(this.#unsearched[cause], unsearched[cause]);
+    for (const [cause] of CAUSES)
+      this.#unsearched[cause] = combine(this.#unsearched[cause], unsearched[cause]);
     requireComplete(this.#session, this.#payloadChecks);
   }
 
@@ -103,7 +112,9 @@ export class NodeProgress {
     const { query, now } = this.#request;
     const [scope, next] = [this.#scope, this.#next];
     const rules = scope?.owner ? describeRules(query, scope.owner.history) : [];
-    const summary = scope ? [this.#describeAnswer(scope), ...this.#describeUnsearched()].join('; ') : 'nothing was searched';
+    const summary = scope
+      ? [this.#describeAnswer(scope), ...this.#describeUnsearched()].join('; ')
+      : 'nothing was searched';
     const checks = scope
       ? [...scope.pinned.checks, ...strategyChecks('node', summary), ...scope.checks, ...this.#payloadChecks]
       : [];
@@ -137,20 +148,25 @@ export class NodeProgress {
   get #payloadChecks(): readonly Check[] {
     const { withheld } = this.#unsearched;
     const message = `${withheld} withheld: missing on the node, but neither erased nor expired`;
-    return withheld > 0 ? [{ name: 'payloads', status: 'incomplete', code: 'payload-withheld', message }] : [];
+    return withheld > 0
+      ? [{ name: 'payloads', status: 'incomplete', code: 'payload-withheld', message }]
+      : [];
   }
 
   #describeAnswer({ scope }: ProvenScope): string {
     const { matches } = this;
     const found = `${matches} ${matches === 1 ? 'match' : 'matches'} in ${scope}`;
-    if (this.#isCount || matches === 0 || !this.#session.trust) return `the node reports ${found}, without proof`;
+    if (this.#isCount || matches === 0 || !this.#session.trust)
+      return `the node reports ${found}, without proof`;
     return `${found} ${matches === 1 ? 'is' : 'are'} authentic; others may be missing`;
   }
 
   #describeUnsearched(): readonly string[] {
     return CAUSES.flatMap(([cause, adjective]) => {
       const count = this.#unsearched[cause];
-      return count > 0 ? `${count} ${adjective} ${count === 1 ? 'event' : 'events'} could not be searched` : [];
+      return count > 0
+        ? `${count} ${adjective} ${count === 1 ? 'event' : 'events'} could not be searched`
+        : [];
     });
   }
 }

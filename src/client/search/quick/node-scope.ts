@@ -10,7 +10,14 @@ import { isUnscoped, tenantRequired } from '../../read-scope.ts';
 import { type Session } from '../../session.ts';
 import { Heads, ruleChains } from '../heads.ts';
 import { checkEvent, ofAllTenants } from '../range-source.ts';
-import { describeScope, hasSuppliedKey, resolveScope, SECRET, UNCONFIRMED_KEY, withoutTenants } from '../scope.ts';
+import {
+  describeScope,
+  hasSuppliedKey,
+  resolveScope,
+  SECRET,
+  UNCONFIRMED_KEY,
+  withoutTenants,
+} from '../scope.ts';
 import { type Owner, type ProvenScope, type SearchRequest } from '../source.ts';
 
 export interface NodeScope extends ProvenScope {
@@ -43,7 +50,10 @@ async function proveScope(session: Session, request: SearchRequest): Promise<Nod
   async function ownersOf(events: readonly VerifiedEvent[]): Promise<readonly Owner[]> {
     for (const event of events) {
       if (event.kind !== KIND.client || (chainId && !linkIn(headerOf(event), event.kind, chainId)))
-        throw new QedError('query-mismatch', `the node returned version ${event.version}, which is outside the scope of the search`);
+        throw new QedError(
+          'query-mismatch',
+          `the node returned version ${event.version}, which is outside the scope of the search`,
+        );
       if (owner) checkEvent(hash, event, owner);
     }
     const ownerOf = owner ? () => owner : await openPage(events);

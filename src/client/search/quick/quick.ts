@@ -57,7 +57,10 @@ export function quickSearch(session: Session, text: string, options: QuickSearch
   };
 }
 
-function requireNodeCanAnswer({ payloadsAsOf }: Session, { query, system, strict, cursor }: QuickRequest): void {
+function requireNodeCanAnswer(
+  { payloadsAsOf }: Session,
+  { query, system, strict, cursor }: QuickRequest,
+): void {
   const unsupported = (task: string) =>
     new QedError('search-unsupported', `a node cannot ${task}`, { hint: 'Run a complete search.' });
   if (system || namedKinds(query).length > 0) throw unsupported('search system events');
@@ -73,5 +76,6 @@ function checkStatsOptions({ by = [], top = 1, buckets = 2 }: StatsOptions): voi
   if (!isList || by.length > BY_FIELDS_MAX || by.some((field) => typeof field !== 'string'))
     throw invalid(`by must be a list of at most ${BY_FIELDS_MAX} field names`);
   if (!isSize(top - 1) || top > TOP_MAX) throw invalid(`top must be from 1 to ${TOP_MAX}`);
-  if (!isSize(buckets - 2) || buckets > BUCKETS_MAX) throw invalid(`buckets must be from 2 to ${BUCKETS_MAX}`);
+  if (!isSize(buckets - 2) || buckets > BUCKETS_MAX)
+    throw invalid(`buckets must be from 2 to ${BUCKETS_MAX}`);
 }

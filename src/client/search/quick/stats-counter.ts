@@ -36,6 +36,11 @@ export class StatsCounter {
       const other = values.slice(top).reduce((sum, { count }) => sum + count, overflow);
       return [field, { values: values.slice(0, top), other, missing, isApproximate: overflow > 0 }];
     });
-    return { count: this.#count, by: Object.fromEntries(by), histogram: this.#histogram?.result() ?? null, fields: null };
+    return {
+      count: this.#count,
+      by: Object.fromEntries(by),
+      histogram: this.#histogram?.result() ?? null,
+      fields: null,
+    };
   }
 }
