@@ -21,18 +21,25 @@ x-node: &node
   # A node sizes itself to this memory limit.
   deploy: { resources: { limits: { cpus: '2', memory: 2g } } }
   command: >-
-    start --path /data --private-key /keys/log_key.pem --origin example.org/audit
-    --http-addr :8800 --mgmt-addr :8700 --raft-addr :8500 --gossip-addr :8400
+    start --http-addr :8800 --mgmt-addr :8700 --raft-addr :8500 --gossip-addr :8400
     --join-addr node0:8700,node1:8700,node2:8700
     --gossip-join-addr node0:8400,node1:8400,node2:8400,auditor:8100,monitor:8200,publisher:8300
-    --mirror-url http://store:8888 --api-keys-file /keys/api_keys
+    --api-keys-file /keys/api_keys
 
 x-node-environment: &node-environment
   QED_API_KEY: ${QED_API_KEY:?make one with openssl rand -hex 32}
   # Without a value, Compose passes the variable only if it is set.
   QED_BOOTSTRAP_NODE:
-  QED_ARCHIVE: ${QED_ARCHIVE:-/archive}
   QED_METRICS_ADDR: ':8600'
+  # Variables instead of flags, so that commands under `exec` and `run` use them too.
+  QED_PATH: /data
+  # The origin is read from log_key.pem.pub.
+  QED_PRIVATE_KEY: /keys/log_key.pem
+  QED_ARCHIVE: ${QED_ARCHIVE:-/archive}
+  QED_MIRROR_URL: http://store:8888
+  QED_TRUST: /keys/trust.txt
+  # For the heads file, because the home directory is read-only.
+  XDG_CONFIG_HOME: /tmp
 
 # The store and agents never get the log's private key or its admin API key.
 x-agent: &agent
@@ -49,17 +56,27 @@ services:
     build: { context: .., dockerfile: deploy/Dockerfile }
     environment: { <<: *node-environment, QED_NODE_ID: node0, QED_ADVERTISE_HOST: node0 }
     ports: ['127.0.0.1:8800:8800']
-    volumes: ['node0:/data', 'archive:/archive', './keys:/keys:ro']
+    volumes: ['node0:/data', 'archive:/archive', './keys:/keys:ro', /tmp]
   node1:
     <<: *node
     environment: { <<: *node-environment, QED_NODE_ID: node1, QED_ADVERTISE_HOST: node1 }
     ports: ['127.0.0.1:8801:8800']
-    volumes: ['node1:/data', 'archive:/archive', './keys:/keys:ro']
+    volumes: ['node1:/data', 'archive:/archive', './keys:/keys:ro', /tmp]
   node2:
     <<: *node
     environment: { <<: *node-environment, QED_NODE_ID: node2, QED_ADVERTISE_HOST: node2 }
     ports: ['127.0.0.1:8802:8800']
-    volumes: ['node2:/data', 'archive:/archive', './keys:/keys:ro']
+    volumes: ['node2:/data', 'archive:/archive', './keys:/keys:ro', /tmp]
+  node3:
+    <<: *node
+    profiles: [five]
+    environment: { <<: *node-environment, QED_NODE_ID: node3, QED_ADVERTISE_HOST: node3 }
+    volumes: ['node3:/data', 'archive:/archive', './keys:/keys:ro', /tmp]
+  node4:
+    <<: *node
+    profiles: [five]
+    environment: { <<: *node-environment, QED_NODE_ID: node4, QED_ADVERTISE_HOST: node4 }
+    volumes: ['node4:/data', 'archive:/archive', './keys:/keys:ro', /tmp]
 
   store:
     <<: *agent
@@ -123,4 +140,4 @@ services:
       - ./grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/dashboards.yaml:ro
       - ./chart/monitoring/dashboard.json:/var/lib/grafana/dashboards/qed.json:ro
 
-volumes: { node0, node1, node2, archive, store, publisher, auditor, monitor, prometheus }
+volumes: { node0, node1, node2, node3, node4, archive, store, publisher, auditor, monitor, prometheus }

@@ -25,6 +25,7 @@ const TOOLS = {
     tenants: 'bench/tenants.ts',
   },
   chaos: {
+    containers: 'chaos/containers/run.ts',
     'crash-balloon': 'chaos/crash/balloon.ts',
     'crash-gateways': 'chaos/crash/gateways.ts',
     'crash-server': 'chaos/crash/server.ts',
@@ -50,10 +51,11 @@ const TOOLS = {
 };
 
 /**
- * `chaos all` repeats these on the other engine, and with the other kind of archive. Each kind of
- * fault then runs once.
+ * `chaos all` repeats these on the other engine, kind of archive or deployment. Each kind of fault
+ * then runs once.
  */
 const VARIANTS = [
+  ['containers', '--compose'],
   ['faults', '--s3', '--faults', '12'],
   ['faults', '--etcd', '--s3', '--faults', '15'],
   ['model', '--etcd'],

@@ -10,6 +10,10 @@ trust: ''
 # Lets the first node bootstrap the cluster. Set to true only for the first start of a new log.
 found: false
 
+# Pods that start without their node, for commands such as `qed recover`: none, all, or the name of
+# one pod. A change takes effect when you delete the pod.
+maintenance: none
+
 # Names of existing secrets. The chart does not create any.
 secrets:
   # For the nodes only: log_key.pem, and api_keys, which must grant QED_AUDITOR_KEY the scope read.
@@ -58,7 +62,10 @@ archive:
   cacheSize: ''
 
 nodes:
+  # To lower the count or enlarge the storage, follow docs/guides/kubernetes.md.
   count: 3
+  # The data directory, on the volume /data. Change it only after recovering a damaged single node.
+  path: /data
   # Spreads the nodes over zones: ScheduleAnyway prefers it, DoNotSchedule requires it.
   zoneSpread: ScheduleAnyway
   storage: { size: 20Gi, className: null }

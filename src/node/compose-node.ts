@@ -234,6 +234,11 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
 }
 
 function createHealth(parts: NodeParts, { metrics, logger }: NodeOptions, runtime: Runtime): HealthWatch {
+  /** Why this node cannot log any record, not even one that may use the reserved disk space. */
+  const writeError = () =>
+    runtime.tasks?.readiness.error() ??
+    runtime.pipeline?.applier.proposalError() ??
+    runtime.guards?.clocks.error();
   const health = watchHealth(
     (error) => {
       if (error.code === 'read-only') logger.warn(withHint(error));
@@ -243,11 +248,8 @@ function createHealth(parts: NodeParts, { metrics, logger }: NodeOptions, runtim
     },
     () => runtime.pipeline?.applier.lagError(),
     // Everything that makes this node reject appends, other than load.
-    () =>
-      runtime.guards?.disk?.error() ??
-      runtime.tasks?.readiness.error() ??
-      runtime.pipeline?.applier.proposalError() ??
-      runtime.guards?.clocks.error(),
+    () => runtime.guards?.disk?.error() ?? writeError(),
+    () => runtime.guards?.disk?.isClusterFull() === true && writeError() === undefined,
   );
   if (parts.isReadOnly) health.reportWriteFailure(readOnlyError('append'));
   parts.state.onMalformed((error) => {

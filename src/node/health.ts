@@ -15,6 +15,8 @@ export interface Health {
   readonly error: QedError | undefined;
   /** True if the local state is intact and caught up, even if appends are unavailable. */
   readonly isStateUsable: boolean;
+  /** True if its only problem is that the cluster has no space. Reads and erasures still work. */
+  readonly isOnlyClusterFull: boolean;
   /** A non-fatal condition that needs operator attention. */
   readonly warning?: string | undefined;
   /** One item for each damaged file or archive object. */
@@ -51,12 +53,14 @@ const DAMAGED_FILES_MAX = 1_000;
 
 /**
  * `lagError` reports an unfinished catch-up, and `unavailable` a transient condition that would
- * fail an append (readiness.ts).
+ * fail an append (readiness.ts). `isOnlyClusterFull` says that the condition is just the cluster's
+ * lack of space.
  */
 export function watchHealth(
   onFailure: (error: QedError) => void,
   lagError: () => QedError | undefined = () => undefined,
   unavailable: () => QedError | undefined = () => undefined,
+  isOnlyClusterFull: () => boolean = () => false,
 ): HealthWatch {
   let failedWrite: QedError | undefined;
   let corruption: QedError | undefined;
@@ -84,6 +88,7 @@ export function watchHealth(
         isReady: error === undefined,
         error,
         isStateUsable: stateError === undefined,
+        isOnlyClusterFull: stateError === undefined && isOnlyClusterFull(),
         warning,
         damage,
       };

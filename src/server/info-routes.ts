@@ -1,4 +1,5 @@
 // Node information and health routes. They expose no secrets and need no API key.
+import { z } from 'zod';
 import { errorTable } from '../base/errors.ts';
 import { type App, type AppOptions } from '../http/create-server.ts';
 import { livenessRoute } from '../http/monitoring-routes.ts';
@@ -88,6 +89,13 @@ export function healthRoutes(app: App, node: Node): void {
   for (const path of ['/readyz', '/healthcheck']) readinessRoute(app, path, node);
 }
 
+const readinessQuery = z.object({
+  allow: z
+    .literal('cluster-full')
+    .optional()
+    .describe('stay ready for reads and erasures while full disks stop appends on all nodes'),
+});
+
 /** Responds 200 if the node can serve appends and reads, otherwise 503 with the reason. */
 function readinessRoute(app: App, path: string, node: Node): void {
   app.get(
@@ -97,15 +105,17 @@ function readinessRoute(app: App, path: string, node: Node): void {
       schema: {
         tags: ['node'],
         summary: 'Whether the node can serve appends and reads',
+        querystring: readinessQuery,
         response: { 200: healthResponse, 503: healthResponse },
       },
     },
-    (_request, reply) => {
-      const { error, damage, warning = damageWarning(damage) } = node.health.status();
+    ({ query }, reply) => {
+      const { error, isOnlyClusterFull, damage, warning = damageWarning(damage) } = node.health.status();
       const peers = incompatibilityWarning(node.cluster.members())?.message;
       const withPeers = (text: string | undefined) => (text && peers ? `${text}; ${peers}` : (text ?? peers));
       if (error === undefined) return { status: 'ready', warning: withPeers(warning) };
       const { code, message } = error;
+      if (isOnlyClusterFull && query.allow === 'cluster-full') return { status: 'ready', warning: withPeers(message) };
       const reason = errorTable[code].kind === 'bug' ? 'internal error; see the server logs' : message;
       return reply.code(503).send({ status: 'not ready', code, reason: withPeers(reason) });
     },

@@ -4,7 +4,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { z } from 'zod';
-import { readManifests, readPods, renderChart, runWorkloads } from './harness/deployment.ts';
+import { readChart, readManifests, readPods, renderChart, runWorkloads } from './harness/deployment.ts';
 import { findProgram, itWith } from './harness/find-program.ts';
 import { withTempDir } from '../fixtures/temp.ts';
 import { until } from '../fixtures/wait-until.ts';
@@ -39,6 +39,13 @@ itWith('helm', HELM)('the chart configures TLS, tolerations and zone spreading',
   expect(['operator: Exists', 'whenUnsatisfiable: DoNotSchedule'].map(count)).toEqual([5, 1]);
 });
 
+itWith('helm', HELM)('the count and maintenance restart no pod, and a trust file restarts no node', () => {
+  const templates = (...values: string[]) => readChart(renderChart(...values)).sets.map(({ spec }) => JSON.stringify(spec.template));
+  const before = templates();
+  for (const value of ['nodes.count=1', 'nodes.count=5', 'maintenance=all']) expect(templates(value)).toEqual(before);
+  expect(templates('trust=new').filter((one) => before.includes(one))).toEqual([expect.stringContaining('"start"')]);
+});
+
 itWith('helm', HELM)('the chart configures single sign-on', () => {
   expect(renderChart(...everything)).toMatch(
     /--log-access[^]*"--oidc-audience=qed"[^]*"--oidc-group=team: a"/,
@@ -68,11 +75,11 @@ itWith('helm', HELM)(
   'the chart forms a cluster before any node is ready, and restarts only on liveness',
   () => {
     const probe = (path: string) => ({ httpGet: { path, port: 'metrics' } });
-    const probes = {
+    const probes = (name: string) => ({
       startupProbe: probe('/livez'),
       livenessProbe: probe('/livez'),
-      readinessProbe: probe('/readyz'),
-    };
+      readinessProbe: probe(name === 'qed-node' ? '/readyz?allow=cluster-full' : '/readyz'),
+    });
     const manifest = z.looseObject({ kind: z.string(), metadata: z.object({ name: z.string() }) });
     const all = readManifests(renderChart('found=true')).map((one) => manifest.parse(one));
     const ofNodes = (expected: string) =>
@@ -80,7 +87,7 @@ itWith('helm', HELM)(
     expect(ofNodes('StatefulSet')).toMatchObject({ spec: { podManagementPolicy: 'Parallel' } });
     expect(ofNodes('Service')).toMatchObject({ spec: { publishNotReadyAddresses: true } });
     for (const set of all.filter(({ kind }) => kind === 'StatefulSet'))
-      expect(set).toMatchObject({ spec: { template: { spec: { containers: [probes] } } } });
+      expect(set).toMatchObject({ spec: { template: { spec: { containers: [probes(set.metadata.name)] } } } });
   },
 );
 
@@ -104,6 +111,8 @@ itWith(findProgram('helm') ? 'kubernetes-validate' : 'helm', 'install helm and k
 itWith('helm', HELM)('the chart sizes the auditor like a node and rejects inconsistent values', () => {
   expect(renderChart('nodes.storage.size=77Gi').match(/storage: 77Gi/g)).toHaveLength(2);
   expect(renderChart('agents.auditor.storage.size=77Gi').match(/storage: 77Gi/g)).toHaveLength(1);
+  expect(() => renderChart('maintenance=true')).toThrow('maintenance: must be');
+  expect(() => renderChart('nodes.count=0')).toThrow('maintenance=all');
   expect(() => renderChart('engine=etcd')).toThrow('etcd.endpoints: required');
   expect(() => renderChart('archive.url=/tmp')).toThrow('must begin with s3://');
   expect(() => renderChart('archive.url=s3://a,archive.existingClaim=b')).toThrow('mutually exclusive');
@@ -116,7 +125,7 @@ itWith('helm', HELM)('the values for a large log select etcd, S3 and a cache siz
       ' ',
     );
   const chart = execFileSync(findProgram('helm')!, args, { encoding: 'utf8' });
-  expect(chart).toMatch(/--engine=etcd.*--archive=s3:.*--cache-size=50G/s);
+  expect(readPods(chart).find(({ name }) => name === 'qed-node-0')!.env).toMatchObject({ QED_ENGINE: 'etcd', QED_ARCHIVE: 's3://example-audit/log', QED_CACHE_SIZE: '50G' });
 });
 
 itWith(etcdMissing ? 'etcd' : 'helm', 'install etcd and helm')(

@@ -21,6 +21,9 @@ export async function optionsOf(command: string): Promise<ReadonlySet<string>> {
   return new Set(Array.from(help.matchAll(/--([\w-]+)/g), ([, name]) => name!));
 }
 
+/** Read by the commands that an operator runs in a node's container, not by the node. */
+const FOR_EXEC = ['QED_ENDPOINT', 'QED_MGMT_ENDPOINT', 'QED_TRUST'];
+
 const commandOf = ({ args }: Workload): string => args.slice(0, args[0] === 'agent' ? 2 : 1).join(' ');
 
 export function testDeployment(its: Test, parts: () => readonly Workload[]): void {
@@ -35,10 +38,19 @@ export function testDeployment(its: Test, parts: () => readonly Workload[]): voi
       const command = commandOf(one);
       if (!known.has(command)) known.set(command, await optionsOf(command));
       const flags = one.args.filter((word) => word.startsWith('--')).map((word) => word.slice(2));
-      const variables = Object.keys(one.env).map((name) => name.slice(4).toLowerCase().replaceAll('_', '-'));
+      const variables = Object.keys(one.env).filter((name) => name.startsWith('QED_') && !FOR_EXEC.includes(name)).map((name) => name.slice(4).toLowerCase().replaceAll('_', '-'));
       const unknown = [...flags, ...variables].filter((name) => !known.get(command)!.has(name));
       expect([one.name, unknown]).toEqual([one.name, []]);
       expect(flags.length).toBeGreaterThan(2);
+    }
+  });
+
+  its('gives commands in a node its data, keys and trust file, and lets it confirm the agents', () => {
+    for (const { args, env } of parts().filter((one) => commandOf(one) === 'start')) {
+      expect(env).toMatchObject({ QED_PATH: '/data', QED_PRIVATE_KEY: '/keys/log_key.pem', XDG_CONFIG_HOME: '/tmp' });
+      expect(env['QED_TRUST']).toMatch('/trust.txt');
+      const peers = args.filter((_, at) => args[at - 1] === '--gossip-join-addr').join();
+      expect(peers).toMatch(/:8400,.*auditor:8100,.*monitor:8200,.*publisher:8300/);
     }
   });
 

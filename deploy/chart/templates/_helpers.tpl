@@ -4,11 +4,11 @@ app.kubernetes.io/instance: {{ .root.Release.Name }}
 app.kubernetes.io/component: {{ .component }}
 {{- end }}
 
-{{/* Comma-separated host:port addresses of the nodes, each with a prefix. */}}
+{{/* Comma-separated host:port addresses of the first `count` nodes, each with a prefix. */}}
 {{- define "qed.nodes" -}}
 {{- $name := printf "%s-node" .root.Release.Name -}}
 {{- $all := list -}}
-{{- range until (int .root.Values.nodes.count) -}}
+{{- range until (int .count) -}}
 {{- $all = append $all (printf "%s%s-%d.%s:%d" ($.prefix | default "") $name . $name (int $.port)) -}}
 {{- end -}}
 {{- join "," $all -}}
@@ -20,14 +20,40 @@ app.kubernetes.io/component: {{ .component }}
 
 {{- define "qed.podMeta" -}}
 labels: {{- include "qed.labels" . | nindent 2 }}
+{{- $annotations := dict }}
 {{- if .root.Values.monitoring.annotations }}
-annotations:
-  prometheus.io/scrape: "true"
-  prometheus.io/port: {{ .metrics | quote }}
+{{- $annotations = dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString .metrics) }}
+{{- end }}
+{{- /* Agents and the store read the trust file only at startup. A new checksum restarts them. */}}
+{{- if ne .component "node" }}
+{{- $_ := set $annotations "checksum/trust" (sha256sum .root.Values.trust) }}
+{{- end }}
+annotations: {{- toYaml $annotations | nindent 2 }}
+{{- end }}
+
+{{- /*
+A deleted pod remains a voter, so a lower count alone would weaken or lose the quorum. Helm cannot
+read the membership. It checks the step that follows each removal: the deletion of the volume claim.
+*/}}
+{{- define "qed.checkScaleDown" -}}
+{{- $name := printf "%s-node" .Release.Name }}
+{{- $namespace := .Release.Namespace }}
+{{- $running := lookup "apps/v1" "StatefulSet" $namespace $name | dig "spec" "replicas" 0 }}
+{{- $steps := list }}
+{{- range untilStep (int .Values.nodes.count) (int $running) 1 }}
+{{- $pod := printf "%s-%d" $name . }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" $namespace (print "data-" $pod) }}
+{{- if and $claim (not (dig "metadata" "deletionTimestamp" "" $claim)) }}
+{{- $remove := list "kubectl -n" $namespace "exec" (print $name "-0") "--" "qed" "member remove" $pod | join " " }}
+{{- $steps = append $steps (printf "  %s\n  kubectl -n %s delete pvc data-%s --wait=false" $remove $namespace $pod) }}
+{{- end }}
+{{- end }}
+{{- if $steps }}
+{{- fail (printf "nodes.count: the deleted pods would remain voters. Remove them first, then repeat this command:\n%s" (join "\n" $steps)) }}
 {{- end }}
 {{- end }}
 
-{{/* Shared by all pods: non-root, no capabilities, read-only except for the volume. */}}
+{{/* Shared by all pods: non-root, no capabilities, read-only except for the volumes. */}}
 {{- define "qed.podSpec" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -68,6 +94,7 @@ securityContext:
 {{- /*
 A node is alive but not ready while it joins its cluster and replays its log, however long that takes.
 Only readiness depends on a quorum; peers connect through a service that ignores readiness.
+The argument is the path of the readiness probe.
 */}}
 {{- define "qed.probes" -}}
 startupProbe:
@@ -81,7 +108,7 @@ livenessProbe:
   timeoutSeconds: 10
   failureThreshold: 6
 readinessProbe:
-  httpGet: { path: /readyz, port: metrics }
+  httpGet: { path: {{ quote . }}, port: metrics }
   periodSeconds: 5
   timeoutSeconds: 5
   failureThreshold: 2

@@ -1,10 +1,7 @@
 {{- /* The store, and the agents that watch the log. They get its trust file, never its key. */}}
-{{- $gossip := include "qed.nodes" (dict "root" . "port" 8400) }}
-{{- $nodes := include "qed.nodes" (dict "root" . "port" 8800 "prefix" (include "qed.scheme" .)) }}
+{{- $nodes := "$(NODE_URLS)" }}
 {{- $store := printf "http://%s-store:8888" .Release.Name }}
-{{- $trust := required "trust: give the trust file or log_key.pem.pub" .Values.trust }}
-{{- /* Agents read the file only at startup. A new name restarts them. */}}
-{{- $trustMap := printf "%s-trust-%s" .Release.Name (sha256sum $trust | trunc 8) }}
+{{- $trustMap := printf "%s-trust" .Release.Name }}
 {{- $roles := dict
   "publisher" (dict "port" 8300 "args" (list (print "--qedUrls=" $nodes) (print "--endpoints=" $store)))
   "auditor" (dict "port" 8100 "args" (list (print "--qedUrls=" $nodes) (print "--pubUrls=" $store)))
@@ -38,12 +35,13 @@ spec:
             - --bind=:{{ $agent.port }}
             - --metrics-addr=:{{ $metrics }}
             - --trust=/trust/trust.txt
-            - --join={{ $gossip }}
+            - --join=$(GOSSIP_ADDRS)
             {{- toYaml $agent.args | nindent 12 }}
             - --alertsUrls={{ $store }}
             {{- if $.Values.tls.secret }}
             - --tls-ca=/tls/ca.crt
             {{- end }}
+          envFrom: [{ configMapRef: { name: {{ $.Release.Name }}-startup } }]
           env:
             - name: QED_STORE_KEY
               valueFrom: { secretKeyRef: { name: {{ $.Values.secrets.apiKeys }}, key: QED_STORE_KEY } }
@@ -54,7 +52,7 @@ spec:
             {{- end }}
           ports: [{ name: metrics, containerPort: {{ $metrics }} }]
           # Findings do not affect readiness; agents report them in alerts and metrics.
-          {{- include "qed.probes" . | nindent 10 }}
+          {{- include "qed.probes" "/readyz" | nindent 10 }}
           resources: {{- toYaml (index $.Values.agents $role).resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /data }
@@ -82,8 +80,10 @@ metadata:
   labels: {{- include "qed.labels" $who | nindent 4 }}
 spec:
   clusterIP: None
+  # The nodes dial this name to confirm the agent, whether or not it is ready.
+  publishNotReadyAddresses: true
   selector: {{- include "qed.labels" $who | nindent 4 }}
-  ports: [{ name: metrics, port: {{ $metrics }} }]
+  ports: [{ name: gossip, port: {{ $agent.port }} }, { name: metrics, port: {{ $metrics }} }]
 ---
 {{- end }}
 {{- $who := dict "root" . "component" "store" "metrics" 18888 }}
@@ -117,7 +117,7 @@ spec:
           ports:
             - { name: http, containerPort: 8888 }
             - { name: metrics, containerPort: 18888 }
-          {{- include "qed.probes" . | nindent 10 }}
+          {{- include "qed.probes" "/readyz" | nindent 10 }}
           resources: {{- toYaml .Values.store.resources | nindent 12 }}
           volumeMounts: [{ name: data, mountPath: /data }, { name: trust, mountPath: /trust, readOnly: true }]
       volumes: [{ name: trust, configMap: { name: {{ $trustMap }} } }]
@@ -133,10 +133,3 @@ spec:
   ports:
     - { name: http, port: 8888 }
     - { name: metrics, port: 18888 }
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $trustMap }}
-data:
-  trust.txt: {{ printf "%s\n" (trim $trust) | quote }}

@@ -12,6 +12,10 @@
 {{- if and .Values.archive.cacheSize (not (or .Values.archive.url .Values.archive.existingClaim)) }}
 {{- fail "archive.cacheSize: requires archive.url or archive.existingClaim" }}
 {{- end }}
+{{- if lt (int .Values.nodes.count) 1 }}
+{{- fail "nodes.count: must be at least 1; to stop the nodes, set maintenance=all and delete their pods" }}
+{{- end }}
+{{- include "qed.checkScaleDown" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -28,8 +32,8 @@ spec:
     metadata: {{- include "qed.podMeta" $who | nindent 6 }}
     spec:
       {{- include "qed.podSpec" $who | nindent 6 }}
-      # Allows time to transfer leadership and finish in-flight requests.
-      terminationGracePeriodSeconds: 40
+      # Allows time for preStop, and to transfer leadership and finish in-flight requests.
+      terminationGracePeriodSeconds: 45
       {{- with .Values.nodes.serviceAccountName }}
       serviceAccountName: {{ . }}
       {{- end }}
@@ -50,11 +54,22 @@ spec:
       containers:
         - name: qed
           {{- include "qed.container" $who | nindent 10 }}
+          # In maintenance the pod stays up without its node, for as long as the startup probe allows.
+          command:
+            - tini
+            - -s
+            - --
+            - sh
+            - -c
+            - |
+              case "$MAINTENANCE" in all | "$POD")
+                echo "Maintenance: the node is stopped. To start it, set maintenance=none and delete this pod."
+                exec sleep infinity
+              esac
+              exec qed "$@"
+            - sh
           args:
             - start
-            - --path=/data
-            - --private-key=/keys/log_key.pem
-            - --origin={{ required "origin: name the log, such as example.org/audit" .Values.origin }}
             - --node-id=$(POD)
             - --advertise-host=$(POD).{{ $name }}
             - --http-addr=:8800
@@ -63,39 +78,15 @@ spec:
             - --gossip-addr=:8400
             - --metrics-addr=:8600
             - --api-keys-file=/keys/api_keys
-            - --join-addr={{ include "qed.nodes" (dict "root" . "port" 8700) }}
-            - --gossip-join-addr={{ include "qed.nodes" (dict "root" . "port" 8400) }}
+            - --join-addr=$(JOIN_ADDRS)
+            - --gossip-join-addr=$(GOSSIP_ADDRS)
             - --gossip-join-addr={{ .Release.Name }}-auditor:8100,{{ .Release.Name }}-monitor:8200,{{ .Release.Name }}-publisher:8300
-            - --mirror-url=http://{{ .Release.Name }}-store:8888
             {{- if .Values.tls.secret }}
             - --tls-cert=/tls/tls.crt
             - --tls-key=/tls/tls.key
             {{- end }}
             {{- if .Values.found }}
             - --bootstrap-node={{ $name }}-0
-            {{- end }}
-            {{- if eq .Values.engine "etcd" }}
-            - --engine=etcd
-            - --etcd-endpoints={{ join "," .Values.etcd.endpoints | required "etcd.endpoints: required for the etcd engine" }}
-            {{- if .Values.etcd.allowHttp }}
-            - --etcd-allow-http
-            {{- end }}
-            - --etcd-prefix={{ .Values.etcd.prefix }}
-            {{- if .Values.etcd.tlsSecret }}
-            - --etcd-ca=/etcd-tls/ca.crt
-            {{- end }}
-            {{- if .Values.etcd.clientCertificate }}
-            - --etcd-cert=/etcd-tls/tls.crt
-            - --etcd-key=/etcd-tls/tls.key
-            {{- end }}
-            {{- end }}
-            {{- if .Values.archive.existingClaim }}
-            - --archive=/archive
-            {{- else if .Values.archive.url }}
-            - --archive={{ .Values.archive.url }}
-            {{- end }}
-            {{- with .Values.archive.cacheSize }}
-            - --cache-size={{ . }}
             {{- end }}
             {{- if .Values.oidc.issuer }}
             {{- if not .Values.oidc.groups }}
@@ -112,16 +103,50 @@ spec:
             {{- with .Values.nodes.args }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- with .Values.etcd.authSecret }}
-          envFrom: [{ secretRef: { name: {{ . }} } }]
-          {{- end }}
+          envFrom:
+            - configMapRef: { name: {{ .Release.Name }}-startup }
+            {{- with .Values.etcd.authSecret }}
+            - secretRef: { name: {{ . }} }
+            {{- end }}
           env:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: QED_API_KEY
               valueFrom: { secretKeyRef: { name: {{ .Values.secrets.apiKeys }}, key: QED_API_KEY } }
+            # Variables instead of flags, so that commands under kubectl exec use them too.
+            - { name: QED_PATH, value: {{ .Values.nodes.path | default "/data" | quote }} }
+            - { name: QED_PRIVATE_KEY, value: /keys/log_key.pem }
+            - { name: QED_ORIGIN, value: {{ required "origin: name the log, such as example.org/audit" .Values.origin | quote }} }
+            - { name: QED_MIRROR_URL, value: "http://{{ .Release.Name }}-store:8888" }
+            {{- if eq .Values.engine "etcd" }}
+            - { name: QED_ENGINE, value: etcd }
+            - { name: QED_ETCD_ENDPOINTS, value: {{ join "," .Values.etcd.endpoints | required "etcd.endpoints: required for the etcd engine" | quote }} }
+            {{- if .Values.etcd.allowHttp }}
+            - { name: QED_ETCD_ALLOW_HTTP, value: "true" }
+            {{- end }}
+            - { name: QED_ETCD_PREFIX, value: {{ .Values.etcd.prefix | quote }} }
+            {{- if .Values.etcd.tlsSecret }}
+            - { name: QED_ETCD_CA, value: /etcd-tls/ca.crt }
+            {{- end }}
+            {{- if .Values.etcd.clientCertificate }}
+            - { name: QED_ETCD_CERT, value: /etcd-tls/tls.crt }
+            - { name: QED_ETCD_KEY, value: /etcd-tls/tls.key }
+            {{- end }}
+            {{- end }}
+            {{- if .Values.archive.existingClaim }}
+            - { name: QED_ARCHIVE, value: /archive }
+            {{- else if .Values.archive.url }}
+            - { name: QED_ARCHIVE, value: {{ .Values.archive.url | quote }} }
+            {{- end }}
+            {{- with .Values.archive.cacheSize }}
+            - { name: QED_CACHE_SIZE, value: {{ . | quote }} }
+            {{- end }}
+            - { name: QED_ENDPOINT, value: "{{ include "qed.scheme" . }}127.0.0.1:8800" }
+            - { name: QED_MGMT_ENDPOINT, value: "{{ include "qed.scheme" . }}127.0.0.1:8700" }
+            - { name: QED_TRUST, value: /trust/trust.txt }
+            # For the heads file, which must stay writable when the data volume is full.
+            - { name: XDG_CONFIG_HOME, value: /tmp }
             {{- if .Values.tls.secret }}
-            # A variable, so that commands under kubectl exec use it too.
             - { name: QED_TLS_CA, value: /tls/ca.crt }
             {{- end }}
             {{- if .Values.secrets.logKeyEncrypted }}
@@ -136,10 +161,16 @@ spec:
             - { name: raft, containerPort: 8500 }
             - { name: gossip, containerPort: 8400 }
             - { name: metrics, containerPort: 8600 }
-          {{- include "qed.probes" . | nindent 10 }}
+          {{- include "qed.probes" "/readyz?allow=cluster-full" | nindent 10 }}
+          # Keeps serving until every proxy has removed the pod from the service.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, "5"] }
           resources: {{- toYaml .Values.nodes.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
+            - { name: trust, mountPath: /trust, readOnly: true }
             - { name: log-key, mountPath: /keys, readOnly: true }
             {{- if .Values.archive.existingClaim }}
             - { name: archive, mountPath: /archive }
@@ -151,6 +182,8 @@ spec:
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
       volumes:
+        - { name: tmp, emptyDir: {} }
+        - { name: trust, configMap: { name: {{ .Release.Name }}-trust } }
         {{- with .Values.tls.secret }}
         - name: tls
           secret: { secretName: {{ . }}, defaultMode: 0440 }

@@ -34,7 +34,7 @@ it('rejects appends below the reserve, still reads, erases and expires, and resu
   withTempDir(async (path) => {
     let [free, ahead] = [2 * MIB, 0];
     const reserve = await openDiskReserve(path, () => ({ free, total: 4 * MIB }));
-    await withApi({ reserve, now: () => Date.now() + ahead }, async ({ node, state }) => {
+    await withApi({ reserve, now: () => Date.now() + ahead }, async ({ node, state, app }) => {
       const request = { key: undefined, eventDigests: nativeDigest('a'), events: [encodeUtf8('a')] };
       const add = () => codeOfPromise(node.writer.add(request));
       await add();
@@ -43,6 +43,8 @@ it('rejects appends below the reserve, still reads, erases and expires, and resu
       free = MIB - 1;
       expect(await add()).toBe('store-full');
       expect(node.health.status().isReady).toBe(false);
+      expect((await app.inject('/readyz')).statusCode).toBe(503);
+      expect((await app.inject('/readyz?allow=cluster-full')).statusCode).toBe(200);
       await node.reader.linearize();
       await eraseEvents(node, { ranges: [[0, 0]], reason: 'on request' });
       ahead = 3_600_000;

@@ -13,6 +13,8 @@ import { PEER_API } from '../peer-api.ts';
 export interface DiskGuard {
   /** Why client appends are rejected. */
   readonly error: () => QedError | undefined;
+  /** True if no majority of the voters has space, so that every node rejects client appends. */
+  readonly isClusterFull: () => boolean;
   /**
    * Call before each record. Measures the free space unless that was just done, and releases the
    * reserve file if the next write needs it.
@@ -46,10 +48,14 @@ export function createDiskGuard(
 
   function error(): QedError | undefined {
     if (isFull) return belowReserve([identity.nodeId]);
-    if (fullPeers.length === 0) return undefined;
+    return isClusterFull() ? belowReserve(fullPeers) : undefined;
+  }
+
+  function isClusterFull(): boolean {
+    const full = isFull ? [identity.nodeId, ...fullPeers] : fullPeers;
+    if (full.length === 0) return false;
     const voters = engine.members().filter(({ isVoter }) => isVoter);
-    const full = voters.filter(({ nodeId }) => fullPeers.includes(nodeId));
-    return full.length * 2 >= voters.length ? belowReserve(fullPeers) : undefined;
+    return voters.filter(({ nodeId }) => full.includes(nodeId)).length * 2 >= voters.length;
   }
 
   async function refresh(requests: readonly AppendRequest[]): Promise<void> {
@@ -79,7 +85,7 @@ export function createDiskGuard(
 
   async function pollPeers(signal: AbortSignal): Promise<void> {
     const [{ committed }, at] = [engine.status(), performance.now()];
-    if (committed === allHadSpace?.committed && at - allHadSpace.at < IDLE_POLL_MS) return;
+    if (!isFull && committed === allHadSpace?.committed && at - allHadSpace.at < IDLE_POLL_MS) return;
     const peers = engine.peers();
     const responses = await Promise.all(
       peers.map((peer) => call(peer, PEER_API.diskFull, {}, { signal }).catch(() => undefined)),
@@ -90,6 +96,7 @@ export function createDiskGuard(
 
   return {
     error,
+    isClusterFull,
     refresh,
     routes: [route(PEER_API.diskFull, () => isFull)],
     start() {

@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse, parseAllDocuments } from 'yaml';
 import { z } from 'zod';
+import { fieldOf } from '../../../src/base/json.ts';
 import { createKeyFiles } from '../../../src/crypto/keys.ts';
 import { LOG_KEY } from '../../../src/crypto/vkey.ts';
 import { freePort } from '../../fixtures/temp.ts';
@@ -30,16 +31,19 @@ const composeFile = z.looseObject({
       command: z.string().optional(),
       environment: z.record(z.string(), z.string().nullable()).default({}),
       volumes: z.array(z.string()),
+      profiles: z.array(z.string()).optional(),
     }),
   ),
 });
 
+export function readServices(): z.output<typeof composeFile>['services'] {
+  return composeFile.parse(parse(readFileSync(join(DEPLOY, 'compose.yaml'), 'utf8'), { merge: true })).services;
+}
+
+/** The services that start without a profile. */
 export function readCompose(): readonly Workload[] {
-  const text = readFileSync(join(DEPLOY, 'compose.yaml'), 'utf8');
-  const { services } = composeFile.parse(parse(text, { merge: true }));
-  return Object.entries(services).flatMap(([name, { command, environment, volumes }]) => {
-    // Skip third-party services (Prometheus, Grafana).
-    if (command === undefined) return [];
+  return Object.entries(readServices()).flatMap(([name, { command, environment, volumes, profiles }]) => {
+    if (command === undefined || profiles) return [];
     const env = Object.entries(environment).map(
       ([key, value]) =>
         [
@@ -58,27 +62,45 @@ export function readCompose(): readonly Workload[] {
   });
 }
 
-const secretRef = z.object({ valueFrom: z.object({ secretKeyRef: z.object({ key: z.string() }) }) });
+const named = z.looseObject({ name: z.string() });
+const container = z.looseObject({
+  command: z.array(z.string()).optional(),
+  args: z.array(z.string()),
+  envFrom: z.array(z.looseObject({ configMapRef: named.optional() })).default([]),
+  env: z.array(
+    named.extend({
+      value: z.string().optional(),
+      valueFrom: z.looseObject({ secretKeyRef: named.extend({ key: z.string() }).optional() }).optional(),
+    }),
+  ),
+  ports: z.array(named.extend({ containerPort: z.int() })),
+  readinessProbe: z.looseObject({ httpGet: z.object({ path: z.string(), port: z.string() }), failureThreshold: z.int() }),
+  lifecycle: z.object({ preStop: z.object({ exec: z.object({ command: z.array(z.string()) }) }) }).optional(),
+  volumeMounts: z.array(named.extend({ mountPath: z.string(), readOnly: z.boolean().default(false) })),
+});
+const podVolume = named.extend({
+  secret: z.looseObject({ secretName: z.string() }).optional(),
+  configMap: named.optional(),
+  persistentVolumeClaim: z.object({ claimName: z.string() }).optional(),
+});
 const statefulSet = z.looseObject({
-  kind: z.literal('StatefulSet'),
-  metadata: z.looseObject({ name: z.string() }),
+  metadata: named,
   spec: z.looseObject({
     replicas: z.int().default(1),
     template: z.looseObject({
-      spec: z.looseObject({
-        containers: z.tuple([
-          z.looseObject({
-            args: z.array(z.string()),
-            env: z.array(z.looseObject({ name: z.string() })),
-          }),
-        ]),
-        volumes: z
-          .array(z.looseObject({ secret: z.looseObject({ secretName: z.string() }).optional() }))
-          .default([]),
-      }),
+      spec: z.looseObject({ containers: z.tuple([container]), volumes: z.array(podVolume) }),
     }),
   }),
 });
+const configMap = z.object({ metadata: named, data: z.record(z.string(), z.string()) });
+
+export type StatefulSet = z.output<typeof statefulSet>;
+
+export interface Chart {
+  readonly sets: readonly StatefulSet[];
+  /** The data of each ConfigMap, by its name. */
+  readonly configMaps: Readonly<Record<string, Readonly<Record<string, string>>>>;
+}
 
 /** Renders the chart's manifests with these values. */
 export function renderChart(...settings: readonly string[]): string {
@@ -100,27 +122,45 @@ export function readManifests(manifests: string): readonly unknown[] {
   return parseAllDocuments(manifests).map((document) => document.toJS() as unknown);
 }
 
+export function readChart(manifests: string): Chart {
+  const all = readManifests(manifests);
+  const ofKind = (kind: string) => all.filter((one) => fieldOf(one, 'kind') === kind);
+  const maps = z.array(configMap).parse(ofKind('ConfigMap'));
+  return {
+    sets: z.array(statefulSet).parse(ofKind('StatefulSet')),
+    configMaps: Object.fromEntries(maps.map(({ metadata, data }) => [metadata.name, data])),
+  };
+}
+
+/** The environment of a pod, and its arguments with each `$(VARIABLE)` expanded. */
+export function resolvePod(
+  { configMaps }: Chart,
+  set: StatefulSet,
+  pod: string,
+  readSecret: (name: string, key: string) => string,
+): Pick<Workload, 'args' | 'env'> {
+  const [{ args, envFrom, env: variables }] = set.spec.template.spec.containers;
+  const env: Record<string, string> = {};
+  for (const { configMapRef } of envFrom) Object.assign(env, configMapRef && configMaps[configMapRef.name]);
+  for (const { name, value, valueFrom } of variables) {
+    const secret = valueFrom?.secretKeyRef;
+    // The chart's only other reference is to the pod's name.
+    env[name] = value ?? (secret ? readSecret(secret.name, secret.key) : pod);
+  }
+  const expand = (arg: string) => arg.replaceAll(/\$\((\w+)\)/g, (whole, name: string) => env[name] ?? whole);
+  return { args: args.map(expand), env };
+}
+
 export function readPods(manifests: string): readonly Workload[] {
-  return readManifests(manifests).flatMap((document) => {
-    const parsed = statefulSet.safeParse(document);
-    if (!parsed.success) return [];
-    const { metadata, spec } = parsed.data;
-    const { containers, volumes } = spec.template.spec;
-    const [{ args, env }] = containers;
-    return Array.from({ length: spec.replicas }, (_, at) => {
-      const pod = `${metadata.name}-${at}`;
-      const secrets = env.flatMap((one) => {
-        const { data } = secretRef.safeParse(one);
-        return data ? [[one.name, `$${data.valueFrom.secretKeyRef.key}`] as const] : [];
-      });
-      return {
-        name: pod,
-        args: args.flatMap((arg) => arg.replaceAll('$(POD)', pod).split(/=(.*)/s, 2)),
-        env: Object.fromEntries(secrets),
-        keyFiles: volumes.flatMap(({ secret }) => secret?.secretName ?? []),
-      };
-    });
-  });
+  const chart = readChart(manifests);
+  return chart.sets.flatMap((set) =>
+    Array.from({ length: set.spec.replicas }, (_, at) => {
+      const name = `${set.metadata.name}-${at}`;
+      const { args, env } = resolvePod(chart, set, name, (_secret, key) => `$${key}`);
+      const keyFiles = set.spec.template.spec.volumes.flatMap(({ secret }) => secret?.secretName ?? []);
+      return { name, args: args.flatMap((arg) => arg.split(/=(.*)/s, 2)), env, keyFiles };
+    }),
+  );
 }
 
 export interface RunningWorkload {
