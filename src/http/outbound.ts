@@ -4,6 +4,7 @@
 // undici is loaded by the first request, because most commands send none. Its ProxyAgent is not
 // used: that reconnects forever if a proxy drops a CONNECT, and its errors do not name the proxy.
 import { Socket } from 'node:net';
+import { createSecureContext } from 'node:tls';
 import type { buildConnector, Dispatcher } from 'undici';
 import { PROXY_FAILED, PROXY_REFUSED, QedError, reasonOf } from '../base/errors.ts';
 import { RESPONSE_BYTES_MAX, type HttpResponse, type HttpTransport } from '../base/http-client.ts';
@@ -103,7 +104,9 @@ async function openPools({
 }: OutboundOptions): Promise<Pools> {
   const { default: undici } = await import('undici');
   const limits = { connections, headersTimeout: idleTimeoutMs, bodyTimeout: idleTimeoutMs };
-  const toServer = undici.buildConnector({ ca, rejectUnauthorized: insecure !== true });
+  // Given `ca` itself, each connection would parse all certificates again, and keep a copy.
+  const secureContext = ca === undefined ? undefined : createSecureContext({ ca });
+  const toServer = undici.buildConnector({ secureContext, rejectUnauthorized: insecure !== true });
   const toProxy = undici.buildConnector({});
   const direct = new undici.Agent({ ...limits, connect: toServer });
   const proxies = new undici.Agent({

@@ -2,6 +2,7 @@
 // connections do not keep the process alive.
 import http from 'node:http';
 import https from 'node:https';
+import { createSecureContext } from 'node:tls';
 import { concatAll } from '../../crypto/encoding.ts';
 import { flatHeaders, responseBytesMax, responseTooLarge, type Transport } from './transport.ts';
 
@@ -31,9 +32,11 @@ export const httpTransport = transportOver();
 /** Has its own connection pool and TLS settings. */
 export function nodeTransport({ connections = 16, ca, insecure }: NodeTransportOptions = {}): NodeTransport {
   const pool = { keepAlive: true, maxSockets: connections, timeout: SOCKET_TIMEOUT_MS };
+  // Given `ca` itself, each connection would parse all certificates again, and keep a copy.
+  const secureContext = ca === undefined ? undefined : createSecureContext({ ca });
   const agents = {
     http: new http.Agent(pool),
-    https: new https.Agent({ ...pool, ca, rejectUnauthorized: insecure !== true }),
+    https: new https.Agent({ ...pool, secureContext, rejectUnauthorized: insecure !== true }),
   };
   return {
     transport: transportOver(agents),

@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { createServer, type RequestListener } from 'node:http';
 import { type AddressInfo } from 'node:net';
-import { createServer as createTlsServer } from 'node:tls';
+import tls, { createServer as createTlsServer } from 'node:tls';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { classifyFailure } from './classify-response.ts';
 import { createClient } from '../client.ts';
@@ -206,4 +206,23 @@ describe.each<[string, Transport]>([
     });
     await expect(add(`http://127.0.0.1:${await freePort()}`)).rejects.toMatchObject({ code: 'unreachable' });
   });
+});
+
+it('does not parse the CA certificates for each connection', async () => {
+  const { transport, close } = nodeTransport({ ca: tls.rootCertificates[0] });
+  const url = `https://127.0.0.1:${await freePort()}`;
+  const { createSecureContext } = tls;
+  let parsed = 0;
+  tls.createSecureContext = (options) => {
+    parsed++;
+    return createSecureContext(options);
+  };
+  try {
+    const sent = transport('GET', url, {}, undefined, new AbortController().signal);
+    await expect(sent).rejects.toMatchObject({ code: 'ECONNREFUSED' });
+    expect(parsed).toBe(0);
+  } finally {
+    tls.createSecureContext = createSecureContext;
+    await close();
+  }
 });
