@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { errorTable } from '../base/errors.ts';
 import { type App, type AppOptions } from '../http/create-server.ts';
 import { livenessRoute } from '../http/monitoring-routes.ts';
+import { validate } from '../http/validation.ts';
 import { damageWarning, incompatibilityWarning } from '../node/health.ts';
 import { type Node } from '../node/node.ts';
 import { healthResponse, infoResponse, shardsResponse } from '../http/schemas.ts';
@@ -109,13 +110,15 @@ function readinessRoute(app: App, path: string, node: Node): void {
         response: { 200: healthResponse, 503: healthResponse },
       },
     },
-    ({ query }, reply) => {
+    (request, reply) => {
+      const { allow } = validate(readinessQuery, request.query);
       const { error, isOnlyClusterFull, damage, warning = damageWarning(damage) } = node.health.status();
       const peers = incompatibilityWarning(node.cluster.members())?.message;
       const withPeers = (text: string | undefined) => (text && peers ? `${text}; ${peers}` : (text ?? peers));
       if (error === undefined) return { status: 'ready', warning: withPeers(warning) };
       const { code, message } = error;
-      if (isOnlyClusterFull && query.allow === 'cluster-full') return { status: 'ready', warning: withPeers(message) };
+      if (isOnlyClusterFull && allow === 'cluster-full')
+        return { status: 'ready', warning: withPeers(message) };
       const reason = errorTable[code].kind === 'bug' ? 'internal error; see the server logs' : message;
       return reply.code(503).send({ status: 'not ready', code, reason: withPeers(reason) });
     },

@@ -40,10 +40,14 @@ itWith('helm', HELM)('the chart configures TLS, tolerations and zone spreading',
 });
 
 itWith('helm', HELM)('the count and maintenance restart no pod, and a trust file restarts no node', () => {
-  const templates = (...values: string[]) => readChart(renderChart(...values)).sets.map(({ spec }) => JSON.stringify(spec.template));
+  const templates = (...values: string[]) =>
+    readChart(renderChart(...values)).sets.map(({ spec }) => JSON.stringify(spec.template));
   const before = templates();
-  for (const value of ['nodes.count=1', 'nodes.count=5', 'maintenance=all']) expect(templates(value)).toEqual(before);
-  expect(templates('trust=new').filter((one) => before.includes(one))).toEqual([expect.stringContaining('"start"')]);
+  for (const value of ['nodes.count=1', 'nodes.count=5', 'maintenance=all'])
+    expect(templates(value)).toEqual(before);
+  expect(templates('trust=new').filter((one) => before.includes(one))).toEqual([
+    expect.stringContaining('"start"'),
+  ]);
 });
 
 itWith('helm', HELM)('the chart configures single sign-on', () => {
@@ -87,7 +91,9 @@ itWith('helm', HELM)(
     expect(ofNodes('StatefulSet')).toMatchObject({ spec: { podManagementPolicy: 'Parallel' } });
     expect(ofNodes('Service')).toMatchObject({ spec: { publishNotReadyAddresses: true } });
     for (const set of all.filter(({ kind }) => kind === 'StatefulSet'))
-      expect(set).toMatchObject({ spec: { template: { spec: { containers: [probes(set.metadata.name)] } } } });
+      expect(set).toMatchObject({
+        spec: { template: { spec: { containers: [probes(set.metadata.name)] } } },
+      });
   },
 );
 
@@ -125,7 +131,11 @@ itWith('helm', HELM)('the values for a large log select etcd, S3 and a cache siz
       ' ',
     );
   const chart = execFileSync(findProgram('helm')!, args, { encoding: 'utf8' });
-  expect(readPods(chart).find(({ name }) => name === 'qed-node-0')!.env).toMatchObject({ QED_ENGINE: 'etcd', QED_ARCHIVE: 's3://example-audit/log', QED_CACHE_SIZE: '50G' });
+  expect(readPods(chart).find(({ name }) => name === 'qed-node-0')!.env).toMatchObject({
+    QED_ENGINE: 'etcd',
+    QED_ARCHIVE: 's3://example-audit/log',
+    QED_CACHE_SIZE: '50G',
+  });
 });
 
 itWith(etcdMissing ? 'etcd' : 'helm', 'install etcd and helm')(

@@ -38,7 +38,9 @@ export function testDeployment(its: Test, parts: () => readonly Workload[]): voi
       const command = commandOf(one);
       if (!known.has(command)) known.set(command, await optionsOf(command));
       const flags = one.args.filter((word) => word.startsWith('--')).map((word) => word.slice(2));
-      const variables = Object.keys(one.env).filter((name) => name.startsWith('QED_') && !FOR_EXEC.includes(name)).map((name) => name.slice(4).toLowerCase().replaceAll('_', '-'));
+      const variables = Object.keys(one.env)
+        .filter((name) => name.startsWith('QED_') && !FOR_EXEC.includes(name))
+        .map((name) => name.slice(4).toLowerCase().replaceAll('_', '-'));
       const unknown = [...flags, ...variables].filter((name) => !known.get(command)!.has(name));
       expect([one.name, unknown]).toEqual([one.name, []]);
       expect(flags.length).toBeGreaterThan(2);
@@ -47,7 +49,11 @@ export function testDeployment(its: Test, parts: () => readonly Workload[]): voi
 
   its('gives commands in a node its data, keys and trust file, and lets it confirm the agents', () => {
     for (const { args, env } of parts().filter((one) => commandOf(one) === 'start')) {
-      expect(env).toMatchObject({ QED_PATH: '/data', QED_PRIVATE_KEY: '/keys/log_key.pem', XDG_CONFIG_HOME: '/tmp' });
+      expect(env).toMatchObject({
+        QED_PATH: '/data',
+        QED_PRIVATE_KEY: '/keys/log_key.pem',
+        XDG_CONFIG_HOME: '/tmp',
+      });
       expect(env['QED_TRUST']).toMatch('/trust.txt');
       const peers = args.filter((_, at) => args[at - 1] === '--gossip-join-addr').join();
       expect(peers).toMatch(/:8400,.*auditor:8100,.*monitor:8200,.*publisher:8300/);

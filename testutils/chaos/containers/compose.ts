@@ -38,7 +38,9 @@ export class Compose implements Orchestrator {
   }
 
   async command(words: readonly string[]): Promise<string> {
-    const [, group, verb, ...names] = words.filter((word, at) => !word.startsWith('-') && words[at - 1] !== '-f');
+    const [, group, verb, ...names] = words.filter(
+      (word, at) => !word.startsWith('-') && words[at - 1] !== '-f',
+    );
     const rest = words.slice(words.indexOf(names[0]!) + 1);
     switch (`${group} ${verb}`) {
       case 'compose exec':
@@ -97,7 +99,7 @@ export class Compose implements Orchestrator {
     const mounts = volumes.map(async (volume) => {
       const [from, target, mode] = volume.includes(':') ? volume.split(':') : [undefined, volume];
       const source = from?.startsWith('.') ? resolve('deploy', from) : await this.#runtime.volume(from);
-      return { source, target: target!, isReadOnly: mode === 'ro' };
+      return { source, target, isReadOnly: mode === 'ro' };
     });
     return this.#runtime.create({ name, env: Object.fromEntries(env), mounts: await Promise.all(mounts) });
   }

@@ -68,9 +68,14 @@ export class Kubernetes implements Orchestrator {
   /** The part of the Kubernetes API that the chart's `lookup` reads. */
   resource(path: string): object | undefined {
     const name = basename(path);
-    const [apiVersion, kind] = path.startsWith('/apis/') ? ['apps/v1', 'StatefulSet'] : ['v1', 'PersistentVolumeClaim'];
+    const [apiVersion, kind] = path.startsWith('/apis/')
+      ? ['apps/v1', 'StatefulSet']
+      : ['v1', 'PersistentVolumeClaim'];
     if (name === 'v1')
-      return { groupVersion: apiVersion, resources: [{ name: `${kind.toLowerCase()}s`, kind, namespaced: true }] };
+      return {
+        groupVersion: apiVersion,
+        resources: [{ name: `${kind.toLowerCase()}s`, kind, namespaced: true }],
+      };
     if (kind === 'StatefulSet') return this.#chart.sets.find(({ metadata }) => metadata.name === name);
     if (this.#runtime.hasVolume(name)) return { apiVersion, kind, metadata: { name } };
     const metadata = { name, deletionTimestamp: new Date().toISOString() };
@@ -114,7 +119,9 @@ export class Kubernetes implements Orchestrator {
     });
     const values = [...(args.includes('--reuse-values') ? this.#values : []), ...given];
     const template = [findProgram('helm') ?? 'helm', 'template', 'qed', join(DEPLOY, 'chart')];
-    const chart = readChart(await execute([...template, '--dry-run=server', '--kubeconfig=kubeconfig', ...values]));
+    const chart = readChart(
+      await execute([...template, '--dry-run=server', '--kubeconfig=kubeconfig', ...values]),
+    );
     for (const { metadata, spec } of this.#chart.sets) {
       const next = chart.sets.find((set) => set.metadata.name === metadata.name)!;
       assert.deepEqual(next.spec['volumeClaimTemplates'], spec['volumeClaimTemplates'], 'immutable field');
@@ -125,7 +132,8 @@ export class Kubernetes implements Orchestrator {
 
   async #waitFor(sets: readonly StatefulSet[]): Promise<void> {
     for (const set of sets)
-      for (const name of podsOf(set)) await eventually(`${name} is ready`, () => this.#isRolledOut(set, name));
+      for (const name of podsOf(set))
+        await eventually(`${name} is ready`, () => this.#isRolledOut(set, name));
   }
 
   #revisionOf({ metadata, spec }: StatefulSet): string {
@@ -169,7 +177,12 @@ export class Kubernetes implements Orchestrator {
   async #create(set: StatefulSet, name: string): Promise<void> {
     const revision = this.#revisionOf(set);
     const { command = ['qed'], volumeMounts } = containerOf(set);
-    const { args, env } = resolvePod(this.#chart, set, name, (secret, key) => this.#secrets.get(secret)![key]!);
+    const { args, env } = resolvePod(
+      this.#chart,
+      set,
+      name,
+      (secret, key) => this.#secrets.get(secret)![key]!,
+    );
     const mounts = await Promise.all(
       volumeMounts.map(async (mount) => ({
         source: await this.#volume(set, name, mount.name),
@@ -188,7 +201,9 @@ export class Kubernetes implements Orchestrator {
     const claim = volume ? volume.persistentVolumeClaim?.claimName : `${name}-${pod}`;
     const path = await this.#runtime.volume(claim);
     const { secret, configMap } = volume ?? {};
-    const files = secret ? this.#secrets.get(secret.secretName) : configMap && this.#chart.configMaps[configMap.name];
+    const files = secret
+      ? this.#secrets.get(secret.secretName)
+      : configMap && this.#chart.configMaps[configMap.name];
     for (const [file, text] of Object.entries(files ?? {})) {
       writeFileSync(join(path, file), text, { mode: 0o440 });
       chownSync(join(path, file), 0, 1000);

@@ -24,14 +24,20 @@ export class Load {
 }
 
 function append(url: string, apiKey: string, event: string): Promise<'acknowledged' | 'refused' | 'failed'> {
-  const headers = { 'api-key': apiKey, 'content-type': 'application/json', 'idempotency-key': event.padEnd(32, '-') };
+  const headers = {
+    'api-key': apiKey,
+    'content-type': 'application/json',
+    'idempotency-key': event.padEnd(32, '-'),
+  };
   const options = { method: 'POST', headers, agent: false, rejectUnauthorized: false };
   const request = url.startsWith('https:') ? httpsRequest : httpRequest;
   return new Promise((resolve) => {
     request(`${url}/events`, { ...options, signal: AbortSignal.timeout(10_000) }, (response) =>
       resolve(response.resume().statusCode! < 300 ? 'acknowledged' : 'failed'),
     )
-      .on('error', ({ code }: NodeJS.ErrnoException) => resolve(code === 'ECONNREFUSED' ? 'refused' : 'failed'))
+      .on('error', ({ code }: NodeJS.ErrnoException) =>
+        resolve(code === 'ECONNREFUSED' ? 'refused' : 'failed'),
+      )
       .end(JSON.stringify({ event }));
   });
 }

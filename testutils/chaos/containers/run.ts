@@ -1,6 +1,6 @@
 // `npm run chaos containers`: installs the chart per deploy/README.md, with TLS and an archive, and
 // runs docs/guides/kubernetes.md verbatim under load. After each procedure the cluster must be
-// healthy, and have every acknowledged event once. Needs root and Helm, but no Kubernetes or Docker.
+// healthy, and have every acknowledged event once. Needs root, iproute2 and Helm.
 //
 //   --compose            compose.yaml and docs/guides/compose.md instead
 //   --only "key|quorum"  the procedures whose headings match
@@ -32,7 +32,7 @@ const SHELL_FUNCTIONS = `
   qed() { ${process.execPath} ${ROOT}/dist/bin/qed "$@"; }; sudo() { "$@"; }`;
 const statusOutput = z.object({
   nodes: z.array(z.object({ role: z.string() })),
-  agents: z.array(z.object({ isConfirmed: z.boolean(), health: z.string() })),
+  agents: z.array(z.object({ isConfirmed: z.boolean() })),
   warnings: z.array(z.object({ message: z.string() })),
 });
 
@@ -65,7 +65,10 @@ process.exit(0);
 function runIsolated(home: string): number {
   const flags = ['--net', '--mount', '--pid', '--mount-proc', '--kill-child'];
   const self = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  const { status } = spawnSync('unshare', [...flags, ...self], { stdio: 'inherit', env: { ...process.env, HOME: home } });
+  const { status } = spawnSync('unshare', [...flags, ...self], {
+    stdio: 'inherit',
+    env: { ...process.env, HOME: home },
+  });
   if (status !== 0) spawnSync('sh', ['-c', 'tail -n 15 *.log'], { cwd: home, stdio: 'inherit' });
   return status ?? 1;
 }
@@ -77,7 +80,9 @@ function report(line: string): void {
 /** The commands of a page, by heading. */
 function readScripts(page: string): ReadonlyMap<string, string> {
   const procedures = proceduresOf(readFileSync(join(ROOT, page), 'utf8'));
-  return new Map(procedures.map(({ heading, steps }) => [heading, steps.map((one) => one.commands).join('')]));
+  return new Map(
+    procedures.map(({ heading, steps }) => [heading, steps.map((one) => one.commands).join('')]),
+  );
 }
 
 function runScript(script: string): Promise<string> {
@@ -90,13 +95,19 @@ function serveControl(): void {
     if (cluster instanceof Compose) cluster.bootstrapNode = request.headersDistinct['bootstrap']?.[0];
     else if (request.method === 'GET') {
       const found = cluster.resource(new URL(request.url!, CONTROL).pathname);
-      response.writeHead(found ? 200 : 404, { 'content-type': 'application/json' }).end(JSON.stringify(found));
+      response
+        .writeHead(found ? 200 : 404, { 'content-type': 'application/json' })
+        .end(JSON.stringify(found));
       return;
     }
     text(request)
       .then(async (body) => response.end(await cluster.command(body.split('\0').slice(0, -1))))
       .catch((error: unknown) => {
-        report(`  ${String(error).replace(/nsenter .*=\S+ /, '').trim()}`);
+        report(
+          `  ${String(error)
+            .replace(/nsenter .*=\S+ /, '')
+            .trim()}`,
+        );
         response.writeHead(500).end();
       });
   }).listen(Number(CONTROL.port), CONTROL.hostname);
@@ -142,7 +153,10 @@ async function perform(heading: string, script: string): Promise<void> {
   await runScript(`${values.compose ? 'cd deploy\n' : ''}${script}${resume}`);
   if (heading === 'Restart the nodes') assert.equal(load.refused, before.refused, 'refused connections');
   if (/^(Add|Remove|Enlarge) /.test(heading))
-    assert.deepEqual(deleted.slice(before.deleted).filter((name) => !/node-[34]/.test(name)), []);
+    assert.deepEqual(
+      deleted.slice(before.deleted).filter((name) => !/node-[34]/.test(name)),
+      [],
+    );
 }
 
 /** One full node leaves the service. When all are full, they stay in it for reads and erasures. */
@@ -153,7 +167,9 @@ async function fillDisks(): Promise<void> {
     await runtime.resize(`data-${name}`, (blocks - bfree) * bsize + 2 ** 23);
     await eventually(`${name} is full`, async () => !(await runtime.probe(name, 8600, '/readyz')));
   }
-  const { version } = z.object({ version: z.int() }).parse(JSON.parse(await qed('add', 'personal', '--json')));
+  const { version } = z
+    .object({ version: z.int() })
+    .parse(JSON.parse(await qed('add', 'personal', '--json')));
   await fill(2);
   await eventually('the full node has left the service', () => cluster.endpoints().length === 2);
   await Promise.all([0, 1].map(fill));
@@ -176,6 +192,9 @@ async function check(heading: string): Promise<void> {
   const { acknowledged } = load;
   const found = await qed('search', 'load', '--order', 'asc');
   const numbers = Array.from(found.matchAll(/load-(\d+)/g), ([, number]) => Number(number));
-  assert.deepEqual(numbers.filter((one) => one < acknowledged), Array.from({ length: acknowledged }, (_, at) => at));
+  assert.deepEqual(
+    numbers.filter((one) => one < acknowledged),
+    Array.from({ length: acknowledged }, (_, at) => at),
+  );
   report(`${heading}: all ${acknowledged} acknowledged events are in the log once`);
 }

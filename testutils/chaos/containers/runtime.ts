@@ -64,7 +64,10 @@ export class Runtime {
     if (!this.#volumes.has(name)) {
       const path = mkdtempSync('/run/volume-');
       const mounting = shell(`mount -t tmpfs -o size=20g,uid=1000,gid=1000,mode=0700 tmpfs ${path}`);
-      this.#volumes.set(name, mounting.then(() => path));
+      this.#volumes.set(
+        name,
+        mounting.then(() => path),
+      );
     }
     return this.#volumes.get(name)!;
   }
@@ -114,7 +117,7 @@ export class Container {
   readonly #logFile: string;
   #process: ChildProcess | undefined;
   #supervising: Promise<void> | undefined;
-  #isStopped = false;
+  readonly #stop = new AbortController();
 
   constructor(prefix: readonly string[], logFile: string) {
     this.#prefix = prefix;
@@ -128,12 +131,13 @@ export class Container {
 
   async #supervise([program, ...args]: readonly string[]): Promise<void> {
     const log = openSync(this.#logFile, 'a');
-    while (!this.#isStopped) {
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
       // In its own session, like a real container, which also gives it its own share of the CPU.
       this.#process = spawn(program!, args, { detached: true, stdio: ['ignore', log, log] });
       await once(this.#process, 'exit');
       this.#process = undefined;
-      await sleep(this.#isStopped ? 0 : RESTART_MS);
+      await sleep(RESTART_MS, undefined, { signal }).catch(() => undefined);
     }
     closeSync(log);
   }
@@ -148,7 +152,7 @@ export class Container {
   }
 
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    this.#isStopped = true;
+    this.#stop.abort();
     this.#process?.kill(signal);
     await this.#supervising;
   }
@@ -172,12 +176,14 @@ const LIMIT_MS = 300_000;
 /** Polls slowly, because a check may start a process. A rejection counts as "not yet". */
 export async function eventually(what: string, check: () => boolean | Promise<boolean>): Promise<void> {
   let cause: unknown;
-  for (const end = performance.now() + LIMIT_MS; performance.now() < end; await sleep(1_000)) {
+  const end = performance.now() + LIMIT_MS;
+  while (performance.now() < end) {
     try {
       if (await check()) return;
     } catch (error) {
       cause = error;
     }
+    await sleep(1_000);
   }
   throw new Error(`timed out waiting until ${what}`, { cause });
 }

@@ -326,7 +326,13 @@ function nodeOf(served: ServedState): Node {
       startHandshakes: () => undefined,
     },
     health: {
-      status: () => ({ isReady: true, isStateUsable: true, isOnlyClusterFull: false, damage: [], error: undefined }),
+      status: () => ({
+        isReady: true,
+        isStateUsable: true,
+        isOnlyClusterFull: false,
+        damage: [],
+        error: undefined,
+      }),
       checkWritable: none,
       reportCorruption: none,
       reportWriteFailure: none,

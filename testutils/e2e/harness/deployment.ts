@@ -37,7 +37,8 @@ const composeFile = z.looseObject({
 });
 
 export function readServices(): z.output<typeof composeFile>['services'] {
-  return composeFile.parse(parse(readFileSync(join(DEPLOY, 'compose.yaml'), 'utf8'), { merge: true })).services;
+  return composeFile.parse(parse(readFileSync(join(DEPLOY, 'compose.yaml'), 'utf8'), { merge: true }))
+    .services;
 }
 
 /** The services that start without a profile. */
@@ -74,7 +75,10 @@ const container = z.looseObject({
     }),
   ),
   ports: z.array(named.extend({ containerPort: z.int() })),
-  readinessProbe: z.looseObject({ httpGet: z.object({ path: z.string(), port: z.string() }), failureThreshold: z.int() }),
+  readinessProbe: z.looseObject({
+    httpGet: z.object({ path: z.string(), port: z.string() }),
+    failureThreshold: z.int(),
+  }),
   lifecycle: z.object({ preStop: z.object({ exec: z.object({ command: z.array(z.string()) }) }) }).optional(),
   volumeMounts: z.array(named.extend({ mountPath: z.string(), readOnly: z.boolean().default(false) })),
 });
