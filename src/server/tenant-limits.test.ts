@@ -9,6 +9,7 @@ import { BOUND_RANGE_MIN as FIRST, CLAIMS_MAX } from '../features/gateway-ranges
 import { MEMORY_MIN, setMemoryLimit } from '../base/memory/budget.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { ownerOf } from '../protocol/gateway-owner.ts';
+import { SMALL_BODY_BYTES } from '../http/body-memory-limit.ts';
 import { gatewayClaimEvent, OWNER_BYTES } from '../protocol/system-events/gateway-claim.ts';
 import { randomSeed } from '../state/request.ts';
 
@@ -76,7 +77,8 @@ it('keeps a range that a bound key has claimed under an earlier rule', () =>
     expect(again.statusCode).toBe(200);
   }));
 
-const upload = { method: 'POST', url: '/events', body: { event: 'x'.repeat(5_000) } } as const;
+// Too large for the reserve of small bodies.
+const upload = { method: 'POST', url: '/events', body: { event: 'x'.repeat(SMALL_BODY_BYTES) } } as const;
 // More than a tenant's share.
 const unfinished = ' '.repeat(300_000);
 it.each([
@@ -151,19 +153,25 @@ it('serves other tenants while one holds its share of decompressed bodies', () =
     const [acme, globex] = [await keyFor(api, 'acme'), await keyFor(api, 'globex')];
     const { port } = new URL(await api.app.listen({ host: '127.0.0.1', port: 0 }));
     const gzip = { 'content-type': 'text/plain', 'content-encoding': 'gzip' };
-    const send = (key: string) => postAs(api, key, '/ingest', gzipSync('a'), gzip);
+    const send = (key: string) =>
+      postAs(api, key, '/ingest', gzipSync('a'.repeat(SMALL_BODY_BYTES + 1)), gzip);
     // One of these fills the share, and the last byte never arrives.
     const bomb = gzipSync(Buffer.alloc(2 ** 24));
     const head = `POST /ingest HTTP/1.1\r\nhost: localhost\r\napi-key: ${acme}\r\ncontent-encoding: gzip`;
-    const sockets = [0, 1].map(() => net.connect(Number(port), '127.0.0.1').on('error', () => undefined));
+    const sockets: net.Socket[] = [];
+    function sendBomb(): void {
+      const socket = net.connect(Number(port), '127.0.0.1').on('error', () => undefined);
+      sockets.push(socket);
+      socket.write(`${head}\r\ncontent-type: text/plain\r\ncontent-length: ${bomb.length + 1}\r\n\r\n`);
+      socket.write(bomb);
+    }
     try {
-      for (const socket of sockets) {
-        socket.write(`${head}\r\ncontent-type: text/plain\r\ncontent-length: ${bomb.length + 1}\r\n\r\n`);
-        socket.write(bomb);
-      }
-      // An empty body holds nothing, so it cannot displace the last chunk.
-      const probe = async () => (await postAs(api, acme, '/ingest', gzipSync(''), gzip)).statusCode;
-      await until('the share is used up', async () => (await probe()) === 503);
+      await until('the share is used up', async () => {
+        // A probe can displace a bomb, which then gets a response.
+        if (sockets.filter(({ bytesRead, destroyed }) => bytesRead === 0 && !destroyed).length < 2)
+          sendBomb();
+        return (await send(acme)).statusCode === 503;
+      });
       expect((await send(globex)).statusCode).toBe(200);
     } finally {
       for (const socket of sockets) socket.destroy();

@@ -219,7 +219,10 @@ const seed = testSeed();
 it(`counts what each suggested query changes, also in parts (QED_SEED=${seed})`, () => {
   const random = seededRandom(seed);
   const exactKinds = new Set<string>();
-  for (let round = 0; round < 200; round++) {
+  const kinds = ['case', 'in-line', 'inexact', 'literal', 'longer', 'shadowed', 'unknown-field'];
+  // Some kinds are rare, so some seeds need more rounds.
+  const rounds = () => (kinds.every((kind) => exactKinds.has(kind)) ? 200 : 5_000);
+  for (let round = 0; round < rounds(); round++) {
     const events = Array.from({ length: 20 }, () => randomEvent(random)).filter(
       ({ data }) => data.payload ?? round % 2,
     );
@@ -237,7 +240,5 @@ it(`counts what each suggested query changes, also in parts (QED_SEED=${seed})`,
       if (!isPartial) exactKinds.add(kind);
     }
   }
-  expect([...exactKinds]).toEqual(
-    expect.arrayContaining(['case', 'in-line', 'inexact', 'literal', 'longer', 'shadowed', 'unknown-field']),
-  );
+  expect([...exactKinds]).toEqual(expect.arrayContaining(kinds));
 });
