@@ -809,6 +809,73 @@ describe('a store', () => {
   });
 });
 
+describe('a node that is no longer listed', () => {
+  const DOWN = { code: 'forbidden' } as const;
+  const OUTAGE = 'outage node http://hidden:80';
+
+  async function cluster(others: Record<string, Partial<NodeModel>> = {}) {
+    const at = world({ a: { shards: ['a:80', 'hidden:80'] }, hidden: {}, ...others });
+    const monitor = await start(at);
+    return { at, monitor, a: at.nodes.get('http://a')!, hidden: at.nodes.get('http://hidden')! };
+  }
+
+  it('ends its outage, until it is listed again', async () => {
+    const { at, monitor, a, hidden } = await cluster();
+    hidden.rejection = DOWN;
+    await pass(at, 40);
+    expect(alertsOf(at)).toEqual([`${OUTAGE} forbidden`]);
+    a.shards = ['a:80'];
+    await pass(at, 40);
+    expect(at.cleared).toEqual([OUTAGE]);
+    expect(JSON.stringify(monitor.status())).not.toContain('hidden');
+    a.shards = ['a:80', 'hidden:80'];
+    await pass(at, 40);
+    expect(monitor.status()['wrong']).toHaveLength(1);
+  });
+
+  it('must respond if it is configured', async () => {
+    const { at } = await cluster({ b: { rejection: DOWN } });
+    await pass(at, 40);
+    expect(alertsOf(at)).toEqual(['outage node http://b forbidden']);
+  });
+
+  it('must respond while another node lists it', async () => {
+    const { at, a, hidden } = await cluster({ b: { shards: ['hidden:80'] } });
+    [a.shards, hidden.rejection] = [['a:80'], DOWN];
+    await pass(at, 40);
+    expect(alertsOf(at)).toEqual([`${OUTAGE} forbidden`]);
+  });
+
+  it.each([undefined, DOWN])('still reveals a fork (failure in between: %j)', async (rejection) => {
+    const { at, a, hidden } = await cluster();
+    [a.shards, hidden.rejection] = [['a:80'], rejection];
+    await pass(at, 40);
+    // The malicious node also tries to take up every place.
+    a.shards = Array.from({ length: 20 }, (_, i) => `decoy${i}:80`);
+    await rounds(at);
+    Object.assign(hidden, { log: forked, rejection: undefined });
+    at.now += 15_000;
+    await isReported(at, TAMPERING);
+  });
+
+  it('raises no alert when another log takes its address', async () => {
+    const { at, a, hidden } = await cluster();
+    [a.shards, hidden.rejection] = [['a:80'], DOWN];
+    await pass(at, 40);
+    Object.assign(hidden, { log: outsider, size: 1, rejection: undefined });
+    await pass(at, 40);
+    expect(alertsOf(at)).toEqual([]);
+  });
+
+  it('makes room for new members', async () => {
+    const { at, a } = await cluster({ hidden2: { log: forked } });
+    a.shards = Array.from({ length: 20 }, (_, i) => `old${i}:80`);
+    await rounds(at);
+    a.shards = ['hidden2:80'];
+    await isReported(at, TAMPERING);
+  });
+});
+
 describe('no response', () => {
   it('from any node is a log outage until one responds', async () => {
     const rejection = { code: 'forbidden' } as const;

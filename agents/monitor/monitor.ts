@@ -3,6 +3,7 @@
 // gossip.
 //
 // Tampering alerts carry evidence that is verifiable with the vkey alone.
+import { repeat } from '../../src/base/sleep.ts';
 import { type Agent } from '../runtime/agent.ts';
 import { followTiming, type FollowTiming } from '../runtime/log/follower.ts';
 import { startRole } from '../runtime/role.ts';
@@ -89,9 +90,10 @@ export async function startMonitor(agent: Agent, options: MonitorOptions): Promi
       apiKey: options.storeKey,
       onFailure: (error) => logger.error({ err: error }, 'cannot save a snapshot'),
     });
+    const stopProbes = repeat(timing.everyMs, nodes.probeRetired);
     parts = { ...subscription, conditions, journal, nodes, stores, heartbeat };
     logger.info(`watching ${log.verifier.name}`);
-    return () => Promise.all([subscription.close(), stores.close()]);
+    return () => Promise.all([subscription.close(), stores.close(), stopProbes()]);
   });
 
   return {

@@ -33,6 +33,8 @@ export interface SnapshotSource {
   /** The API key that is sent to all of these URLs, or undefined if there is none. */
   readonly apiKey: string | undefined;
   readonly addClusterUrls: (more: readonly string[]) => void;
+  /** Stops using a URL, until it is added again. */
+  readonly removeUrl: (url: string) => void;
   /** Adds URLs advertised over gossip. Ignored if an API key is in use. */
   readonly addGossipUrls: (more: readonly string[]) => void;
   /** Queries all URLs concurrently, omitting those that fail. */
@@ -100,6 +102,10 @@ export function createSnapshotSource(options: SnapshotSourceOptions): SnapshotSo
     },
     apiKey,
     addClusterUrls,
+    removeUrl: (url: string) => {
+      urls = urls.filter((one) => one !== url);
+      caller = urls.length > 0 ? callerOf(urls, options.discover) : undefined;
+    },
     addGossipUrls: (more: readonly string[]) => {
       if (apiKey === undefined) addClusterUrls(more);
     },
