@@ -312,6 +312,7 @@ describe('after the idempotency key has expired', () => {
     withMemoryServer(async (log) => {
       const progress = writeLines(log);
       writeFileSync(join(log.directory, 'events.txt'), 'same\nsame\n');
+      await createClient({ endpoints: [log.url], trust: log.vkey, apiKey: API_KEY }).add('same');
       await interrupt(log, progress, 'response lost');
       expect((await runImport(log, log.url, RESUMED)).err).toContain('--resend');
       expect((await runImport(log, log.url, { more: ['--resume', '--resend'] })).exitCode).toBe(0);

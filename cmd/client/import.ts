@@ -30,8 +30,10 @@ import { openEventReader, untilStopped, type InputEvent } from './bulk-append/st
 import { digestFields, exitWith, printFields, reportVerdict, verboseOption, verdictJson } from './print.ts';
 import { counted } from './print-events.ts';
 import { newProgress, readProgress, rewindProgress, type Progress } from './bulk-append/progress-file.ts';
+import { waitOutOutages } from './bulk-append/wait-out.ts';
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
+const { default: TIMEOUT_S, ...timeoutOption } = connectionOptions.timeout;
 
 const options = {
   files: { type: 'string', array: true, describe: 'Files and directories; otherwise standard input' },
@@ -55,9 +57,10 @@ const options = {
   ...sendOptions,
   ...verboseOption,
   ...connectionOptions,
+  timeout: { ...timeoutOption, defaultDescription: `${TIMEOUT_S}; standard input waits out any outage` },
   ...tenantOptions,
 } as const;
-type Flags = InferredOptionTypes<typeof options>;
+type Flags = InferredOptionTypes<typeof options> & { readonly timeout: number };
 
 export const importFiles: Command<typeof options> = {
   command: 'import [files..]',
@@ -68,7 +71,8 @@ export const importFiles: Command<typeof options> = {
     ['$0 import AWSLogs/ audit.log.gz --resume', 'resume after a failure'],
     ['journalctl -o json | $0 import', 'read from a pipe'],
   ],
-  async run(flags, context) {
+  async run(given, context) {
+    const flags = { ...given, timeout: given.timeout ?? TIMEOUT_S };
     const { files: names = [], format, endpoint, tenant } = flags;
     const paths = names.join() === '-' ? [] : names.map((name) => resolve(name));
     const isPipe = paths.length === 0;
@@ -84,6 +88,7 @@ export const importFiles: Command<typeof options> = {
     await runBulk(flags, context, {
       files: isPipe ? undefined : files,
       progressPath,
+      waitsOutOutages: isPipe && given.timeout === undefined,
       async *split(parts, name) {
         for await (const event of readEvents(name, parts, { format, onSkip })) {
           suggester.add(event.payload);
@@ -110,6 +115,7 @@ interface BulkInput {
   /** Undefined for standard input. */
   readonly files: readonly InputFile[] | undefined;
   readonly progressPath: string | undefined;
+  readonly waitsOutOutages: boolean;
   readonly split: (parts: AsyncIterable<Uint8Array>, name: string) => AsyncIterable<InputEvent>;
   /** The export rows that `split` has skipped so far. */
   readonly skipped: Readonly<Record<SkipReason, number>>;
@@ -123,7 +129,11 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
   const sendEvents = flags['send-events'];
   if (before && before.sendEvents !== sendEvents)
     throw usage(`the interrupted run used ${before.sendEvents ? '--send-events' : '--no-send-events'}`);
-  const { client, trust } = await connect(flags, context, { sendEvents });
+  const waitOut = source.waitsOutOutages
+    ? waitOutOutages(stopping.signal, context.err, context.network?.sleep)
+    : undefined;
+  const open = () => connect(flags, context, { sendEvents });
+  const { client, trust } = await (waitOut ? waitOut(open) : open());
   const reader = openEventReader(readInput(source, context, stopping.signal));
   // A file can be read again, but lines taken from a pipe exist only in this process.
   if (!source.files) for (const signal of STOP_SIGNALS) process.once(signal, stop);
@@ -143,6 +153,8 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
       chunkEvents,
       now: context.now,
       resend: flags.resend,
+      waitOut,
+      warn: context.err,
     });
     if (reader.wasInterrupted()) {
       context.err('qed: interrupted before the end of the input; all complete lines read so far were added');

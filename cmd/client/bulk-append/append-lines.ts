@@ -12,7 +12,9 @@ import { LABELS_MAX } from '../../../src/protocol/labels.ts';
 import { DISTINCT_LABELS_MAX } from '../../../src/protocol/limits.ts';
 import { hasCode, usage, type QedError } from '../../../src/base/errors.ts';
 import { type EventReader, type InputEvent } from './stream-input.ts';
-import { findChunk, readSize } from './find-chunk.ts';
+import { deliverChunk, type DeliveryOptions } from './deliver-chunk.ts';
+import { readSize } from './find-chunk.ts';
+import { type WaitOut } from './wait-out.ts';
 import { formatVkey } from '../../../src/crypto/vkey.ts';
 import { liveKey } from '../heads-file.ts';
 import { chunkKey, keyFingerprint, MARKS_MAX, writeProgress, type Progress } from './progress-file.ts';
@@ -21,8 +23,6 @@ import { chunkKey, keyFingerprint, MARKS_MAX, writeProgress, type Progress } fro
 const CHUNK_BYTES_MAX = 768 * 1024;
 /** How long a line waits for its chunk to fill. */
 const FLUSH_MS = 500;
-/** Half of the time for which a log retains idempotency keys, which leaves time for retries. */
-const RESEND_MS = 5 * 60_000;
 
 export interface Source {
   readonly reader: EventReader;
@@ -37,12 +37,10 @@ export interface BulkResult {
   readonly resumedAt: number;
 }
 
-interface AppendOptions {
-  readonly client: Client;
+interface AppendOptions extends DeliveryOptions {
   readonly apiKey: string | undefined;
   readonly onLogged: (events: number) => void;
   readonly chunkEvents: number;
-  readonly now: () => number;
   /** Sends an unacknowledged chunk again even if its idempotency key may have expired. */
   readonly resend: boolean;
 }
@@ -50,12 +48,15 @@ interface AppendOptions {
 export async function appendLines(
   { reader, progressPath }: Source,
   before: Progress,
-  { client, apiKey, onLogged, chunkEvents, now, resend }: AppendOptions,
+  options: AppendOptions,
 ): Promise<BulkResult> {
+  const { client, apiKey, onLogged, chunkEvents, now, resend } = options;
+  const waitOut: WaitOut = options.waitOut ?? ((attempt) => attempt());
+  const mayLookUp = progressPath !== undefined || options.waitOut !== undefined;
   const runningHash = createHash('sha256');
   await skipDone(reader, before, runningHash);
   onLogged(before.events);
-  let done = await earlierResult(client, before);
+  let done = await waitOut(() => earlierResult(client, before));
   const sender = progressPath === undefined ? '' : keyFingerprint(before.run, apiKey);
   let progress = before;
   let resumedAt = before.events;
@@ -77,45 +78,41 @@ export async function appendLines(
     const tenants = chunk.events.map((event) => tenantOf(event, client));
     const payloads = chunk.events.map(({ payload }) => payload);
     const labels = chunk.events.map((event) => event.labels ?? []);
-    if (progressPath !== undefined && progress.events === 0 && !progress.pending) {
+    if (mayLookUp && progress.events === 0 && !progress.pending) {
       // Saved first, so that the run can be resumed if the log is unreachable.
       saveProgress(progress);
-      progress = { ...progress, sizeBefore: await readSize(client) };
+      progress = { ...progress, sizeBefore: await waitOut(() => readSize(client)) };
     }
     const after = progress.versionLast ?? (progress.sizeBefore ?? Infinity) - 1;
     const sentAt = progress.pending ? progress.sentAt : now();
     const sentBy = progress.pending && progress.sentBy !== sender ? '' : sender;
-    const mayResize = progress.pending === null || resend;
+    const isNew = progress.pending === null || resend;
     const onFailure = (error: unknown): undefined => {
       // Nothing was logged, so a resumed run can send smaller chunks.
-      if (mayResize && hasCode(error, 'body-too-large', 'batch-too-large'))
+      if (isNew && hasCode(error, 'body-too-large', 'batch-too-large'))
         saveProgress({ ...progress, pending: null });
-      if (!mayResize || !hasCode(error, 'batch-too-large') || pending.events === 1) throw error;
+      if (!isNew || !hasCode(error, 'batch-too-large') || pending.events === 1) throw error;
       // Only the log knows how many labels its rules derive.
       refused.unshift(...chunk.events);
       eventsMax = Math.ceil(pending.events / 2);
     };
     saveProgress({ ...progress, pending, sentAt, sentBy });
-    const idempotencyKey = chunkKey(progress.run, progress.events);
-    const found =
-      resend || (sentBy === sender && now() - sentAt < RESEND_MS)
-        ? undefined
-        : await findChunk(client, {
-            payloads,
-            labels,
-            tenants,
-            sendEvents: progress.sendEvents,
-            sentAt,
-            after,
-            hasReceipt: progress.versionLast !== null,
-          });
-    if (found) resumedAt += pending.events;
-    const added =
-      found ??
-      (await client
-        .addBulk(payloads, { labels, tenants, idempotencyKey, keyCreatedAt: sentAt })
-        .catch(onFailure));
+    const added = await deliverChunk(
+      {
+        payloads,
+        labels,
+        tenants,
+        sendEvents: progress.sendEvents,
+        idempotencyKey: chunkKey(progress.run, progress.events),
+        sentAt,
+        earlierRunAt: isNew ? undefined : sentBy === sender ? sentAt : -Infinity,
+        after,
+        hasReceipt: progress.versionLast !== null,
+      },
+      options,
+    ).catch(onFailure);
     if (!added) continue;
+    if (added.isFromEarlierRun) resumedAt += pending.events;
     const { versionFirst, versionLast, signedSnapshot, verdict } = added;
     const open = client.trust && verdict.checks.find(({ status }) => status !== 'verified');
     runningHash.update(chunk.digests);

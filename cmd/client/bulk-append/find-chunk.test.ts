@@ -39,6 +39,15 @@ it('does not accept the same digests with a label if none was sent', async () =>
   });
 });
 
+it('does not accept another event in the place of a repeated one', () =>
+  withMemoryServer(async ({ url, vkey }) => {
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+    await client.addBulk(['two', 'one', 'other']);
+    const sent = { payloads, labels: [[], []], tenants: [undefined, undefined], sendEvents: true };
+    const found = findChunk(client, { ...sent, sentAt: 0, after: 0, hasReceipt: true });
+    await expect(found).rejects.toThrow('cannot determine');
+  }));
+
 describe('events that are dated before the chunk was sent', () => {
   const logged = { labels: SENT.labels, tenants: SENT.tenants };
   const sentAt = () => Date.now() + 1_000;

@@ -1,13 +1,14 @@
 // Determines the outcome of an unacknowledged chunk whose idempotency key may have expired.
 import { omitUndefined } from '../../../src/base/options.ts';
 import { hasCode, QedError, usage } from '../../../src/base/errors.ts';
+import { equalBytes } from '../../../src/crypto/encoding.ts';
 import { type ClientVerdict } from '../../../src/verify/checks.ts';
 import { type Client } from '../../../src/client/client.ts';
 import { tenantOrAll } from '../../../src/client/read-scope.ts';
 import { SKEW_MS } from '../../../src/protocol/limits.ts';
 import { MEMBERSHIPS_MAX } from '../../../src/protocol/proofs/multiproof.ts';
 
-interface SentChunk {
+export interface SentChunk {
   readonly payloads: readonly Uint8Array[];
   readonly labels: readonly (readonly string[])[];
   readonly sendEvents: boolean;
@@ -24,8 +25,10 @@ export async function findChunk(client: Client, chunk: SentChunk) {
   const { payloads, tenants, sentAt, after, hasReceipt } = chunk;
   // Without a receipt, events from before the request are probably those of an earlier run.
   const timeMin = hasReceipt ? sentAt - SKEW_MS : sentAt;
-  // The version at which the chunk starts, according to each event.
+  // The version at which the chunk starts, according to each event that is new to the log.
   const starts = new Set<number>();
+  const versions = new Set<number>();
+  const digests: Uint8Array[] = [];
   let proven;
   for (const tenant of new Set(tenants)) {
     const offsets = [...payloads.keys()].filter((i) => tenants[i] === tenant);
@@ -42,15 +45,18 @@ export async function findChunk(client: Client, chunk: SentChunk) {
       for (const [i, found] of proven.events.entries()) {
         // A request is atomic, so one absent event suffices.
         if (!found) return undefined;
+        digests[page[i]!] = found.eventDigest;
+        // Membership proves only the first version of a payload, which does not locate a repeat.
+        if (found.version <= after || versions.has(found.version)) continue;
+        versions.add(found.version);
         starts.add(found.time < timeMin ? -1 : found.version - page[i]!);
       }
     }
   }
   const [versionFirst = -1] = starts;
-  // Membership proves only the first version of a payload.
   if (!proven || starts.size > 1 || versionFirst <= after)
     throw unknownOutcome('it may repeat earlier events');
-  if (!(await hasContent(client, chunk, versionFirst).catch(unlessEmpty)))
+  if (!(await hasContent(client, chunk, digests, versionFirst).catch(unlessEmpty)))
     throw unknownOutcome('its digests are logged, but not with its payloads, labels and tenants');
   const versionLast = versionFirst + payloads.length - 1;
   const verdict = hasReceipt ? proven.verdict : unattributed(proven.verdict, versionFirst, versionLast);
@@ -69,6 +75,7 @@ function unattributed(verdict: ClientVerdict, from: number, to: number): ClientV
 async function hasContent(
   client: Client,
   { labels, tenants, sendEvents }: SentChunk,
+  digests: readonly Uint8Array[],
   from: number,
 ): Promise<boolean> {
   for (const tenant of new Set(tenants)) {
@@ -79,7 +86,8 @@ async function hasContent(
       const sent = labels[i]!;
       const hasLabels =
         event.givenLabelCount === sent.length && sent.every((label, j) => event.labels?.[j] === label);
-      if (hasLabels && (!sendEvents || event.payload === 'present')) open.delete(i);
+      const hasPayload = !sendEvents || event.payload === 'present';
+      if (hasLabels && hasPayload && equalBytes(event.eventDigest, digests[i]!)) open.delete(i);
     }
     if (open.size > 0) return false;
   }

@@ -197,13 +197,19 @@ function appendedJson({ save: _save, toJSON: _toJSON, ...fields }: Appended): ob
   return { ...fields, signedSnapshot: formatSignedSnapshot(fields.signedSnapshot) };
 }
 
+const APPENDED_HINT = 'The events may or may not be logged. Request a membership proof before you add them again.';
+
 /**
  * Adds a hint when verification could not complete. A retry may duplicate the events, but a proxy
  * can also forge the response, so they may not be logged.
  */
 export function withAppendedHint(version: number, error: unknown): unknown {
   if (!(error instanceof QedError) || error.kind === 'verification') return error;
-  const hint = 'The events may or may not be logged. Request a membership proof before you add them again.';
   const message = `cannot verify that the log accepted the events up to version ${version}: ${error.message}`;
-  return new QedError(error.code, message, { hint, cause: error });
+  return new QedError(error.code, message, { hint: APPENDED_HINT, cause: error });
+}
+
+/** True if an append may have taken effect, although the log was unavailable to complete it. */
+export function mayBeLogged(error: unknown): boolean {
+  return error instanceof QedError && (error.code === 'outcome-unknown' || error.hint === APPENDED_HINT);
 }
