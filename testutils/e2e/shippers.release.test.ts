@@ -1,5 +1,5 @@
 // Runs real shippers with the configurations of docs/guides/ingestion.md, through a restart of the
-// log. Only the port and the directories are substituted.
+// log. Only the port, the directories and the size of a queue are substituted.
 import { generateKeyPairSync } from 'node:crypto';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -102,7 +102,21 @@ testShipper('syslog-ng', ['syslog-ng'], ({ processes, directory, blocks, write }
     --pidfile=${directory}/pid --control=${directory}/control`,
     { executable: findProgram('syslog-ng') },
   );
-  return fileShipper(input, 'message');
+  return fileShipper(input, 'message', 'fields');
+});
+
+// `.ci/run release` builds the program from harness/collector.
+testShipper('OpenTelemetry Collector', ['qed-test-collector'], ({ processes, directory, blocks, write }) => {
+  const input = write('input.log', '');
+  const config = blocks[0]!
+    .replace('/var/lib/otelcol', join(directory, 'storage'))
+    .replace('/var/log/app', directory)
+    // A request has up to 100 lines, so a short outage overflows this queue.
+    .replace(/queue_size: \d+/, 'queue_size: 2');
+  processes.start(['--config', write('collector.yaml', config)], {
+    executable: findProgram('qed-test-collector'),
+  });
+  return fileShipper(input, 'body', 'attributes');
 });
 
 testShipper('OpenTelemetry SDK', [], ({ processes, blocks, write }) => {
@@ -119,12 +133,22 @@ function linesOf(path: string): string[] {
   return readFileSync(path, 'utf8').split('\n').slice(0, -1);
 }
 
-/** A shipper that follows a file and sends each line in a field of a JSON object. */
-function fileShipper(path: string, field: string): Shipper {
+/**
+ * A shipper that follows a file and sends each line in a field of a JSON object. Every second line
+ * is JSON, which must also arrive parsed if there is a `parsedField`.
+ */
+function fileShipper(path: string, field: string, parsedField?: string): Shipper {
   return {
-    recordOf: (payload) => (JSON.parse(payload) as Record<string, string>)[field]!,
+    recordOf(payload) {
+      const record = JSON.parse(payload) as Record<string, string>;
+      const line = record[field]!;
+      if (parsedField !== undefined && line.startsWith('{'))
+        expect(record[parsedField]).toMatchObject(JSON.parse(line) as object);
+      return line;
+    },
     produce(phase) {
-      appendFileSync(path, Array.from({ length: 600 }, (_, i) => `${phase}: "zoë" paid ${i}\n`).join(''));
+      const texts = Array.from({ length: 300 }, (_, i) => `${phase}: "zoë" paid ${i}`);
+      appendFileSync(path, texts.map((text) => `${text}\n${JSON.stringify({ text })}\n`).join(''));
       return linesOf(path);
     },
   };

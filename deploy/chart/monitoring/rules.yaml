@@ -12,6 +12,29 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is down'
           runbook: docs/guides/operations.md#qeddown
+      - alert: QedAllNodesDown
+        # A deleted pod has no `up` series, so this looks for logs that had a node within a day.
+        # After that day, the alert continues for as long as the log has any target.
+        expr: >-
+          group by (log) (
+            last_over_time(qed_ready[1d])
+            or (ALERTS{alertname="QedAllNodesDown"} and on (log) up{job="qed"})
+          )
+          unless on (log) qed_ready
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No node responds, so appends and reads fail'
+          runbook: docs/guides/operations.md#qedallnodesdown
+      - alert: QedMembersMissing
+        expr: >-
+          max by (log) (sum by (log, instance) (qed_members) and on (log, instance) qed_leader == 1)
+          - count by (log) (qed_ready) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The cluster lacks {{ $value }} of its members'
+          runbook: docs/guides/operations.md#qedmembersmissing
       - alert: QedNoLeader
         expr: sum by (log) (qed_leader) == 0
         for: 30s
@@ -60,10 +83,34 @@ groups:
         annotations:
           summary: 'The leader has changed {{ $value | humanize }} times in 15 minutes'
           runbook: docs/guides/operations.md#qedelections
+      - alert: QedShipperRejected
+        # The first rejection creates its series, which `increase` does not count.
+        expr: >-
+          group by (log, instance, route, status) (
+            increase(qed_request_seconds_count{route=~"/ingest|/v1/logs", status=~"4..", status!~"408|429"}[10m]) > 0
+            or (
+              qed_request_seconds_count{route=~"/ingest|/v1/logs", status=~"4..", status!~"408|429"}
+              unless last_over_time(qed_request_seconds_count{route=~"/ingest|/v1/logs"}[1d] offset 10m)
+            )
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} rejects requests to {{ $labels.route }} with {{ $labels.status }}, so records may be lost'
+          runbook: docs/guides/operations.md#qedshipperrejected
+      - alert: QedShipperDelayed
+        expr: >-
+          sum by (log) (rate(qed_request_seconds_count{route=~"/ingest|/v1/logs", status=~"408|429|5.."}[5m]))
+          > 0.5 * sum by (log) (rate(qed_request_seconds_count{route=~"/ingest|/v1/logs"}[5m]))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Most requests of shippers must be retried, so their queues are growing'
+          runbook: docs/guides/operations.md#qedshipperdelayed
       - alert: QedDiskNearlyFull
+        # The forecast alone would fire for a deleted pod, and for a new node that catches up.
         expr: >-
           qed_disk_free_bytes < 0.1 * qed_disk_size_bytes
-          or predict_linear(qed_disk_free_bytes[6h], 86400) < 0
+          or (qed_disk_free_bytes < 0.5 * qed_disk_size_bytes and predict_linear(qed_disk_free_bytes[6h], 86400) < 0)
         for: 10m
         labels: { severity: critical }
         annotations:
@@ -154,6 +201,13 @@ groups:
         annotations:
           summary: 'The trees of {{ $labels.instance }} are outgrowing --memory'
           runbook: docs/guides/operations.md#qedtreememorylow
+      - alert: QedColumnsBehind
+        expr: qed_column_backlog_files > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has {{ $value }} column files to build, so searches are slow'
+          runbook: docs/guides/operations.md#qedcolumnsbehind
       - alert: QedWitnessQuorumMissed
         expr: >-
           rate(qed_witness_quorum_total{outcome="missed"}[5m])
