@@ -148,24 +148,31 @@ async function servesLog(url: string, { log, transport, now }: NodesOptions): Pr
   return info?.vkey === formatVkey(log);
 }
 
-  function watchSize({ url, size, sizeMax }: WatchedNode, expected: number, { conditions, maxLagMs }: NodesOptions): void {
-    if (size === undefined || sizeMax === undefined) return;
-    const isBack = size < sizeMax;
-    const back = `${url} reports ${size} events, down from ${sizeMax}; it was rebuilt from its peers or rolled back to an older copy`;
-    conditions.set(
-      'stale',
-      `node ${url}`,
-      isBack ? { message: back, code: 'head-rollback' } : undefined,
-      maxLagMs,
-    );
-    const behind = `${url} is behind: at ${size} events, expected at least ${expected}`;
-    conditions.set('lag', `node ${url}`, !isBack && size < expected ? { message: behind } : undefined, 0);
-  }
+function watchSize(
+  { url, size, sizeMax }: WatchedNode,
+  expected: number,
+  { conditions, maxLagMs }: NodesOptions,
+): void {
+  if (size === undefined || sizeMax === undefined) return;
+  const isBack = size < sizeMax;
+  const back = `${url} reports ${size} events, down from ${sizeMax}; it was rebuilt from its peers or rolled back to an older copy`;
+  conditions.set(
+    'stale',
+    `node ${url}`,
+    isBack ? { message: back, code: 'head-rollback' } : undefined,
+    maxLagMs,
+  );
+  const behind = `${url} is behind: at ${size} events, expected at least ${expected}`;
+  conditions.set('lag', `node ${url}`, !isBack && size < expected ? { message: behind } : undefined, 0);
+}
 
 const SHARDS_MS = 3_000;
 
 /** The cluster URLs that a node advertises. A port-only address uses that node's host. */
-async function shardsOf({ url, source }: WatchedNode, now: () => number): Promise<readonly string[] | undefined> {
+async function shardsOf(
+  { url, source }: WatchedNode,
+  now: () => number,
+): Promise<readonly string[] | undefined> {
   try {
     const request = { method: 'GET', path: '/info/shards' } as const;
     const json = await source.caller()?.callJson(request, now() + SHARDS_MS);

@@ -34,7 +34,8 @@ async function importThrough(fault: Fault, { mayRead = true, flags = [] as strin
     const isAppend = method === 'POST' && url.includes('/events');
     const isFaulty = isAppend && appends === 1 && downUntil === 0;
     if (isFaulty) downUntil = now() + OUTAGE_MS;
-    if (isFaulty && fault !== 'response lost') throw failure(fault === 'refused' ? 'ECONNREFUSED' : 'ECONNRESET');
+    if (isFaulty && fault !== 'response lost')
+      throw failure(fault === 'refused' ? 'ECONNREFUSED' : 'ECONNRESET');
     if (isAppend) appends += 1;
     const response = await httpTransport(method, url, ...rest);
     if (isFaulty) throw failure('ECONNRESET');
@@ -83,6 +84,10 @@ it.each([
   ['outcome-unknown', new AbortController().signal],
 ] as const)('does not wait after a stop, or for a failure that is no outage: %s', async (code, stop) => {
   const error = new QedError(code, 'failed');
-  const waitOut = waitOutOutages(stop, () => undefined, () => Promise.reject(new Error('waited')));
+  const waitOut = waitOutOutages(
+    stop,
+    () => undefined,
+    () => Promise.reject(new Error('waited')),
+  );
   await expect(waitOut(() => Promise.reject(error))).rejects.toBe(error);
 });

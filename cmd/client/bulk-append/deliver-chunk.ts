@@ -23,12 +23,18 @@ export interface DeliveryOptions {
   readonly warn: (text: string) => void;
 }
 
-export interface Delivered extends Pick<AddedBulk, 'versionFirst' | 'versionLast' | 'signedSnapshot' | 'verdict'> {
+export interface Delivered extends Pick<
+  AddedBulk,
+  'versionFirst' | 'versionLast' | 'signedSnapshot' | 'verdict'
+> {
   /** True if a lookup found the events of an earlier run, so that this run has no receipt. */
   readonly isFromEarlierRun: boolean;
 }
 
-export function deliverChunk(chunk: Chunk, { client, now, waitOut, warn }: DeliveryOptions): Promise<Delivered> {
+export function deliverChunk(
+  chunk: Chunk,
+  { client, now, waitOut, warn }: DeliveryOptions,
+): Promise<Delivered> {
   const { payloads, labels, tenants, idempotencyKey, sentAt, earlierRunAt } = chunk;
   const isResumed = earlierRunAt !== undefined;
   /** When the first request of unknown outcome was sent. */
@@ -45,7 +51,9 @@ export function deliverChunk(chunk: Chunk, { client, now, waitOut, warn }: Deliv
     if (now() - unknownSince >= RESEND_MS) {
       const found = await findChunk(client, chunk).catch(onLookupFailure);
       if (found && !isResumed)
-        warn(`qed: the receipt for versions ${found.versionFirst} to ${found.versionLast} was lost; a lookup replaces it`);
+        warn(
+          `qed: the receipt for versions ${found.versionFirst} to ${found.versionLast} was lost; a lookup replaces it`,
+        );
       if (found) return { ...found, isFromEarlierRun: isResumed };
     }
     const startedAt = now();

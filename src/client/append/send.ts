@@ -197,7 +197,8 @@ function appendedJson({ save: _save, toJSON: _toJSON, ...fields }: Appended): ob
   return { ...fields, signedSnapshot: formatSignedSnapshot(fields.signedSnapshot) };
 }
 
-const APPENDED_HINT = 'The events may or may not be logged. Request a membership proof before you add them again.';
+const APPENDED_HINT =
+  'The events may or may not be logged. Request a membership proof before you add them again.';
 
 /**
  * Adds a hint when verification could not complete. A retry may duplicate the events, but a proxy
