@@ -8,6 +8,8 @@ import { printVerdict } from './print-verdict.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import type { Verifier } from '../../src/crypto/vkey.ts';
 import type { Files } from '../../src/storage/archive-files.ts';
+import { pastOf, type Head } from '../../src/verify/head.ts';
+import type { TrustRoot } from '../../src/verify/trust.ts';
 
 const options = {
   from: {
@@ -39,28 +41,35 @@ export const restoreCommand: Command<typeof options> = {
   examples: [['$0 archive restore --from s3://backups/audit --trust log.pub -p ./qed-data', 'test a backup']],
   async run(flags, context) {
     const trust = readTrust(flags.trust);
-    const { log } = trust;
     const { openStoredHeads } = await import('./stored-heads.ts');
     const heads = openStoredHeads(flags.from, trust, flags, context);
-    const { restore } = await import('../../src/recovery/restore.ts');
+    const { readCheckpoint, restore } = await import('../../src/recovery/restore.ts');
+    const { openHeadOf } = await import('../../src/archive/signed-notes.ts');
     const { nativeHash: hash } = await import('../../src/crypto/hash-node.ts');
     const files = await openFiles(flags.from, '--from', flags, context);
     const { path } = flags;
-    const discovered = flags.replay ? await discover(files, log) : undefined;
+    const discovered = flags.replay ? await discover(files, trust.log) : undefined;
+    const source = discovered?.files ?? files;
+    const head = openHeadOf(source, trust, await readCheckpoint(source), 'saved');
+    const isReplaced = pastOf(trust, head) !== undefined;
     const restored = await restore({
       tables: TABLES,
-      files: discovered?.files ?? files,
-      replays: flags.replay,
+      files: source,
+      checkpoint: head.note,
+      replays: flags.replay || (isReplaced && !(await hasSnapshots(files, trust, head))),
       skipsPayloads: !flags.events,
       now: context.now,
       path,
-      log,
+      log: head.key,
       hash,
       checkHistory: heads.check,
       onProgress: ({ events, of }) => context.progress(events, of),
       onDamage: ({ message }) => context.err(`Warning: ${message}`),
     });
     const { size, note, before, lost, payloads } = restored;
+    const uncompared = [...heads.notChecked()];
+    if (isReplaced)
+      uncompared.push(`later events and erasures, because ${trust.log.name} has replaced ${head.origin}`);
     const lines = [
       ...restored.skipped.map((reason) => `ATTENTION: skipped a state snapshot: ${reason}.`),
       'The directory is read-only. To continue the log, run qed recover. See docs/guides/recovery.md.',
@@ -76,14 +85,14 @@ export const restoreCommand: Command<typeof options> = {
           payloads,
           isReplayed: true,
           knownSize: discovered?.knownSize,
-          uncompared: heads.notChecked(),
+          uncompared,
         },
         flags.events ? 'payloads' : 'headers',
       ),
       {
         json: { path: resolve(path), size, checkpoint: note, lost, payloads: withLost(payloads, lost) },
-        uncompared: heads.notChecked(),
-        heading: `${describeEvents(restored)} of ${log.name} are in ${resolve(path)}; ${payloads.present} payloads copied`,
+        uncompared,
+        heading: `${describeEvents(restored)} of ${head.origin} are in ${resolve(path)}; ${payloads.present} payloads copied`,
         footer: flags.events
           ? lines
           : ['ATTENTION: the restored log reports its payloads as withheld.', ...lines],
@@ -91,6 +100,13 @@ export const restoreCommand: Command<typeof options> = {
     );
   },
 };
+
+/** A recovery drops the state snapshots, and signs the manifest with a later key than that of `head`. */
+async function hasSnapshots(files: Files, trust: TrustRoot, head: Head): Promise<boolean> {
+  const { isArchiveFiles } = await import('../../src/archive/open-archive.ts');
+  const { readTrustedManifest } = await import('../../src/archive/read/layout.ts');
+  return isArchiveFiles(files) && (await readTrustedManifest(files.store, trust, head)).snapshots.length > 0;
+}
 
 /** Undefined for a URL, which is always replayed. */
 async function discover(files: Files, log: Verifier) {

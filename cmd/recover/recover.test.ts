@@ -1,8 +1,10 @@
+import { writeFileSync } from 'node:fs';
 import { openDirectory } from '../../src/archive/store/directory.ts';
 import { newKey } from '../../testutils/fixtures/recovery.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { add, isReady, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { restoreCommand } from '../archive/restore.ts';
 import { recoverCommand } from './recover.ts';
 
 // The command changes both.
@@ -59,4 +61,26 @@ it('takes over the archive when repeated with --archive, also after a failed sta
     const server = await cluster.start('b', { ...key, archive: archive() });
     await until('it is ready', () => isReady(server));
     await add(server, 'two');
+  }));
+
+it('leaves an archive that the new trust file restores, unless the old key is revoked', () =>
+  withTestCluster(async (cluster) => {
+    const { path } = cluster;
+    const old = await cluster.start('a', {
+      archive: { store: openDirectory(`${path}/archive`), everyMs: 20 },
+    });
+    await add(old, 'one');
+    await cluster.stopGracefully(old);
+    const line = `recover -p ${path}/a --trust ${path}/log_key.pem.pub -y ${newKey(cluster).logKeyPath} --archive ${path}/archive`;
+    const { out: trust } = await runCommand(recoverCommand, line.split(' '));
+    async function restoreWith(text: string): Promise<string> {
+      writeFileSync(`${path}/trust.txt`, text);
+      const flags = ['--from', `${path}/archive`, '-p', `${path}/restored`, '--trust', `${path}/trust.txt`];
+      const { exitCode, out, err } = await runCommand(restoreCommand, ['restore', ...flags]);
+      return `${exitCode} ${out}${err}`;
+    }
+    expect(await restoreWith(trust.replace(/^past .*/m, '$& revoked'))).toMatch(/^2 .*key-revoked/s);
+    const restored = await restoreWith(trust);
+    expect(restored).toMatch(/^0 .*later events and erasures/s);
+    expect(restored).not.toContain('ATTENTION');
   }));

@@ -25,6 +25,11 @@ export async function readHead(files: Files, trust: TrustRoot, use: HeadUse): Pr
     throw new QedError('unreachable', `no checkpoint found at ${files.name}`, {
       hint: 'Specify the --archive of a node, not its data directory. Write the address of a server with http:// or https://.',
     });
+  return openHeadOf(files, trust, note, use);
+}
+
+/** Like `openHead`, with errors that name the source of the note. */
+export function openHeadOf(files: Files, trust: TrustRoot, note: string, use: HeadUse): Head {
   try {
     return openHead(trust, note, use, nativeVerify);
   } catch (error) {

@@ -48,6 +48,8 @@ export interface RestoreOptions extends StateOptions {
   readonly path: string;
   readonly log: Verifier;
   readonly hash: Hash;
+  /** The archive's own checkpoint, if the caller has read it to select `log`. */
+  readonly checkpoint?: string | undefined;
   /** A checkpoint to restore instead of the archive's own, which is then not trusted. */
   readonly head?: string | undefined;
   /** Ignores state snapshots. `head` and `skipsPayloads` imply it. */
@@ -185,12 +187,9 @@ export async function readCheckpoint(files: Files): Promise<string> {
   return note;
 }
 
-async function readTarget({
-  files,
-  log,
-  head,
-}: RestoreOptions): Promise<Checkpoint & { readonly note: string }> {
-  const note = head ?? (await readCheckpoint(files));
+async function readTarget(options: RestoreOptions): Promise<Checkpoint & { readonly note: string }> {
+  const { files, log } = options;
+  const note = options.head ?? options.checkpoint ?? (await readCheckpoint(files));
   const checkpoint = openCheckpoint(note, log, nativeVerify);
   if (checkpoint.size === 0) throw new QedError('log-empty', `${files.name} holds no event yet`);
   return { ...checkpoint, note };

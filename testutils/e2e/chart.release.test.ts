@@ -50,6 +50,12 @@ itWith('helm', HELM)('the count and maintenance restart no pod, and a trust file
   ]);
 });
 
+itWith('helm', HELM)('a key change keeps the label that the alerts group by', () => {
+  const labelOf = (origin: string) =>
+    /targetLabel: log,.*/.exec(renderChart('monitoring.operator=true', `origin=${origin}`))![0];
+  expect(labelOf('example.org/audit/2')).toBe(labelOf('example.org/audit'));
+});
+
 itWith('helm', HELM)('the chart configures single sign-on', () => {
   expect(renderChart(...everything)).toMatch(
     /--log-access[^]*"--oidc-audience=qed"[^]*"--oidc-group=team: a"/,

@@ -13,10 +13,11 @@ spec:
     matchLabels: { app.kubernetes.io/name: qed, app.kubernetes.io/instance: {{ .Release.Name }} }
   endpoints:
     - port: metrics
-      # The alert rules select a log's targets by these two labels.
+      # The alert rules select a log's targets by these two labels. `log` is not the origin,
+      # because after a key change the old origin would look like a log with all nodes down.
       relabelings:
         - { targetLabel: job, replacement: qed }
-        - { targetLabel: log, replacement: {{ .Values.origin | quote }} }
+        - { targetLabel: log, replacement: "{{ .Release.Namespace }}/{{ .Release.Name }}" }
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

@@ -196,10 +196,13 @@ it('follows a key change under the trust file, and never back', async () => {
   const signer = createLogSigner('example.org/2', keyOfSeed(7));
   const old = await archiveOf(small);
   const [from, to] = [resigned(old, { sequence: 0 }, signer), await backupOf(old)];
-  expect(await refusal(from, to)).toBe('archive-foreign');
+  expect(await refusal(from, to)).toBe('trust-outdated');
+  const impostor = createLogSigner(trust.log.name, keyOfSeed(7));
+  expect(await refusal(resigned(old, {}, impostor), to)).toBe('archive-foreign');
   const past = [{ verifier: trust.log, size: 2, root: small.snapshots[1]!.historyDigest, isRevoked: true }];
   const recovered = { trust: { ...trustKey(signer.verifier), past } };
   await copy(from, to, recovered);
+  expect(await refusal(from, to)).toBe('trust-outdated');
   expect(await refusal(old, to, recovered)).toBe('archive-foreign');
   expect(await refusal(old, to, { trust: { ...trust, next: signer.verifier } })).toBe('head-rollback');
 });

@@ -6,7 +6,7 @@
 // the new ones as the destination returns them, and only then replaces the manifest and deletes
 // objects. A run that fails leaves the previous copy no worse than it was.
 import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
-import { QedError, reasonOf } from '../../base/errors.ts';
+import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { decodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
@@ -20,6 +20,7 @@ import { matchesRef, objectsOf, type ObjectRef } from '../manifest.ts';
 import { CHECKPOINTS, MANIFEST, parseCheckpointName, parseObjectName } from '../object-names.ts';
 import { archiveFiles, mayBeOutdated } from '../open-archive.ts';
 import { lockCheckpoint } from '../publish/lock-checkpoint.ts';
+import { checkSignerListed } from '../read/layout.ts';
 import { type LockClass, type ObjectStore } from '../store/object-store.ts';
 import { openDestination, openSignedArchive, type Destination, type SignedArchive } from './destination.ts';
 import { dueObjects, recordChecks, type Reread } from './reread.ts';
@@ -177,6 +178,7 @@ async function transferNewest(run: Run): Promise<SignedArchive> {
       await transfer(run, archive);
       return archive;
     } catch (error) {
+      if (hasCode(error, 'archive-foreign')) checkSignerListed(stored.bytes, trust);
       if (!mayBeOutdated(error)) throw error;
       const { tag } = stored;
       stored = await from.get(MANIFEST);

@@ -1,7 +1,7 @@
 // The destination of a copy. Its mark keeps nodes from publishing there, and records what earlier
 // runs have verified. The mark is not signed: whoever can forge it can also delete the copy.
 import { z } from 'zod';
-import { QedError } from '../../base/errors.ts';
+import { hasCode, QedError } from '../../base/errors.ts';
 import { decodeJson, encodeUtf8 } from '../../crypto/encoding.ts';
 import { parseNote } from '../../crypto/note.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
@@ -10,7 +10,7 @@ import { matchesRef, type Contents, type Manifest } from '../manifest.ts';
 import { COPY_MARK, MANIFEST } from '../object-names.ts';
 import { openOwnManifest } from '../publish/ownership.ts';
 import { PROBE_PREFIX, type ObjectStore, type StoredObject } from '../store/object-store.ts';
-import { readSegments } from '../read/layout.ts';
+import { checkSignerListed, readSegments } from '../read/layout.ts';
 
 const version = z.int().nonnegative();
 const markSchema = z.object({
@@ -57,6 +57,7 @@ async function openPrevious(store: ObjectStore, source: ObjectStore, stored: Sto
     }
     return await openSignedArchive({ name: store.name, get }, stored, keysOf(trust));
   } catch (cause) {
+    if (hasCode(cause, 'archive-foreign')) checkSignerListed(stored.bytes, trust);
     if (!(cause instanceof QedError) || cause.code !== 'archive-damaged') throw cause;
     throw new QedError(cause.code, cause.message, { cause, hint: NEW_LOCATION_HINT });
   }

@@ -94,14 +94,18 @@ export function manifestLoader(store: ObjectStore, trust?: TrustRoot): LoadLayou
   };
 }
 
+/** Throws `trust-outdated`, because an earlier trust file cannot tell a new key from a forger's. */
+export function checkSignerListed(manifest: Uint8Array, trust: TrustRoot): void {
+  const origins = parseNote(manifest).signatures.map(({ name }) => name);
+  if (!keysOf(trust).some(({ name }) => origins.includes(name))) throw unlistedOrigin(trust, origins[0]!);
+}
+
 /** After a recovery, the new key signs for the old key's checkpoint, but never the reverse. */
 function checkSigner({ name }: PageSource, bytes: Uint8Array, checkpoint: string, trust: TrustRoot): void {
   const keys = keysOf(trust);
   try {
     const { key } = openHead(trust, checkpoint, 'stored', nativeVerify);
-    const origins = parseNote(bytes).signatures.map((signature) => signature.name);
-    // An earlier trust file cannot tell the new key from a forger's.
-    if (!keys.some((one) => origins.includes(one.name))) throw unlistedOrigin(trust, origins[0]!);
+    checkSignerListed(bytes, trust);
     const { signatures } = openNote(bytes, keys.slice(0, keys.indexOf(key) + 1), nativeVerify);
     if (signatures.every(({ name: origin }) => origin !== key.name && pastOf(trust, { origin })?.isRevoked))
       throw new QedError('key-revoked', 'the key that took it over is revoked', {
