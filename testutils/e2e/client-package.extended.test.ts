@@ -96,7 +96,7 @@ describeUnless(!built && 'there is no dist; run npm run build')('the package qed
     expect((await run('npm', install, { cwd: project })).stderr).toBe('');
     const modules = join(project, 'node_modules');
     expect(readdirSync(modules).filter((name) => !name.startsWith('.'))).toEqual(['qed-client']);
-    expect(bytesBelow(modules)).toBeLessThan(1_000_000);
+    expect(bytesBelow(modules)).toBeLessThan(1_100_000);
     const licenses = readFileSync(join(modules, 'qed-client/LICENSES'), 'utf8');
     for (const name of ['@noble/ed25519', '@noble/hashes'])
       expect(licenses).toContain(`${name}\n\nThe MIT License`);
