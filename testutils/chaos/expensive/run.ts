@@ -152,12 +152,13 @@ await withProcesses(async (processes, directory) => {
   const nodes = await startQedCluster(processes, join(directory, 'node'), {
     env: { QED_MEMORY: `${limit}M` },
   });
-  const keys = await prepare(await leaderOf(nodes));
+  const firstLeader = await leaderOf(nodes);
   const term = async () => Math.max(...(await Promise.all(nodes.map((node) => node.metric('qed_term')))));
   const peak = () => Math.ceil(Math.max(...nodes.map((node) => peakBytesOf(node.pid()) ?? Infinity)) / MIB);
   const printRow = (title: string, cells: readonly unknown[]) =>
     console.log(title.padEnd(48) + cells.map((cell) => String(cell).padStart(13)).join(''));
   const firstTerm = await term();
+  const keys = await prepare(firstLeader);
   const worst = { other: 0, own: 0, problems: 0 };
   printRow('flood', ['served', 'other, ms', 'same key, ms', 'peak MiB', 'elections']);
   for (const attack of attacks) {
