@@ -60,6 +60,8 @@ const CHECK_EVERY_MS = 50;
 const PRESSURE = 0.85;
 /** The pause after a collection, as a multiple of its duration. */
 const PAUSE_FACTOR = 9;
+/** The same once the room for columns is in use too. Speed then matters less than the limit. */
+const URGENT_PAUSE_FACTOR = 2;
 
 /** Bounds the garbage of the main thread near the limit. Returns the function that stops it. */
 export function watchMemory(
@@ -77,7 +79,7 @@ export function watchMemory(
     if (resident < pressure || begin < checkAt) return;
     check();
     const end = performance.now();
-    checkAt = end + PAUSE_FACTOR * (end - begin);
+    checkAt = end + (resident < PRESSURE * limit ? PAUSE_FACTOR : URGENT_PAUSE_FACTOR) * (end - begin);
   }, CHECK_EVERY_MS).unref();
   return () => clearInterval(timer);
 }
