@@ -11,7 +11,7 @@ import { type NodeContext, type Service } from '../node.ts';
 const POLL_MS = 250;
 const RETRY_MS = 30_000;
 /** Less than a run is built only at every so many polls, and only if a scan would be noticed. */
-const [SHORT_RUN_POLLS, SHORT_RUN_EVENTS] = [6, 128];
+const [SHORT_RUN_POLLS, SHORT_RUN_EVENTS] = [2, 128];
 
 export function columnService(
   { state, logger, now }: Pick<NodeContext, 'state' | 'logger' | 'now'>,
@@ -53,7 +53,7 @@ export function columnService(
 
   return {
     start() {
-      const releaseBrake = watchAppends(() => state.balloon.size);
+      const releaseBrake = watchAppends(() => ({ events: state.balloon.size, records: state.count }));
       const retry = () => {
         builder.retryFailed();
         return Promise.resolve();

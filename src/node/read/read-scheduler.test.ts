@@ -13,7 +13,7 @@ function setup() {
   const callbacks: (() => void)[] = [];
   const schedule = createReadScheduler(
     { now: () => loop.now, after, soon: (run) => void callbacks.push(run) },
-    1,
+    2,
   );
   function after(_ms: number, run: () => void) {
     loop.timer = run;
@@ -96,7 +96,7 @@ function setupSteps() {
   return { ...rest, schedule, step, running, owners: () => running.map(({ owner }) => owner) };
 }
 
-it('gives the threads to a short search, until it has used as much time as a long one', async () => {
+it('keeps a thread for a short search, until it has used as much time as a long one', async () => {
   const { loop, step, running, owners, drain, schedule } = setupSteps();
   for (let i = 0; i < 8; i++) void step('long');
   await drain();
@@ -107,7 +107,7 @@ it('gives the threads to a short search, until it has used as much time as a lon
   expect([owners(), await proof]).toEqual([['long', 'long', 'short'], 'proof']);
   for (const { end } of running.splice(0, 2)) end();
   await drain();
-  expect(owners()).toEqual(['short']);
+  expect(owners()).toEqual(['short', 'long']);
   loop.now += 201;
   loop.timer();
   await drain();

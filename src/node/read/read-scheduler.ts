@@ -47,7 +47,7 @@ interface Owner {
 
 const queuedBy = ({ queues }: Owner) => LANES.reduce((sum, lane) => sum + queues[lane].length, 0);
 
-/** `threads` is the number of search steps that can make progress at once. */
+/** `threads` is the number of search steps that one owner may run at once. */
 export function createReadScheduler(clock: Clock, threads: number): ReadScheduler {
   const scheduler = new Scheduler(clock, threads);
   return (owner, read, options = {}) => scheduler.schedule(owner, read, options);
@@ -55,7 +55,6 @@ export function createReadScheduler(clock: Clock, threads: number): ReadSchedule
 
 class Scheduler {
   readonly #clock: Clock;
-  readonly #threads: number;
   /** How many reads one owner may run. */
   readonly #slots: Readonly<Record<Lane, number>>;
   /** Those with reads, or with recently used time. */
@@ -72,9 +71,7 @@ class Scheduler {
 
   constructor(clock: Clock, threads: number) {
     this.#clock = clock;
-    this.#threads = threads;
-    // One more step than threads keeps them busy while the main thread handles an answer.
-    this.#slots = { main: OWNER_RUNNING_MAX, threads: threads + 1, memory: 1 };
+    this.#slots = { main: OWNER_RUNNING_MAX, threads, memory: 1 };
     this.#chargedAt = this.#decayedAt = clock.now();
   }
 
@@ -132,10 +129,10 @@ class Scheduler {
     if (running.length >= OWNERS_PER_LANE * slots) return false;
     const own = running.filter((other) => other === owner).length;
     if (lane !== 'threads') return own < slots;
-    // A step waits only for owners that have used less time. So a short search has the threads to
-    // itself, and a step that hangs on the bucket soon holds up nobody else.
+    // A step waits only for owners that have used less time. So a short search gets the threads
+    // first, and a step that hangs on the bucket soon holds up nobody else.
     const ahead = running.filter((other) => other !== owner && other.usedMs <= owner.usedMs).length;
-    return ahead < this.#threads && ahead + own < slots;
+    return ahead + own < slots;
   }
 
   #start(owner: Owner, lane: Lane): void {

@@ -366,7 +366,13 @@ it('counts only the unreadable events of the scope, with and without columns', a
 });
 
 it('brakes only while appends saturate scarce cores', () => {
-  const bulk = { cores: 2, eventsPerSecond: 30_000, utilization: 0.9 };
-  const loads = [{}, { cores: 8 }, { eventsPerSecond: 3000, utilization: 0.2 }, { eventsPerSecond: 10 }];
-  expect(loads.map((load) => needsBrake({ ...bulk, ...load }))).toEqual([true, false, false, false]);
+  const bulk = { cores: 2, eventsPerSecond: 30_000, recordsPerSecond: 10, utilization: 0.9 };
+  const loads = [
+    {},
+    { cores: 8 },
+    { eventsPerSecond: 3000, utilization: 0.2 },
+    { eventsPerSecond: 1500 },
+    { eventsPerSecond: 1500, recordsPerSecond: 100 },
+  ];
+  expect(loads.map((load) => needsBrake({ ...bulk, ...load }))).toEqual([true, false, false, false, true]);
 });

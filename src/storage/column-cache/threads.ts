@@ -43,7 +43,26 @@ function poolOf(size: () => number, builds: boolean): Pool<ThreadJob, ThreadResu
   return createPool(size, start, SILENCE_MS_MAX, Infinity);
 }
 
-const searchPool = poolOf(searchers, false);
+/** Holds each job back until a thread is idle. In a thread's queue, it could follow a long one. */
+function unqueued(size: () => number): Pool<ThreadJob, ThreadResult> {
+  const pool = poolOf(size, false);
+  const waiting: (() => void)[] = [];
+  let running = 0;
+  return async (job, bytes) => {
+    if (running < size()) running += 1;
+    else await new Promise<void>((resolve) => waiting.push(resolve));
+    try {
+      return await pool(job, bytes);
+    } finally {
+      const next = waiting.shift();
+      if (next) next();
+      else running -= 1;
+    }
+  };
+}
+
+/** One more than a tenant may use, so that a short search need not wait for a long step. */
+const searchPool = unqueued(() => searchers() + 1);
 /** Separate, so that the newest events do not wait for the build of a whole segment. */
 const buildPools: Partial<Record<JobName, Pool<ThreadJob, ThreadResult>>> = {
   buildSealed: poolOf(builders, true),
@@ -75,24 +94,28 @@ export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
 export interface Load {
   readonly cores: number;
   readonly eventsPerSecond: number;
+  /** Many records mean small requests, which cost several times as much for each event. */
+  readonly recordsPerSecond: number;
   /** The share of the time in which the main thread was busy. */
   readonly utilization: number;
 }
 
 /** Appends at full speed use up to three cores. They leave the main thread little idle time. */
-export function needsBrake({ cores, eventsPerSecond, utilization }: Load): boolean {
-  return cores <= 3 && eventsPerSecond >= 1000 && utilization >= 0.5;
+export function needsBrake({ cores, eventsPerSecond, recordsPerSecond, utilization }: Load): boolean {
+  return cores <= 3 && eventsPerSecond >= (recordsPerSecond >= 25 ? 500 : 3000) && utilization >= 0.5;
 }
 
 const SAMPLE_MS = 250;
 
 export const isBraked = (): boolean => Atomics.load(brake, 0) > 0;
 
-/** Brakes the threads while `size` grows at full speed. Returns the function that stops it. */
-export function watchAppends(size: () => number): () => void {
+/** Brakes the threads while the log grows at full speed. Returns the function that stops it. */
+export function watchAppends(
+  totals: () => { readonly events: number; readonly records: number },
+): () => void {
   if (!HAS_THREADS) return () => undefined;
   const cores = availableParallelism();
-  const sample = () => ({ size: size(), loop: performance.eventLoopUtilization() });
+  const sample = () => ({ ...totals(), loop: performance.eventLoopUtilization() });
   let [last, isOn] = [sample(), false];
   function set(next: boolean): void {
     Atomics.add(brake, 0, Number(next) - Number(isOn));
@@ -102,8 +125,9 @@ export function watchAppends(size: () => number): () => void {
   const timer = setInterval(() => {
     const next = sample();
     const { idle, active, utilization } = performance.eventLoopUtilization(next.loop, last.loop);
+    const rate = (of: 'events' | 'records') => (1000 * (next[of] - last[of])) / (idle + active);
     set(
-      needsBrake({ cores, utilization, eventsPerSecond: (1000 * (next.size - last.size)) / (idle + active) }),
+      needsBrake({ cores, utilization, eventsPerSecond: rate('events'), recordsPerSecond: rate('records') }),
     );
     last = next;
   }, SAMPLE_MS).unref();
