@@ -5,6 +5,7 @@ import { sendJson, type App } from '../http/create-server.ts';
 import { signedOf } from '../node/read/snapshot-signer.ts';
 import { type Outbox } from '../node/publish/outbox.ts';
 import { signedSnapshotResponse, decimal } from '../http/schemas.ts';
+import { type ScheduleRead } from './scheduled-reads.ts';
 
 /** Maximum snapshots per response: about 300 KB. */
 const PUBLISHED_MAX = 256;
@@ -18,7 +19,7 @@ const publishedResponse = z
   .strictObject({ snapshots: z.array(signedSnapshotResponse) })
   .meta({ id: 'Published' });
 
-export function outboxRoutes(app: App, outbox: Pick<Outbox, 'published'>): void {
+export function outboxRoutes(app: App, outbox: Pick<Outbox, 'published'>, schedule: ScheduleRead): void {
   app.get(
     '/snapshots',
     {
@@ -33,8 +34,10 @@ export function outboxRoutes(app: App, outbox: Pick<Outbox, 'published'>): void 
     },
     async (request, reply) => {
       const { from = 0, limit = PUBLISHED_MAX } = validate(snapshotsQuery, request.query);
-      const published = await outbox.published(from, limit);
-      const list = published.map((signedSnapshot) => signedOf(signedSnapshot).json);
+      const list = await schedule(reply, async () => {
+        const published = await outbox.published(from, limit);
+        return published.map((signedSnapshot) => signedOf(signedSnapshot).json);
+      });
       return sendJson(reply, `{"snapshots":[${list.join(',')}]}`);
     },
   );
