@@ -1088,7 +1088,11 @@ describe('node failures', () => {
             if (isDamaged && value && key[0] === 'h'.charCodeAt(0)) value[0]! ^= 1;
             return value;
           },
-          write: (writes, options) => store.write(writes, options).then(wrote),
+          async write(writes, options) {
+            await store.write(writes, options);
+            // A flush can precede the events, such as that of the cluster version.
+            if (writes.some(({ key }) => key[0] === 'h'.charCodeAt(0))) setImmediate(wrote);
+          },
         }),
       },
     };
