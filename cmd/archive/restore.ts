@@ -101,7 +101,10 @@ export const restoreCommand: Command<typeof options> = {
   },
 };
 
-/** A recovery drops the state snapshots, and signs the manifest with a later key than that of `head`. */
+/**
+ * A recovery drops the state snapshots, and signs the manifest with a later key than that
+ * of `head`.
+ */
 async function hasSnapshots(files: Files, trust: TrustRoot, head: Head): Promise<boolean> {
   const { isArchiveFiles } = await import('../../src/archive/open-archive.ts');
   const { readTrustedManifest } = await import('../../src/archive/read/layout.ts');

@@ -285,7 +285,7 @@ describe('at the timeout', () => {
     const response = send(TIMEOUT_MS);
     await until(
       'all steps in flight stall',
-      () => stalled.length > before + api.state.search.concurrency,
+      () => stalled.length >= before + api.state.search.concurrency,
     ).finally(restore);
     expire();
     return response;
@@ -342,7 +342,7 @@ it('cancels the work when the client disconnects', async () => {
   await until('the search runs', () => stalled.length > 0);
   await once(request.destroy(), 'error');
   await until('it is cancelled', () => stalled.every(({ aborted }) => aborted));
-  expect(stalled.length).toBeLessThanOrEqual(api.state.search.concurrency + 1);
+  expect(stalled.length).toBeLessThanOrEqual(api.state.search.concurrency);
 });
 
 it('counts each search as a read, and never logs its query', async () => {

@@ -96,22 +96,22 @@ function setupSteps() {
   return { ...rest, schedule, step, running, owners: () => running.map(({ owner }) => owner) };
 }
 
-it('keeps a thread for a short search, until it has used as much time as a long one', async () => {
+it('gives the threads to a short search, until it has used as much time as a long one', async () => {
   const { loop, step, running, owners, drain, schedule } = setupSteps();
   for (let i = 0; i < 8; i++) void step('long');
   await drain();
   loop.now += 100;
-  void step('short');
+  for (let i = 0; i < 2; i++) void step('short');
   const proof = schedule('long', () => 'proof');
   await drain();
-  expect([owners(), await proof]).toEqual([['long', 'long', 'short'], 'proof']);
+  expect([owners(), await proof]).toEqual([['long', 'long', 'short', 'short'], 'proof']);
   for (const { end } of running.splice(0, 2)) end();
   await drain();
-  expect(owners()).toEqual(['short', 'long']);
+  expect(owners()).toEqual(['short', 'short']);
   loop.now += 201;
   loop.timer();
   await drain();
-  expect(owners()).toEqual(['short', 'long', 'long']);
+  expect(owners()).toEqual(['short', 'short', 'long', 'long']);
 });
 
 it('rejects cancelled reads at once, and never starts those that were queued', async () => {
