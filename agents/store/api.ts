@@ -9,7 +9,7 @@ import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/pro
 import { QedError } from '../../src/base/errors.ts';
 import { formatLine, parseLine, SNAPSHOT_BYTES_MAX } from '../../src/gossip/snapshots.ts';
 import { type Access } from '../../src/http/auth.ts';
-import { validate } from '../../src/http/validation.ts';
+import { refuseUnknownParameters, validate } from '../../src/http/validation.ts';
 import { createApp, sendJson, type App, type HttpLimits } from '../../src/http/create-server.ts';
 import { requestSeconds } from '../../src/http/metrics.ts';
 import { decimal } from '../../src/http/schemas.ts';
@@ -77,6 +77,7 @@ export async function buildStoreApi(options: StoreApiOptions, metrics: StoreMetr
   const keyHint = "Give the agent the store's key in QED_STORE_KEY.";
   const access = () => ({ ...options.access(), keyHint });
   const app = await createApp({ ...options, access, metrics, allowedHosts });
+  refuseUnknownParameters(app);
   batchRoutes(app, database);
   readRoutes(app, database);
   alertRoutes(app, database);
@@ -107,7 +108,7 @@ function batchRoutes(app: App, database: SnapshotDatabase): void {
 
 function readRoutes(app: App, database: SnapshotDatabase): void {
   app.get('/count', reads, () => String(database.stats().snapshots));
-  app.get('/snapshot', reads, async (request, reply) => {
+  app.get('/snapshot', { ...reads, schema: { querystring: byVersion } }, async (request, reply) => {
     const version = validate(byVersion, request.query).v;
     const [line] = await database.list(version, 1);
     if (line === undefined)
@@ -120,7 +121,7 @@ function readRoutes(app: App, database: SnapshotDatabase): void {
     if (line === undefined) throw new QedError('not-found', 'there is no snapshot yet');
     return parseLine(line).checkpoint;
   });
-  app.get('/snapshots', reads, async (request, reply) => {
+  app.get('/snapshots', { ...reads, schema: { querystring: listQuery } }, async (request, reply) => {
     const { from = 0, limit = LIST_MAX } = validate(listQuery, request.query);
     const lines = await database.list(from, limit);
     return sendJson(reply, `{"snapshots":[${lines.join(',')}]}`);

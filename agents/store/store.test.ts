@@ -222,6 +222,7 @@ it('requires a configured API key and rejects malformed requests', async () => {
     '/snapshot?v=1e3',
     '/snapshots?limit=257',
     '/snapshots?from=x',
+    '/snapshots?form=1',
   ]) {
     expect((await get(store, url)).status).toBe(400);
   }

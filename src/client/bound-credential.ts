@@ -2,16 +2,10 @@
 // client attaches the tenant, because a wrong key from the server would prove any chain empty.
 import { QedError } from '../base/errors.ts';
 import { fieldsOf } from '../base/json.ts';
-import {
-  decodeBase64,
-  decodeHex,
-  decodeJson,
-  decodeUtf8,
-  encodeBase64,
-  encodeHex,
-  encodeUtf8,
-} from '../crypto/encoding.ts';
+import { decodeBase64, decodeHex, decodeJson, decodeUtf8 } from '../crypto/encoding.ts';
 import { isTenantName, TENANT_KEY_BYTES, type TenantKey } from '../protocol/tenant.ts';
+
+export { formatBoundCredential } from '../protocol/credential-text.ts';
 
 export interface BoundCredential {
   /** The only part that is sent to the server. */
@@ -21,15 +15,6 @@ export interface BoundCredential {
 
 /** A logged key or a JWT, followed by a separator. Local keys are free text and may contain one. */
 const ISSUED = /^(?:qed_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)~/;
-
-export function formatBoundCredential(secret: string, tenant: TenantKey | undefined): string {
-  if (!tenant) return secret;
-  const name = encodeBase64(encodeUtf8(tenant.name))
-    .replaceAll('+', '-')
-    .replaceAll('/', '_')
-    .replaceAll('=', '');
-  return `${secret}~${name}~${encodeHex(tenant.key)}`;
-}
 
 /** Returns an unbound credential unchanged, without a tenant. */
 export function parseBoundCredential(text: string): BoundCredential {

@@ -12,7 +12,7 @@ import { hasCode, QedError } from '../base/errors.ts';
 import { type ApiRequest, type Caller } from './transport/request-retry.ts';
 import { passed, QUORUM_CHECK, signatureCheck, type Check } from '../verify/checks.ts';
 import { type ScanBlocks } from './search/scan/block-scan.ts';
-import { toJsonValue } from './json-value.ts';
+import { toJsonValue } from '../protocol/json-value.ts';
 import { rolledBack, type HeadSource, type VerifiedHead, isSameState, type Prefix } from './verified-head.ts';
 import { PUBLISHED_MAX, type Quorum, type QuorumTracker } from './witness-quorum.ts';
 import { type Tenant, type TenantKey } from '../protocol/tenant.ts';

@@ -4,6 +4,7 @@ import { QedError } from '../base/errors.ts';
 import { fieldsOf } from '../base/json.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { formatVkey } from '../crypto/vkey.ts';
+import { formatViewerLink } from '../protocol/credential-text.ts';
 import { TOKEN_PREFIX } from '../protocol/tenant.ts';
 import { formatBoundCredential, tokenClaims } from './bound-credential.ts';
 import { deadline, postJson, tenantName, type Session, type TenantOption } from './session.ts';
@@ -65,9 +66,8 @@ export async function createViewerToken(
       hint: 'A restore may have replaced the tenant secret.',
     });
   const token = formatBoundCredential(jwt, tenant);
-  const fields = new URLSearchParams({ vkey: formatVkey(await session.head.key()) });
-  if (label !== undefined) fields.set('label', label);
-  return { token, link: `${consoleUrl.replace(/\/+$/, '')}/#token=${token}&${fields.toString()}`, expiresAt };
+  const vkey = formatVkey(await session.head.key());
+  return { token, link: formatViewerLink(consoleUrl, token, vkey, label), expiresAt };
 }
 
 /** Undefined for other fragments. A missing vkey is empty. */

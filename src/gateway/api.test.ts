@@ -72,6 +72,17 @@ async function delivered({ gateway }: Opened): Promise<void> {
   await until('all events are delivered', () => gateway.status().waiting === 0);
 }
 
+it('refuses audit events and unknown parameters, and spools nothing', () =>
+  withGateway(async ({ app, gateway }) => {
+    expect(await post(app, '/audit-events', { action: 'a', actor: { id: 'u' } })).toMatchObject({
+      status: 400,
+      json: { hint: expect.stringContaining('to a node') as string },
+    });
+    for (const query of ['tenant=acme', 'label=a'])
+      expect(await post(app, `/events?${query}`, { event: 'a' })).toMatchObject({ status: 400 });
+    expect(gateway.status().next).toBe(0);
+  }));
+
 it('accepts the same requests as a node, returns receipts and adds its label', () =>
   withGateway(
     async (opened) => {

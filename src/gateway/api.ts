@@ -17,6 +17,7 @@ import { ORIGIN_HEADER } from '../protocol/origin-header.ts';
 import { DELIVERY_GRACE_MS, type Gateway, type GatewayStatus } from './gateway.ts';
 import { toSpoolRequest } from './validate-events.ts';
 import { gauge as registerGauge } from '../base/metrics.ts';
+import { refuseUnknownParameters } from '../http/validation.ts';
 
 const config = { scope: 'append' } as const;
 const open = { config: { scope: 'anyone' } } as const;
@@ -25,6 +26,7 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
   const registry = new Registry();
   registerMetrics(registry, gateway);
   const app = await createApp({ ...options, metrics: { requestSeconds: requestSeconds([registry]) } });
+  refuseUnknownParameters(app);
   takeTurns(app);
 
   // A verifying writer would take a 202 for a failure, and log its events again through a node.
@@ -69,6 +71,7 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     const eventDigest = encodeHex(parsed.events[0]!.eventDigest);
     return reply.code(202).send({ eventDigest, range, offset });
   });
+  app.post('/audit-events', { config }, refuseAuditEvent);
   app.post('/events/bulk', { config }, (request, reply) =>
     acceptMany(request, reply, (read) => readBulkBody(bulkBodyOf(request, read))),
   );
@@ -99,6 +102,13 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
   app.get('/healthcheck', open, (_request, reply) => sendHealth(reply, DELIVERY_GRACE_MS));
   metricsRoute(app, registry);
   return app;
+}
+
+/** Each attempt would get a new salt, and a gateway keeps no delivered payload to compare. */
+function refuseAuditEvent(): never {
+  throw new QedError('bad-request', 'cannot record the event: a gateway cannot recognize its retries', {
+    hint: 'Send POST /audit-events to a node, or queue the event here with the gateway client of an SDK.',
+  });
 }
 
 function registerMetrics(registry: Registry, { status, readinessError }: Gateway): void {

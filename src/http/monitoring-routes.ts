@@ -6,10 +6,14 @@ import { type App } from './create-server.ts';
 const response = { 200: z.strictObject({ status: z.literal('alive') }) };
 
 export function metricsRoute(app: App, registry: Registry): void {
-  app.get('/metrics', { config: { scope: 'anyone' } }, async (_request, reply) => {
-    const text = await registry.metrics();
-    return reply.header('content-type', registry.contentType).send(text);
-  });
+  app.get(
+    '/metrics',
+    { config: { scope: 'anyone', ignoresUnknownParameters: true } },
+    async (_request, reply) => {
+      const text = await registry.metrics();
+      return reply.header('content-type', registry.contentType).send(text);
+    },
+  );
 }
 
 /**
@@ -21,7 +25,12 @@ export function livenessRoute(app: App): void {
     '/livez',
     {
       config: { scope: 'anyone' },
-      schema: { tags: ['node'], summary: 'Whether the process responds', response },
+      schema: {
+        tags: ['node'],
+        operationId: 'getLiveness',
+        summary: 'Whether the process responds',
+        response,
+      },
     },
     () => ({ status: 'alive' }),
   );

@@ -4,7 +4,18 @@ import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-pro
 import { z } from 'zod';
 import { sendJson, type App } from './create-server.ts';
 import { errorResponse } from './schemas.ts';
-import { fieldsOf } from '../base/json.ts';
+import { fieldsOf, itemsOf } from '../base/json.ts';
+
+/** The groups of routes, in the order of the document. */
+const TAGS = [
+  { name: 'audit trail', description: 'All that most applications need: record, search and show events' },
+  { name: 'add', description: 'Append any payload, ingest logs, erase, and set rules and retention' },
+  { name: 'read', description: 'Read the log by version, and its signed snapshots' },
+  { name: 'keys', description: 'Manage API keys' },
+  { name: 'prove', description: 'Proofs, which the SDKs and the command line verify' },
+  { name: 'node', description: 'Health and status' },
+  { name: 'tlog-tiles', description: 'The log as files, for auditors and transparency tools' },
+];
 
 /** Call before adding routes. */
 export async function documentApi(app: App, software: string): Promise<void> {
@@ -17,6 +28,7 @@ export async function documentApi(app: App, software: string): Promise<void> {
         description:
           'A verifiable append-only event log: signed snapshots, proofs of membership, absence and consistency.',
       },
+      tags: TAGS,
       components: {
         securitySchemes: {
           apiKey: { type: 'apiKey', in: 'header', name: 'Api-Key' },
@@ -30,12 +42,12 @@ export async function documentApi(app: App, software: string): Promise<void> {
   // Cached, because generation takes tens of milliseconds and the route is unauthenticated.
   let json: string | undefined;
   app.get('/openapi.json', { config: { scope: 'anyone' }, schema: { hide: true } }, (_request, reply) =>
-    sendJson(reply, (json ??= JSON.stringify(apiDocument(app)))),
+    sendJson(reply, (json ??= JSON.stringify(apiDocument(app), forGenerators))),
   );
 }
 
 const openApi = z.looseObject({
-  paths: z.unknown(),
+  paths: z.record(z.string(), z.record(z.string(), z.looseObject({ tags: z.array(z.string()) }))),
   components: z.looseObject({ schemas: z.record(z.string(), z.unknown()) }),
 });
 
@@ -58,7 +70,29 @@ function apiDocument(app: App): z.output<typeof openApi> {
   const usedSchemas = Object.fromEntries(Object.entries(schemas).filter(([name]) => used.has(name)));
   // Relative, because a reverse proxy may add a path prefix. The generator rejects such a URL.
   const servers = [{ url: '.' }];
-  return { ...document, servers, components: { ...document.components, schemas: usedSchemas } };
+  const paths = orderedPaths(document.paths);
+  return { ...document, servers, paths, components: { ...document.components, schemas: usedSchemas } };
+}
+
+type Paths = z.output<typeof openApi>['paths'];
+
+/** Sorts by tag, and names the wildcards. */
+function orderedPaths(paths: Paths): Paths {
+  const rank = (methods: Paths[string]): number =>
+    TAGS.findIndex(({ name }) => Object.values(methods).some(({ tags }) => tags.includes(name)));
+  const sorted = Object.entries(paths).sort(([, a], [, b]) => rank(a) - rank(b));
+  return Object.fromEntries(sorted.map(([path, methods]) => [path.replace('{*}', '{path}'), methods]));
+}
+
+/** A JSON replacer for what client generators reject: a parameter named `*`, and tuples. */
+function forGenerators(_key: string, value: unknown): unknown {
+  const { prefixItems, ...fields } = fieldsOf(value);
+  if (fields['in'] === 'path' && fields['name'] === '*')
+    return { ...fields, name: 'path', description: 'its slashes must not be percent-encoded' };
+  if (prefixItems === undefined) return value;
+  // Every tuple of this API is a range, whose items have one type.
+  const items = itemsOf(prefixItems);
+  return { ...fields, items: items[0], minItems: items.length, maxItems: items.length };
 }
 
 /**

@@ -101,7 +101,7 @@ export const incrementalBody = z
   .strictObject({ start: version, end: version })
   .meta({ id: 'IncrementalRequest', examples: [{ start: 0, end: 0 }] });
 
-export const octets = z.string().meta({ contentMediaType: 'application/octet-stream' });
+export const octets = z.string().meta({ format: 'binary', contentMediaType: 'application/octet-stream' });
 
 export const kind = z
   .int()

@@ -1,6 +1,17 @@
 // Validates input against a zod schema. Errors give the field, and the expected and actual value.
-import { type z } from 'zod';
+import { type FastifyContextConfig, type FastifyInstance } from 'fastify';
+import { z } from 'zod';
 import { QedError } from '../base/errors.ts';
+import { fieldsOf } from '../base/json.ts';
+
+declare module 'fastify' {
+  interface FastifyContextConfig {
+    /** True for pages and for the protocols of other software, which adds its own parameters. */
+    ignoresUnknownParameters?: boolean;
+    /** Advice for a caller who sends an unknown query parameter. */
+    parameterHint?: string;
+  }
+}
 
 type Issue = z.core.$ZodIssue;
 type Path = readonly PropertyKey[];
@@ -11,6 +22,39 @@ export function validate<Schema extends z.ZodType>(schema: Schema, value: unknow
   if (result.success) return result.data;
   throw new QedError('bad-request', explain(result.error.issues, value, []));
 }
+
+/**
+ * Makes every route refuse the query parameters that its `schema.querystring` lacks: an ignored
+ * filter returns more than the caller has asked for.
+ */
+export function refuseUnknownParameters(app: FastifyInstance): void {
+  app.addHook('onRequest', (request, _reply, done) => {
+    const names = Object.keys(fieldsOf(request.query));
+    if (names.length > 0 && !request.is404) checkParameters(names, request.routeOptions.config);
+    done();
+  });
+}
+
+function checkParameters(names: readonly string[], config: FastifyContextConfig): void {
+  if (config.ignoresUnknownParameters) return;
+  const schema = config.schema?.querystring;
+  const known = schema instanceof z.ZodObject ? Object.keys(schema.shape) : [];
+  // Clients add `stale` whatever the route. It only permits an older answer, so any may ignore it.
+  const unknown = names.find((name) => name !== 'stale' && !known.includes(name));
+  if (unknown === undefined) return;
+  const advice =
+    config.scope === 'append' && unknown === 'tenant' ? APPEND_TENANT_HINT : config.parameterHint;
+  const accepted = known.length > 0 ? `only these: ${known.join(', ')}` : 'no parameters';
+  throw new QedError(
+    'bad-request',
+    `unknown parameter ${nameOf([unknown.slice(0, NAME_CHARS)])} in the URL`,
+    {
+      hint: `${advice ?? 'Remove it.'} This URL takes ${accepted}.`,
+    },
+  );
+}
+
+export const APPEND_TENANT_HINT = 'Set "tenant" in each JSON event, or use a bound key.';
 
 function explain([issue]: readonly Issue[], value: unknown, parentPath: Path): string {
   if (issue === undefined) return 'the body: does not match the schema';

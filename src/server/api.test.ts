@@ -390,7 +390,7 @@ describe('linearizable reads', () => {
       linearize: () => Promise.reject(new QedError('no-leader', 'the cluster has no leader')),
     });
     await add('a', lost);
-    for (const query of ['', '?stale=false', '?other=x'].flatMap(queries)) {
+    for (const query of ['', '?stale=false'].flatMap(queries)) {
       expect(await rejection(query, 503, lost)).toMatchObject({
         code: 'no-leader',
         hint: expect.stringContaining('?stale=true') as string,
@@ -1023,7 +1023,7 @@ describe('API documentation', () => {
       'GET /keys',
       'GET /livez',
       'GET /members',
-      'GET /private/{*}',
+      'GET /private/{path}',
       'GET /readyz',
       'GET /search',
       'GET /search/stats',
@@ -1031,10 +1031,11 @@ describe('API documentation', () => {
       'GET /snapshots/latest',
       'GET /snapshots/{version}',
       'GET /status',
-      'GET /tile/{*}',
+      'GET /tile/{path}',
       'GET /trace',
       'GET /whoami',
       'POST /add',
+      'POST /audit-events',
       'POST /erasures',
       'POST /events',
       'POST /events/bulk',

@@ -59,7 +59,7 @@ const POLICIES: readonly { allowed: readonly string[]; group?: Group; get?: stri
   {
     allowed: [...ADMINS, 'append', 'acme', 'globex'],
     post: `/events /events/bulk /events/bulk/digests /events/multi /add /ingest /v1/logs
-      /gateways/:range/claim /gateways/:range/receipt`,
+      /audit-events /gateways/:range/claim /gateways/:range/receipt`,
   },
   { allowed: [...ADMINS, 'erase', 'acme', 'globex'], get: '/erasures/archive', post: '/erasures' },
   {

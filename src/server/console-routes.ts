@@ -97,10 +97,11 @@ function readPage(path: string, type: string): PageFile {
 
 export function consoleRoutes(app: App, pages: ConsolePages, policy = POLICY): void {
   const headers = { ...HEADERS, 'content-security-policy': policy.join('; ') };
+  const config = { scope: 'anyone', ignoresUnknownParameters: true } as const;
   for (const [path, { type, bytes, tag }] of pages) {
     // Compressed on first use and off the event loop, to delay neither startup nor appends.
     let zipped: Promise<Buffer> | undefined;
-    app.get(path, { config: { scope: 'anyone' }, schema: { hide: true } }, async (request, reply) => {
+    app.get(path, { config, schema: { hide: true } }, async (request, reply) => {
       reply.headers({ ...headers, 'content-type': type, etag: tag });
       // A stricter policy inside the file covers its inline code, also offline.
       if (path === VERIFIER) reply.header('content-security-policy', "frame-ancestors 'none'");

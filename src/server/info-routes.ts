@@ -36,6 +36,7 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
       config,
       schema: {
         tags: ['node'],
+        operationId: 'getInfo',
         summary: 'Get the identity and status of the node',
         response: { 200: infoResponse },
       },
@@ -68,6 +69,7 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
       config,
       schema: {
         tags: ['node'],
+        operationId: 'listShards',
         summary: 'List the API addresses of the cluster members',
         response: { 200: shardsResponse },
       },
@@ -87,7 +89,8 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
 
 export function healthRoutes(app: App, node: Node): void {
   livenessRoute(app);
-  for (const path of ['/readyz', '/healthcheck']) readinessRoute(app, path, node);
+  readinessRoute(app, '/readyz', 'getReadiness', node);
+  readinessRoute(app, '/healthcheck', 'getHealth', node);
 }
 
 const readinessQuery = z.object({
@@ -98,13 +101,14 @@ const readinessQuery = z.object({
 });
 
 /** Responds 200 if the node can serve appends and reads, otherwise 503 with the reason. */
-function readinessRoute(app: App, path: string, node: Node): void {
+function readinessRoute(app: App, path: string, operationId: string, node: Node): void {
   app.get(
     path,
     {
       config,
       schema: {
         tags: ['node'],
+        operationId,
         summary: 'Whether the node can serve appends and reads',
         querystring: readinessQuery,
         response: { 200: healthResponse, 503: healthResponse },

@@ -125,6 +125,7 @@ export function labelRoutes(
       bodyLimit: LABEL_BYTES_MAX,
       schema: {
         tags: ['prove'],
+        operationId: 'findByLabel',
         summary: 'Find events by label, with a completeness proof',
         description:
           'Needs the scope `read`. Large payloads shorten a page. ' +
@@ -152,6 +153,7 @@ export function labelRoutes(
       bodyLimit: MEMBERSHIPS_BYTES_MAX,
       schema: {
         tags: ['prove'],
+        operationId: 'proveMemberships',
         summary: `Prove membership or absence of up to ${MEMBERSHIPS_MAX} events`,
         description: 'Returns one combined proof. `events` contains the first entry of each logged event.',
         body: membershipsBody,

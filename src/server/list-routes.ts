@@ -151,9 +151,10 @@ export function listRoutes(
   app.get(
     '/events',
     {
-      config: { scope: 'read' },
+      config: { scope: 'read', parameterHint: 'To filter by tenant, field or time, use GET /search.' },
       schema: {
         tags: ['read'],
+        operationId: 'listEvents',
         summary: 'List entries',
         description:
           'Returns a page with one proof. To follow the log, repeat the request with `wait`. ' +
@@ -188,6 +189,7 @@ export function listRoutes(
       config: { scope: 'read' },
       schema: {
         tags: ['read'],
+        operationId: 'getEvent',
         summary: 'Get the event at a version, as a page with one entry',
         description: 'An erased payload is replaced by the proof of its erasure.',
         querystring: eventQuery,

@@ -22,6 +22,7 @@ import { createAccess } from '../features/credentials/access.ts';
 import { logMembership } from '../features/usage/membership-log.ts';
 import { adminRoutes } from '../features/admin-routes.ts';
 import { pollUntil } from '../base/sleep.ts';
+import { refuseUnknownParameters } from '../http/validation.ts';
 
 export interface ManagementOptions extends AppOptions, InfoOptions, StatusOptions, AgentSources {
   /** Enables network fault injection between this node and its peers. */
@@ -49,6 +50,7 @@ const cutBody = z.strictObject({ nodeId: nodeId.optional(), cutTo: z.boolean(), 
 export async function buildManagement(node: Node, given: ManagementOptions): Promise<App> {
   const options = { ...given, access: createAccess(node, given.access) };
   const app = await createApp(options);
+  refuseUnknownParameters(app);
   // Drills have no system event, so only this line names their credential.
   app.addHook('onSend', ({ method, url, credential, log }, { statusCode }, _payload, done) => {
     if (method === 'POST' && statusCode < 300)

@@ -43,6 +43,7 @@ export function membersRoute(app: App, node: Node, options: StatusOptions): void
       config: { scope: 'admin', consistency: 'stale' },
       schema: {
         tags: ['node'],
+        operationId: 'listMembers',
         summary: 'Get the status of this node, and its view of the cluster members',
         response: { 200: membersResponse },
       },

@@ -26,6 +26,7 @@ export function outboxRoutes(app: App, outbox: Pick<Outbox, 'published'>, schedu
       config: { scope: 'verify', consistency: 'stale' },
       schema: {
         tags: ['read'],
+        operationId: 'listSnapshots',
         summary: 'List published snapshots, oldest first',
         description: 'Under load, not every batch is published. Agents use this route to catch up.',
         querystring: snapshotsQuery,

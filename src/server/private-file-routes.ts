@@ -15,6 +15,7 @@ export function privateRoutes(app: App, { reader }: Node, schedule: ScheduleRead
       config: { scope: 'read-private' },
       schema: {
         tags: ['tlog-tiles'],
+        operationId: 'getPrivateChunk',
         summary: 'Get private/headers/<index>/<slot> or private/payloads/<index>/<slot>',
         response: { 200: { content: { [OCTETS]: { schema: octets } } } },
       },

@@ -38,6 +38,7 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
       config,
       schema: {
         tags: ['prove'],
+        operationId: 'proveMembership',
         summary: 'Prove that an event is in the log, or that it is not',
         description:
           'Uses the latest snapshot: an event existed at `version` if and only if it was first logged at or before it. ' +
@@ -63,6 +64,7 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
       config: { scope: 'verify' },
       schema: {
         tags: ['prove'],
+        operationId: 'proveConsistency',
         summary: 'Prove that the log at version `end` extends the log at version `start`',
         body: incrementalBody,
         response: { 200: incrementalResponse },
@@ -80,6 +82,7 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
       config: { scope: 'verify' },
       schema: {
         tags: ['read'],
+        operationId: 'getLatestSnapshot',
         summary: 'Get the latest signed snapshot',
         response: { 200: signedSnapshotResponse },
       },
@@ -92,6 +95,7 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
       config: { scope: 'verify' },
       schema: {
         tags: ['read'],
+        operationId: 'getSnapshot',
         summary: 'Get the first signed snapshot that covers a version',
         params: byVersion,
         response: { 200: signedSnapshotResponse },

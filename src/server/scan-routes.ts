@@ -34,6 +34,7 @@ export function scanRoutes(app: App, node: Pick<Node, 'reader'>, schedule: Sched
       bodyLimit: BODY_BYTES_MAX,
       schema: {
         tags: ['prove'],
+        operationId: 'proveBlocks',
         summary: 'Get consecutive events as stored blocks, with one inclusion proof',
         description: 'Large events shorten the range. A block with an erased payload is omitted.',
         body: blocksBody,
@@ -58,6 +59,7 @@ export function scanRoutes(app: App, node: Pick<Node, 'reader'>, schedule: Sched
       bodyLimit: BODY_BYTES_MAX,
       schema: {
         tags: ['prove'],
+        operationId: 'proveEvents',
         summary: 'Get the events at some versions, with one inclusion proof',
         description: 'The page has the compact encoding. Large payloads shorten it.',
         body: selectBody,

@@ -1,7 +1,6 @@
 // The parameters and responses of the search routes, for validation and the OpenAPI document.
 import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { QedError } from '../base/errors.ts';
 import { fieldsOf } from '../base/json.ts';
 import { decodeDecimal } from '../crypto/encoding.ts';
 import { jsonBody } from '../http/request-body.ts';
@@ -96,25 +95,13 @@ export const statsBody = statsParameters.meta({
   examples: [{ q: 'outcome:failure', by: ['actor.id'], buckets: 24 }],
 });
 
-/** Reads the body of a POST, or else the URL. An ignored parameter would widen a search. */
+/** Reads the body of a POST, or else the URL, whose unknown parameters were already refused. */
 export function readParameters<Schema extends z.ZodObject<Record<string, z.ZodOptional>>>(
   schema: Schema,
   request: FastifyRequest,
 ): z.output<Schema> {
+  if (request.method === 'POST') return jsonBody(schema, request);
   const { stale: _readBefore, ...inUrl } = fieldsOf(request.query);
-  const hasBody = request.method === 'POST';
-  const unknown = Object.keys(inUrl).find((name) => hasBody || !Object.hasOwn(schema.shape, name));
-  if (unknown !== undefined)
-    throw new QedError(
-      'bad-request',
-      `unknown parameter ${JSON.stringify(unknown.slice(0, 40))} in the URL`,
-      {
-        hint: hasBody
-          ? 'A POST takes its parameters in the JSON body.'
-          : `To filter by a field, write q=name:value. The parameters are ${Object.keys(schema.shape).join(', ')}.`,
-      },
-    );
-  if (hasBody) return jsonBody(schema, request);
   const typed = Object.entries(inUrl).map(([name, value]) => [
     name,
     fromUrl(schema.shape[name]!.unwrap(), value),

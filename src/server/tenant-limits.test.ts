@@ -115,11 +115,21 @@ it.each([
 
 it('rejects Qed-Tenant and ?tenant= on routes that would log to the default tenant', () =>
   withApi(options, async (api) => {
-    for (const url of ['/events', '/events/bulk', '/events/bulk/digests', '/events/multi', '/add']) {
+    for (const url of [
+      '/events',
+      '/events/bulk',
+      '/events/bulk/digests',
+      '/events/multi',
+      '/add',
+      '/audit-events',
+    ]) {
       const response = await postAs(api, 'root', url, { event: 'x' }, { 'qed-tenant': 'acme' });
       expect(response.body).toContain('does not support the header Qed-Tenant');
       const byQuery = await postAs(api, 'root', `${url}?tenant=acme`, { event: 'x' });
-      expect([byQuery.statusCode, byQuery.body]).toEqual([400, expect.stringContaining('or ?tenant=')]);
+      expect([byQuery.statusCode, byQuery.body]).toEqual([
+        400,
+        expect.stringContaining('or use a bound key'),
+      ]);
     }
   }));
 

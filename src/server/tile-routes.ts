@@ -36,14 +36,15 @@ export interface TileOptions {
 }
 
 export function tileRoutes(app: App, node: Node, { access, outbox, schedule }: TileOptions): void {
-  const config = { scope: 'read', consistency: 'stale' } as const;
+  const config = { scope: 'read', consistency: 'stale', ignoresUnknownParameters: true } as const;
 
   app.get(
     '/checkpoint',
     {
-      config: { scope: 'verify', consistency: 'stale' },
+      config: { scope: 'verify', consistency: 'stale', ignoresUnknownParameters: true },
       schema: {
         tags: ['tlog-tiles'],
+        operationId: 'getCheckpoint',
         summary: 'Get the latest published checkpoint with its cosignatures, as a signed note',
         description:
           'It may lag behind the latest state, especially while the log waits for witnesses. ' +
@@ -62,6 +63,7 @@ export function tileRoutes(app: App, node: Node, { access, outbox, schedule }: T
       config,
       schema: {
         tags: ['tlog-tiles'],
+        operationId: 'getTile',
         summary:
           'A tile of hashes, tile/<level>/<index>[.p/<width>], or a bundle of entries, tile/entries/<index>[.p/<width>]',
         response: { 200: { content: { [OCTETS]: { schema: octets } } } },
@@ -105,6 +107,7 @@ export function rawAddRoute(app: App, node: Node): void {
       config: { scope: 'append' },
       schema: {
         tags: ['tlog-tiles'],
+        operationId: 'addRawEvent',
         summary: 'Add the raw body as an event and return its version in decimal',
         body: { content: { [OCTETS]: { schema: octets } } },
         response: { 200: { content: { 'text/plain': { schema: z.string() } } } },

@@ -20,6 +20,7 @@ export function traceRoute(app: App, { cluster: { trace } }: Node): void {
       config: { scope: 'admin', consistency: 'stale' },
       schema: {
         tags: ['node'],
+        operationId: 'getTrace',
         summary: 'Get the node states and peer messages recorded with --trace',
         querystring: traceQuery,
         response: { 200: { content: { [NDJSON]: { schema: z.string() } } } },

@@ -1,8 +1,9 @@
-// Runs the gateway tutorial on free ports, and the object storage commands.
+// Runs the gateway and plain HTTP tutorials on free ports, and the object storage commands.
 import { itUnless } from '../fixtures/prerequisites.ts';
 import { findProgram } from './harness/find-program.ts';
 import { noObjectStore, startObjectStore } from './harness/object-store.ts';
 import { readTutorial, runOnFreePorts } from './harness/tutorial.ts';
+import { runWalkThrough } from './harness/walk-through.ts';
 
 const itWithCurl = findProgram('curl') === undefined ? it.skip : it;
 
@@ -10,6 +11,16 @@ itWithCurl('appends through gateways (needs curl)', async () => {
   const stdout = await runOnFreePorts(readTutorial('../guides/gateway.md'));
   expect(stdout.match(/"offset":0/g)).toHaveLength(2);
   expect(stdout).toMatch(/gateway:1.*alice pays bob 10\n/);
+});
+
+const itWithJq = itUnless(!(findProgram('curl') && findProgram('jq')) && 'needs curl and jq');
+
+itWithJq('keeps an audit trail over plain HTTP', async () => {
+  await runWalkThrough('any-language.md');
+});
+
+itWithJq('follows the plain HTTP calls of the application guide', async () => {
+  await runWalkThrough('../guides/application.md', { before: readTutorial('any-language.md') });
 });
 
 itUnless(noObjectStore)('archives to object storage, and starts a new node from there', async () => {

@@ -3,7 +3,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { dataPath, logPath, type Cluster, type ClusterNode } from '../../cmd/cluster/local/layout.ts';
+import { dataPath, logPath, urlOf, type Cluster, type ClusterNode } from '../../cmd/cluster/local/layout.ts';
 import { fetchJson, findLeader, untilAgree, untilSettled } from '../../cmd/cluster/local/node-status.ts';
 import { startNode, stopNode } from '../../cmd/cluster/local/processes.ts';
 import { sleep } from '../../src/base/sleep.ts';
@@ -169,6 +169,7 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     await restart(first, earlier);
     await restart(first, current);
     await restart(second, current);
+    existing.push(await recordAcrossBuilds(earlier, [first, second], leader));
     // Now the earlier build follows this one.
     while ((await untilSettled(earlier, LIMIT_MS)).node === leader) await restart(leader, earlier);
     expect(await clusterVersions()).toEqual(nodes.map(() => earlierVersion));
@@ -182,6 +183,27 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
   }
   expect(load.errors).toEqual([]);
   await expectEachOnce(current, [...existing, ...load.acknowledged]);
+}
+
+/** Sends one audit event to each upgraded node. Returns its payload, as an earlier build has it. */
+async function recordAcrossBuilds(
+  cluster: Cluster,
+  upgraded: readonly ClusterNode[],
+  earlier: ClusterNode,
+): Promise<string> {
+  const versions: number[] = [];
+  for (const node of upgraded) {
+    const response = await fetch(`${urlOf(node)}/audit-events`, {
+      method: 'POST',
+      headers: { 'api-key': cluster.apiKey, 'content-type': 'application/json', 'idempotency-key': 'mixed' },
+      body: JSON.stringify({ action: 'event', actor: { id: 'u' } }),
+    });
+    versions.push(z.object({ version: z.int() }).parse(await response.json()).version);
+  }
+  expect(new Set(versions).size).toBe(1);
+  const page = z.object({ entries: z.tuple([z.object({ event: z.string() })]) });
+  const { entries } = await fetchJson(cluster, earlier, 'http', `/events/${versions[0]}`, page, LIMIT_MS);
+  return entries[0].event;
 }
 
 /** Every node lists and counts exactly these events. */

@@ -1,10 +1,10 @@
 // Appends a standard audit event, once per idempotency key.
 //
 // Every call generates a new salt, so a retry conflicts with its first attempt. The log then
-// returns the salt and time of that attempt (src/server/key-conflict.ts), and the event is resent
-// with them. Nothing else comes from the log: the receipt still proves the caller's own event.
+// returns the salt and time of that attempt (src/server/append/key-conflict.ts), and the event is
+// resent with them. Nothing else comes from the log: the receipt still proves the caller's event.
 import { QedError } from '../../base/errors.ts';
-import { SKEW_MS } from '../../protocol/limits.ts';
+import { checkDefaultTime } from '../../protocol/audit-event.ts';
 import { auditPayload, isTimestamp, type AuditEvent } from '../audit-event.ts';
 import { type Session } from '../session.ts';
 import { add, type AddOptions } from './append.ts';
@@ -46,13 +46,8 @@ export async function record(
     if (!/^[0-9a-f]{32}$/.test(salt) || !isTimestamp(occurredAt)) throw error;
     if (hasOwnTime) return add(session, coalesce, { ...payload, salt }, options);
     const added = await add(session, coalesce, { ...payload, salt, occurredAt }, options);
-    // Any other time was not a default, so the caller did not give this event.
-    if (Math.abs(Date.parse(occurredAt) - added.time) <= SKEW_MS) return added;
-    throw new QedError(
-      'key-reused',
-      `the idempotency key was already used for version ${added.version}, which occurred at ${occurredAt}`,
-      { hint: 'If this is a retry, pass that time as occurredAt.' },
-    );
+    checkDefaultTime(occurredAt, added);
+    return added;
   }
 }
 

@@ -57,10 +57,10 @@ const keyList = z.strictObject({
   ),
 });
 
-function route(summary: string, response: object, schema: FastifySchema = {}) {
+function route(operationId: string, summary: string, response: object, schema: FastifySchema = {}) {
   return {
     config: { scope: 'admin' as const },
-    schema: { tags: ['keys'], summary, ...schema, response },
+    schema: { tags: ['keys'], operationId, summary, ...schema, response },
   };
 }
 
@@ -79,7 +79,7 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
 
   app.post(
     '/keys',
-    route('Create an API key', { 201: issued }, { body: createBody, querystring: nonceQuery }),
+    route('createKey', 'Create an API key', { 201: issued }, { body: createBody, querystring: nonceQuery }),
     async (request, reply) => {
       const { tenant = null, ...key } = jsonBody(createBody, request);
       if (!hasKeys(access()) && !key.scopes.includes('admin')) {
@@ -103,6 +103,7 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
   app.post(
     '/keys/:name/rotate',
     route(
+      'rotateKey',
       'Replace the secret of a key, and end its tokens',
       { 200: issued },
       { params, body: rotateBody, querystring: nonceQuery },
@@ -123,7 +124,7 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
   );
   app.post(
     '/keys/:name/revoke',
-    route('Revoke a key and its tokens', { 200: changed }, { params, querystring: nonceQuery }),
+    route('revokeKey', 'Revoke a key and its tokens', { 200: changed }, { params, querystring: nonceQuery }),
     async (request) => {
       const name = await existingName(request);
       return revocations.run(() => revoke(node, access(), name, request));
@@ -132,6 +133,7 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
   app.post(
     '/keys/confirm',
     route(
+      'confirmKeys',
       'Reactivate keys after a restore; needs a local key',
       { 200: changed },
       { body: confirmBody, querystring: nonceQuery },
@@ -149,13 +151,13 @@ export function keyRoutes(app: App, node: Node, access: () => Access): void {
 }
 
 function readRoutes(app: App, node: Node, access: () => Access): void {
-  app.get('/keys', route('List logged keys', { 200: keyList }), () => ({
+  app.get('/keys', route('listKeys', 'List logged keys', { 200: keyList }), () => ({
     keys: listKeys(node, access()),
   }));
   app.get(
     '/whoami',
     {
-      ...route('Describe the credential of the request', {
+      ...route('whoAmI', 'Describe the credential of the request', {
         200: described.extend({ label: z.string().nullable() }),
       }),
       config: { scope: 'any-key', consistency: 'stale' },

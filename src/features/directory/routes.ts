@@ -33,6 +33,7 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
       config: { scope: 'read-tenant' },
       schema: {
         tags: ['read'],
+        operationId: 'suggestLabels',
         summary: 'Suggest labels of a tenant',
         description: `Needs the scope \`read\`. ${UNPROVEN} It is empty for a token that is bound to a label.`,
         body: labelsBody,
@@ -54,6 +55,7 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
       config: { scope: 'read-private' },
       schema: {
         tags: ['read'],
+        operationId: 'suggestTenants',
         summary: 'Suggest tenant names',
         description: `Needs an unbound key with the scope \`read\`. ${UNPROVEN}`,
         body: tenantsBody,

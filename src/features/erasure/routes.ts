@@ -96,6 +96,7 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
       config: { scope: 'erase' },
       schema: {
         tags: ['add'],
+        operationId: 'getErasureArchiveStatus',
         summary: 'Report whether the erasures up to a version are in the archive',
         querystring: archiveQuery,
         response: { 200: archiveStatus },
@@ -118,6 +119,7 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
       config: { scope: 'erase' },
       schema: {
         tags: ['add'],
+        operationId: 'eraseEvents',
         summary: 'Erase payloads from every node, and log the erasure and its reason',
         description:
           'Requires the header Qed-Origin: the percent-encoded origin that the versions were read from. ' +

@@ -72,22 +72,28 @@ const rangeParams = z.object({
 
 const secretField = z.string().describe('the secret of the gateway, as 32 hex digits');
 
-const claimBody = z.strictObject({
-  secret: secretField,
-  offset: version
-    .max(2 ** 52, 'expected an integer from 0 to 2^52')
-    .describe('the offset of its first event'),
-  follows: z
-    .strictObject({ range, why: z.string().max(340).refine(isUnicode) })
-    .optional()
-    .describe('its previous range, and why that was left'),
-});
+const EXAMPLE_SECRET = '0123456789abcdef'.repeat(2);
 
-const receiptBody = z.strictObject({
-  secret: secretField,
-  offset: version.describe('the offset of the first event'),
-  limit: z.int().min(1).max(BATCH_EVENTS_MAX).describe('the maximum number of events'),
-});
+const claimBody = z
+  .strictObject({
+    secret: secretField,
+    offset: version
+      .max(2 ** 52, 'expected an integer from 0 to 2^52')
+      .describe('the offset of its first event'),
+    follows: z
+      .strictObject({ range, why: z.string().max(340).refine(isUnicode) })
+      .optional()
+      .describe('its previous range, and why that was left'),
+  })
+  .meta({ id: 'GatewayClaim', examples: [{ secret: EXAMPLE_SECRET, offset: 0 }] });
+
+const receiptBody = z
+  .strictObject({
+    secret: secretField,
+    offset: version.describe('the offset of the first event'),
+    limit: z.int().min(1).max(BATCH_EVENTS_MAX).describe('the maximum number of events'),
+  })
+  .meta({ id: 'GatewayReceiptRequest', examples: [{ secret: EXAMPLE_SECRET, offset: 0, limit: 100 }] });
 
 const config = { scope: 'offsets' } as const;
 
@@ -100,6 +106,7 @@ export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchivePro
       schema: {
         querystring: listQuery,
         tags: ['node'],
+        operationId: 'listGateways',
         summary: 'List gateways and their offsets',
         response: { 200: gatewayList },
       },
@@ -118,6 +125,7 @@ export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchivePro
       config,
       schema: {
         tags: ['node'],
+        operationId: 'getGateway',
         summary: 'Get the offset of a gateway',
         params: rangeParams,
         response: { 200: gatewayPosition },
@@ -157,6 +165,7 @@ function claimRoute(app: App, { reader, writer }: Node, freeForBound: () => numb
       config: { scope: 'append' },
       schema: {
         tags: ['add'],
+        operationId: 'claimGatewayRange',
         summary: 'Claim a gateway range',
         description:
           'The first claim wins. A repeated claim by the owner has no effect. A bound key can claim only the free range that `GET /gateways` returns.',
@@ -191,6 +200,7 @@ function receiptRoute(app: App, { reader }: Node): void {
       config: { scope: 'append' },
       schema: {
         tags: ['add'],
+        operationId: 'recoverGatewayReceipt',
         summary: 'Recover a receipt of a gateway',
         description: 'Only for the owner of the range. One receipt covers consecutive events of one batch.',
         params: rangeParams,

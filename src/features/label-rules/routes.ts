@@ -42,6 +42,7 @@ export function rulesRoute(app: App, { reader, writer }: Node): void {
       config: { scope: 'admin' },
       schema: {
         tags: ['add'],
+        operationId: 'setLabelRules',
         summary: 'Log label rules',
         description:
           'Replaces all rules of the tenant, for later events. POST /proofs/label with kind 6 proves the rules.',

@@ -31,7 +31,9 @@ export const retentionResponse = systemEventResponse
   })
   .meta({ id: 'RetentionSet' });
 
-const clockBody = z.strictObject({ time: z.int().min(0).describe('milliseconds since 1970') });
+const clockBody = z
+  .strictObject({ time: z.int().min(0).describe('milliseconds since 1970') })
+  .meta({ id: 'ClockTime', examples: [{ time: Date.UTC(2026, 2, 1) }] });
 
 export function retentionRoutes(app: App, node: Node): void {
   app.post(
@@ -40,6 +42,7 @@ export function retentionRoutes(app: App, node: Node): void {
       config: { scope: 'admin' },
       schema: {
         tags: ['node'],
+        operationId: 'confirmClock',
         summary: 'Confirm the clock after a jump, which resumes expiry',
         description: "Send your own time, which must be within five minutes of the node's.",
         body: clockBody,
@@ -58,6 +61,7 @@ export function retentionRoutes(app: App, node: Node): void {
       config: { scope: 'admin' },
       schema: {
         tags: ['add'],
+        operationId: 'setRetention',
         summary: 'Log a retention policy',
         description:
           'Omitted settings keep their current values. POST /proofs/label with kind 5 proves the policies.',

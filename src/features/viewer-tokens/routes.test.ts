@@ -55,6 +55,28 @@ it('reads one tenant or one label, and nothing else', () =>
     }
   }));
 
+it('returns a link that verifies the trail, if the request has a valid console URL', () =>
+  withLog(async (api) => {
+    const bound = await keyFrom(api, '/keys', { name: 'app', scopes: ['read'], tenant: 'globex' });
+    for (const [key, scope, texts] of [
+      ['root', { tenant: 'acme' }, ['a2', 'a1']],
+      ['root', { tenant: 'acme', label: 'alice' }, ['a1']],
+      ['root', {}, ['d']],
+      [bound, {}, ['g']],
+    ] as const) {
+      const response = await issue(api, key, { ...scope, consoleUrl: 'https://example.org/log/' });
+      const issued = response.json<{ token: string; link: string }>();
+      const [page, fragment] = issued.link.split('#');
+      const { token, vkey, label } = parseViewerLink(fragment!)!;
+      expect([page, vkey]).toEqual(['https://example.org/log/', api.node.identity.signer.vkey]);
+      expect(token.split('~')[0]).toBe(issued.token);
+      expect(await read(api, token, label ?? [])).toEqual(texts);
+    }
+    expect((await issue(api, 'root')).json()).not.toHaveProperty('link');
+    for (const consoleUrl of ['', 'a.org', 'data:,a', 'http://', 'http://a/#', 'http://a/?b', 'http://u:p@a'])
+      expect((await issue(api, 'root', { consoleUrl })).statusCode).toBe(400);
+  }));
+
 it.each([
   [{ tenant: 'acme' }, { tenant: 'globex' }],
   [{ tenant: 'acme' }, {}],

@@ -9,6 +9,7 @@ import { jsonBody } from '../../http/request-body.ts';
 import { tenant as tenantSchema } from '../../http/schemas.ts';
 import { tenantFor } from '../../http/tenant-access.ts';
 import { type Node } from '../../node/node.ts';
+import { formatBoundCredential, formatViewerLink } from '../../protocol/credential-text.ts';
 import { kindOfChainName } from '../../protocol/entry-kinds.ts';
 import { checkLabelText } from '../../protocol/labels.ts';
 import { TOKEN_SECONDS_MAX } from '../../protocol/limits.ts';
@@ -17,6 +18,14 @@ import { macKey, signToken } from './token.ts';
 
 /** Keeps a token within the size limit of request headers. */
 const LABEL_CHARS_MAX = 1_024;
+const URL_CHARS_MAX = 2_048;
+
+/** The link adds a slash and a fragment, and goes to users, who must not see a password. */
+function isConsoleUrl(text: string): boolean {
+  if (!/^https?:\/\//i.test(text) || !URL.canParse(text)) return false;
+  const { href, origin, pathname } = new URL(text);
+  return href === origin + pathname;
+}
 
 const tokenBody = z
   .strictObject({
@@ -28,12 +37,30 @@ const tokenBody = z
       .optional()
       .describe('restricts the token to the events with this label'),
     ttlSeconds: z.int().min(1).max(TOKEN_SECONDS_MAX).default(900),
+    consoleUrl: z
+      .string()
+      .max(URL_CHARS_MAX)
+      .refine(isConsoleUrl, 'expected an http or https URL without credentials, a query or a fragment')
+      .optional()
+      .describe("the node's URL as browsers reach it; adds `link` to the response"),
   })
-  .meta({ id: 'TokenRequest', examples: [{ label: 'actor:alice', ttlSeconds: 900 }] });
+  .meta({ id: 'TokenRequest', examples: [{ tenant: 'acme', consoleUrl: 'https://log.example.org' }] });
 
 const tokenResponse = z
-  .object({ token: z.string().describe('a JWT'), expiresAt: z.int().describe('Unix time in milliseconds') })
-  .meta({ id: 'Token' });
+  .object({
+    token: z.string().describe('a JWT, for HTTP requests and to renew an open viewer'),
+    link: z
+      .string()
+      .optional()
+      .describe("opens the viewer, with the log's public key and the tenant key as this node reports them"),
+    expiresAt: z.int().describe('Unix time in milliseconds'),
+  })
+  .meta({
+    id: 'Token',
+    examples: [
+      { token: 'eyJ…', link: 'https://log.example.org/#token=eyJ…&vkey=…', expiresAt: Date.UTC(2026, 2, 1) },
+    ],
+  });
 
 export function tokenRoute(app: App, node: Node): void {
   app.post(
@@ -41,8 +68,9 @@ export function tokenRoute(app: App, node: Node): void {
     {
       config: { scope: 'read-tenant' },
       schema: {
-        tags: ['keys'],
-        summary: 'Create a viewer token',
+        tags: ['audit trail'],
+        operationId: 'createViewerToken',
+        summary: 'Create a viewer token, and a link that opens the viewer',
         description:
           'Needs a key with the scope `read`. The token reads one tenant until it expires ' +
           'or that key is rotated or revoked. It expires no later than that key.',
@@ -53,7 +81,7 @@ export function tokenRoute(app: App, node: Node): void {
     async (request, reply) => {
       const { credential } = request;
       const parent = parentHash(credential);
-      const { tenant: requested, label, ttlSeconds } = jsonBody(tokenBody, request);
+      const { tenant: requested, label, ttlSeconds, consoleUrl } = jsonBody(tokenBody, request);
       const tenant = tenantFor(credential, requested);
       if (tenant !== undefined) checkTenantName(tenant);
       if (label !== undefined) checkLabelText(label);
@@ -62,12 +90,17 @@ export function tokenRoute(app: App, node: Node): void {
       const { tenantSecret, credentials } = node.reader.view;
       const keyExpiresAt = credentials.get(credential.name)?.expiresAt ?? Infinity;
       const exp = Math.floor(Math.min(Date.now() + ttlSeconds * 1000, keyExpiresAt) / 1000);
-      const tenantId =
+      const bound =
         tenant === undefined || !tenantSecret
           ? undefined
-          : encodeHex(tenantFromSecret(nativeHash, tenantSecret, tenant).id);
+          : tenantFromSecret(nativeHash, tenantSecret, tenant);
+      const tenantId = bound && encodeHex(bound.id);
       const token = await signToken(key, { sub: credential.name, tenant, tenantId, label, exp });
-      return reply.code(201).send({ token, expiresAt: exp * 1000 });
+      const { vkey } = node.identity.signer;
+      const link =
+        consoleUrl &&
+        formatViewerLink(new URL(consoleUrl).href, formatBoundCredential(token, bound), vkey, label);
+      return reply.code(201).send({ token, link, expiresAt: exp * 1000 });
     },
   );
 }

@@ -2,12 +2,12 @@
 import { type FastifyRequest } from 'fastify';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { QedError } from '../../base/errors.ts';
-import { fieldOf } from '../../base/json.ts';
 import { affordableThreads, createPool, poolSize, startWorker } from '../../base/workers.ts';
 import { decodeEvents } from '../../state/request-codec.ts';
 import { markChecked } from '../../state/request.ts';
 import { JSON_TYPE, NDJSON, OCTETS } from '../../http/create-server.ts';
 import { bytesOf, checkMedia, parseJson } from '../../http/request-body.ts';
+import { APPEND_TENANT_HINT } from '../../http/validation.ts';
 import { idempotencyKeyFromText } from '../../protocol/salt.ts';
 import {
   emptyEvent,
@@ -83,8 +83,8 @@ export function keyOf(bytes: Uint8Array): Uint8Array {
 
 /** Ignoring the tenant would log the events unblinded, and readable by the default tenant. */
 export function rejectRequestTenant(request: FastifyRequest): void {
-  if (request.headers['qed-tenant'] === undefined && fieldOf(request.query, 'tenant') === undefined) return;
-  throw new QedError('bad-request', 'this route does not support the header Qed-Tenant or ?tenant=', {
-    hint: 'Set "tenant" in each JSON event, or use a bound key.',
+  if (request.headers['qed-tenant'] === undefined) return;
+  throw new QedError('bad-request', 'this route does not support the header Qed-Tenant', {
+    hint: APPEND_TENANT_HINT,
   });
 }

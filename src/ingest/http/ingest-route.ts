@@ -33,6 +33,7 @@ const querystring = z.object({
 
 const schema = {
   tags: ['add'],
+  operationId: 'ingestRecords',
   summary: 'Add the records of a log shipper',
   description:
     'Accepts NDJSON, JSON, text lines, a Kubernetes EventList or CloudTrail Records, optionally gzipped. ' +
@@ -52,7 +53,7 @@ export function ingestRoute(app: App, add: AddPart): void {
   });
   app.post(
     '/ingest',
-    { config: { scope: 'append' }, bodyLimit: SHIPPED_BYTES_MAX, schema },
+    { config: { scope: 'append', ignoresUnknownParameters: true }, bodyLimit: SHIPPED_BYTES_MAX, schema },
     async (request) => {
       const { body, format } = parseRequest(request);
       const decode = () => eventsOf(body, format);

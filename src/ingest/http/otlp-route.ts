@@ -29,10 +29,11 @@ export function otlpRoute(app: App, add: AddPart): void {
   app.post(
     '/v1/logs',
     {
-      config: { scope: 'append' },
+      config: { scope: 'append', ignoresUnknownParameters: true },
       bodyLimit: SHIPPED_BYTES_MAX,
       schema: {
         tags: ['add'],
+        operationId: 'ingestOtlpLogs',
         summary: 'Add OpenTelemetry log records (OTLP/HTTP)',
         description:
           'Each record becomes an event, in the tenant of a bound key, the header Qed-Tenant (percent-encoded) or ?tenant=. ' +

@@ -43,6 +43,7 @@ export function statusRoutes(app: App, node: Node, options: StatusOptions & Agen
       config,
       schema: {
         tags: ['node'],
+        operationId: 'listAlerts',
         summary: 'List the agents in gossip, and their alerts in the snapshot stores',
         response: { 200: agentsReport },
       },
@@ -55,6 +56,7 @@ export function statusRoutes(app: App, node: Node, options: StatusOptions & Agen
       config,
       schema: {
         tags: ['node'],
+        operationId: 'getStatus',
         summary: 'Get the state of all members and agents, as seen from this node',
         response: { 200: z.looseObject({}).describe('the output of qed status --json') },
       },

@@ -75,6 +75,7 @@ const keyed = (more = {}) => ({
   idempotencyKey: 'k',
   event: { event: JSON.stringify({ salt: '', occurredAt: '', ...more }) },
 });
+const AUDITED = { action: 'a', actor: { id: 'u' } };
 const otlp = (body: Uint8Array) => zipped('application/x-protobuf', body);
 const emptyFields = (count: number, number: number) => repeat(count, writeProtobuf({ [number]: '' }));
 const resourceLogs = (resource: Uint8Array | '', records: Uint8Array) =>
@@ -116,6 +117,19 @@ const APPENDS = [
   same('POST /events', 'repeated label values', () =>
     raw(OCTETS, JSON.stringify({ action: times(500_000, (at) => at % 10) })),
   ),
+  same(
+    'POST /audit-events',
+    'values',
+    () => ({ body: { ...AUDITED, metadata: { list: empties(9_990) } } }),
+    MANY,
+  ),
+  same('POST /audit-events', 'targets', () => ({
+    body: { ...AUDITED, targets: times(9_990, (at) => ({ id: String(at) })) },
+  })),
+  same('POST /audit-events', 'conflicts', () => ({ body: AUDITED, headers: { 'idempotency-key': 'k' } }), {
+    ...MANY,
+    refusal: 409,
+  }),
   same('POST /add', 'bytes', () => raw(OCTETS, randomBytes(MIB))),
   same('POST /events/multi', 'conflicts', () => ({ body: { requests: times(256, () => keyed()) } })),
   same('POST /events/multi', 'retries', () => ({

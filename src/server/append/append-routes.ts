@@ -1,24 +1,24 @@
 // Append routes. Each hashes the body, appends the events and returns a receipt.
 import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { decodeDecimal } from '../crypto/encoding.ts';
-import { QedError } from '../base/errors.ts';
-import { type Added } from '../node/write/proposer.ts';
-import { readAll, type Events } from '../ingest/http/append-bodies.ts';
-import { bulkOf, digestsOf, eventOf, KEY_HEADER, requestKey } from '../ingest/http/append-request.ts';
-import { type AddPart } from '../ingest/http/shipper-requests.ts';
-import { JSON_TYPE, NDJSON, OCTETS, sendJson, type App } from '../http/create-server.ts';
-import { gatewayHeaders, appendAsGateway } from '../features/gateway-ranges/routes.ts';
-import { type Node } from '../node/node.ts';
-import { addedResponse, addedBulkResponse, bulkBody, eventBody, octets } from '../http/schemas.ts';
-import { sendBatched } from '../http/response-batcher.ts';
-import { bindEvents } from '../http/tenant-access.ts';
+import { decodeDecimal } from '../../crypto/encoding.ts';
+import { QedError } from '../../base/errors.ts';
+import { type Added } from '../../node/write/proposer.ts';
+import { readAll, type Events } from '../../ingest/http/append-bodies.ts';
+import { bulkOf, digestsOf, eventOf, KEY_HEADER, requestKey } from '../../ingest/http/append-request.ts';
+import { type AddPart } from '../../ingest/http/shipper-requests.ts';
+import { JSON_TYPE, NDJSON, OCTETS, sendJson, type App } from '../../http/create-server.ts';
+import { gatewayHeaders, appendAsGateway } from '../../features/gateway-ranges/routes.ts';
+import { type Node } from '../../node/node.ts';
+import { addedResponse, addedBulkResponse, bulkBody, eventBody, octets } from '../../http/schemas.ts';
+import { sendBatched } from '../../http/response-batcher.ts';
+import { bindEvents } from '../../http/tenant-access.ts';
 import {
   bulkReceiptJson,
   loadReceipt,
   singleReceiptJson,
   withIncremental,
-} from '../node/read/receipt-json.ts';
+} from '../../node/read/receipt-json.ts';
 import { explainConflict, keyReused } from './key-conflict.ts';
 
 const VERIFIED_HEADER = 'qed-verified-version';
@@ -32,7 +32,7 @@ export const verifiedHeader = z.object({
       'the last version that the client has verified; adds `incremental` unless the receipt proves consistency',
     ),
 });
-const headers = verifiedHeader.extend({
+export const keyHeader = z.object({
   [KEY_HEADER]: z
     .string()
     .optional()
@@ -40,6 +40,7 @@ const headers = verifiedHeader.extend({
       '1 to 200 bytes, such as a business id or 32 random hex digits; retries with the same key are logged once',
     ),
 });
+const headers = verifiedHeader.extend(keyHeader.shape);
 
 export function appendRoutes(app: App, node: Node): void {
   const { reader } = node;
@@ -82,6 +83,7 @@ export function appendRoutes(app: App, node: Node): void {
       config,
       schema: {
         tags: ['add'],
+        operationId: 'addEvent',
         summary: 'Add an event',
         description: 'Accepts JSON or raw bytes. Responds once the event is durable and provable.',
         headers,
@@ -102,6 +104,7 @@ export function appendRoutes(app: App, node: Node): void {
       config,
       schema: {
         tags: ['add'],
+        operationId: 'addEvents',
         summary: 'Add up to 10,000 events at once',
         description:
           'Accepts one JSON document, or NDJSON with one POST /events body per line. The append is atomic.',
@@ -118,6 +121,7 @@ export function appendRoutes(app: App, node: Node): void {
       config,
       schema: {
         tags: ['add'],
+        operationId: 'addDigests',
         summary: 'Add up to 10,000 events by their digests',
         description: 'The body is the concatenated 32-byte SHA-256 digests. Payloads never leave the client.',
         headers,

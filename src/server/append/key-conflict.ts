@@ -4,21 +4,23 @@
 // restarts has lost both, so its retry conflicts. Deriving the salt instead would let anyone who
 // knows the inputs test guesses about an erased payload. So the salt stays random, and exists only
 // in the stored payload: if a request differs from that in nothing else, the error returns the two
-// values. The client resends the original bytes, and verifies an ordinary receipt.
+// values. The client resends the original bytes, and verifies an ordinary receipt. For
+// POST /audit-events, the node compares the time itself, and returns the first version.
 //
 // Only a caller who already has the credential, the key and the whole event learns the salt, and
 // nobody does once the payload is erased.
 import { type FastifyRequest } from 'fastify';
-import { QedError, type OriginalValues } from '../base/errors.ts';
-import { decodeJson, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
-import { OPEN_OBJECT, QUOTE, scanItems, scanValue } from '../ingest/json-extent.ts';
-import { RequestBudget } from '../ingest/request-budget.ts';
-import { INVALID, scanLiteral, skipSpace } from '../protocol/label-rules/scanner.ts';
-import { type Reader } from '../node/read/reader.ts';
-import { type Events, type Outcome } from '../state/request.ts';
+import { QedError, type OriginalValues } from '../../base/errors.ts';
+import { decodeJson, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
+import { OPEN_OBJECT, QUOTE, scanItems, scanValue } from '../../ingest/json-extent.ts';
+import { RequestBudget } from '../../ingest/request-budget.ts';
+import { INVALID, scanLiteral, skipSpace } from '../../protocol/label-rules/scanner.ts';
+import { type Reader } from '../../node/read/reader.ts';
+import { type Events, type Outcome } from '../../state/request.ts';
 
 export function keyReused(original?: OriginalValues): QedError {
   return new QedError('key-reused', 'the idempotency key was already used for different events', {
+    hint: 'Use a new idempotency key for each event, and change nothing in a retry.',
     original,
   });
 }

@@ -2,19 +2,19 @@
 // key and outcome. Those that are logged together share a receipt.
 import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { errorTable } from '../base/errors.ts';
-import { fieldOf, isObject } from '../base/json.ts';
-import { errorBody, JSON_TYPE, sendJson, toPublicError, type App } from '../http/create-server.ts';
-import { badRequest, bytesOf, checkMedia, parseJson } from '../http/request-body.ts';
-import { addedMultiResponse, eventBody } from '../http/schemas.ts';
-import { bindEvents } from '../http/tenant-access.ts';
-import { type Node } from '../node/node.ts';
-import { bulkReceiptJson, loadReceipt, withIncremental } from '../node/read/receipt-json.ts';
-import { type Added } from '../node/write/proposer.ts';
-import { randomSeed } from '../state/request.ts';
-import { BULK_LIMITS, readAll, readEvent } from '../ingest/http/append-bodies.ts';
-import { keyOf, rejectRequestTenant } from '../ingest/http/append-request.ts';
-import { RequestBudget } from '../ingest/request-budget.ts';
+import { errorTable } from '../../base/errors.ts';
+import { fieldOf, isObject } from '../../base/json.ts';
+import { errorBody, JSON_TYPE, sendJson, toPublicError, type App } from '../../http/create-server.ts';
+import { badRequest, bytesOf, checkMedia, parseJson } from '../../http/request-body.ts';
+import { addedMultiResponse, eventBody } from '../../http/schemas.ts';
+import { bindEvents } from '../../http/tenant-access.ts';
+import { type Node } from '../../node/node.ts';
+import { bulkReceiptJson, loadReceipt, withIncremental } from '../../node/read/receipt-json.ts';
+import { type Added } from '../../node/write/proposer.ts';
+import { randomSeed } from '../../state/request.ts';
+import { BULK_LIMITS, readAll, readEvent } from '../../ingest/http/append-bodies.ts';
+import { keyOf, rejectRequestTenant } from '../../ingest/http/append-request.ts';
+import { RequestBudget } from '../../ingest/request-budget.ts';
 import { verifiedHeader, verifiedVersion } from './append-routes.ts';
 import { explainConflict } from './key-conflict.ts';
 
@@ -63,6 +63,7 @@ export function multiAppendRoute(app: App, { reader, writer }: Node): void {
       config: { scope: 'append' },
       schema: {
         tags: ['add'],
+        operationId: 'addIndependentEvents',
         summary: `Add up to ${REQUESTS_MAX} independent events`,
         description:
           'Each request succeeds or fails alone, and has its own idempotency key. The results are in the order of the requests: an error covers one, and a receipt one per version.',

@@ -1,0 +1,20 @@
+// How nodes and clients hand out a credential: with its tenant attached, and in a viewer link.
+import { encodeBase64, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { type TenantKey } from './tenant.ts';
+
+/** `<key or token>~<base64url tenant name>~<hex tenant key>`; without a tenant, only the secret. */
+export function formatBoundCredential(secret: string, tenant: TenantKey | undefined): string {
+  if (!tenant) return secret;
+  const name = encodeBase64(encodeUtf8(tenant.name))
+    .replaceAll('+', '-')
+    .replaceAll('/', '_')
+    .replaceAll('=', '');
+  return `${secret}~${name}~${encodeHex(tenant.key)}`;
+}
+
+/** Everything is in the fragment, which reaches no access log. `token` has its tenant attached. */
+export function formatViewerLink(consoleUrl: string, token: string, vkey: string, label?: string): string {
+  const fields = new URLSearchParams({ vkey });
+  if (label !== undefined) fields.set('label', label);
+  return `${consoleUrl.replace(/(?<!\/)\/+$/, '')}/#token=${token}&${fields.toString()}`;
+}
