@@ -14,6 +14,7 @@ export const GROUPS: Readonly<Record<string, Record<string, () => Promise<Comman
   'Run a log': {
     start: async () => (await import('./start/start.ts')).startCommand,
     gateway: async () => (await import('./gateway/gateway.ts')).gatewayCommand,
+    relay: async () => (await import('./relay/relay.ts')).relayCommand,
     agent: async () => (await import('./agent/agent.ts')).agentCommand,
     store: async () => (await import('./store/store.ts')).storeCommand,
   },

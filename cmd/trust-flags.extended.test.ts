@@ -57,7 +57,7 @@ const SETUP: Readonly<Record<string, string>> = {
 };
 
 /** These do not use the shared connection flags with one log, and have their own tests. */
-const OTHERS = /^(?:recover|gateway|agent|store|audit|archive|notifierstore)\b/;
+const OTHERS = /^(?:recover|gateway|relay|agent|store|audit|archive|notifierstore)\b/;
 
 async function qed(log: MemoryServer, line: string, options: RunOptions = {}) {
   const args = line.replaceAll('$DIR', log.directory).replaceAll('$VKEY', log.vkey).split(/ +/);

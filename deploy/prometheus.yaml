@@ -9,4 +9,4 @@ scrape_configs:
         labels: { log: example.org/audit }
       - targets: ['store:18888', 'publisher:18300', 'auditor:18100', 'monitor:18200']
         labels: { log: example.org/audit }
-      # Add your gateways here, such as gateway.example.org:9000.
+      # Add your gateways and relays here, such as gateway.example.org:9000.

@@ -19,6 +19,7 @@ const TOOLS = {
     join: 'bench/join.ts',
     pages: 'bench/pages.ts',
     reads: 'bench/reads.ts',
+    relay: 'bench/relay.ts',
     restart: 'bench/restart.ts',
     search: 'bench/search.ts',
     storage: 'bench/storage.ts',

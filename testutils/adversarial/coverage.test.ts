@@ -39,6 +39,7 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
   'is a server or a test tool': commands(
     'start',
     'gateway',
+    'relay',
     'console',
     'cluster',
     'archive serve',

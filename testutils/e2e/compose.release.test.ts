@@ -40,6 +40,11 @@ it('runs the Compose deployment end to end', () =>
       env: { QED_API_KEY: KEY },
     });
     const [gatewayUrl] = await gateway.waitForOutput(/^qed .* at (http:\S+)/m);
+    // It has its metrics even without a database.
+    const relay = processes.start(`relay -e ${api} --listen 127.0.0.1:0`, {
+      env: { QED_API_KEY: KEY, DATABASE_URL: 'postgres://relay@127.0.0.1:1/shop' },
+    });
+    const [relayUrl] = await relay.waitForOutput(/see (\S+)\/healthcheck/);
     const monitor = others.find(({ name }) => name === 'monitor')!;
     for (const one of parts.filter((part) => part !== monitor))
       await until(`${one.name} is healthy`, () => isHealthy(metricsOf(one)));
@@ -59,7 +64,7 @@ it('runs the Compose deployment end to end', () =>
     await until('the auditor has verified it', async () =>
       /^qed_agent_verified_events [1-9]/m.test(await read(metricsOf(auditor))),
     );
-    const shown = await Promise.all([...parts.map(metricsOf), gatewayUrl!].map(read));
+    const shown = await Promise.all([...parts.map(metricsOf), gatewayUrl!, relayUrl!].map(read));
     const names = new Set(Array.from(shown.join('\n').matchAll(/^# TYPE (\w+)/gm), ([, name]) => name));
     expect([...namedMetrics()].filter((name) => !names.has(name))).toEqual([]);
 

@@ -9,6 +9,7 @@ import { z } from 'zod';
 import { freePort, withTempDir } from '../fixtures/temp.ts';
 import { found } from '../fixtures/wait-until.ts';
 import { ROOT } from '../project/sources.ts';
+import { withProcesses } from './harness/processes.ts';
 
 const manifestSchema = z.object({
   bin: z.object({ qed: z.string() }),
@@ -77,6 +78,18 @@ it('keeps the acknowledged events of an embedded log through kill -9', () =>
     const { stdout } = await nodeIn(cwd, '--input-type=module', '-e', READER);
     expect(stdout.split('\n').slice(0, acknowledged.length)).toEqual(acknowledged);
   }));
+
+it('includes the PostgreSQL driver of the relay', () =>
+  withPackage((_cwd, script) =>
+    withProcesses(async (processes) => {
+      const env = { DATABASE_URL: `postgres://relay@127.0.0.1:${await freePort()}/shop` };
+      const relay = processes.start('relay -k key -e http://127.0.0.1:1 --listen 127.0.0.1:0', {
+        script,
+        env,
+      });
+      expect(await relay.waitForOutput(/qed\.outbox: (\w+ \w+)/)).toEqual(['connection refused']);
+    }),
+  ));
 
 it('loads every export and starts a server without the bundled dependencies', () =>
   withPackage(async (cwd, command) => {

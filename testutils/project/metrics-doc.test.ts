@@ -13,6 +13,7 @@ const TABLES = [
   /^src\/gossip\//,
   /^agents\/(?!store\/)/,
   /^src\/gateway\//,
+  /^src\/relay\//,
   /^agents\/store\//,
 ];
 

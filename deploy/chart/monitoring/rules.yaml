@@ -1,4 +1,4 @@
-# Alert rules for a log, its agents and gateways. Runbooks are in docs/guides/operations.md.
+# Alert rules for a log, its agents, gateways and relays. Runbooks are in docs/guides/operations.md.
 #
 # Scrape all components under the job `qed`. With several logs, give each its own `log` label,
 # because these rules compare the nodes of one log.
@@ -324,3 +324,13 @@ groups:
         annotations:
           summary: 'The log permanently rejected events from {{ $labels.instance }}'
           runbook: docs/guides/operations.md#qedgatewayrefused
+
+  - name: qed-relays
+    rules:
+      - alert: QedRelayNotDelivering
+        expr: qed_relay_trouble_seconds > 300 or qed_relay_oldest_waiting_seconds > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} does not deliver the events of its PostgreSQL outbox'
+          runbook: docs/guides/operations.md#qedrelaynotdelivering

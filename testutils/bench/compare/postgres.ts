@@ -1,6 +1,6 @@
 // The alternative to qed: a PostgreSQL table with jsonb, a primary key and three indexes, and
 // synchronous commits. Requests use the wire protocol directly: COPY and prepared statements.
-import { findPostgres, withPostgres } from '../../e2e/examples/postgres-server.ts';
+import { findPostgres, withPostgres } from '../../e2e/harness/postgres-server.ts';
 import { openSocket } from '../load.ts';
 import { PAGE_EVENTS, type Store } from '../servers.ts';
 import { LABEL_NAMES, textOf } from '../workload.ts';

@@ -3,7 +3,7 @@
 const requests = (route: string, status: number): string =>
   `qed_request_seconds_count{instance="a", route="${route}", status="${status}"}`;
 
-/** Thirty minutes of healthy metrics from two nodes, an agent and a gateway. */
+/** Thirty minutes of healthy metrics from two nodes, an agent, a gateway and a relay. */
 export const healthy: Readonly<Record<string, string>> = {
   'qed_archive_failures_total{instance="a"}': '0x15 1x15',
   'up{job="qed", instance="a"}': '1x30',
@@ -57,6 +57,8 @@ export const healthy: Readonly<Record<string, string>> = {
   'qed_purge_failing{instance="a"}': '0x30',
   'qed_gateway_receipt_alerts{instance="e"}': '2x30',
   'qed_gateway_refused{instance="e"}': '0x30',
+  'qed_relay_trouble_seconds{instance="r"}': '0x30',
+  'qed_relay_oldest_waiting_seconds{instance="r"}': '60x30',
 };
 
 /** Deviations from the baseline, and the alert that each must fire. All others are silent. */
@@ -131,5 +133,7 @@ export const cases: readonly (readonly [
   ['QedPurgeFailing', 'qed_purge_failing{instance="a"}', '0x10 1x20'],
   ['QedGatewayReceiptAlerts', 'qed_gateway_receipt_alerts{instance="e"}', '0x29 1'],
   ['', 'qed_gateway_receipt_alerts{instance="e"}', '2x20 0x10'],
+  ['QedRelayNotDelivering', 'qed_relay_trouble_seconds{instance="r"}', '0x20 0+60x10'],
+  ['QedRelayNotDelivering', 'qed_relay_oldest_waiting_seconds{instance="r"}', '0x20 0+60x10'],
   ['QedGatewayRefused', 'qed_gateway_refused{instance="e"}', '1x30'],
 ];

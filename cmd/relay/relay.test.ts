@@ -1,0 +1,16 @@
+import { SCHEMA } from '../../src/relay/schema.ts';
+import { runQed } from '../../testutils/fixtures/run-client.ts';
+
+it('prints the schema without a database or a log', async () => {
+  expect((await runQed(['relay', '--print-schema'])).out.trim()).toBe(SCHEMA);
+});
+
+it.each([
+  ['--database-url mysql://db -k key', 'does not start with postgres://'],
+  ['--database-url postgres://db', 'needs an API key'],
+  [`--database-url postgres://db -k qed_bound-${'a'.repeat(37)}`, 'suffix is missing'],
+  ['--database-url postgres://db -k key -e https://log.example.org', '--trust must be given'],
+  ['--database-url postgres://db -k key --trust missing.txt', 'missing.txt'],
+])('does not start with %s', async (flags, reason) => {
+  expect((await runQed(['relay', ...flags.split(' ')])).err).toContain(reason);
+});

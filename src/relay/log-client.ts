@@ -1,0 +1,111 @@
+// The relay's client for the log, under one version of the trust file.
+import { z } from 'zod';
+import { QedError } from '../base/errors.ts';
+import { add } from '../client/append/append.ts';
+import { createCoalescer } from '../client/append/coalesce.ts';
+import { openSession } from '../client/client.ts';
+import { deadline, get, tenantName, withOrigin, type Session } from '../client/session.ts';
+import { type Caller } from '../client/transport/request-retry.ts';
+import { type Transport } from '../client/transport/transport.ts';
+import { rememberValid } from '../crypto/ed25519.ts';
+import { nativeVerify } from '../crypto/ed25519-node.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
+import { lookUp } from './lookup.ts';
+import { type LogPosition, type OutboxRow } from './outbox.ts';
+
+export interface Connection {
+  readonly endpoints: readonly string[];
+  readonly apiKey: string | undefined;
+  readonly discover: boolean;
+  readonly transport: Transport;
+  /** Unix milliseconds. Unlike a monotonic clock, it advances while the machine is suspended. */
+  readonly now: () => number;
+}
+
+/** Every position is proven, and all are in one history. */
+export interface LogClient {
+  /** The tenant of a bound API key. */
+  readonly tenant: string | undefined;
+  /** The number of archived entries, as the node reports it; Infinity without an archive. */
+  readonly archivedSize: () => Promise<number>;
+  readonly lookUp: (rows: readonly OutboxRow[]) => Promise<readonly (LogPosition | undefined)[]>;
+  /** Sends no request, not even a retry, after `until`. Concurrent calls must agree on that. */
+  readonly append: (row: OutboxRow, until: number) => Promise<LogPosition>;
+}
+
+const REQUEST_MS = 10_000;
+/** Less than the shortest Retry-After. */
+const RETRY_MS = 900;
+
+const nodeInfo = z.object({ vkey: z.string(), keepsEvents: z.boolean() });
+const archiveProgress = z.object({ next: z.int(), archivedSize: z.int().optional() });
+
+function payloadsNotStored(): QedError {
+  return new QedError('payload-not-stored', 'the log does not store payloads', {
+    hint: 'The relay deletes delivered events from the database, so run every node with --store-events. Then restart the relay.',
+  });
+}
+
+/** Returns a check that a node responds and stores payloads. It yields the unverified vkey. */
+export function createNodeCheck(connection: Connection): () => Promise<string> {
+  const session = openSession({ ...connection, trust: 'none', readFrom: 'leader', deadlineMs: REQUEST_MS });
+  return async () => {
+    const { data } = nodeInfo.safeParse(await session.caller.callJson(get('/info'), deadline(session)));
+    if (!data) throw new QedError('server-failed', 'invalid response from the log for /info');
+    if (!data.keepsEvents) throw payloadsNotStored();
+    return data.vkey;
+  };
+}
+
+export function createLogClient(connection: Connection, trust: string): LogClient {
+  let appendUntil = 0;
+  // Checked at the last moment, because the process can be paused anywhere.
+  const transport: Transport = (method, url, ...rest) =>
+    /\/events\/(?:multi|bulk)$/.test(url) && connection.now() > appendUntil
+      ? Promise.reject(new QedError('request-timeout', 'too much time has passed since the lookup'))
+      : connection.transport(method, url, ...rest);
+  const session = withBriefRetries(
+    openSession({
+      ...connection,
+      transport,
+      trust,
+      primitives: { hash: nativeHash, verify: rememberValid(nativeVerify) },
+      defer: setImmediate,
+      readFrom: 'leader',
+      deadlineMs: REQUEST_MS,
+    }),
+  );
+  const coalesce = createCoalescer(session);
+  return {
+    tenant: tenantName(session.tenant),
+    async archivedSize() {
+      // The position of any gateway includes it, and every API key may read that.
+      const until = deadline(session);
+      const json = await withOrigin(session, until, (headers) =>
+        session.caller.callJson({ ...get('/gateways/0'), headers }, until),
+      );
+      const { data } = archiveProgress.safeParse(json);
+      if (!data) throw new QedError('server-failed', 'the log returned an invalid archive size');
+      return data.archivedSize ?? Infinity;
+    },
+    lookUp: (rows) => lookUp(session, rows),
+    async append({ tenant, salt, payload }, until) {
+      appendUntil = until;
+      const options = { tenant, idempotencyKey: Buffer.from(salt, 'hex') };
+      const { version, time, verdict } = await add(session, coalesce, Buffer.from(payload), options);
+      // A wrong log time also makes a receipt incomplete, but appending again would not correct it.
+      if (verdict.checks.some(({ code }) => code === 'payload-not-stored')) throw payloadsNotStored();
+      return { version, time };
+    },
+  };
+}
+
+/** Makes appends fail instead of waiting out a rate limit, which would delay all other tenants. */
+function withBriefRetries(session: Session): Session {
+  const { caller, now } = session;
+  const callJson: Caller['callJson'] = (request, until) =>
+    request.isWrite
+      ? caller.callJson({ ...request, waitMs: REQUEST_MS }, now() + RETRY_MS)
+      : caller.callJson(request, until);
+  return { ...session, caller: { ...caller, callJson } };
+}

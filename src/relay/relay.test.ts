@@ -1,0 +1,117 @@
+// The relay's loop, as its health check and metrics show it.
+import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
+import { memoryOutbox } from '../../testutils/fakes/memory-outbox.ts';
+import { administrators } from '../../testutils/fixtures/api-client.ts';
+import { silent } from '../../testutils/fixtures/silent-logger.ts';
+import { openTestApi } from '../../testutils/fixtures/test-node.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { Cleanup } from '../base/cleanup.ts';
+import { QedError } from '../base/errors.ts';
+import { type Transport } from '../client/transport/transport.ts';
+import { buildRelayApi } from './api.ts';
+import { type Outbox } from './outbox.ts';
+import { Relay } from './relay.ts';
+
+let cleanup: Cleanup;
+beforeEach(() => void (cleanup = new Cleanup()));
+afterEach(() => cleanup.close());
+
+/** Starts a relay on an outbox with one event. */
+async function start({ apiKey = 'admin', storeEvents = true, isTampering = false } = {}) {
+  const api = await openTestApi({ storeEvents, api: { access: administrators('admin') } });
+  cleanup.defer(api.close);
+  const world = {
+    down: '',
+    isTampering,
+    time: Date.now(),
+    trust: api.node.identity.signer.vkey,
+    trustReads: 0,
+  };
+  const outage = () => Promise.reject(new QedError('unreachable', `${world.down} is down`));
+  const outbox = memoryOutbox();
+  outbox.commit('acme', 'paid');
+  const claim: Outbox['claim'] = (wanted) =>
+    world.down === 'the database' ? outage() : outbox.claim(wanted);
+  const transport: Transport = (method, url, headers, body, ...rest) => {
+    const sent =
+      body && world.isTampering ? Buffer.from(Buffer.from(body).toString().replace('paid', 'void')) : body;
+    return world.down === 'the log'
+      ? outage()
+      : injectTransport(api.app)(method, url, headers, sent, ...rest);
+  };
+  const relay = new Relay({
+    outbox: { ...outbox, claim },
+    connection: {
+      endpoints: ['http://127.0.0.1'],
+      apiKey,
+      discover: false,
+      transport,
+      now: () => world.time,
+    },
+    readTrust() {
+      world.trustReads++;
+      return world.trust;
+    },
+    logger: silent,
+  });
+  cleanup.defer(() => relay.stop());
+  const app = await buildRelayApi(() => relay.status(), silent);
+  cleanup.defer(() => app.close());
+  return {
+    api,
+    world,
+    outbox,
+    relay,
+    get: (url: string) => app.inject({ url, headers: { host: 'relay.example.org' } }),
+    failed: () => until('delivery fails', () => relay.status().failure !== undefined),
+    appended: (count: number) => until(`${count} are appended`, () => relay.status().appended === count),
+  };
+}
+
+it.each(['the log', 'the database'])('reports a long outage of %s, and resumes', async (side) => {
+  const { world, outbox, get, failed, appended } = await start();
+  await appended(1);
+  world.down = side;
+  outbox.commit('acme', 'later');
+  await failed();
+  expect((await get('/healthcheck')).json()).toEqual({
+    status: 'ready',
+    warning: `cannot deliver events: ${side} is down`,
+  });
+  world.time += 10_000;
+  expect([(await get('/healthcheck')).statusCode, (await get('/livez')).statusCode]).toEqual([503, 200]);
+  expect((await get('/metrics')).body.split('\n')).toEqual(
+    expect.arrayContaining([
+      'qed_relay_trouble_seconds 10',
+      'qed_relay_appended_total 1',
+      'qed_relay_waiting 1',
+    ]),
+  );
+  world.down = '';
+  await appended(2);
+  expect((await get('/healthcheck')).json()).toEqual({ status: 'ready' });
+});
+
+it.each([
+  ['unauthorized', { apiKey: 'wrong' }],
+  ['payload-not-stored', { storeEvents: false }],
+])('fails its health check at once with %s, and logs nothing', async (code, options) => {
+  const { api, get, failed } = await start(options);
+  await failed();
+  expect((await get('/healthcheck')).json()).toMatchObject({ status: 'not ready', code });
+  expect(api.node.reader.version).toBeUndefined();
+});
+
+it('stops after a false receipt, until the trust file changes', async () => {
+  const { world, outbox, relay, get, failed, appended } = await start({ isTampering: true });
+  await failed();
+  world.isTampering = false;
+  outbox.commit('acme', 'later');
+  const { trustReads } = world;
+  await until('the relay has retried', () => world.trustReads >= trustReads + 2);
+  expect(relay.status().failure?.error.kind).toBe('verification');
+  expect((await get('/healthcheck')).statusCode).toBe(503);
+  expect(await outbox.backlog()).toMatchObject({ waiting: 2 });
+  world.trust += '\n';
+  await appended(1);
+});

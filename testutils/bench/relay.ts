@@ -1,0 +1,159 @@
+// `npm run bench relay -- [--events N] [--rounds N]`: the cost of the PostgreSQL outbox, with 200
+// tenants, the audit preset and durable commits. The two sides of each comparison take turns, and
+// the first round only warms up the code.
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import pg from 'pg';
+import { z } from 'zod';
+import { median } from '../../cmd/cluster/print-status.ts';
+import { sleep } from '../../src/base/sleep.ts';
+import { auditPayload } from '../../src/client/audit-event.ts';
+import { type Client } from '../../src/client/client.ts';
+import { SCHEMA } from '../../src/relay/schema.ts';
+import { findPostgres, withPostgres } from '../e2e/harness/postgres-server.ts';
+import { withProcesses } from '../e2e/harness/processes.ts';
+import { until } from '../fixtures/wait-until.ts';
+import { drain, repeatFor } from './load.ts';
+import { describeMachine, elapsed, report, spread, untilIdle } from './machine.ts';
+import { clientOf, countVerified } from './sdk.ts';
+import { BULK_CONNECTIONS, BULK_EVENTS, startQed, type Qed } from './servers.ts';
+
+const { values } = parseArgs({
+  options: { events: { type: 'string', default: '20000' }, rounds: { type: 'string', default: '3' } },
+});
+const { events, rounds } = z
+  .object({
+    events: z.coerce.number().int().positive().multipleOf(BULK_EVENTS),
+    rounds: z.coerce.number().int().positive(),
+  })
+  .parse(values);
+
+const TENANTS = 200;
+const CONNECTIONS = 4;
+const TABLES = `
+  CREATE TABLE invoices (id int PRIMARY KEY, payments int NOT NULL DEFAULT 0);
+  INSERT INTO invoices SELECT generate_series(0, 9999);
+  CREATE TABLE audit_events (id bigserial PRIMARY KEY, tenant text, at timestamptz DEFAULT now(), event jsonb);
+  CREATE INDEX ON audit_events (tenant, at);`;
+const AUDIT = 'SELECT qed.audit($1, $2)';
+const INSERT = 'INSERT INTO audit_events (tenant, event) VALUES ($1, $2)';
+
+let serial = 0;
+function nextRow() {
+  const n = serial++;
+  const event = {
+    action: 'invoice.paid',
+    actor: { id: `usr_${n % 5_000}` },
+    targets: [{ type: 'invoice', id: `inv_${n % 10_000}` }],
+    context: { ip: '203.0.113.7' },
+    metadata: { amount: n },
+  };
+  return { tenant: `org_${n % TENANTS}`, invoice: n % 10_000, event };
+}
+
+/** Reports the ratio of the first rate to the second. */
+async function compare(
+  unit: string,
+  target: number,
+  sides: Record<string, () => Promise<number>>,
+): Promise<void> {
+  const results = Object.entries(sides).map(([name, run]) => ({ name, run, rates: [] as number[] }));
+  for (let round = 0; round <= rounds; round++)
+    for (const { run, rates } of round % 2 ? results : results.toReversed()) {
+      const rate = await run();
+      if (round > 0) rates.push(rate);
+    }
+  for (const { name, rates } of results) console.log(`${name}: ${spread(rates, 0)} ${unit}/s`);
+  const ratios = results[0]!.rates.map((rate, round) => rate / results[1]!.rates[round]!);
+  report(`  ratio ${spread(ratios, 2)}`, `at least ${target}`, median(ratios) >= target);
+}
+
+/** Each transaction changes one row, and records that with the statement. */
+function transactionRate(connections: readonly pg.Client[], statement: string): Promise<number> {
+  const transactions = connections.map((db) => async () => {
+    const { tenant, invoice, event } = nextRow();
+    await db.query('BEGIN');
+    await db.query('UPDATE invoices SET payments = payments + 1 WHERE id = $1', [invoice]);
+    await db.query(statement, [tenant, event]);
+    await db.query('COMMIT');
+  });
+  return repeatFor(1, transactions);
+}
+
+async function bulkRate(qed: Qed, client: Client): Promise<number> {
+  const bulks = Array.from({ length: events / BULK_EVENTS }, () => {
+    const rows = Array.from({ length: BULK_EVENTS }, nextRow);
+    const payloads = rows.map(({ event }) => JSON.stringify(auditPayload(event, Date.now())));
+    return { payloads, tenants: rows.map(({ tenant }) => tenant) };
+  });
+  await untilIdle(qed.pid());
+  const send = ({ payloads, tenants }: (typeof bulks)[number]) => client.addBulk(payloads, { tenants });
+  return (
+    events /
+    (await drain(
+      bulks.values(),
+      Array.from({ length: BULK_CONNECTIONS }, () => send),
+    ))
+  );
+}
+
+async function relayRate(qed: Qed, db: pg.Client): Promise<number> {
+  const before = await qed.size();
+  const rows = JSON.stringify(Array.from({ length: events }, nextRow));
+  await db.query(
+    'SELECT count(qed.audit(tenant, event)) FROM json_to_recordset($1) AS r(tenant text, event jsonb)',
+    [rows],
+  );
+  const isEmpty = async () =>
+    (await db.query('SELECT FROM qed.outbox ORDER BY id DESC LIMIT 1')).rowCount === 0;
+  const ms = await elapsed(() => until('the outbox is empty', isEmpty, 600_000));
+  assert.equal((await qed.size()) - before, events, 'logged events');
+  return (events * 1_000) / ms;
+}
+
+async function reportDelay(client: Client, db: pg.Client): Promise<void> {
+  const delays: number[] = [];
+  for (let i = 0; i < 10; i++) {
+    // Spreads the commits over the relay's polling interval.
+    await sleep(23 * i);
+    await db.query(AUDIT, ['org_0', { action: `probe.${i}`, actor: { id: 'usr_0' } }]);
+    const isFound = async () =>
+      (await countVerified(client.search(`action:probe.${i}`, { tenant: 'org_0' }))) === 1;
+    delays.push(await elapsed(() => until('the event is found', isFound)));
+  }
+  report(`commit to searchable, idle: ${spread(delays, 0)} ms`, 'under 1 s', Math.max(...delays) < 1_000);
+}
+
+async function run(qed: Qed, url: string, connections: readonly pg.Client[]): Promise<void> {
+  const [client, db] = [await clientOf(qed), connections[0]!];
+  await db.query(SCHEMA + TABLES);
+  await compare('transactions', 0.75, {
+    'with qed.audit': () => transactionRate(connections, AUDIT),
+    'with INSERT': () => transactionRate(connections, INSERT),
+  });
+  await db.query('TRUNCATE qed.outbox');
+  assert.equal(await qed.run(['rules', 'set', '--preset', 'audit', '-e', qed.url]).ended, 0);
+  await qed.run(['relay', '-e', qed.url, '--database-url', url]).waitForOutput(/(relays)/);
+  await compare('events', 0.15, {
+    relay: () => relayRate(qed, db),
+    'SDK in bulk': () => bulkRate(qed, client),
+  });
+  await reportDelay(client, db);
+}
+
+console.log(`${describeMachine()}; median (minimum to maximum)`);
+await withPostgres(
+  findPostgres() ?? assert.fail('PostgreSQL is not installed'),
+  ({ url }) =>
+    withProcesses(async (processes, directory) => {
+      const connections = Array.from({ length: CONNECTIONS }, () => new pg.Client(url));
+      try {
+        await Promise.all(connections.map((db) => db.connect()));
+        await run(await startQed(processes, join(directory, 'log')), url, connections);
+      } finally {
+        await Promise.all(connections.map((db) => db.end()));
+      }
+    }),
+  ['fsync=on'],
+);

@@ -1,0 +1,60 @@
+// The relay's outbox in memory. Its clock advances only with `makeDue`.
+import { randomBytes } from 'node:crypto';
+import { type Outbox, type OutboxRow } from '../../src/relay/outbox.ts';
+
+/** An outbox, and what the application and the administrator do to its database. */
+export interface TestOutbox extends Outbox {
+  readonly commit: (tenant: string, ...actions: string[]) => void;
+  /** Ends every lease and backoff. */
+  readonly makeDue: () => void;
+  readonly errors: () => readonly string[];
+  /** Returns a function that restores the current rows and the next id. */
+  readonly backUp: () => () => void;
+}
+
+type StoredRow = OutboxRow & { readonly isDue: boolean; readonly error?: string | undefined };
+
+export function memoryOutbox(): TestOutbox {
+  let rows = new Map<string, StoredRow>();
+  const all = (): StoredRow[] => [...rows.values()];
+  function put(row: StoredRow): StoredRow {
+    rows.set(row.salt, row);
+    return row;
+  }
+  return {
+    claim({ tenant: only, excludedTenants }) {
+      const due = all().filter(
+        ({ isDue, tenant }) => isDue && tenant === (only ?? tenant) && !excludedTenants.includes(tenant),
+      );
+      return Promise.resolve(due.map((row) => put({ ...row, attempts: row.attempts + 1, isDue: false })));
+    },
+    postpone(postponements) {
+      for (const { row, delayMs, position, error } of postponements)
+        if (rows.get(row.salt)?.attempts === row.attempts)
+          put({ ...row, position, error, isDue: delayMs === 0 });
+      return Promise.resolve();
+    },
+    remove(removed) {
+      for (const { salt } of removed) rows.delete(salt);
+      return Promise.resolve();
+    },
+    backlog() {
+      const retained = all().filter(({ position }) => position).length;
+      return Promise.resolve({ waiting: rows.size - retained, retained, oldestSeconds: 0 });
+    },
+    close: () => Promise.resolve(),
+    commit(tenant, ...actions) {
+      for (const action of actions) {
+        const salt = randomBytes(16).toString('hex');
+        const payload = JSON.stringify({ action, salt });
+        put({ id: String(rows.size), tenant, salt, payload, attempts: 0, position: undefined, isDue: true });
+      }
+    },
+    makeDue: () => all().forEach((row) => put({ ...row, isDue: true })),
+    errors: () => all().flatMap(({ error }) => error ?? []),
+    backUp() {
+      const copy = new Map(rows);
+      return () => void (rows = copy);
+    },
+  };
+}
