@@ -24,8 +24,6 @@ LABEL org.opencontainers.image.title="qed" \
   org.opencontainers.image.licenses="Apache-2.0"
 # Huge pages speed up hyper tree inserts by about 10%.
 ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1
-# Otherwise the C library keeps up to 200 MB of freed buffers, which count towards the memory limit.
-ENV MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=131072
 # Through this socket, a server tells the probe where it serves /healthcheck.
 ENV QED_HEALTH_SOCKET=qed-health
 # A node may replay its log for minutes. The first success ends the start period.

@@ -12,6 +12,19 @@ const ROOT = join(import.meta.dirname, '..');
 const PROGRAMS = join(ROOT, 'dist', 'bin');
 const LINKS = join(ROOT, 'node_modules', '.bin');
 
+/**
+ * By default, glibc's malloc keeps the peak of every thread for reuse: up to 200 MB of freed
+ * buffers, which count towards --memory. It reads its settings before any JavaScript runs.
+ */
+const MALLOC = { MALLOC_ARENA_MAX: 2, MALLOC_MMAP_THRESHOLD_: 2 ** 20, MALLOC_TRIM_THRESHOLD_: 2 ** 23 };
+const defaults = Object.entries(MALLOC).map(([name, value]) => `${name}="\${${name}:-${value}}"`);
+
+/** The shell runs the second line, and becomes Node. To Node, it is a string and a comment. */
+const LAUNCHER = `#!/usr/bin/env sh
+':' //; export ${defaults.join(' ')}; exec node "$0" "$@"
+import './qed.js';
+`;
+
 rmSync(PROGRAMS, { recursive: true, force: true });
 const sources = [
   'cmd/qed.ts',
@@ -22,7 +35,7 @@ const sources = [
 ];
 const { metafile } = await bundlePrograms(PROGRAMS, sources, { BUILD_ID: JSON.stringify(buildId(ROOT)) });
 writeFileSync(join(PROGRAMS, 'LICENSES'), bundledLicenses(metafile.inputs).join('\n\n'));
-writeFileSync(join(PROGRAMS, 'qed'), "#!/usr/bin/env node\nimport './qed.js';\n", { mode: 0o755 });
+writeFileSync(join(PROGRAMS, 'qed'), LAUNCHER, { mode: 0o755 });
 
 mkdirSync(LINKS, { recursive: true });
 if (process.platform === 'win32') {

@@ -86,15 +86,17 @@ export async function measureSteady(processes: Processes, directory: string): Pr
     if (settings.events >= SEGMENT_EVENTS)
       await fill(qed, lines, SEGMENT_EVENTS - (((await qed.size()) + early) % SEGMENT_EVENTS));
     await untilBuilt(qed);
+    // The first pass is a warm-up.
+    await timeEach(qed, questions);
     const idle = await timeEach(qed, questions);
 
     const runs = questions.map((): number[] => []);
     const backlogs: number[] = [];
     const start = performance.now();
     const seconds = () => (performance.now() - start) / 1_000;
-    /** Goes on until the backlog is gone, or the next segment is full and adds to it. */
+    /** Covers the life of a segment: the build of its predecessor, and its own growth. */
     async function search(): Promise<void> {
-      while (seconds() < (backlogs.at(-1) ? SEGMENT_EVENTS / rate : settings.seconds)) {
+      while (seconds() < (settings.events >= SEGMENT_EVENTS ? SEGMENT_EVENTS / rate : settings.seconds)) {
         for (const [i, question] of questions.entries())
           runs[i]!.push(await elapsed(() => ask(qed, question)));
         backlogs.push(await backlogOf(qed));
@@ -118,6 +120,9 @@ export async function measureSteady(processes: Processes, directory: string): Pr
       'at most 2',
       busy <= 2 * calm,
     );
+    const building = runs.map((times) => times.filter((_, round) => backlogs[round]! > 0));
+    if (building[0]!.length > 0)
+      console.log(`  while a sealed segment is built: ${geometricMean(building.map(median)).toFixed(0)} ms`);
     report(
       `  backlog: at most ${Math.max(...backlogs)} files, ${backlogs.at(-1)!} at the end`,
       'gone before the next segment',

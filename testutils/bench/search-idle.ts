@@ -59,11 +59,12 @@ export async function comparePresets(processes: Processes, directory: string): P
     const isSame = JSON.stringify(ruled) === JSON.stringify(plain);
     return [{ name, plain, ruled: plain }, ...(isSame ? [] : [{ name: `${name}, by rule`, plain, ruled }])];
   });
-  const timeAll = (qed: Qed, form: 'plain' | 'ruled') =>
-    timeEach(
-      qed,
-      rows.map((row) => row[form]),
-    );
+  async function timeAll(qed: Qed, form: 'plain' | 'ruled') {
+    const questions = rows.map((row) => row[form]);
+    // During the first pass, V8's compiler takes a quarter of the machine.
+    await timeEach(qed, questions);
+    return timeEach(qed, questions);
+  }
   const plainLog = await trailLog(processes, directory);
   const presetLog = await loadedLog(processes, directory, {
     name: 'preset',

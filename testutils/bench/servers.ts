@@ -53,7 +53,7 @@ export async function startQed(
   const options: StartOptions = {
     // Commands such as qed audit store heads there.
     env: { QED_API_KEY: API_KEY, XDG_CONFIG_HOME: resolve(`${path}-config`), ...env },
-    script: join(build, 'dist/bin/qed.js'),
+    executable: join(build, 'dist/bin/qed'),
   };
   const run = (args: readonly string[]) => processes.start(args, options);
   const url = `http://127.0.0.1:${port}`;

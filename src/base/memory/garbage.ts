@@ -4,40 +4,59 @@
 //
 // V8's own heap limits are no substitute. They ignore buffers, and reaching one ends the process.
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { measureMemory, runInNewContext } from 'node:vm';
 import { MIB, type MemoryBudget } from './budget.ts';
 
-type Collect = (options?: { readonly type: 'minor' }) => void;
+type Gc = (options: { readonly type: 'minor' }) => void;
 
-let collect: Collect | undefined;
+let gc: Gc | undefined;
 
-/** Node has no other way to start a collection without a flag on its command line. */
-function exposeCollector(): Collect {
+/** Node has no other way to start a minor collection without a flag on its command line. */
+function exposeGc(): Gc {
   setFlagsFromString('--expose-gc');
-  return runInNewContext('gc') as Collect;
+  // On busy cores, the thread that would free dead buffers falls behind those that make them.
+  setFlagsFromString('--no-concurrent-array-buffer-sweeping');
+  return runInNewContext('gc') as Gc;
+}
+
+function collectYoung(): undefined {
+  (gc ??= exposeGc())({ type: 'minor' });
+}
+
+/**
+ * Starts an ordinary, incremental collection, which Node offers only as part of a measurement.
+ * `gc()` would stop the thread, and discard the optimized code of every class that has no live
+ * instance. Compiling that again and again took a quarter of two cores.
+ */
+function collectAll(): Promise<unknown> {
+  // The first call warns that the function is experimental, which is no concern of an operator.
+  const emitWarning: unknown = Reflect.get(process, 'emitWarning');
+  process.emitWarning = () => undefined;
+  try {
+    return measureMemory({ execution: 'eager' });
+  } finally {
+    Object.assign(process, { emitWarning });
+  }
 }
 
 /** Returns a function that collects if `measure` has grown by `bytes` since its lowest point. */
-function collectAfter(bytes: number, measure: () => number, type: 'minor' | 'major'): () => void {
+function collectAfter(
+  bytes: number,
+  measure: () => number,
+  collect: () => Promise<unknown> | undefined,
+): () => void {
   let lowest = Infinity;
+  const restart = () => void (lowest = measure());
   return () => {
     const used = measure();
     lowest = Math.min(lowest, used);
     if (used - lowest < bytes) return;
-    collect ??= exposeCollector();
-    if (type === 'minor') collect({ type });
-    else collect();
-    // Buffers are freed in the background, so only later calls see what was live.
-    lowest = used;
+    void collect()?.then(restart, restart);
+    restart();
   };
 }
 
 const bufferBytes = (): number => getHeapStatistics().external_memory;
-
-function allocatedBytes(): number {
-  const { used_heap_size: heap, external_memory: buffers } = getHeapStatistics();
-  return heap + buffers;
-}
 
 /** Leaves out the young generation, which has a fixed size and is collected often. */
 function retainedBytes(): number {
@@ -47,8 +66,8 @@ function retainedBytes(): number {
 
 /** Returns a function for a worker thread to call between jobs, when hardly anything is live. */
 export function createThreadCollector(): () => void {
-  const young = collectAfter(4 * MIB, bufferBytes, 'minor');
-  const old = collectAfter(16 * MIB, retainedBytes, 'major');
+  const young = collectAfter(4 * MIB, bufferBytes, collectYoung);
+  const old = collectAfter(16 * MIB, retainedBytes, collectAll);
   return () => {
     young();
     old();
@@ -56,30 +75,26 @@ export function createThreadCollector(): () => void {
 }
 
 const CHECK_EVERY_MS = 50;
-/** Below this part of the limit, V8's own schedule is cheaper and has shorter pauses. */
+/** Most buffers of a request die young, and a minor collection frees them in a millisecond. */
+const YOUNG_BUFFER_BYTES = 8 * MIB;
+/** Below this part of the limit, V8's own schedule is cheaper. */
 const PRESSURE = 0.85;
-/** The pause after a collection, as a multiple of its duration. */
-const PAUSE_FACTOR = 9;
-/** The same once the room for columns is in use too. Speed then matters less than the limit. */
-const URGENT_PAUSE_FACTOR = 2;
 
 /** Bounds the garbage of the main thread near the limit. Returns the function that stops it. */
 export function watchMemory(
   { limit, garbage, searchThreads, columnBuilds, columnTables }: MemoryBudget,
   onExceeded: (resident: number) => void,
 ): () => void {
-  const check = collectAfter(garbage, allocatedBytes, 'major');
+  const young = collectAfter(YOUNG_BUFFER_BYTES, bufferBytes, collectYoung);
+  const old = collectAfter(garbage, retainedBytes, collectAll);
   // A search or a build can start at any time, so garbage must not fill their room.
   const pressure = PRESSURE * (limit - searchThreads - columnBuilds - columnTables);
-  let checkAt = 0;
   const timer = setInterval(() => {
     const resident = process.memoryUsage.rss();
     if (resident > limit) onExceeded(resident);
-    const begin = performance.now();
-    if (resident < pressure || begin < checkAt) return;
-    check();
-    const end = performance.now();
-    checkAt = end + (resident < PRESSURE * limit ? PAUSE_FACTOR : URGENT_PAUSE_FACTOR) * (end - begin);
+    if (resident < pressure) return;
+    young();
+    old();
   }, CHECK_EVERY_MS).unref();
   return () => clearInterval(timer);
 }

@@ -32,7 +32,7 @@ const PARSER_BYTES = 80 * 1024 * 1024;
 /** Two threads parse faster than one node can append. */
 const parsers = createPool<BulkBody, Uint8Array>(
   () => affordableThreads(poolSize(2), PARSER_BYTES),
-  () => startWorker('parsing-thread', import.meta.url, { resourceLimits: { maxYoungGenerationSizeMb: 24 } }),
+  () => startWorker('parsing-thread', import.meta.url, { resourceLimits: { maxYoungGenerationSizeMb: 12 } }),
 );
 
 export function eventOf(request: FastifyRequest): ReadEvent {

@@ -2,7 +2,6 @@
 // the newest events do not wait for a backlog. Columns never take the disk's reserve.
 import { logThrottled } from '../../base/logger.ts';
 import { repeat, sleep } from '../../base/sleep.ts';
-import { RUN_EVENTS } from '../../storage/column-cache/column-builder.ts';
 import { isBraked, watchAppends } from '../../storage/column-cache/threads.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { DamageError } from '../../storage/sealed/damage.ts';
@@ -10,8 +9,12 @@ import { type NodeContext, type Service } from '../node.ts';
 
 const POLL_MS = 250;
 const RETRY_MS = 30_000;
-/** Less than a run is built only at every so many polls, and only if a scan would be noticed. */
-const [SHORT_RUN_POLLS, SHORT_RUN_EVENTS] = [2, 128];
+/** Without searches, the newest events are built this often, if a scan would be noticed. */
+const [UNSEARCHED_MS, UNSEARCHED_EVENTS] = [1_000, 128];
+/** A build costs about two scans, so it follows a scan at once, unless that was of fewer events. */
+const SEARCHED_EVENTS = 16;
+/** The shortest pause between two builds of the newest events. */
+const OPEN_PAUSE_MS = 10;
 
 export function columnService(
   { state, logger, now }: Pick<NodeContext, 'state' | 'logger' | 'now'>,
@@ -20,7 +23,8 @@ export function columnService(
   const { files, builder } = state.columns;
   // With a margin, so that columns never cause appends to be rejected.
   const hasRoom = (bytes: number) => !reserve || reserve.available() >= reserve.bytes + bytes;
-  let polls = 0;
+  /** Aborted once a search has scanned the newest events. */
+  let scanned = new AbortController();
 
   function report(error: unknown, signal: AbortSignal): void {
     // The scrubber reports damage.
@@ -38,13 +42,16 @@ export function columnService(
   }
 
   async function buildOpen(signal: AbortSignal): Promise<void> {
+    const wake = () => scanned.abort();
+    signal.addEventListener('abort', wake);
+    await sleep(UNSEARCHED_MS, scanned.signal);
+    signal.removeEventListener('abort', wake);
+    const eventsMin = scanned.signal.aborted ? SEARCHED_EVENTS : UNSEARCHED_EVENTS;
+    scanned = new AbortController();
     // At that rate the segment is soon sealed, and built as a whole.
-    if (isBraked() || state.isImporting) return;
+    if (signal.aborted || isBraked() || state.isImporting) return;
     try {
-      await builder.buildOpen(++polls % SHORT_RUN_POLLS === 0 ? SHORT_RUN_EVENTS : RUN_EVENTS, {
-        signal,
-        hasRoom,
-      });
+      await builder.buildOpen(eventsMin, { signal, hasRoom });
     } catch (error) {
       report(error, signal);
       await sleep(RETRY_MS, signal);
@@ -54,11 +61,12 @@ export function columnService(
   return {
     start() {
       const releaseBrake = watchAppends(() => ({ events: state.balloon.size, records: state.count }));
+      builder.onOpenScan = () => scanned.abort();
       const retry = () => {
         builder.retryFailed();
         return Promise.resolve();
       };
-      const loops = [repeat(POLL_MS, buildSealed), repeat(POLL_MS, buildOpen), repeat(RETRY_MS, retry)];
+      const loops = [repeat(POLL_MS, buildSealed), repeat(OPEN_PAUSE_MS, buildOpen), repeat(RETRY_MS, retry)];
       return {
         async close() {
           releaseBrake();

@@ -41,6 +41,8 @@ export class ColumnBuilder {
   #failed = new WeakSet<SealedSegment>();
   /** Counts the expiries of local payloads, so that a build notices one that overtook it. */
   #expiries = 0;
+  /** Called when a search has to scan events of the open segment. */
+  onOpenScan: (() => void) | undefined;
 
   constructor(log: StoredLog, files: ColumnFiles, jobs: ColumnJobs | undefined) {
     this.#log = log;
@@ -61,10 +63,11 @@ export class ColumnBuilder {
     return !this.#failed.has(segment) && this.#nextRange(segment) !== undefined;
   }
 
-  /** An evicted segment is built only on request, because that downloads it. */
+  /** Notes a scan. An evicted segment is built only on request, because that downloads it. */
   request(version: number): void {
     const { sealed } = this.#log;
     if (sealed.isEvicted(version)) this.#requested.add(sealed.firstOf(version));
+    else if (version >= sealed.end) this.onOpenScan?.();
   }
 
   noteExpiry(): void {

@@ -8,8 +8,8 @@ import { type SegmentFiles } from '../segments/types.ts';
 import { inlineJobs, type ColumnJobs, type JobInput, type JobName, type JobOutput } from './jobs.ts';
 
 export interface ThreadData {
-  /** A thread that builds has a low priority, and rests longer under the brake. */
-  readonly builds: boolean;
+  /** Such a thread has a low priority, and rests longer under the brake. */
+  readonly isBackground: boolean;
   /** Shared. Above 0 while the brake is on. */
   readonly brake: Int32Array;
 }
@@ -20,6 +20,8 @@ export interface ThreadJob {
   readonly input: JobInput<JobName>;
   /** Shared. 1 once nobody waits for the result. */
   readonly cancelled: Int32Array;
+  /** The time from which the job ignores the brake. */
+  readonly yieldsUntil: number;
 }
 
 export type ThreadResult = { readonly output: JobOutput<JobName> } | { readonly failure: string };
@@ -36,8 +38,8 @@ const atMost = (...limits: number[]): number => Math.max(1, Math.floor(Math.min(
 const searchers = () => atMost(availableParallelism(), memoryBudget().searchThreads / SEARCHER_BYTES);
 const builders = () => atMost(availableParallelism() / 3, memoryBudget().columnBuilds / BUILDER_BYTES);
 
-function poolOf(size: () => number, builds: boolean): Pool<ThreadJob, ThreadResult> {
-  const workerData: ThreadData = { builds, brake };
+function poolOf(size: () => number, isBackground: boolean): Pool<ThreadJob, ThreadResult> {
+  const workerData: ThreadData = { isBackground, brake };
   const start = () => startWorker('column-thread', import.meta.url, { workerData, resourceLimits: HEAP });
   // It never gives up after crashes, because nothing else would do its work.
   return createPool(size, start, SILENCE_MS_MAX, Infinity);
@@ -63,11 +65,25 @@ function unqueued(size: () => number): Pool<ThreadJob, ThreadResult> {
 
 /** One more than a tenant may use, so that a short search need not wait for a long step. */
 const searchPool = unqueued(() => searchers() + 1);
-/** Separate, so that the newest events do not wait for the build of a whole segment. */
+/**
+ * Separate, so that the newest events do not wait for the build of a whole segment. Their build is
+ * not background work: every search scans them until it is done.
+ */
 const buildPools: Partial<Record<JobName, Pool<ThreadJob, ThreadResult>>> = {
   buildSealed: poolOf(builders, true),
-  buildPacked: poolOf(() => 1, true),
+  buildPacked: poolOf(() => 1, false),
 };
+
+/** Half of a search's default timeout. It then ignores the brake, so as not to fail by resting. */
+const YIELD_MS_MAX = 5_000;
+/** The time of each search's first job, by its signal. */
+const searchStarts = new WeakMap<AbortSignal, number>();
+
+function yieldsUntil(name: JobName, signal: AbortSignal | undefined): number {
+  if (!signal || !name.startsWith('answer')) return Infinity;
+  if (!searchStarts.has(signal)) searchStarts.set(signal, Date.now());
+  return searchStarts.get(signal)! + YIELD_MS_MAX;
+}
 
 /** For the files in `directory`. No job falls back to the main thread, which appends need. */
 export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
@@ -79,8 +95,9 @@ export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
     const cancelled = sharedNumber();
     const cancel = () => Atomics.store(cancelled, 0, 1);
     signal?.addEventListener('abort', cancel);
+    const job = { directory, name, input, cancelled, yieldsUntil: yieldsUntil(name, signal) };
     // Callers bound their jobs in flight, so the pool need only count them.
-    const result = await (buildPools[name] ?? searchPool)({ directory, name, input, cancelled }, 1);
+    const result = await (buildPools[name] ?? searchPool)(job, 1);
     signal?.removeEventListener('abort', cancel);
     signal?.throwIfAborted();
     if (result && 'output' in result) return result.output as JobOutput<Name>;
