@@ -16,40 +16,39 @@ const write = (name, text) => {
   writeFileSync(path, text);
 };
 
-/** Writes the declarations of the entry point, and its transitive imports into types/. */
+/** Writes the declarations of the entry point and its transitive imports into types/. */
 function writeTypes() {
-  const entry = join(COMPILED, 'client/index.d.ts');
-  const outputPath = (path) => (path === entry ? 'index.d.ts' : join('types', relative(COMPILED, path)));
   // The loop also visits paths that are added during iteration.
-  const paths = new Set([entry]);
+  const paths = new Set([join(COMPILED, 'client/index.d.ts')]);
   for (const path of paths) {
     const text = readFileSync(path, 'utf8').replace(
       /(?<=\b(?:from |import\()['"])(\.[^'"]+)\.ts(?=['"])/g,
       (_match, target) => {
-        const found = join(dirname(path), target);
-        paths.add(`${found}.d.ts`);
-        const imported = outputPath(`${found}.d.ts`).replace(/\.d\.ts$/, '.js');
-        const specifier = relative(dirname(outputPath(path)), imported);
-        return specifier.startsWith('.') ? specifier : `./${specifier}`;
+        paths.add(join(dirname(path), `${target}.d.ts`));
+        return `${target}.js`;
       },
     );
-    write(outputPath(path), text);
+    write(join('types', relative(COMPILED, path)), text);
   }
+  // Both kinds of module can import CommonJS declarations.
+  write('types/package.json', '{ "type": "commonjs" }\n');
+  for (const name of ['index.d.ts', 'index.d.cts']) write(name, "export * from './types/client/index.js';\n");
 }
 
 rmSync(PACKAGE, { recursive: true, force: true });
 const options = { ...JSON.parse(read('scripts/client-bundle.json')), absWorkingDir: ROOT, metafile: true };
+const forNode = {
+  ...options,
+  entryPoints: ['src/client/index-node.ts'],
+  platform: 'node',
+  target: 'node20',
+  // On a server, readable stack traces matter more than size.
+  minifyIdentifiers: false,
+};
 const bundles = await Promise.all([
   build({ ...options, outfile: join(PACKAGE, 'index.js') }),
-  build({
-    ...options,
-    entryPoints: ['src/client/index-node.ts'],
-    platform: 'node',
-    target: 'node20',
-    // On a server, readable stack traces matter more than size.
-    minifyIdentifiers: false,
-    outfile: join(PACKAGE, 'node.js'),
-  }),
+  build({ ...forNode, outfile: join(PACKAGE, 'node.js') }),
+  build({ ...forNode, format: 'cjs', outfile: join(PACKAGE, 'node.cjs') }),
 ]);
 const licenses = bundledLicenses(Object.assign({}, ...bundles.map(({ metafile }) => metafile.inputs)));
 
@@ -63,11 +62,12 @@ const manifest = {
   exports: {
     // Deno and Bun also match `node`, but their Ed25519 is not Node's OpenSSL.
     '.': {
-      types: './index.d.ts',
+      types: { require: './index.d.cts', default: './index.d.ts' },
       browser: './index.js',
       deno: './index.js',
       bun: './index.js',
-      node: './node.js',
+      // Where Node can require an ES module, a program that also imports it gets one QedError.
+      node: { 'module-sync': './node.js', require: './node.cjs', default: './node.js' },
       default: './index.js',
     },
     './browser': { types: './index.d.ts', default: './index.js' },

@@ -1,5 +1,4 @@
-// Submits an administrative change and confirms it from the verified log. The response is unsigned,
-// so a proxy could drop or alter the request and report success.
+// Submits the administrative change of a command, and reports whether the verified log has it.
 import { randomBytes } from 'node:crypto';
 import { type InferredOptionTypes } from 'yargs';
 import { hasCode } from '../../src/base/errors.ts';
@@ -19,7 +18,7 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { NONCE_BYTES, type Salted } from '../../src/protocol/system-events/codec.ts';
 import { type SystemEvent } from '../../src/protocol/system-events/system-event.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { originHeader } from '../../src/protocol/origin-header.ts';
+import { confirmChange, markChange, unconfirmed } from '../../src/client/admin/change.ts';
 import { keysOf } from '../../src/verify/trust.ts';
 import { adminUrls, apiOptions, UNVERIFIED } from '../cli/admin.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -78,15 +77,18 @@ export async function submitChange<Value, Response extends { readonly version: n
   const current = await currentOrigin(client);
   const origin = (await change.origin?.(client)) ?? current;
   const submit = (request: ApiRequest): Promise<unknown> =>
-    apiRequest(flags, context, {
-      ...request,
-      path: `${request.path}?nonce=${nonce}`,
-      headers: { ...request.headers, ...(origin === undefined ? {} : originHeader(origin)) },
-    });
+    apiRequest(flags, context, markChange(request, nonce, origin));
   const response = await change.send(submit, client);
-  const confirm = (reader: Client) => confirmChange(reader, change, response, nonce);
+  const confirm = (reader: Client) =>
+    confirmChange(reader, {
+      type: change.type,
+      tenant: change.tenant,
+      version: response.version,
+      nonce,
+      matches: (logged) => change.matches(logged, response, reader),
+    });
   const checks = !flags.verify
-    ? [incomplete('verification is disabled by --no-verify')]
+    ? [unconfirmed('verification is disabled by --no-verify')]
     : await confirm(client)
         .catch(async (error: unknown) => {
           if (!change.nextKey || !hasCode(error, 'unauthorized')) throw error;
@@ -115,37 +117,6 @@ async function currentOrigin(client: Client): Promise<string | undefined> {
   }
 }
 
-async function confirmChange<Value, Response extends { readonly version: number }>(
-  client: Client,
-  { type, tenant, matches }: Change<Value, Response>,
-  response: Response,
-  nonce: string,
-): Promise<readonly CheckResult[]> {
-  const { version } = response;
-  const found = client.findByLabel(`qed:${type.name}`, {
-    tenant: tenant ?? client.tenant ?? null,
-    from: version,
-  });
-  let logged: Value | undefined;
-  const attempts = new Map<number, Value>();
-  for await (const one of found) {
-    const value = one.event && type.decode(one.event);
-    if (one.version === version) logged = value;
-    if (value && encodeHex(value.salt).startsWith(nonce)) attempts.set(one.version, value);
-  }
-  if (logged === undefined || !(await matches(logged, response, client)))
-    return [incomplete(`the log does not have this change at version ${version}`)];
-  // An identical earlier change may have been reverted since.
-  if (!attempts.delete(version))
-    return [incomplete(`event ${version} precedes this request, or the request was altered`)];
-  // A proxy can repeat the request. Each attempt of a key rotation has its own secret.
-  for (const [later, value] of attempts)
-    if (!(await matches(value, response, client)))
-      return [incomplete(`event ${later}, another attempt of this request, replaces event ${version}`)];
-  const message = `event ${version} records this change`;
-  return [...found.verdict.checks, { name: 'change', status: 'verified', message }];
-}
-
 /** Every other field of the response is only the node's report. */
 function verdictOn(
   response: unknown,
@@ -156,8 +127,6 @@ function verdictOn(
   const notChecked = names.filter((name) => name !== 'version' && !confirmed.includes(name));
   return { ...decideVerdict(['change'], checks), notChecked };
 }
-
-const incomplete = (message: string): CheckResult => ({ name: 'change', status: 'incomplete', message });
 
 function describe({ status, checks }: Verdict, version: number): string {
   if (status === 'verified') return `Verified: event ${version} records this change.`;

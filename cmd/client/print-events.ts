@@ -4,6 +4,8 @@ import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { lacksLabels } from '../../src/protocol/proofs/payloads.ts';
 import { KIND, kindName } from '../../src/protocol/entry-kinds.ts';
 
+export { counted } from '../../src/client/counted.ts';
+
 export function eventLine(event: LoggedEvent): string {
   return `${new Date(event.time).toISOString()}  ${String(event.version).padStart(8)}  ${visible(attributesOf(event))}${contentOf(event)}`;
 }
@@ -40,8 +42,4 @@ export function visible(text: string): string {
   return text.replace(CONTROL, (one) =>
     one === '\n' ? '\\n' : `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-}
-
-export function counted(count: number, what: string): string {
-  return `${count} ${what}${count === 1 ? '' : 's'}`;
 }

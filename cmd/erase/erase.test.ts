@@ -15,9 +15,10 @@ import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { type TestApi } from '../../testutils/fixtures/test-node.ts';
-import { erasePlanned, planErasure } from './erase-query.ts';
+import { planErasure } from '../../src/client/erasure/plan.ts';
+import { erasePlanned } from '../../src/client/erasure/run.ts';
 import { confirm } from './preview.ts';
-import { splitErasures } from './ranges.ts';
+import { splitErasures } from '../../src/client/erasure/ranges.ts';
 
 const HOUR = 3_600_000;
 const label = 'actor:alice';
@@ -58,7 +59,9 @@ it('previews, requires confirmation, stays in its tenant, and logs nothing when 
     ];
     const last = versions[3]!;
     const dry = await erase('--query alice --dry-run');
-    expect(dry.out).toMatch(/2 payloads in 1 tenant.*to Alice\nIndexed fields .*: actor\./s);
+    expect(dry.out).toMatch(
+      /2 payloads in 1 tenant.*to Alice\nBy actor:\n {2}alice \(2 events\)\nIndexed fields .*: actor\./s,
+    );
     for (const flags of [
       '--query alice',
       '--version 0 --dry-run',
@@ -76,6 +79,19 @@ it('previews, requires confirmation, stays in its tenant, and logs nothing when 
     }
     expect(await erase('--query * --tenant globex --yes', 'admin')).toMatchObject({ exitCode: 0 });
     expect(versions.map(node.reader.erasedBy)).toEqual([last + 1, last + 2, undefined, last + 1]);
+  }));
+
+it('counts the selected events by actor', () =>
+  withLog(async ({ add, erase }) => {
+    for (const id of ['ann', 'bob\n', 'ann'])
+      await add(JSON.stringify({ actor: { id }, to: 'ann' }), 'acme', []);
+    await add('ann', 'acme', []);
+    expect((await erase('--query ann --dry-run')).out).toContain(
+      'each of them did):\n  ann (2 events)\n  bob\\n (1 event)\n  and 1 event without an actor',
+    );
+    expect(JSON.parse((await erase('--query ann --dry-run --json')).out)).toMatchObject({
+      actors: { missing: 1 },
+    });
   }));
 
 it('erases every mention of a word, but no longer word', () =>
@@ -169,7 +185,7 @@ it.each([
   ['--query nobody\tOR\t""', 'names nothing to erase'],
   ['--query **', 'names nothing to erase'],
   ['--query=-nobody', 'names nothing to erase'],
-  ['--query alice\tOR\tR', '--reason contains'],
+  ['--query alice\tOR\tR', 'the reason contains'],
   ['--query alice --tenant acmee', 'the tenant "acmee" has no events'],
 ])('rejects %s', (flags, cause) =>
   withLog(async ({ add, erase }) => {
@@ -289,7 +305,7 @@ it('is incomplete if a match remains or the archive lags', () =>
     const selection = { client, tenant: 'acme', query: 'alice', now: Date.now() };
     const plan = await planErasure(selection);
     async function statusIf(archived: boolean) {
-      const claim = { version: 9, archived, verdict: { status: 'verified', checks: [] } } as const;
+      const claim = { version: 9, archived, checks: [] } as const;
       const submit = () => Promise.resolve(claim);
       return (await erasePlanned(selection, plan, { reason: 'r', submit, awaitArchive: submit })).verdict
         .status;

@@ -1,29 +1,29 @@
 // qed erase: removes payloads from every node and the archive. Their digests and proofs remain.
-import { isDeepStrictEqual } from 'node:util';
 import { type InferredOptionTypes } from 'yargs';
-import { z } from 'zod';
 import { withIndexNote } from '../../src/verify/index-reliance.ts';
 import { print, type Command } from '../cli/command.ts';
-import { apiOptions, parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
+import { apiOptions, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
+import { readQuery } from '../cli/query-flags.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { isLoopbackUrl } from '../../src/base/address.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { checkFromError, decideVerdict, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { openSession, type Client } from '../../src/client/client.ts';
+import { type ErasurePreview, type ErasureResult } from '../../src/client/erasure/api.ts';
+import { previewErasure } from '../../src/client/erasure/erasure.ts';
+import { hasSalt } from '../../src/client/erasure/guessable.ts';
+import { type NearMisses } from '../../src/client/erasure/near-misses.ts';
+import { mergeRanges, rangesOf, type Ranges } from '../../src/client/erasure/ranges.ts';
+import { describeLocked, isSameErasure, requestErasure } from '../../src/client/erasure/requests.ts';
+import { checkReason, readSelection } from '../../src/client/erasure/selection.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
-import { erasureProof } from '../../src/client/search/erasure-proof.ts';
-import { get, tenantName, postJson, type TenantOption } from '../../src/client/session.ts';
+import { tenantName, type TenantOption } from '../../src/client/session.ts';
 import { readCredential, readWholeCredential } from '../../src/client/tenants.ts';
 import { countVersions, erasureEvent } from '../../src/protocol/system-events/erasure.ts';
-import { describeLocked, erasePlanned, planErasure, type Plan, type QueryResult } from './erase-query.ts';
-import { describeGuessable, hasSalt } from './guessable.ts';
-import { findNearMisses, type NearMisses } from './near-misses.ts';
-import { confirm, describeNearMisses, describePlan } from './preview.ts';
-import { mergeRanges, rangesOf, type Ranges } from './ranges.ts';
+import { confirm, describeGuessable, describeNearMisses, describePlan } from './preview.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
-import { readSelection } from './selection.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { apiRequest } from '../client/admin-request.ts';
@@ -60,14 +60,6 @@ const options = {
 
 type Flags = InferredOptionTypes<typeof options>;
 
-const DATE_MS_MAX = 8.64e15;
-
-const archiveSchema = z.looseObject({
-  archived: z.boolean().nullable(),
-  locked: z.object({ objects: z.int(), until: z.int().min(0).max(DATE_MS_MAX).nullable() }).optional(),
-});
-const responseSchema = archiveSchema.extend({ version: z.int(), ignored: z.array(z.int()) });
-
 export const eraseCommand: Command<typeof options> = {
   command: 'erase',
   describe: 'Erase stored payloads on all nodes; their digests and proofs remain',
@@ -83,40 +75,12 @@ export const eraseCommand: Command<typeof options> = {
   async run(flags, context) {
     const { version, query } = flags;
     readSeconds(flags.wait, '--wait', 0, 600);
-    if (query !== undefined && version === undefined) return eraseByQuery(flags, query, context);
+    if (query !== undefined && version === undefined) return eraseByQuery(flags, query.trim(), context);
     if (version === undefined || query !== undefined) throw usage('specify either --version or --query');
     if (flags['dry-run'] || flags.save !== undefined) throw usage('--dry-run and --save require --query');
     return eraseByVersion(flags, readRanges(version), context);
   },
 };
-
-interface Confirmation {
-  readonly client?: Client;
-  readonly origin?: (client: Client) => Promise<string>;
-  /** An additional condition for confirming the erasure. */
-  readonly isApplied?: (ignored: readonly number[], client: Client) => Promise<boolean> | boolean;
-}
-
-function submitErasure(
-  flags: Flags & { readonly since?: number | undefined },
-  ranges: Ranges,
-  context: ProcessContext,
-  { client: reader, origin, isApplied = () => true }: Confirmation,
-) {
-  const { reason, wait, since } = flags;
-  const { tenant } = readCredential(flags['api-key'], flags.tenant);
-  const body = { ranges, reason, tenant: tenantName(tenant), wait, since };
-  return submitChange(connectionFlagsOf(flags), context, {
-    type: erasureEvent,
-    client: reader,
-    origin,
-    tenant,
-    send: async (submit) =>
-      parseResponse(responseSchema, await submit({ ...postJson('/erasures', body), waitMs: wait * 1000 })),
-    matches: (logged, { ignored }, client) =>
-      logged.reason === reason && isDeepStrictEqual(logged.ranges, ranges) && isApplied(ignored, client),
-  });
-}
 
 async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessContext): Promise<void> {
   const { secret, tenant } = readCredential(flags['api-key'], flags.tenant);
@@ -130,10 +94,15 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
       hint: `No erasure was logged. To see the tenants of the events, run qed search --since ${ranges[0]![0]} --until ${ranges.at(-1)![1]}, then pass --tenant.`,
     });
   const guessable = tenantName(tenant) === undefined ? await countGuessable(reader, ranges) : 0;
-  const { json, text, exitCode } = await submitErasure(flags, ranges, context, {
+  const body = { ranges, reason: flags.reason, tenant: tenantName(tenant), wait: flags.wait };
+  const { json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
+    type: erasureEvent,
+    tenant,
     client: reader,
     origin: (client) => originOfVersions(flags, client),
-    isApplied: (ignored, client) => areErased(client, tenant, ranges, ignored),
+    send: (submit) => requestErasure(submit, body),
+    matches: (logged, { ignored }, client) =>
+      isSameErasure(logged, body) && areErased(client, tenant, ranges, ignored),
   });
   const { version, archived, locked, ignored } = json;
   const named = countVersions(ranges);
@@ -228,49 +197,33 @@ async function areErased(
 
 async function eraseByQuery(flags: Flags, text: string, context: ProcessContext): Promise<void> {
   const { secret, tenant } = readWholeCredential(flags['api-key'], flags.tenant);
-  const query = readSelection(text.trim(), tenant, flags.reason);
+  // Mistakes are reported before connecting, and also in a dry run.
+  if (text !== '*' || tenant === undefined) readQuery(text);
+  checkReason(flags.reason, readSelection(text, tenant !== undefined));
   if (!flags.verify) throw usage('--no-verify cannot be combined with --query');
   if (flags.save !== undefined) checkReplaceable(flags.save);
-  const { client, clientOptions } = await connect(
-    { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined },
-    context,
+  const connection = { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined };
+  const session = openSession((await connect(connection, context)).clientOptions);
+  const preview = await previewErasure(session, text, tenantOrAll(tenant), (request) =>
+    apiRequest(connectionFlagsOf(flags), context, request),
   );
-  const selection = { client, tenant, query, now: context.now() };
-  const plan = await planErasure(selection);
-  const nearMisses = await findNearMisses(selection, plan);
   if (flags['dry-run']) {
-    printPlan(plan, nearMisses, flags, context);
+    printPlan(preview, flags, context);
     return;
   }
-  context.err(describePlan(plan, nearMisses));
-  if (plan.erasable > 0 && !flags.yes) await confirm(plan, context);
-  const result = await erasePlanned(selection, plan, {
-    reason: flags.reason,
-    async submit(name, ranges, isLast, since) {
-      const request = { ...flags, tenant: name, wait: isLast ? flags.wait : 0, since };
-      return (await submitErasure(request, ranges, context, { client })).json;
-    },
-    async awaitArchive(since, version) {
-      const wait = Math.ceil(flags.wait);
-      const request = {
-        ...get(`/erasures/archive?version=${version}&since=${since}&wait=${wait}`),
-        waitMs: wait * 1000,
-      };
-      const connection = { ...connectionFlagsOf(flags), 'api-key': secret, tenant: undefined };
-      return parseResponse(archiveSchema, await apiRequest(connection, context, request));
-    },
-  });
+  context.err(describePlan(preview));
+  if (preview.erasable > 0 && !flags.yes) await confirm(preview, context);
+  const { save, ...result } = await preview.run({ reason: flags.reason, waitSeconds: flags.wait });
   const checks = [...result.verdict.checks];
   if (flags.save !== undefined) {
-    const proof = erasureProof(openSession(clientOptions), tenant, flags.reason, result.erasures);
     // The erasure is permanent, so its result is printed even if the proof cannot be saved.
-    await writeOutputParts(flags.save, '--save', proof).then(
+    await writeOutputParts(flags.save, '--save', save()).then(
       () => context.err(`Saved the proof to ${flags.save}`),
       (error: unknown) => checks.push(checkFromError('proof', error)),
     );
   }
   const verdict = { ...result.verdict, ...decideVerdict(['search'], checks) };
-  printResult({ ...result, verdict }, nearMisses, flags, context);
+  printResult({ ...result, verdict }, preview.nearMisses, flags, context);
 }
 
 function nearMissesJson({ spared: { count, versions }, elsewhere, byText, identifiers }: NearMisses) {
@@ -287,23 +240,24 @@ function nearMissesJson({ spared: { count, versions }, elsewhere, byText, identi
   };
 }
 
-function printPlan(plan: Plan, nearMisses: NearMisses, flags: Flags, context: ProcessContext): void {
+function printPlan(plan: ErasurePreview, flags: Flags, context: ProcessContext): void {
   const json = {
     matches: plan.status.matches,
     erasable: Array.from(plan.versions, ([tenant = null, versions]) => ({
       tenant,
       ranges: rangesOf(versions),
     })),
+    actors: plan.actors,
     blocked: Object.fromEntries(plan.blocked),
     indexedFields: [...plan.indexedFields],
-    ...nearMissesJson(nearMisses),
+    ...nearMissesJson(plan.nearMisses),
   };
-  print(context, flags.json, json, describePlan(plan, nearMisses));
+  print(context, flags.json, json, describePlan(plan));
   if (plan.blocked.size > 0) context.exit(EXIT_INCOMPLETE);
 }
 
 function printResult(
-  result: QueryResult,
+  result: Omit<ErasureResult, 'save'>,
   nearMisses: NearMisses,
   flags: Flags,
   context: ProcessContext,
@@ -323,7 +277,7 @@ function printResult(
   print(
     context,
     flags.json,
-    { verified, ...result, ...nearMissesJson(nearMisses) },
+    { ...result, verified, ...nearMissesJson(nearMisses) },
     [...lines, ...describeNearMisses(nearMisses)].join('\n'),
   );
   context.exit(VERDICT_EXIT_CODES[verdict.status]);

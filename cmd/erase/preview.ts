@@ -3,15 +3,22 @@ import { type Match } from '../../src/client/search/api.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted, eventLine, visible } from '../client/print-events.ts';
-import { type Plan } from './erase-query.ts';
-import { type DecidedByText, type NearMisses, type Listed } from './near-misses.ts';
+import { type ErasurePreview } from '../../src/client/erasure/api.ts';
+import { type DecidedByText, type NearMisses, type Listed } from '../../src/client/erasure/near-misses.ts';
 
 const SAMPLE_CHARS_MAX = 400;
+const ACTORS_MAX = 20;
 
-export function describePlan(
-  { status, erasable, versions, blocked, samples, indexedFields }: Plan,
-  nearMisses: NearMisses,
-): string {
+export function describePlan({
+  status,
+  erasable,
+  versions,
+  blocked,
+  samples,
+  actors,
+  indexedFields,
+  nearMisses,
+}: ErasurePreview): string {
   const lines = [
     `Found ${status.summary}.`,
     'Words match only whole identifiers, and name:text only whole values, as in qed search --strict.',
@@ -22,6 +29,7 @@ export function describePlan(
     lines.push(
       `To erase: ${counted(erasable, 'payload')} in ${counted(versions.size, 'tenant')}, such as:`,
       ...samples.map(sampleLine),
+      ...describeActors(actors),
     );
   if (indexedFields.size > 0)
     lines.push(
@@ -29,6 +37,21 @@ export function describePlan(
       'Index only opaque identifiers, not personal data.',
     );
   return [...lines, ...describeNearMisses(nearMisses)].join('\n');
+}
+
+function describeActors({ values, overflow, missing }: ErasurePreview['actors']): readonly string[] {
+  if (values.length === 0) return [];
+  const others = values.slice(ACTORS_MAX).reduce((sum, { count }) => sum + count, overflow);
+  return [
+    values.length === 1 ? 'By actor:' : 'By actor (this erases what each of them did):',
+    ...values
+      .slice(0, ACTORS_MAX)
+      .map(
+        ({ value, count }) => `  ${visible(value).slice(0, SAMPLE_CHARS_MAX)} (${counted(count, 'event')})`,
+      ),
+    ...(others > 0 ? [`  and ${counted(others, 'event')} of other actors`] : []),
+    ...(missing > 0 ? [`  and ${counted(missing, 'event')} without an actor`] : []),
+  ];
 }
 
 const sampleLine = (match: Match) => `  ${eventLine(match).slice(0, SAMPLE_CHARS_MAX)}`;
@@ -94,7 +117,7 @@ function describeIdentifiers({ values, overflow }: NearMisses['identifiers']): r
 
 /** Throws unless the user confirms at a terminal. */
 export async function confirm(
-  { erasable }: Pick<Plan, 'erasable'>,
+  { erasable }: Pick<ErasurePreview, 'erasable'>,
   context: Pick<ProcessContext, 'stdin' | 'isStdinTerminal' | 'err'>,
 ): Promise<void> {
   if (context.isStdinTerminal) {
@@ -108,4 +131,16 @@ export async function confirm(
   throw usage('nothing was erased: the erasure was not confirmed', {
     hint: 'Confirm at a terminal, or add --yes.',
   });
+}
+
+/** `count` is null if the events could not be read. */
+export function describeGuessable(count: number | null): string[] {
+  if (count === 0) return [];
+  const subject =
+    count === null
+      ? 'events of the default tenant may have'
+      : `${counted(count, 'event')} of the default tenant had`;
+  return [
+    `Note: ${subject} no salt. Digests stay public, so whoever guesses such an event exactly can confirm it. Log personal data in a named tenant.`,
+  ];
 }

@@ -4,7 +4,7 @@ import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { postJson } from '../../src/client/session.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
 import { retentionEvent } from '../../src/protocol/system-events/retention.ts';
-import { readPolicies } from './retention-policies.ts';
+import { readPolicies } from '../../src/client/admin/retention-policies.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { parseDuration, UNIT_MS } from '../../src/base/duration.ts';
 import { usage } from '../cli/flags.ts';

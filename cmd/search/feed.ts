@@ -1,6 +1,7 @@
 // --follow, --cursor and --post: delivers matches at least once, in order and without gaps.
 import { QedError } from '../../src/base/errors.ts';
 import { type Match, type SearchStatus } from '../../src/client/search/api.ts';
+import { TENANT_KEY_NOT_CHECKED } from '../../src/verify/checks.ts';
 import { indexNotes } from '../../src/verify/index-reliance.ts';
 import { readSeconds, readText } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -48,7 +49,9 @@ async function feedTo<Item>(
   let hasNotedIndex = false;
   function onProgress(status: SearchStatus): void {
     // The cursor also passes events that do not match, so that a restart does not scan them again.
-    batches.flush(Math.max(from, status.searched.to + 1));
+    // Under an unconfirmed tenant key it stays, because the right one could find events there.
+    if (status.verdict.notChecked.includes(TENANT_KEY_NOT_CHECKED)) batches.flush();
+    else batches.flush(Math.max(from, status.searched.to + 1));
     // With --follow there is no final verdict to count them.
     if (flags.follow === true && status.unknown > unknown)
       printStatus({ ...status, hints: [] }, flags, context);

@@ -6,7 +6,7 @@ import { createSecureContext } from 'node:tls';
 import type { Logger } from 'pino';
 import { type InferredOptionTypes } from 'yargs';
 import { readPassphrase } from '../cli/passphrase.ts';
-import { isLoopbackUrl } from '../../src/base/address.ts';
+import { isEmbedOrigin, isLoopbackUrl } from '../../src/base/address.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { memoryOption } from '../cli/memory-flag.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
@@ -433,12 +433,11 @@ export function readOrigins(list: readonly string[] | undefined): readonly strin
   );
 }
 
-/** Rejects wildcards, and characters that would change the content security policy. */
 export function readEmbedOrigins({ 'embed-origin': lists = [] }: StartFlags): readonly string[] {
   return lists
     .flatMap((list) => list.split(','))
     .map((origin) => {
-      if (/^https?:\/\/[\w.-]+(?::\d+)?$/.test(origin) && isOrigin(origin)) return origin;
+      if (isEmbedOrigin(origin)) return origin;
       throw usage(`--embed-origin: ${JSON.stringify(origin)} is not an origin`, {
         hint: 'Example: https://example.org, without a path or wildcard.',
       });

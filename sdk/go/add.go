@@ -111,7 +111,7 @@ func (c *Client) AddAll(ctx context.Context, events []Event, options ...AddOptio
 		return nil, err
 	}
 	for _, event := range events {
-		if err := c.checkSelection(event.Tenant); err != nil {
+		if err := event.Tenant.checkSelection(c.tenant); err != nil {
 			return nil, err
 		}
 	}

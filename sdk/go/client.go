@@ -119,14 +119,25 @@ func New(config Config) (*Client, error) {
 	if client.timeout <= 0 {
 		client.timeout, client.interactiveTimeout = 30*time.Second, 10*time.Second
 	}
+	if client.caller, err = newCaller(config); err != nil {
+		return nil, err
+	}
+	if client.head, err = loadHead(trust, config); err != nil {
+		return nil, err
+	}
+	return client, nil
+}
+
+// newCaller takes a configuration whose APIKey and Tenant are the results of readCredential.
+func newCaller(config Config) (*caller, error) {
 	httpClient := http.Client{Transport: defaultTransport()}
 	if config.HTTPClient != nil {
 		httpClient = *config.HTTPClient
 	}
 	// The API key is only for the servers that were named.
 	httpClient.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	client.caller = &caller{apiKey: config.APIKey, http: &httpClient, stale: config.Stale}
-	client.caller.expectsUnbound = expectsUnbound(config.APIKey, config.Tenant)
+	c := &caller{apiKey: config.APIKey, http: &httpClient, stale: config.Stale}
+	c.expectsUnbound = expectsUnbound(config.APIKey, config.Tenant)
 	for _, endpoint := range config.Endpoints {
 		address, err := url.Parse(endpoint)
 		// Credentials in an endpoint would be copied into viewer links and errors.
@@ -134,12 +145,9 @@ func New(config Config) (*Client, error) {
 			address.User != nil || strings.ContainsAny(endpoint, "?#") {
 			return nil, fail("bad-request", "an endpoint must be an HTTP(S) URL without credentials, query or fragment")
 		}
-		client.caller.nodes = append(client.caller.nodes, strings.TrimSuffix(endpoint, "/"))
+		c.nodes = append(c.nodes, strings.TrimSuffix(endpoint, "/"))
 	}
-	if client.head, err = loadHead(trust, config); err != nil {
-		return nil, err
-	}
-	return client, nil
+	return c, nil
 }
 
 // Head returns the latest verified snapshot, or nil. It can be stored as JSON.

@@ -19,6 +19,8 @@ type Error struct {
 
 	// original is set for key-reused if only a generated salt and time differ. It is not verified.
 	original *generated
+	// withoutTenants is set for tenant-key-missing if this snapshot is proven to have no tenant secret.
+	withoutTenants *SignedSnapshot
 }
 
 func (e *Error) Error() string {

@@ -62,6 +62,9 @@ type LabelResult struct {
 	// Notes explains an empty result of a Client. It has a sentence for each name, as in name:value,
 	// without a label rule. Payloads can then have that value although no event carries the label.
 	Notes []string
+	// NotChecked has "tenant key" if the result is empty, and no event confirms Tenant.Key or that of a
+	// bound credential yet. That is no proof: a wrong tenant key would also find nothing.
+	NotChecked []string
 	// ReliesOnIndex is IndexCompleteness: a log that links past an event hides it from Events and Count.
 	ReliesOnIndex IndexClaim
 	// Incomplete is why the result is only partly verified, or nil. See Config.AllowIncomplete.
@@ -92,16 +95,34 @@ func (c *Client) FindByLabels(ctx context.Context, clauses [][]string, options F
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	options.Tenant = options.Tenant.or(c.tenant)
+	bounds, err := options.interval()
+	if err != nil {
+		return nil, err
+	}
+	var tenant keyedTenant
+	var withoutTenants *SignedSnapshot
 	if chains, err := selectorsOf(clauses); err == nil && chains[0].Kind.hasTenant() {
-		if err := c.requireTenant(ctx, options.Tenant, "FindOptions.Tenant"); err != nil {
+		if tenant, withoutTenants, err = c.resolveForRead(ctx, options.Tenant, "FindOptions.Tenant"); err != nil {
 			return nil, err
 		}
+	}
+	if withoutTenants != nil {
+		if options.KeepProof {
+			return nil, fail("tenant-key-missing", "cannot save a proof: the log has no tenants yet")
+		}
+		to := min(bounds.to, withoutTenants.Snapshot.Version)
+		return &LabelResult{From: bounds.from, To: to, ReliesOnIndex: IndexCompleteness, SignedSnapshot: *withoutTenants}, nil
 	}
 	found, withheld := c.queryLabels(ctx, clauses, options)
 	if found == nil {
 		return nil, withheld
 	}
 	if found.Count == 0 {
+		if isConfirmed, err := c.isConfirmed(ctx, tenant); err != nil {
+			return nil, err
+		} else if !isConfirmed {
+			found.NotChecked = []string{"tenant key"}
+		}
 		found.Notes, withheld = c.explainEmpty(ctx, clauses, options.Tenant)
 		if withheld != nil && CodeOf(withheld) != "payload-withheld" {
 			return nil, withheld

@@ -152,14 +152,15 @@ func (c *Client) beginSearch(ctx context.Context, query string, scope SearchScop
 		return s, fail("bad-request", "specify Tenant or AllTenants, not both")
 	}
 	if tenant := scope.Tenant.or(c.tenant); !scope.AllTenants || !tenant.isZero() {
-		if err := c.requireTenant(ctx, tenant, "SearchScope.Tenant"); err != nil {
-			return s, err
-		}
-		keyed, err := c.resolveTenant(ctx, tenant)
+		keyed, withoutTenants, err := c.resolveForRead(ctx, tenant, "SearchScope.Tenant")
 		if err != nil {
 			return s, err
 		}
 		s.tenant = &keyed
+		if withoutTenants != nil {
+			s.at = withoutTenants.Snapshot.Version
+			return s, nil
+		}
 	}
 	latest, err := c.Snapshot(ctx)
 	if err == nil {

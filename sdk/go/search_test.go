@@ -72,6 +72,33 @@ func TestSearch(t *testing.T) {
 	wantCode(t, err, "tenant-unproven")
 }
 
+func TestEmptyTrail(t *testing.T) {
+	ctx := context.Background()
+	key, err := connect(t, searchConfig(t)).TenantKey(ctx, "acme")
+	must(t, err)
+	unused, err := connect(t, searchConfig(t)).TenantKey(ctx, "newco")
+	must(t, err)
+	for _, test := range []struct {
+		log        string
+		tenant     Tenant
+		notChecked []string
+	}{
+		{"QED_SEARCH", Tenant{Name: "newco"}, nil},
+		{"QED_SEARCH", Tenant{Name: "acme", Key: key}, nil},
+		{"QED_SEARCH", Tenant{Name: "newco", Key: unused}, []string{"tenant key"}},
+		{"QED_NO_TENANTS", Tenant{Name: "newco"}, nil},
+	} {
+		config := otherLog(t, test.log)
+		config.Tenant = test.tenant
+		found, err := connect(t, config).FindByLabel(ctx, "absent", FindOptions{})
+		must(t, err)
+		equal(t, found.NotChecked, test.notChecked)
+		page, err := connect(t, config).Search(ctx, "absent", SearchOptions{})
+		must(t, err)
+		equal(t, len(found.Events)+len(page.Events), 0)
+	}
+}
+
 func TestSearchStats(t *testing.T) {
 	options := StatsOptions{By: []string{"outcome"}, Top: 1, Buckets: 5, Fields: true}
 	stats, err := connect(t, searchConfig(t)).SearchStats(context.Background(), "login", options)

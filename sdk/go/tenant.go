@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"regexp"
 	"strings"
 	"unicode"
@@ -124,9 +125,9 @@ func (c *Client) TenantKey(ctx context.Context, name string) ([]byte, error) {
 
 // checkSelection rejects DefaultTenant for a client with a named tenant. With a bound key, the node
 // would use that tenant, and its honest response would fail verification.
-func (c *Client) checkSelection(tenant Tenant) error {
-	if tenant.isDefault() && !c.tenant.isDefault() {
-		return fail("bad-request", "cannot use the default tenant: the client has the tenant %q", c.tenant.Name)
+func (t Tenant) checkSelection(ofClient Tenant) error {
+	if t.isDefault() && !ofClient.isDefault() {
+		return fail("bad-request", "cannot use the default tenant: the client has the tenant %q", ofClient.Name)
 	}
 	return nil
 }
@@ -135,7 +136,7 @@ func (c *Client) checkSelection(tenant Tenant) error {
 // of the default tenant would verify. It cannot be cached: a log can get a tenant at any time.
 func (c *Client) requireTenant(ctx context.Context, tenant Tenant, field string) error {
 	if !tenant.isZero() {
-		return c.checkSelection(tenant)
+		return tenant.checkSelection(c.tenant)
 	}
 	found, err := c.queryLabels(ctx, [][]string{{"qed:tenant-secret"}}, FindOptions{CountOnly: true})
 	if err == nil && found.Count > 0 {
@@ -146,6 +147,33 @@ func (c *Client) requireTenant(ctx context.Context, tenant Tenant, field string)
 
 func (c *Client) resolveTenant(ctx context.Context, tenant Tenant) (keyedTenant, error) {
 	return c.tenantWithKey(ctx, tenant, false)
+}
+
+// resolveForRead also returns a snapshot if that proves that the log has no tenants yet. The tenant
+// key is then a placeholder, which is valid only in that snapshot.
+func (c *Client) resolveForRead(ctx context.Context, tenant Tenant, field string) (keyedTenant, *SignedSnapshot, error) {
+	if err := c.requireTenant(ctx, tenant, field); err != nil {
+		return keyedTenant{}, nil, err
+	}
+	keyed, err := c.resolveTenant(ctx, tenant)
+	var failed *Error
+	if errors.As(err, &failed) && failed.withoutTenants != nil {
+		return tenantFromKey(tenant.Name, id{}), failed.withoutTenants, nil
+	}
+	return keyed, nil, err
+}
+
+// isConfirmed reports whether the tenant key derives from the proven secret, or the trail has any event.
+func (c *Client) isConfirmed(ctx context.Context, tenant keyedTenant) (bool, error) {
+	if secret := c.secret.Load(); tenant.name == "" || secret != nil && tenant == tenantFromSecret(tenant.name, *secret) {
+		return true, nil
+	}
+	var trail [][]string
+	if c.tokenLabel != "" {
+		trail = [][]string{{c.tokenLabel}}
+	}
+	found, err := c.queryLabels(ctx, trail, FindOptions{Tenant: Tenant{Name: tenant.name, Key: tenant.key[:]}, CountOnly: true})
+	return err == nil && found.Count > 0, err
 }
 
 // tenantWithKey must refetch the secret for a key that is passed on: a restore can replace it, and
@@ -177,7 +205,9 @@ func (c *Client) fetchSecret(ctx context.Context) error {
 		return err
 	}
 	if found.Count == 0 {
-		return fail("tenant-key-missing", "cannot derive the tenant key: the log has no tenants yet")
+		err := fail("tenant-key-missing", "cannot derive the tenant key: the log has no tenants yet")
+		err.withoutTenants = &found.SignedSnapshot
+		return err
 	}
 	match := secretPayload.FindSubmatch(found.Events[0].Data)
 	if match == nil || found.Count > 1 {

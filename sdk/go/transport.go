@@ -71,6 +71,8 @@ type request struct {
 	fresh bool
 	// wait is how long the node may work on it, which extends the timeout of each attempt.
 	wait time.Duration
+	// forGateway makes status 202, which has no receipt, a success.
+	forGateway bool
 }
 
 func get(path string) request { return request{method: http.MethodGet, path: path} }
@@ -227,6 +229,10 @@ func (c *caller) try(ctx context.Context, node string, req request, round int) (
 	if err != nil {
 		return nil, unreachable(node, err)
 	}
+	if response.StatusCode == http.StatusAccepted && !req.forGateway {
+		err := fail("server-failed", "%s accepted the request without a proof, as a gateway does", node)
+		return nil, &failure{kind: failedPermanent, err: err, maybeDone: true}
+	}
 	return parseResponse(node, response, body, bytesMax)
 }
 
@@ -241,10 +247,6 @@ func unreachable(node string, cause error) *failure {
 
 func parseResponse(node string, response *http.Response, body []byte, bytesMax int) (any, *failure) {
 	status := response.StatusCode
-	if status == http.StatusAccepted {
-		err := fail("server-failed", "%s accepted the request without a proof, as a gateway does", node)
-		return nil, &failure{kind: failedPermanent, err: err, maybeDone: true}
-	}
 	json, err := parseJSON(body)
 	if status >= 200 && status < 300 {
 		if err == nil && len(body) <= bytesMax {

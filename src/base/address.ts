@@ -32,3 +32,8 @@ export function boundPort(server: Server): number | undefined {
  * connection takes a port before it is used. Browsers and fetch block port 10080.
  */
 export const PORT_RANGES = { listeners: [10_081, 20_000], localClusters: [20_000, 28_000] } as const;
+
+/** False for wildcards, and for characters that would change a content security policy. */
+export function isEmbedOrigin(text: string): boolean {
+  return /^https?:\/\/[\w.-]+(?::\d+)?$/.test(text) && URL.canParse(text) && new URL(text).origin === text;
+}

@@ -17,7 +17,7 @@ import { verifyFile, type FileRequest } from './verify-file.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
 import { linesOf, verifySaved } from '../../testutils/fixtures/saved-proof.ts';
 import { type SavedKind } from '../verify/saved/replay.ts';
-import { erasureProof } from './search/erasure-proof.ts';
+import { erasureProof } from './erasure/proof.ts';
 
 const cosigner = witness(51);
 const eventDigest = digestOf('paid');

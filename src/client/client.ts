@@ -50,6 +50,8 @@ import { type LoggedEvent } from '../verify/logged-event.ts';
 import { type LabelQuery } from '../verify/queries/label-run.ts';
 import { createTenantResolver, detectMissingSuffix, isBoundCredential, readCredential } from './tenants.ts';
 import { type TenantKey } from '../protocol/tenant.ts';
+import { type ErasurePreview, type ErasurePreviewOptions } from './erasure/api.ts';
+import { previewErasure } from './erasure/erasure.ts';
 
 export interface ClientOptions {
   /**
@@ -138,6 +140,11 @@ export interface Client {
   readonly findByLabel: (query: LabelQuery, options?: FindOptions) => LabelResult;
   /** The events in a range, in log order. */
   readonly list: (options?: ListOptions) => AsyncGenerator<LoggedEvent, void>;
+  /**
+   * Shows what erasing the matches of a strict search would remove, and changes nothing until its
+   * `run` is called. The query `*` selects a whole tenant. Needs the scopes read and erase.
+   */
+  readonly previewErasure: (query: string, options?: ErasurePreviewOptions) => Promise<ErasurePreview>;
   /** Streams a copy of a saved proof that is linked to the current log, after a key is revoked. */
   readonly refresh: (file: ProofFile, request?: FileRequest) => AsyncGenerator<string, void>;
   readonly incremental: (start: number, end: number) => Promise<Incremental>;
@@ -237,6 +244,12 @@ const LIST: OptionNames<ListOptions> = {
   from: true,
   to: true,
 };
+const ERASURE: OptionNames<ErasurePreviewOptions> = {
+  ...TENANT_READ,
+  allTenants: SWITCH,
+  signal: true,
+  onProgress: true,
+};
 const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {
   tenant: SCOPE,
   label: SCOPE,
@@ -247,7 +260,7 @@ const VIEWER_TOKEN: OptionNames<ViewerTokenOptions> = {
 const APPEND_HINT = 'The events may be logged. Request a membership proof before you add them again.';
 
 /** For calls that block a web request. A failover takes longest with etcd, whose lease is 4 s. */
-const INTERACTIVE_DEADLINE_MS = 10_000;
+export const INTERACTIVE_DEADLINE_MS = 10_000;
 
 export function createClient(options: ClientOptions): Client {
   const known: typeof rejectUnknownOptions = (subject, given, names) =>
@@ -281,6 +294,8 @@ export function createClient(options: ClientOptions): Client {
     findByLabel: (query, given) =>
       findByLabel(session, copyArgument(query), known('findByLabel', given, FIND)),
     list: (given) => list(session, known('list', given, LIST)),
+    previewErasure: async (query, given) =>
+      previewErasure(session, query, known('previewErasure', given, ERASURE)),
     refresh: (file, request) => refresh(session, file, request),
     incremental: async (start, end) => incremental(session, start, end).then(complete),
     snapshot: async (version) => snapshot(session, version).then(complete),

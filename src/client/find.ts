@@ -4,7 +4,13 @@ import { QedError } from '../base/errors.ts';
 import { countPayloads, countPayload } from '../protocol/proofs/payloads.ts';
 import { rulesAt } from '../search/rule-history.ts';
 import { ruleNameOf } from '../verify/saved/kind.ts';
-import { conclude, requireComplete, type Check, type ClientVerdict } from '../verify/checks.ts';
+import {
+  conclude,
+  requireComplete,
+  UNCONFIRMED_KEY,
+  type Check,
+  type ClientVerdict,
+} from '../verify/checks.ts';
 import { asLogged, countsCheck, type LoggedEvent } from '../verify/logged-event.ts';
 import {
   NoTenantsError,
@@ -18,7 +24,8 @@ import { type Range } from '../verify/queries/range.ts';
 import { requireScopeAt } from './read-scope.ts';
 import { saveProof } from './save.ts';
 import { Heads, ruleChains } from './search/heads.ts';
-import { type Session } from './session.ts';
+import { hasSuppliedKey } from './search/scope.ts';
+import { selectTenant, tenantName, type Session } from './session.ts';
 
 export interface FindOptions extends QueryOptions {
   /** Retains the proofs in memory for `save`. Default: false. */
@@ -42,10 +49,20 @@ export interface LabelResult extends AsyncIterable<LoggedEvent> {
    * Payloads can then have that value although no event carries the label.
    */
   readonly notes: readonly string[];
-  /** Incomplete until the iteration has finished, and if a payload is withheld. */
+  /**
+   * Incomplete until the iteration has finished, and if a payload is withheld. Partial for a bound
+   * credential whose trail has no events yet.
+   */
   readonly verdict: ClientVerdict;
   /** The text of a saved proof for `verifyFile`. Requires `keepProof` and a finished iteration. */
   readonly save: () => Promise<string>;
+}
+
+/** The part of a client that reads chains. */
+export interface LabelReader {
+  /** The name of the tenant that it is limited to. */
+  readonly tenant: string | undefined;
+  readonly findByLabel: (query: LabelQuery, options?: FindOptions) => LabelResult;
 }
 
 interface Progress {
@@ -113,6 +130,15 @@ async function explainEmpty(session: Session, labels: LabelQuery, options: FindO
   }
 }
 
+/** Any event that the credential may read confirms a tenant key that the caller has supplied. */
+async function checkTenantKey(session: Session, labels: LabelQuery, options: FindOptions): Promise<Check[]> {
+  if (!hasTenant(clausesOf(labels))) return [];
+  if (!hasSuppliedKey(session, options, tenantName(selectTenant(session, options.tenant)))) return [];
+  const [tenant, chain] = [await session.resolveTenant(options.tenant), { label: session.token?.label }];
+  const heads = await Heads.prove(session, { tenant, chains: [chain], limit: 0 }, undefined);
+  return heads.length(chain) === 0 ? [UNCONFIRMED_KEY] : [];
+}
+
 async function* readEvents(
   session: Session,
   labels: LabelQuery,
@@ -146,6 +172,7 @@ async function* readEvents(
     progress.checks = [
       ...page.pinned.checks,
       page.run.check(),
+      ...(page.run.count === 0 ? await checkTenantKey(session, labels, options) : []),
       ...(wantsPayloads(options) ? [countsCheck(counts)] : []),
     ];
   }

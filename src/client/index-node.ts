@@ -12,6 +12,12 @@ import {
 import { scanOnNode } from './search/scan/scan-node.ts';
 import { type ClientPrimitives } from './session.ts';
 import { httpTransport } from './transport/transport-node.ts';
+import {
+  createGatewayClient as createPortableGatewayClient,
+  GATEWAY_CLIENT_OPTIONS,
+  type GatewayClient,
+  type GatewayClientOptions,
+} from './append/gateway-client.ts';
 
 export * from './index.ts';
 
@@ -25,6 +31,14 @@ export function createClient(given: ClientOptions): Client {
   // Validated first, because the copy omits inherited options.
   const options = rejectUnknownOptions('createClient', given, CLIENT_OPTIONS);
   const { primitives = PRIMITIVES, defer = setImmediate } = options;
-  const transport = options.transport ?? (options.fetch ? undefined : httpTransport);
-  return createPortableClient({ ...options, primitives, transport, defer });
+  return createPortableClient({ ...options, primitives, transport: transportOf(options), defer });
+}
+
+export function createGatewayClient(given: GatewayClientOptions): GatewayClient {
+  const options = rejectUnknownOptions('createGatewayClient', given, GATEWAY_CLIENT_OPTIONS);
+  return createPortableGatewayClient({ ...options, transport: transportOf(options) });
+}
+
+function transportOf(options: Pick<ClientOptions, 'transport' | 'fetch'>): ClientOptions['transport'] {
+  return options.transport ?? (options.fetch ? undefined : httpTransport);
 }

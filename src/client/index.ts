@@ -37,6 +37,13 @@ export { type Info } from './responses.ts';
 export { type Incremental, type SnapshotFound } from './proof-requests.ts';
 export { type EventsQuery, type Membership, type MembershipQuery, type Memberships } from './membership.ts';
 export { createClient, type Client, type ClientOptions } from './client.ts';
+export {
+  createGatewayClient,
+  type GatewayClient,
+  type GatewayClientOptions,
+  type Queued,
+} from './append/gateway-client.ts';
+export type * from './erasure/api.ts';
 export { type Evidence } from '../verify/evidence/evidence.ts';
 export { verifyEvidence, type CheckedEvidence } from '../verify/evidence/verify.ts';
 export { parsePolicy, thresholdPolicy, type Policy } from '../crypto/policy.ts';

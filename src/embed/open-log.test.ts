@@ -26,6 +26,25 @@ it('verifies appends, and proves after reopening that the log only grew', () =>
     }
   }));
 
+it('runs the calls of an application, from an empty trail to an erasure', () =>
+  withTempDir(async (path) => {
+    const [tenant, embedOrigins] = ['acme', ['http://localhost:3000']];
+    await expect(openLog({ path, embedOrigins: ['*'] })).rejects.toThrow('embedOrigins');
+    await (await openLog({ path, preset: 'audit' })).close();
+    const log = await openLog({ path, preset: 'audit', embedOrigins });
+    try {
+      expect(await log.info()).toMatchObject({ embedOrigins, version: 0 });
+      expect(await log.search('', { tenant }).count()).toBe(0);
+      const { version } = await log.record({ tenant, action: 'user.login', actor: { id: 'u1' } });
+      expect((await log.event(version)).labels).toContain('actor.id:u1');
+      expect((await log.createViewerToken({ tenant })).link).toContain('#token=');
+      const preview = await log.previewErasure('u1', { tenant });
+      expect(await preview.run({ reason: 'test' })).toMatchObject({ erased: 1, verified: true });
+    } finally {
+      await log.close();
+    }
+  }));
+
 it('rejects a second opener, and calls after close', () =>
   withTempDir(async (path) => {
     const log = await openLog({ path });

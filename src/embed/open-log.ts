@@ -10,6 +10,11 @@ import { nodeTransport } from '../client/transport/transport-node.ts';
 import { singleKey } from '../http/auth.ts';
 import { startServer } from '../server/server.ts';
 import { openGuarded } from '../storage/disk.ts';
+import { isEmbedOrigin } from '../base/address.ts';
+import { PRESETS } from '../features/label-rules/presets.ts';
+import { readConsole } from '../server/console-routes.ts';
+import { rulesEvent } from '../protocol/system-events/label-rules.ts';
+import { SYSTEM_SALT_BYTES } from '../protocol/system-events/codec.ts';
 
 export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
   /** The data directory. It is created if it does not exist. */
@@ -20,21 +25,13 @@ export interface LogOptions extends Pick<ClientOptions, 'allowIncomplete'> {
   readonly privateKey?: string | undefined;
   /** The passphrase of encrypted key files. */
   readonly passphrase?: string | undefined;
+  /** The label rules of a new log, as in `qed rules set --preset`. Use `audit` for `record`. */
+  readonly preset?: keyof typeof PRESETS | undefined;
+  /** The origins whose pages may embed the viewer. Only browsers on this machine can reach it. */
+  readonly embedOrigins?: readonly string[] | undefined;
 }
 
-export interface Log extends Pick<
-  Client,
-  | 'record'
-  | 'add'
-  | 'addBulk'
-  | 'findByLabel'
-  | 'list'
-  | 'search'
-  | 'quickSearch'
-  | 'membership'
-  | 'incremental'
-  | 'snapshot'
-> {
+export interface Log extends Client {
   /** The key that verifies the log's proofs. */
   readonly vkey: string;
   /** Releases the data directory. Later calls fail with `store-closed`. */
@@ -46,6 +43,8 @@ const OPTIONS: OptionNames<LogOptions> = {
   origin: true,
   privateKey: true,
   passphrase: true,
+  preset: Object.keys(PRESETS),
+  embedOrigins: true,
   allowIncomplete: SWITCH,
 };
 const LOOPBACK = { address: { host: '127.0.0.1', port: 0 }, flag: 'openLog', allowPortFallback: false };
@@ -60,16 +59,21 @@ export async function openLog(options: LogOptions): Promise<Log> {
   if (!options.path) throw new QedError('bad-request', 'openLog requires the path of a data directory');
   // An empty passphrase would silently produce unencrypted keys.
   if (options.passphrase === '') throw new QedError('bad-request', 'the passphrase is empty');
+  const { embedOrigins = [] } = options;
+  if (!Array.isArray(embedOrigins) || !embedOrigins.every(isEmbedOrigin))
+    throw new QedError('bad-request', 'embedOrigins must list origins such as http://localhost:3000');
   // The application may change its working directory.
   const path = resolve(options.path);
   const privateKey = options.privateKey && resolve(options.privateKey);
   return openGuarded(path, () => startLog({ ...options, path, privateKey }));
 }
 
-async function startLog({ path, origin, privateKey, passphrase, allowIncomplete }: LogOptions): Promise<Log> {
+async function startLog(options: LogOptions): Promise<Log> {
+  const { path, origin, privateKey, passphrase, preset, embedOrigins, allowIncomplete } = options;
   // Other users of the machine can reach the ports.
   const apiKey = randomBytes(32).toString('hex');
-  const access = { keys: [singleKey(apiKey)], readsNeedKey: true };
+  const key = singleKey(apiKey);
+  const access = { keys: [key], readsNeedKey: true };
   const logger = pino({ name: 'qed', level: 'warn' }, process.stderr);
   const server = await startServer({
     path,
@@ -80,12 +84,19 @@ async function startLog({ path, origin, privateKey, passphrase, allowIncomplete 
     management: LOOPBACK,
     metrics: LOOPBACK,
     access: () => access,
+    console: readConsole(),
+    embedOrigins,
     now: Date.now,
     logger,
     software: 'qed (embedded)',
   });
   try {
-    await server.node.reader.linearize(AbortSignal.timeout(OPEN_TIMEOUT_MS));
+    const { reader, writer } = server.node;
+    await reader.linearize(AbortSignal.timeout(OPEN_TIMEOUT_MS));
+    if (preset !== undefined && reader.version === undefined) {
+      const rules = { rules: PRESETS[preset], tenant: null, salt: randomBytes(SYSTEM_SALT_BYTES) };
+      await writer.addSystemEvent(rulesEvent, rules, key.name);
+    }
   } catch (error) {
     await server.close();
     throw error;
@@ -111,18 +122,13 @@ async function startLog({ path, origin, privateKey, passphrase, allowIncomplete 
     transport: whileOpen(pool.transport),
   });
   return {
+    ...client,
     vkey,
     // The client would report a transport error as `outcome-unknown`.
     record: whileOpen(client.record),
     add: whileOpen(client.add),
     addBulk: whileOpen(client.addBulk),
-    findByLabel: client.findByLabel,
-    list: client.list,
-    search: client.search,
-    quickSearch: client.quickSearch,
-    membership: client.membership,
-    incremental: client.incremental,
-    snapshot: client.snapshot,
+    addDigests: whileOpen(client.addDigests),
     close: () => (closing ??= server.close().finally(pool.close)),
   };
 }

@@ -1,6 +1,7 @@
 // The gateway API in front of a real node, without a network.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { createGatewayClient } from '../client/append/gateway-client.ts';
 import { createClient } from '../client/client.ts';
 import { type Transport } from '../client/transport/transport.ts';
 import { encodeHex } from '../crypto/encoding.ts';
@@ -81,6 +82,35 @@ it('refuses audit events and unknown parameters, and spools nothing', () =>
     for (const query of ['tenant=acme', 'label=a'])
       expect(await post(app, `/events?${query}`, { event: 'a' })).toMatchObject({ status: 400 });
     expect(gateway.status().next).toBe(0);
+  }));
+
+it('queues a standard event of the SDK once, despite an outage and a lost response', () =>
+  withGateway(async (opened) => {
+    const [gateway, node] = [injectTransport(opened.app), injectTransport(opened.log.app)];
+    const [endpoint, event] = ['http://127.0.0.1', { action: 'user.login', actor: { id: 'u1' } }];
+    let attempts = 0;
+    const transport: Transport = async (...request) => {
+      const response = await gateway(...request);
+      if (++attempts === 1) throw new Error('connection reset');
+      return response;
+    };
+    const { record } = createGatewayClient({ endpoint, transport });
+    opened.isAway = true;
+    const { range: _, ...queued } = await record(event);
+    expect([queued, attempts]).toEqual([{ queued: true, offset: 0 }, 2]);
+    opened.isAway = false;
+    await delivered(opened);
+    const trust = opened.log.node.identity.signer.vkey;
+    const client = createClient({ endpoints: [endpoint], transport: node, trust });
+    expect(await client.search('actor.id=u1 salt:* occurredAt:*').count()).toBe(1);
+
+    await expect(record({ ...event, ...({ tenant: undefined } as object) })).rejects.toThrow('is undefined');
+    await expect(Reflect.apply(record, null, [event, { idempotencyKey: 'k' }])).rejects.toThrow(
+      'unknown option',
+    );
+    await expect(createGatewayClient({ endpoint, transport: node }).record(event)).rejects.toThrow(
+      'not a gateway',
+    );
   }));
 
 it('accepts the same requests as a node, returns receipts and adds its label', () =>

@@ -35,7 +35,7 @@ export async function buildGatewayApi(gateway: Gateway, options: Omit<AppOptions
     else
       done(
         new QedError('bad-request', 'this endpoint is a gateway, which returns no receipts to verify', {
-          hint: 'Nothing was logged. Use a node as the endpoint, or send plain HTTP requests to the gateway.',
+          hint: 'Nothing was logged. Use a node as the endpoint, or queue events with the gateway client of an SDK or with plain HTTP.',
         }),
       );
   });

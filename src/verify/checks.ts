@@ -54,6 +54,16 @@ export function needsQuorum(policy: Policy | undefined): boolean {
 /** Listed in `notChecked` unless the caller requests them. */
 export const OPTIONAL_CHECKS = { quorum: 'witness quorum', freshness: 'freshness' } as const;
 
+export const TENANT_KEY_NOT_CHECKED = 'tenant key';
+
+/** For a trail without events, under a tenant key that does not derive from the proven secret. */
+export const UNCONFIRMED_KEY: Check = {
+  name: 'tenant',
+  status: 'partial',
+  code: 'tenant-unproven',
+  message: 'no event confirms the tenant key yet, and a wrong one would also find nothing',
+};
+
 /**
  * Without a trusted key all results are discarded, because every proof relies on a signature.
  * `caveats` are only for what the caller did not request: a denied check is an incomplete result.
@@ -76,6 +86,7 @@ export function conclude(
   const checks = trust ? results : [];
   const reliesOnIndex = checks.find((check) => check.reliesOnIndex)?.reliesOnIndex;
   if (reliesOnIndex) notChecked.push(INDEX_NOT_CHECKED);
+  if (checks.includes(UNCONFIRMED_KEY)) notChecked.push(TENANT_KEY_NOT_CHECKED);
   const verdict = {
     ...decideVerdict(
       required,
@@ -166,7 +177,7 @@ export function requireComplete(
   hint?: string,
 ): void {
   if (!trust || allowIncomplete === true) return;
-  const open = checks.filter(({ status }) => status !== 'verified');
+  const open = checks.filter(({ status }) => status !== 'verified' && status !== 'partial');
   if (!open[0]) return;
   const causes = open.map(({ name, message }) => `could not verify the ${name}: ${message}`);
   throw new IncompleteError(open[0].code ?? 'result-incomplete', causes.join('; '), { hint });

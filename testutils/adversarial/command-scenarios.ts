@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { rangesOf } from '../../cmd/erase/ranges.ts';
+import { rangesOf } from '../../src/client/erasure/ranges.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { eventJson, exportedEvents } from './exported.ts';
 import { LABEL, TENANTS_API_KEY } from './logs.ts';

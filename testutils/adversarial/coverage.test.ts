@@ -33,6 +33,7 @@ const WITHOUT_SCENARIO: Readonly<Record<string, readonly string[]>> = {
   ],
   'runs in the file and evidence tests': ['verifyEvidence', ...commands('client verify')],
   'is the same command as its client form': commands('add', 'verify'),
+  'is the code that qed erase runs': ['client.previewErasure'],
   'writes a file that only verifyFile accepts': ['client.refresh'],
   'checks one response, and is fuzzed': ['verifyIncremental', 'verifyMembership', 'verifySignedSnapshot'],
   'works on local data or through the management connection': commands('archive copy', 'rebuild', 'recover'),

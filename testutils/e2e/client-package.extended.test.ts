@@ -96,7 +96,8 @@ describeUnless(!built && 'there is no dist; run npm run build')('the package qed
     expect((await run('npm', install, { cwd: project })).stderr).toBe('');
     const modules = join(project, 'node_modules');
     expect(readdirSync(modules).filter((name) => !name.startsWith('.'))).toEqual(['qed-client']);
-    expect(bytesBelow(modules)).toBeLessThan(1_100_000);
+    // Three bundles: for browsers, and for Node as an ES module and as CommonJS.
+    expect(bytesBelow(modules)).toBeLessThan(1_700_000);
     const licenses = readFileSync(join(modules, 'qed-client/LICENSES'), 'utf8');
     for (const name of ['@noble/ed25519', '@noble/hashes'])
       expect(licenses).toContain(`${name}\n\nThe MIT License`);
@@ -121,6 +122,33 @@ describeUnless(!built && 'there is no dist; run npm run build')('the package qed
     const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
     const compiled = run(process.execPath, [tsc, ...options, ...files], { cwd: project });
     expect((await compiled.catch((error: unknown) => error as { stdout: string })).stdout).toBe('');
+  });
+
+  it('works from CommonJS, with types and under the default configuration of Jest', async () => {
+    const { url, vkey } = await startNode('jest', `-k ${API_KEY}`);
+    const cwd = join(project, 'commonjs');
+    mkdirSync(cwd);
+    writeFileSync(join(cwd, 'package.json'), '{}');
+    writeFileSync(
+      join(cwd, 'app.ts'),
+      `import { createClient } from 'qed-client';
+      export const log = createClient({ endpoints: ['${url}'], trust: '${vkey}', apiKey: '${API_KEY}', tenant: 'acme' });`,
+    );
+    writeFileSync(
+      join(cwd, 'app.test.js'),
+      `const { log } = require('./app');
+      test('records, searches and erases', async () => {
+        await log.record({ action: 'user.login', actor: { id: 'u1' }, metadata: structuredClone({ a: [{}] }) });
+        expect(await log.search('login').count()).toBe(1);
+        expect((await (await log.previewErasure('u1')).run({ reason: 'test' })).erased).toBe(1);
+      }, 30000);`,
+    );
+    const tool = (file: string, ...args: string[]) =>
+      run(process.execPath, [join(ROOT, 'node_modules', file), ...args], { cwd });
+    await tool('typescript/bin/tsc', ...'--strict --target es2022 --module node16 app.ts'.split(' '));
+    expect((await tool('jest/bin/jest.js', '--cacheDirectory', join(path, 'cache'))).stderr).toContain(
+      '1 passed',
+    );
   });
 
   for (const { command, args } of runtimes) {

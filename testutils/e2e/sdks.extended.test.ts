@@ -16,6 +16,8 @@ import { killSdkCommands, runSdkCommand, sdks, type Sdk } from './harness/sdks.t
 import { eraseEvents } from '../../src/features/erasure/service.ts';
 import { administrators, clientOf, postAs } from '../fixtures/api-client.ts';
 import { createBoundKey } from '../fixtures/bound-key.ts';
+import { freePort } from '../fixtures/temp.ts';
+import { until } from '../fixtures/wait-until.ts';
 
 /** With a cold build cache, Go first compiles its standard library: minutes on a busy machine. */
 const SUITE_TIMEOUT_MS = 900_000;
@@ -62,6 +64,8 @@ describe('the Go and Python SDKs', () => {
       QED_RECOVERED: await recoveredLog(openLog),
       QED_BOUND: await boundLog(),
       QED_SEARCH: await searchLog(),
+      QED_NO_TENANTS: await logWithoutTenants(),
+      QED_GATEWAY: await logWithGateway(),
       QED_DIGEST_ONLY: await serve(await openLog({ storeEvents: false })),
     };
     for (const sdk of sdks) {
@@ -161,6 +165,26 @@ describe('the Go and Python SDKs', () => {
     await client.add({ action: 'login', outcome: 'failure' }, { tenant: 'globex' });
     await postAs(api, 'admin', '/erasures', { ranges: [[7, 7]], reason: 'test', tenant: 'acme' });
     return `${await serve(api)} admin`;
+  }
+
+  async function logWithoutTenants(): Promise<string> {
+    const api = await openLog({ api: { access: administrators('admin') } });
+    await clientOf(api, { apiKey: 'admin' }).add('of the default tenant');
+    return `${await serve(api)} admin`;
+  }
+
+  async function logWithGateway(): Promise<string> {
+    const [log, address] = [await logWithoutTenants(), `127.0.0.1:${await freePort()}`];
+    start(
+      `gateway --listen ${address} --range 7 --spool ${join(folder, 'spool')} -k admin --to ${log.split(' ')[0]!}`,
+    );
+    await until('the gateway is ready', () =>
+      fetch(`http://${address}/readyz`).then(
+        ({ ok }) => ok,
+        () => false,
+      ),
+    );
+    return `${log} http://${address}`;
   }
 
   async function boundLog(): Promise<string> {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { type Client } from '../../src/client/client.ts';
 import { type LoggedEvent } from '../../src/verify/logged-event.ts';
 import { isTenantKind, KIND, kindName } from '../../src/protocol/entry-kinds.ts';
-import { readPolicies } from '../../cmd/retention/retention-policies.ts';
+import { readPolicies } from '../../src/client/admin/retention-policies.ts';
 import { nodeSearch } from '../fixtures/node-search.ts';
 import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';

@@ -16,6 +16,7 @@ from .audit_event import salted
 from .client import Client
 from .credentials import DEFAULT_TENANT
 from .errors import IncompleteError, QedError, VerificationError
+from .gateway import GatewayClient, Queued
 from .headers import Kind, Tenant
 from .payloads import Erasure, LoggedEvent
 from .proofs import SignedSnapshot, Snapshot
@@ -32,6 +33,7 @@ __all__ = [
     "Erasure",
     "Event",
     "Found",
+    "GatewayClient",
     "IncompleteError",
     "Incremental",
     "Kind",
@@ -40,6 +42,7 @@ __all__ = [
     "Match",
     "Membership",
     "QedError",
+    "Queued",
     "SearchResult",
     "SearchStats",
     "SignedSnapshot",

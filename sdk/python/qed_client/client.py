@@ -188,6 +188,33 @@ class Client:
             hint = 'Pass tenant="NAME", or tenant=qed_client.DEFAULT_TENANT.'
             raise QedError("tenant-required", "the log has tenants, but none was specified", hint)
 
+    def _resolve_for_read(
+        self, tenant: str | Tenant | DefaultTenant | None, deadline: float
+    ) -> tuple[Tenant | None, LabelResult | None]:
+        """If the log has no tenants yet, also returns the empty result that proves it.
+
+        The tenant key is then a placeholder, which is valid only in the snapshot of that result.
+        """
+        self._require_tenant(tenant, deadline)
+        name = self._tenant if tenant is None else tenant
+        try:
+            return self._resolve(tenant, deadline), None
+        except QedError as error:
+            if error.code != "tenant-key-missing" or not isinstance(name, str):
+                raise
+        # A server can send any error code.
+        empty = self._session.query_labels(Query([["qed:tenant-secret"]], limit=0), deadline, False)
+        if empty.count == 0:
+            return Tenant(name, bytes(16)), empty
+        return self._resolve(tenant, deadline), None
+
+    def _is_confirmed(self, tenant: Tenant | None, deadline: float) -> bool:
+        """Whether the tenant key derives from the proven secret, or the trail has any event."""
+        if tenant is None or self._secret and tenant == Tenant.derive(self._secret, tenant.name):
+            return True
+        trail = Query([[self._token_label]] if self._token_label else [], tenant, limit=0)
+        return bool(self._session.query_labels(trail, deadline, False).count)
+
     def _derive(self, name: str, deadline: float, refetch: bool) -> Tenant:
         """A key that is passed on needs `refetch`, because a restore can replace the secret.
 
@@ -433,11 +460,12 @@ class Client:
         start = None if cursor is None else parse_cursor(cursor)
         now = start.now if start else now_ms()
         interval = Interval(first, last, to_ms(since, now=now), to_ms(until, is_end=True, now=now))
-        deadline, owner = self._deadline(), None
+        deadline, owner, empty = self._deadline(), None, None
         if not all_tenants or self._tenant is not None or self._is_viewer:
-            self._require_tenant(tenant, deadline)
-            owner = Owner(self._resolve(tenant, deadline), self._token_label)
-        latest = Position(self._session.latest(deadline).snapshot.version, now)
+            resolved, empty = self._resolve_for_read(tenant, deadline)
+            owner = Owner(resolved, self._token_label)
+        pinned = empty.signed_snapshot if empty else self._session.latest(deadline)
+        latest = Position(pinned.snapshot.version, now)
         return NodeSearch(self._session, deadline, query, owner, interval, time, start or latest)
 
     # --- proven queries
@@ -472,14 +500,19 @@ class Client:
         clauses, deadline = clauses_of(labels), self._deadline()
         now = now_ms()
         since, until = to_ms(logged_since, now=now), to_ms(logged_until, is_end=True, now=now)
-        interval, resolved = Interval(first, last, since, until), None
+        interval, resolved, empty = Interval(first, last, since, until), None, None
         if has_tenant(clauses):
-            self._require_tenant(tenant, deadline)
-            resolved = self._resolve(tenant, deadline)
+            resolved, empty = self._resolve_for_read(tenant, deadline)
         query = Query(clauses, resolved, interval, order, limit, payloads)
+        if empty:
+            message = "cannot save a proof: the log has no named tenants yet"
+            require(not keep_proof, "tenant-key-missing", message)
+            return empty
         found = self._session.query_labels(query, deadline, keep_proof)
         if found.count == 0:
             found = replace(found, notes=explain_empty(self._session, query, deadline))
+            if not self._is_confirmed(resolved, deadline):
+                found = replace(found, not_checked=("tenant key",))
         return require_complete(found, found.incomplete, self._allow_incomplete)
 
     def events(self, first: int, last: int) -> Found:

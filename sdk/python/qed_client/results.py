@@ -101,3 +101,6 @@ class LabelResult(Found):
     notes: tuple[str, ...] = ()
     """For an empty result of a `Client`: a sentence for each name, as in `name:value`, that has no
     label rule. Payloads can then have that value although no event carries the label."""
+    not_checked: tuple[str, ...] = ()
+    """Has `tenant key` if the result is empty, and no event confirms the tenant key of a bound
+    credential or a `Tenant` yet. That is no proof: a wrong tenant key would also find nothing."""

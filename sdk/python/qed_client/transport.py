@@ -45,6 +45,8 @@ class Request:
     """A node of another origin rejects the append before logging it."""
     wait: float = 0
     """Seconds that the node may work on it, which extend the timeout of each attempt."""
+    is_for_gateway: bool = False
+    """Makes status 202, which has no receipt, a success."""
 
 
 def get(path: str) -> Request:
@@ -309,13 +311,13 @@ class NodePool:
             error.__cause__ = cause
             was_sent = not isinstance(cause, _NotSentError)
             raise _Failure(error, again=True, maybe_done=was_sent) from None
+        if status == 202 and not request.is_for_gateway:
+            message = f"{node.endpoint} accepted the request without a proof, as a gateway does"
+            raise _Failure(QedError("server-failed", message), again=False, maybe_done=True)
         return _parse_response(node.endpoint, status, names, body)
 
 
 def _parse_response(endpoint: str, status: int, headers: Mapping[str, str], body: bytes) -> object:
-    if status == 202:
-        message = f"{endpoint} accepted the request without a proof, as a gateway does"
-        raise _Failure(QedError("server-failed", message), again=False, maybe_done=True)
     try:
         response = parse_json(body)
     except QedError:

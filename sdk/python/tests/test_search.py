@@ -57,6 +57,21 @@ class SearchTest(unittest.TestCase):
         wrong = client_of(tenant=Tenant("acme", bytes(16)))
         self.assertRaisesRegex(IncompleteError, "tenant-unproven", wrong.search)
 
+    def test_empty_trail_under_a_supplied_tenant_key(self) -> None:
+        client = client_of()
+        self.assertEqual(client.find_by_label(tenant="newco").not_checked, ())
+        for name, expected in ("acme", ()), ("newco", ("tenant key",)):
+            viewer = client_of(api_key=client.create_viewer_token(tenant=name).token, tenant=name)
+            self.assertEqual(viewer.find_by_label("absent").not_checked, expected)
+            self.assertEqual(viewer.search("absent").events, [])
+
+    @unittest.skipUnless("QED_NO_TENANTS" in os.environ, "QED_NO_TENANTS is not set")
+    def test_empty_trail_before_the_first_tenant(self) -> None:
+        endpoint, vkey, admin = os.environ["QED_NO_TENANTS"].split()
+        client = Client(endpoint, trust=vkey, api_key=admin, tenant="newco")
+        self.assertEqual((client.search().events, client.search_stats().count), ([], 0))
+        self.assertEqual(client.find_by_label().count, 0)
+
     def test_stats(self) -> None:
         stats: Any = client_of().search_stats("login", by=["outcome"], top=1, buckets=5, fields=True)
         self.assertEqual((stats.count, stats.by["outcome"]), (5, ({"failure": 4}, 1, 0, False)))

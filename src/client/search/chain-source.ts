@@ -22,21 +22,14 @@ import {
 import { labelForm } from '../../search/label-form.ts';
 import { effectiveHistory } from '../../search/rule-history.ts';
 import { hasTenant, type Clauses } from '../../verify/queries/label-run.ts';
+import { UNCONFIRMED_KEY } from '../../verify/checks.ts';
 import { NoTenantsError, labelPages } from '../query-pages.ts';
 import { isUnscoped, tenantRequired } from '../read-scope.ts';
 import { type Session } from '../session.ts';
 import { chainProofOf, DEFAULT_RULES, Heads, OWN_RULES, ruleChains, type ChainPage } from './heads.ts';
 import { mapConcurrently, mergePages } from './merge.ts';
 import { rangeSource, SMALL_SCOPE_EVENTS } from './range-source.ts';
-import {
-  describeScope,
-  hasSuppliedKey,
-  resolveScope,
-  SECRET,
-  UNCONFIRMED_KEY,
-  withoutTenants,
-  type Scope,
-} from './scope.ts';
+import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants, type Scope } from './scope.ts';
 import { type SearchRequest, type Source } from './source.ts';
 
 /** `wantsEvents` is false if the first response need not have any. */
@@ -117,7 +110,7 @@ async function chainSource(
     );
   const { steps, total } = isWidened ? await scanOf(request, index, heads) : withEvents(planned.steps, sizes);
   const isScopeEmpty = [chain, ...system].every((one) => length(one) === 0);
-  const isKeySupplied = hasSuppliedKey(session, request, tenant);
+  const isKeySupplied = hasSuppliedKey(session, request, tenant?.name);
   const form =
     chain.label === undefined && system.length === 0 ? labelForm(request, owner.history) : undefined;
   const byChains: Source = {

@@ -248,7 +248,7 @@ export class Progress {
     const found = `${this.#next ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
     const system = request.system ? ' with system events' : '';
     const where = `${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`;
-    const parts = [`${found} in ${where}`, ...this.#rules];
+    const parts = [`${found} in ${where}`, ...source.checks.map(({ message }) => message), ...this.#rules];
     const placed = this.placedAtLogTime;
     if (placed > 0)
       parts.push(
@@ -283,7 +283,7 @@ export class Progress {
   #hints(source: Source): readonly string[] {
     const { scope, pinned } = source;
     // Otherwise only the index says so, and the verdict does not mention it.
-    const isCovered = this.strategy === 'chains' || this.#hasReadAll(source);
+    const isCovered = source.checks.length === 0 && (this.strategy === 'chains' || this.#hasReadAll(source));
     if (this.#isScopeEmpty)
       return [`${isCovered ? 'There are' : "The log's index has"} no events in ${scope}.`];
     const { version } = pinned.signedSnapshot.snapshot;

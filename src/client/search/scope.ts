@@ -4,7 +4,6 @@ import { type ChainSelector } from '../../protocol/proofs/chain-query.ts';
 import { listsPayload } from '../../protocol/proofs/list-proof.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
 import { labelClauses } from '../../search/plan.ts';
-import { type Check } from '../../verify/checks.ts';
 import { type NoTenantsError } from '../query-pages.ts';
 import { type Session } from '../session.ts';
 import { type ProvenScope, type SearchRequest } from './source.ts';
@@ -20,13 +19,6 @@ export interface Scope {
 }
 
 export const SECRET: ChainSelector = { kind: KIND['tenant-secret'] };
-
-export const UNCONFIRMED_KEY: Check = {
-  name: 'tenant',
-  status: 'incomplete',
-  code: 'tenant-unproven',
-  message: 'no event confirms the supplied tenant key, and an invented key would also find nothing',
-};
 
 export function isWholeLog(session: Session, { tenant }: Pick<SearchRequest, 'tenant'>): boolean {
   return tenant === undefined && session.tenant === undefined && !session.token;
@@ -57,11 +49,11 @@ export function describeScope({ tenant, chain: { label }, isWholeLog: isAll }: S
 /** True if the caller chose the tenant key, which the log has therefore not proven. */
 export function hasSuppliedKey(
   session: Session,
-  request: SearchRequest,
-  tenant: Tenant | undefined,
+  request: Partial<Pick<SearchRequest, 'tenant'>>,
+  name: string | undefined,
 ): boolean {
   return [request.tenant, session.tenant].some(
-    (given) => typeof given === 'object' && given !== null && given.name === tenant?.name,
+    (given) => typeof given === 'object' && given !== null && given.name === name,
   );
 }
 

@@ -137,8 +137,22 @@ it('does not verify an empty scope under a supplied tenant key', async () => {
   expect(await client.search('b', { tenant: await client.tenantKey('acme') }).count()).toBe(0);
   expect(await client.search('a', { tenant: 'new' }).count()).toBe(0);
   const search = client.search('a', { tenant: await client.tenantKey('new') });
-  await expect(search.count()).rejects.toMatchObject({ code: 'tenant-unproven' });
-  expect(search.status).toMatchObject({ isScopeEmpty: true, verdict: { status: 'incomplete' } });
+  expect(await search.count()).toBe(0);
+  expect(search.status).toMatchObject({
+    isScopeEmpty: true,
+    verified: false,
+    verdict: { status: 'partial' },
+  });
+  expect(search.status.verdict.notChecked).toContain('tenant key');
+  for (const [tenant, status] of [
+    ['new', 'verified'],
+    [await client.tenantKey('acme'), 'verified'],
+    [await client.tenantKey('new'), 'partial'],
+  ] as const) {
+    const found = client.findByLabel('absent', { tenant });
+    for await (const event of found) expect(event).toBeUndefined();
+    expect(found.verdict.status).toBe(status);
+  }
 });
 
 it('stops at a withheld payload', async () => {

@@ -5,7 +5,7 @@ import { headerOf } from '../../protocol/proofs/listed-entry.ts';
 import { Histogram, ValueCounter } from '../../search/folds.ts';
 import { TopByTime } from '../../search/time-order.ts';
 import { BUCKETS_MAX } from '../../search/wire.ts';
-import { IncompleteError, requireComplete } from '../../verify/checks.ts';
+import { IncompleteError } from '../../verify/checks.ts';
 import { asLogged } from '../../verify/logged-event.ts';
 import { listPath } from '../../verify/queries/range.ts';
 import { proofLines } from '../save.ts';
@@ -92,7 +92,6 @@ async function open(progress: Progress, wantsEvents: boolean): Promise<Source> {
   const { session, request } = progress;
   const source = await openSource(session, request, wantsEvents);
   progress.begin(source);
-  requireComplete(session, source.checks);
   return source;
 }
 

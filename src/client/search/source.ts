@@ -61,7 +61,7 @@ export interface ProvenScope {
   readonly scope: string;
   /** According to the index. */
   readonly isScopeEmpty: boolean;
-  /** Further checks for the verdict. */
+  /** The checks that make the verdict partial. */
   readonly checks: readonly Check[];
   /** Undefined across tenants. */
   readonly owner: Owner | undefined;

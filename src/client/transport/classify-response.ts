@@ -46,9 +46,14 @@ export interface Failure {
 
 const RETRY_AFTER_MAX_MS = 30_000;
 
-export function classifyResponse(response: TransportResponse, url: string, isJson: boolean): AttemptResult {
+export function classifyResponse(
+  response: TransportResponse,
+  url: string,
+  isJson: boolean,
+  isForGateway = false,
+): AttemptResult {
   const { status } = response;
-  if (status === 202) {
+  if (status === 202 && !isForGateway) {
     // Not `maybeDone`, which advises a retry: nodes do not know a gateway's idempotency keys.
     const hint =
       'If the endpoint is a gateway, it delivers the events. Sending them to a node logs them twice.';

@@ -28,6 +28,8 @@ export interface ApiRequest {
   readonly isWrite?: boolean;
   /** For a write without an idempotency key: retried only if it certainly had no effect. */
   readonly atMostOnce?: boolean;
+  /** True if status 202, which has no receipt, is a success. */
+  readonly isForGateway?: boolean;
   /** Overrides the caller's `stale` option. If false, the leader is preferred. */
   readonly stale?: boolean;
   /** Disables retries and returns the response regardless of its status. */
@@ -189,7 +191,7 @@ export function createCaller(options: CallerOptions): Caller {
       const response = await orAborted(sent, timeout.signal);
       return request.once === true
         ? { kind: 'success', response, json: isJson ? readJson(response) : undefined }
-        : classifyResponse(response, url, isJson);
+        : classifyResponse(response, url, isJson, request.isForGateway);
     } catch (error) {
       return classifyFailure(error, url, timeout.signal.aborted);
     } finally {

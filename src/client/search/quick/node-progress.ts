@@ -113,7 +113,11 @@ export class NodeProgress {
     const [scope, next] = [this.#scope, this.#next];
     const rules = scope?.owner ? describeRules(query, scope.owner.history) : [];
     const summary = scope
-      ? [this.#describeAnswer(scope), ...this.#describeUnsearched()].join('; ')
+      ? [
+          this.#describeAnswer(scope),
+          ...scope.checks.map(({ message }) => message),
+          ...this.#describeUnsearched(),
+        ].join('; ')
       : 'nothing was searched';
     const checks = scope
       ? [...scope.pinned.checks, ...strategyChecks('node', summary), ...scope.checks, ...this.#payloadChecks]

@@ -17,7 +17,6 @@ import {
   type ProvenPage,
   type StatsParameters,
 } from '../../../search/wire.ts';
-import { requireComplete } from '../../../verify/checks.ts';
 import { acceptSnapshot, checkPinned, deadline, postJson, type Session } from '../../session.ts';
 import { type Match, type QuickStatus, type Statistics, type StatsOptions } from '../api.ts';
 import { createOpener } from '../evaluate-pages.ts';
@@ -78,7 +77,6 @@ export class NodeRun implements Run {
   async #open(): Promise<NodeScope | undefined> {
     const scope = await openNodeScope(this.#session, this.#request);
     this.#progress.begin(scope);
-    requireComplete(this.#session, scope.checks);
     const { from, to } = this.#progress.versions;
     return scope.isScopeEmpty || from > to ? undefined : scope;
   }

@@ -5,19 +5,13 @@ import { linkIn } from '../../../protocol/header.ts';
 import { chainIdOf } from '../../../protocol/proofs/chain-query.ts';
 import { headerOf } from '../../../protocol/proofs/listed-entry.ts';
 import { type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
+import { UNCONFIRMED_KEY } from '../../../verify/checks.ts';
 import { NoTenantsError } from '../../query-pages.ts';
 import { isUnscoped, tenantRequired } from '../../read-scope.ts';
 import { type Session } from '../../session.ts';
 import { Heads, ruleChains } from '../heads.ts';
 import { checkEvent, ofAllTenants } from '../range-source.ts';
-import {
-  describeScope,
-  hasSuppliedKey,
-  resolveScope,
-  SECRET,
-  UNCONFIRMED_KEY,
-  withoutTenants,
-} from '../scope.ts';
+import { describeScope, hasSuppliedKey, resolveScope, SECRET, withoutTenants } from '../scope.ts';
 import { type Owner, type ProvenScope, type SearchRequest } from '../source.ts';
 
 export interface NodeScope extends ProvenScope {
@@ -64,7 +58,7 @@ async function proveScope(session: Session, request: SearchRequest): Promise<Nod
     pinned: heads.first.pinned,
     scope: spansTenants ? 'all tenants' : describeScope(scope),
     isScopeEmpty,
-    checks: isScopeEmpty && hasSuppliedKey(session, request, tenant) ? [UNCONFIRMED_KEY] : [],
+    checks: isScopeEmpty && hasSuppliedKey(session, request, tenant?.name) ? [UNCONFIRMED_KEY] : [],
     owner,
     ownersOf,
   };

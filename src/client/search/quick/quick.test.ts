@@ -195,7 +195,9 @@ describe('with tenants', () => {
     expect(await found(await token({ tenant: 'acme', label: 'x' }))).toEqual([5, 1]);
     await expect(found('k')).rejects.toMatchObject({ code: 'tenant-required' });
     const tenant = await client.tenantKey('without-events');
-    await expect(found('k', { tenant })).rejects.toMatchObject({ code: 'tenant-unproven' });
+    const empty = client.quickSearch('login', { tenant });
+    expect(await versionsOf(empty)).toEqual([]);
+    expect(empty.status.verdict.notChecked).toContain('tenant key');
   });
 
   it.each<[string, Proxy, string?]>([

@@ -1,12 +1,12 @@
 // Derives a tenant's retention policy from the proven chains of that tenant and the default tenant.
-import { type Client } from '../../src/client/client.ts';
-import { type TenantOption } from '../../src/client/session.ts';
-import { minimumAgeAt, retentionEvent } from '../../src/protocol/system-events/retention.ts';
-import { type LoggedPolicy } from '../../src/protocol/system-events/log-view.ts';
-import { readSettingHistory } from '../client/setting-history.ts';
+import { type LabelReader } from '../find.ts';
+import { type TenantOption } from '../session.ts';
+import { minimumAgeAt, retentionEvent } from '../../protocol/system-events/retention.ts';
+import { type LoggedPolicy } from '../../protocol/system-events/log-view.ts';
+import { readSettingHistory } from './setting-history.ts';
 
 /** `client` must have no tenant of its own. `history` lists every policy ever in effect. */
-export async function readPolicies(client: Client, tenant: TenantOption | undefined, now: number) {
+export async function readPolicies(client: LabelReader, tenant: TenantOption | undefined, now: number) {
   const { history, defaults, verdict } = await readSettingHistory(client, retentionEvent, tenant);
   const effective = history.reduce<LoggedPolicy | undefined>(
     (superseded, policy) => ({ ...policy, superseded }),

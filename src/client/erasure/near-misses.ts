@@ -1,17 +1,17 @@
 // Finds what an erasure leaves although it nearly matches. It may be the same person's data.
-import { type CheckResult } from '../../src/base/verdict.ts';
-import { tenantOrAll } from '../../src/client/read-scope.ts';
-import { type Match } from '../../src/client/search/api.ts';
-import { decodePayload, parseDocument, textsOf, valuesAtPath } from '../../src/search/document.ts';
-import { aliasOf } from '../../src/search/event.ts';
-import { ValueCounter, type ValueCounts } from '../../src/search/folds.ts';
-import { linesOf, valuesInLine } from '../../src/search/line.ts';
-import { type Note } from '../../src/search/notes/note.ts';
-import { mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../../src/search/parse.ts';
-import { longerIdentifiers, readingsOf } from '../../src/search/pattern.ts';
-import { formatQuery } from '../../src/search/print.ts';
-import { requireComplete } from '../../src/verify/checks.ts';
-import { INCOMPLETE_HINT, SAMPLES_MAX, VERSIONS_MAX, type Plan, type Selection } from './erase-query.ts';
+import { type CheckResult } from '../../base/verdict.ts';
+import { tenantOrAll } from '../read-scope.ts';
+import { type Match } from '../search/api.ts';
+import { decodePayload, parseDocument, textsOf, valuesAtPath } from '../../search/document.ts';
+import { aliasOf } from '../../search/event.ts';
+import { ValueCounter, type ValueCounts } from '../../search/folds.ts';
+import { linesOf, valuesInLine } from '../../search/line.ts';
+import { type Note } from '../../search/notes/note.ts';
+import { mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../../search/parse.ts';
+import { longerIdentifiers, readingsOf } from '../../search/pattern.ts';
+import { formatQuery } from '../../search/print.ts';
+import { requireComplete } from '../../verify/checks.ts';
+import { INCOMPLETE_HINT, SAMPLES_MAX, VERSIONS_MAX, type Plan, type Selection } from './plan.ts';
 import { isSelective, wordOf } from './selection.ts';
 
 const LISTED_MAX = 20;

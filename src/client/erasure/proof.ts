@@ -6,13 +6,13 @@ import { END_OF_MATCHES, formatMatches, splitMatches } from '../../verify/querie
 import { tenantOrAll } from '../read-scope.ts';
 import { proofLines, type SavedPart } from '../save.ts';
 import { type Session, type TenantOption } from '../session.ts';
-import { openSource } from './chain-source.ts';
-import { readRequest } from './request.ts';
+import { openSource } from '../search/chain-source.ts';
+import { readRequest } from '../search/request.ts';
 
 /** Covers all tenants if none is given. Throws unless the proof has the `required` versions. */
 export async function* erasureProof(
   session: Session,
-  tenant: TenantOption | undefined,
+  tenant: TenantOption | null | undefined,
   reason: string,
   required: readonly number[],
 ): AsyncGenerator<string, void> {

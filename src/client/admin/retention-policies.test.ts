@@ -1,5 +1,5 @@
-import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
-import { administrators, clientOf, postAs, withApi } from '../../testutils/fixtures/api-client.ts';
+import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
+import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { readPolicies } from './retention-policies.ts';
 
 describe.each([false, true])('with a tenant secret: %s', (hasSecret) => {

@@ -1,0 +1,66 @@
+// Confirms an administrative change from the verified log. The response is unsigned, so a proxy
+// could drop or alter the request and report success.
+import { type CheckResult } from '../../base/verdict.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
+import { originHeader } from '../../protocol/origin-header.ts';
+import { type Salted } from '../../protocol/system-events/codec.ts';
+import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
+import { type LabelReader } from '../find.ts';
+import { type TenantOption } from '../session.ts';
+import { type ApiRequest } from '../transport/request-retry.ts';
+
+/** The log puts the nonce into the event's salt. A node of another origin rejects the request. */
+export function markChange(request: ApiRequest, nonce: string, origin: string | undefined): ApiRequest {
+  return {
+    ...request,
+    path: `${request.path}?nonce=${nonce}`,
+    headers: { ...request.headers, ...(origin === undefined ? {} : originHeader(origin)) },
+  };
+}
+
+interface ReportedChange<Value> {
+  readonly type: SystemEvent<Salted<Value>>;
+  /** The tenant whose chain has the event. */
+  readonly tenant: TenantOption | undefined;
+  /** Where the node claims to have logged it. */
+  readonly version: number;
+  /** The random text that was passed to `markChange`. */
+  readonly nonce: string;
+  /** Whether the logged value is what was requested and reported. */
+  readonly matches: (logged: Value) => boolean | Promise<boolean>;
+}
+
+/** Always returns a check named `change`. Throws if the log cannot be read. */
+export async function confirmChange<Value>(
+  client: LabelReader,
+  { type, tenant, version, nonce, matches }: ReportedChange<Value>,
+): Promise<readonly CheckResult[]> {
+  const found = client.findByLabel(`qed:${type.name}`, {
+    tenant: tenant ?? client.tenant ?? null,
+    from: version,
+  });
+  let logged: Value | undefined;
+  const attempts = new Map<number, Value>();
+  for await (const one of found) {
+    const value = one.event && type.decode(one.event);
+    if (one.version === version) logged = value;
+    if (value && encodeHex(value.salt).startsWith(nonce)) attempts.set(one.version, value);
+  }
+  if (logged === undefined || !(await matches(logged)))
+    return [unconfirmed(`the log does not have this change at version ${version}`)];
+  // An identical earlier change may have been reverted since.
+  if (!attempts.delete(version))
+    return [unconfirmed(`event ${version} precedes this request, or the request was altered`)];
+  // A proxy can repeat the request. Each attempt of a key rotation has its own secret.
+  for (const [later, value] of attempts)
+    if (!(await matches(value)))
+      return [unconfirmed(`event ${later}, another attempt of this request, replaces event ${version}`)];
+  const message = `event ${version} records this change`;
+  return [...found.verdict.checks, { name: 'change', status: 'verified', message }];
+}
+
+export const unconfirmed = (message: string): CheckResult => ({
+  name: 'change',
+  status: 'incomplete',
+  message,
+});

@@ -1,0 +1,86 @@
+// Queues standard audit events at a gateway, which delivers them and verifies their receipts.
+import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
+import { fieldsOf } from '../../base/json.ts';
+import { rejectUnknownOptions, SCOPE, type OptionNames } from '../../base/options.ts';
+import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { formatPayload } from '../../protocol/proofs/listed-entry.ts';
+import { auditPayload, type AuditEvent } from '../audit-event.ts';
+import { INTERACTIVE_DEADLINE_MS, openSession, type ClientOptions } from '../client.ts';
+import { bytesOf, deadline, IDEMPOTENCY_KEY_BYTES, post, tenantName, type Session } from '../session.ts';
+
+export interface GatewayClientOptions extends Pick<
+  ClientOptions,
+  'tenant' | 'deadlineMs' | 'fetch' | 'transport'
+> {
+  /** The URL of one gateway. Another one would not recognise a retry. */
+  readonly endpoint: string;
+  /** The API key that the gateway was started with. */
+  readonly apiKey?: string | undefined;
+}
+
+/** A gateway's word that the event is on its disk. It is no receipt, and proves nothing. */
+export interface Queued {
+  readonly queued: true;
+  /** The number that identifies the gateway. Null until it has one. */
+  readonly range: number | null;
+  /** The event's position in the gateway's spool, not in the log. */
+  readonly offset: number;
+}
+
+export interface GatewayClient {
+  /** Adds the time and a salt, and queues the event once. Each call queues a new event. */
+  readonly record: (event: AuditEvent) => Promise<Queued>;
+}
+
+export const GATEWAY_CLIENT_OPTIONS: OptionNames<GatewayClientOptions> = {
+  endpoint: true,
+  apiKey: true,
+  tenant: SCOPE,
+  deadlineMs: true,
+  fetch: true,
+  transport: true,
+};
+
+export function createGatewayClient(options: GatewayClientOptions): GatewayClient {
+  rejectUnknownOptions('createGatewayClient', options, GATEWAY_CLIENT_OPTIONS);
+  const { endpoint, deadlineMs = INTERACTIVE_DEADLINE_MS, ...others } = options;
+  const session = openSession({
+    ...others,
+    endpoints: [endpoint],
+    deadlineMs,
+    trust: 'none',
+    discover: false,
+  });
+  return {
+    async record(event, unsupported?: object) {
+      // A gateway cannot compare two salted events, so it cannot honour a caller's idempotency key.
+      rejectUnknownOptions('record at a gateway', unsupported, {});
+      const { range, offset } = fieldsOf(await send(session, event));
+      if (typeof offset === 'number' && (range === null || typeof range === 'number'))
+        return { queued: true, range, offset };
+      throw new QedError('outcome-unknown', `${endpoint} accepted the event, but is not a gateway`, {
+        hint: 'If it is a node, the event is logged. Use createClient for nodes, which verifies the receipt.',
+      });
+    },
+  };
+}
+
+async function send(session: Session, event: AuditEvent): Promise<unknown> {
+  const payload = formatPayload(bytesOf(auditPayload(event, session.now())));
+  if ('tenant' in event) rejectUnknownOptions('record', { tenant: event.tenant }, { tenant: SCOPE });
+  const { tenant = session.tenant } = event;
+  const body = encodeUtf8(JSON.stringify({ ...payload, tenant: tenantName(tenant) }));
+  const request = post('/events', 'application/json', body, session.random(IDEMPOTENCY_KEY_BYTES));
+  try {
+    return await session.caller.callJson(
+      { ...request, isSmall: true, isForGateway: true },
+      deadline(session),
+    );
+  } catch (cause) {
+    if (!hasCode(cause, 'outcome-unknown')) throw cause;
+    throw new QedError('outcome-unknown', reasonOf(cause), {
+      cause,
+      hint: 'The event may be queued. Once the gateway has delivered its spool, search for it before you record it again.',
+    });
+  }
+}

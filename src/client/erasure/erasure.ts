@@ -1,0 +1,156 @@
+// Erasure by query, for the SDK and `qed erase`: a preview, and then a run of exactly that preview.
+import { counted } from '../counted.ts';
+import { QedError } from '../../base/errors.ts';
+import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
+import { checkFromError } from '../../base/verdict.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
+import { NONCE_BYTES } from '../../protocol/system-events/codec.ts';
+import { erasureEvent } from '../../protocol/system-events/erasure.ts';
+import { requireComplete } from '../../verify/checks.ts';
+import { keysOf } from '../../verify/trust.ts';
+import { confirmChange, markChange } from '../admin/change.ts';
+import { findByLabel } from '../find.ts';
+import { latest } from '../proof-requests.ts';
+import { checkScope, requireScope, type WideScope } from '../read-scope.ts';
+import { search } from '../search/search.ts';
+import { selectTenant, tenantName, type Session } from '../session.ts';
+import { createTenantResolver } from '../tenants.ts';
+import type {
+  ErasureControl,
+  ErasureOptions,
+  ErasurePreview,
+  ErasurePreviewOptions,
+  ErasureResult,
+} from './api.ts';
+import { findNearMisses } from './near-misses.ts';
+import { planErasure, type Plan, type Selection } from './plan.ts';
+import { erasureProof } from './proof.ts';
+import { isSameErasure, requestArchiveStatus, requestErasure, senderOf, type Send } from './requests.ts';
+import { erasePlanned, type Eraser } from './run.ts';
+import { checkReason, readSelection } from './selection.ts';
+
+const RUN: OptionNames<ErasureOptions> = { reason: true, waitSeconds: true, signal: true, onProgress: true };
+const WAIT_SECONDS = 30;
+const WAIT_SECONDS_MAX = 600;
+
+/** What a preview and its run have in common. */
+interface Target extends Pick<Selection, 'tenant' | 'query'> {
+  readonly session: Session;
+  readonly send: Send;
+  /** The origin that the versions were read from. A recovery can assign them to other events. */
+  readonly origin: string;
+}
+
+export async function previewErasure(
+  session: Session,
+  text: string,
+  options: ErasurePreviewOptions = {},
+  send = senderOf(session),
+): Promise<ErasurePreview> {
+  const origin = await currentOrigin(session);
+  const tenant = await selectedTenant(session, options);
+  const query = readSelection(text.trim(), Boolean(tenant));
+  const target = { session: readingSession(session), send, origin, tenant, query };
+  const selection = selectionOf(target, options);
+  const plan = await planErasure(selection);
+  const nearMisses = await findNearMisses(selection, plan);
+  options.signal?.throwIfAborted();
+  const { matched: _, ...shown } = plan;
+  let hasRun = false;
+  return {
+    ...shown,
+    nearMisses,
+    async run(given) {
+      const settings = { ...rejectUnknownOptions('run', given, RUN) };
+      checkRunOptions(settings, query);
+      if (hasRun)
+        throw new QedError('bad-request', 'this erasure has already run', { hint: 'Take another preview.' });
+      hasRun = true;
+      return requireErased(session, await run(target, plan, settings));
+    },
+  };
+}
+
+async function currentOrigin(session: Session): Promise<string> {
+  const { trust, head } = session;
+  if (!trust || !head) throw new QedError('vkey-unknown', 'cannot erase by query without verification');
+  if (keysOf(trust).length > 1) await latest(session);
+  return (await head.key()).name;
+}
+
+async function selectedTenant(session: Session, scope: WideScope): Promise<Selection['tenant']> {
+  checkScope('previewErasure', scope);
+  await requireScope(session, 'previewErasure', scope, true);
+  const tenant = selectTenant(session, scope.tenant);
+  if (tenant === undefined) return scope.allTenants === true ? undefined : null;
+  // Only the client's own tenant has the tenant key of a bound credential.
+  return tenant === tenantName(session.tenant) ? session.tenant : tenant;
+}
+
+/** Shares the head, but can also read inherited policies. Each step judges its own verdicts. */
+function readingSession(session: Session): Session {
+  const resolveTenant = createTenantResolver(() => reading);
+  const reading: Session = { ...session, tenant: undefined, allowIncomplete: true, resolveTenant };
+  return reading;
+}
+
+function selectionOf({ session, tenant, query }: Target, { signal, onProgress }: ErasureControl): Selection {
+  const client: Selection['client'] = {
+    trust: session.trust,
+    tenant: undefined,
+    findByLabel: (labels, options) => findByLabel(session, labels, options),
+    search: (text, options) =>
+      search(session, text, {
+        ...options,
+        signal,
+        onProgress:
+          onProgress && (({ read, total }) => onProgress({ phase: 'searching', done: read, total })),
+      }),
+  };
+  return { client, tenant, query, signal, now: session.now() };
+}
+
+function checkRunOptions({ reason, waitSeconds = WAIT_SECONDS }: ErasureOptions, query: string): void {
+  checkReason(reason, query);
+  if (!Number.isFinite(waitSeconds) || waitSeconds < 0 || waitSeconds > WAIT_SECONDS_MAX)
+    throw new QedError('bad-request', `run: waitSeconds must be from 0 to ${WAIT_SECONDS_MAX}`);
+}
+
+async function run(target: Target, plan: Plan, options: ErasureOptions): Promise<ErasureResult> {
+  const { session, send, origin, tenant } = target;
+  const { reason, waitSeconds = WAIT_SECONDS, onProgress } = options;
+  const selection = selectionOf(target, options);
+  const eraser: Eraser = {
+    reason,
+    async submit(name, ranges, isLast, since) {
+      const nonce = encodeHex(session.random(NONCE_BYTES));
+      const body = { ranges, reason, tenant: name, wait: isLast ? waitSeconds : 0, since };
+      const response = await requestErasure((request) => send(markChange(request, nonce, origin)), body);
+      const checks = await confirmChange(selection.client, {
+        type: erasureEvent,
+        tenant: tenant ?? name,
+        version: response.version,
+        nonce,
+        matches: (logged) => isSameErasure(logged, body),
+      }).catch((error: unknown) => [checkFromError('change', error)]);
+      return { ...response, checks };
+    },
+    awaitArchive: (since, version) => requestArchiveStatus(send, since, version, waitSeconds),
+    onErased: (done) => onProgress?.({ phase: 'erasing', done, total: plan.erasable }),
+  };
+  const result = await erasePlanned(selection, plan, eraser);
+  return {
+    ...result,
+    verified: result.verdict.status === 'verified',
+    save: () => erasureProof(session, tenant, reason, result.erasures),
+  };
+}
+
+/** With `allowIncomplete`, even a failed check is returned: the caller must learn what is gone. */
+function requireErased(session: Session, result: ErasureResult): ErasureResult {
+  const { checks } = result.verdict;
+  const failed = checks.filter(({ status }) => status === 'failed');
+  const hint = `Erased ${counted(result.erased, 'payload')}. Remove the cause, then preview and run the erasure again.`;
+  requireComplete(session, failed.length > 0 ? failed : checks, hint);
+  return result;
+}

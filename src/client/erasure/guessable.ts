@@ -1,0 +1,13 @@
+// An erasure leaves the digest of each event. In the default tenant, that is a plain hash of the
+// payload, so anyone can test guesses against it, unless the payload had a random salt.
+import { fieldOf } from '../../base/json.ts';
+import { decodeJson } from '../../crypto/encoding.ts';
+
+/** The shortest text that can hold 128 random bits, in Base64. */
+const SALT_CHARS_MIN = 22;
+
+/** False for a payload that cannot be read. */
+export function hasSalt(payload: Uint8Array | undefined): boolean {
+  const salt = payload && fieldOf(decodeJson(payload), 'salt');
+  return typeof salt === 'string' && salt.length >= SALT_CHARS_MIN;
+}
