@@ -16,10 +16,12 @@ const write = (name, text) => {
   writeFileSync(path, text);
 };
 
-/** Writes the declarations of the entry point and its transitive imports into types/. */
+/** Writes the declarations of the entry points and their transitive imports into types/. */
 function writeTypes() {
   // The loop also visits paths that are added during iteration.
-  const paths = new Set([join(COMPILED, 'client/index.d.ts')]);
+  const paths = new Set(
+    ['client/index.d.ts', 'client/viewer/mount.d.ts'].map((path) => join(COMPILED, path)),
+  );
   for (const path of paths) {
     const text = readFileSync(path, 'utf8').replace(
       /(?<=\b(?:from |import\()['"])(\.[^'"]+)\.ts(?=['"])/g,
@@ -50,6 +52,8 @@ const bundles = await Promise.all([
   build({ ...forNode, outfile: join(PACKAGE, 'node.js') }),
   build({ ...forNode, format: 'cjs', outfile: join(PACKAGE, 'node.cjs') }),
 ]);
+// For pages that mount the viewer, and need no client.
+await build({ ...options, entryPoints: ['src/client/viewer/mount.ts'], outfile: join(PACKAGE, 'viewer.js') });
 const licenses = bundledLicenses(Object.assign({}, ...bundles.map(({ metafile }) => metafile.inputs)));
 
 const { version, license } = JSON.parse(read('package.json'));
@@ -70,6 +74,7 @@ const manifest = {
       node: { 'module-sync': './node.js', require: './node.cjs', default: './node.js' },
       default: './index.js',
     },
+    './viewer': { types: './types/client/viewer/mount.d.ts', default: './viewer.js' },
     './browser': { types: './index.d.ts', default: './index.js' },
   },
   types: './index.d.ts',

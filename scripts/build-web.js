@@ -37,6 +37,8 @@ const { metafile } = await build({
   ],
   metafile: true,
 });
+// Not minified, because applications copy and review it.
+await build({ ...shared, entryPoints: [{ in: 'src/client/viewer/mount.ts', out: 'viewer' }], minify: false });
 const lab = await build({
   ...shared,
   outdir: join(OUT, 'lab'),

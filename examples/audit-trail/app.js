@@ -1,36 +1,102 @@
-// A document service that records what its users do, and shows each organisation its audit log.
+// A document service that records what its users do, and shows each customer their audit trail.
 import { readFile } from 'node:fs/promises';
 import Fastify from 'fastify';
-import { createClient } from 'qed-client';
+import { createClient, QedError } from 'qed-client';
+import { customers } from './customers.js';
 
-const { PORT = '3000', QED_ENDPOINT = 'http://127.0.0.1:8800', QED_VKEY, QED_API_KEY } = process.env;
-const log = createClient({ endpoints: [QED_ENDPOINT], trust: QED_VKEY, apiKey: QED_API_KEY });
-const page = await readFile(new URL('index.html', import.meta.url));
+const { PORT = '3000', QED_ENDPOINT = 'http://127.0.0.1:8800', QED_TRUST, QED_API_KEY } = process.env;
 
-// A real application takes these from the authenticated session, never from request parameters.
-const organisation = { id: 'org_17', name: 'Acme' };
-const user = { id: 'usr_81', name: 'Alice Ng', email: 'alice@acme.example' };
+// Each customer is a tenant of the log. They share an API key, unless one has its own.
+for (const [tenant, customer] of customers) {
+  const apiKey = process.env[`QED_API_KEY_${tenant.toUpperCase()}`] ?? QED_API_KEY;
+  customer.log = createClient({
+    endpoints: [QED_ENDPOINT],
+    trust: QED_TRUST,
+    apiKey,
+    tenant,
+    deadlineMs: 4_000,
+  });
+}
+
+function find(table, id) {
+  if (!table.has(id)) throw Object.assign(new Error(`${id} does not exist.`), { statusCode: 404 });
+  return table.get(id);
+}
+
+// A real application takes the customer and the user from the session, never from the request.
+const customerOf = (request) => find(customers, request.params.customer);
+const rowsOf = (table) => [...table].map(([id, name]) => ({ id, name }));
 
 const app = Fastify();
-app.get('/', (_request, reply) => reply.type('text/html').send(page));
 
-app.post('/share', async (request) => {
-  // If the event cannot be recorded, this throws and the request fails.
-  await log.record({
-    tenant: organisation.id,
-    action: 'document.shared',
-    actor: user,
-    targets: [{ type: 'document', id: 'doc_3', name: 'Q3 forecast' }],
-    context: { ip: request.ip },
-  });
-  return { message: 'Shared.' };
+app.setErrorHandler((error, _request, reply) => {
+  if (!(error instanceof QedError) || error.kind !== 'unavailable') return reply.send(error);
+  return reply.code(503).send({ message: 'The audit log is unavailable. Try again later.' });
 });
 
-// The token reads all events of the organisation, so restrict this route to its administrators.
-app.post('/viewer', async () => {
-  const { token, link } = await log.createViewerToken({ tenant: organisation.id });
-  const appearance = new URLSearchParams({ title: `${organisation.name} activity`, accent: '#5b3df5' });
-  return { token, link: `${link}&${appearance}` };
+for (const [path, file, type] of [
+  ['/', './index.html', 'text/html'],
+  ['/page.js', './page.js', 'text/javascript'],
+  ['/qed-viewer.js', 'qed-client/viewer', 'text/javascript'],
+]) {
+  const content = await readFile(new URL(import.meta.resolve(file)));
+  app.get(path, (_request, reply) => reply.type(type).send(content));
+}
+
+app.get('/api/:customer/overview', (request) => {
+  const { name, accent, admin, users, documents } = customerOf(request);
+  return { name, accent, admin, users: rowsOf(users), documents: rowsOf(documents) };
+});
+
+app.post('/api/:customer/documents/:id/share', async (request) => {
+  const { log, users, documents } = customerOf(request);
+  const [{ id }, { user }] = [request.params, request.query];
+  const message = `${find(users, user)} shared ${find(documents, id)}.`;
+  // If the event cannot be recorded, this throws and the request fails.
+  await log.record({ action: 'document.shared', actor: { id: user }, targets: [{ type: 'document', id }] });
+  return { message };
+});
+
+app.get('/api/:customer/documents/:id/history', async (request) => {
+  const { log, users, documents } = customerOf(request);
+  const { id } = request.params;
+  // Only a known identifier becomes part of the query.
+  const name = find(documents, id);
+  const events = [];
+  // The loop throws if the log alters or omits an event.
+  for await (const { text, eventTime, payload } of log.search(`targets.id=${id}`, { limit: 20 })) {
+    // An erased or expired event has no text.
+    const { actor, action } = JSON.parse(text ?? '{}');
+    const who = actor ? (users.get(actor.id) ?? `Deleted user ${actor.id}`) : `(${payload})`;
+    events.push({ time: eventTime, who, action });
+  }
+  return { name, events };
+});
+
+// Nothing is erased from the log: the user's actions remain, under an identifier without a name.
+app.delete('/api/:customer/users/:id', async (request) => {
+  const { log, users, admin } = customerOf(request);
+  const { id } = request.params;
+  find(users, id);
+  await log.record({ action: 'user.deleted', actor: { id: admin }, targets: [{ type: 'user', id }] });
+  users.delete(id);
+  return { message: 'The user is deleted. Their actions remain.' };
+});
+
+// The viewer's three routes. Restrict them to the customer's administrators.
+app.post('/api/:customer/audit/link', async (request) => {
+  const { link } = await customerOf(request).log.createViewerToken();
+  return { link };
+});
+
+app.post('/api/:customer/audit/names', (request) => {
+  const { users, documents } = customerOf(request);
+  return Object.fromEntries(request.body.ids.map((id) => [id, users.get(id) ?? documents.get(id)]));
+});
+
+app.post('/api/:customer/audit/people', (request) => {
+  const text = request.body.text.toLowerCase();
+  return rowsOf(customerOf(request).users).filter(({ name }) => name.toLowerCase().includes(text));
 });
 
 console.log(`listening at ${await app.listen({ host: '127.0.0.1', port: Number(PORT) })}`);

@@ -29,6 +29,8 @@ export const FILES: readonly FileName[] = [
   ['/console.js', 'console.js', 'text/javascript; charset=utf-8'],
   ['/console.css', 'console.css', 'text/css; charset=utf-8'],
   ['/console.svg', 'console.svg', 'image/svg+xml'],
+  // For applications to copy. Importing it from here would run a node's code in their origin.
+  ['/viewer.js', 'viewer.js', 'text/plain; charset=utf-8'],
   [DOCS, 'docs.html', 'text/html; charset=utf-8'],
   ['/docs.js', 'docs.js', 'text/javascript; charset=utf-8'],
   ['/swagger-ui-bundle.js', 'swagger-ui-bundle.js', 'text/javascript; charset=utf-8'],

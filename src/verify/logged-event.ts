@@ -1,5 +1,6 @@
 // Events as the SDK returns them, and the payload counts of a verdict.
 import { decodeUtf8, encodeBase64, encodeHex } from '../crypto/encoding.ts';
+import { labelLinksOf } from '../protocol/header.ts';
 import {
   labelsOf,
   lacksLabels,
@@ -30,6 +31,8 @@ export interface LoggedEvent {
    * Names are removed with the payload, and may be omitted for a large one.
    */
   readonly labels: readonly string[] | undefined;
+  /** What remains of the labels of an erased or expired event. Undefined for other events. */
+  readonly labelDigests?: readonly Uint8Array[] | undefined;
   /** How many of the labels the writer gave; the rest are derived. Undefined without a header. */
   readonly givenLabelCount: number | undefined;
   /** Undefined for the default tenant, and without a payload unless a search names the tenant. */
@@ -60,6 +63,10 @@ export function asLogged(event: VerifiedEvent, isTrusted: boolean): LoggedEvent 
       reason: erasure.reason,
     },
     labels: labelsOf(event),
+    labelDigests:
+      header && (status === 'erased' || status === 'expired')
+        ? labelLinksOf(header).map(({ labelDigest }) => labelDigest.slice())
+        : undefined,
     tenant: event.tenant?.name,
     givenLabelCount: header?.given.length,
     writer: header?.writer,

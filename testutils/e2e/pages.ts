@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { gzipSync } from 'node:zlib';
-import { type Page } from 'playwright-core';
+import { type Frame, type Page } from 'playwright-core';
 import { readConsole, type ConsolePages } from '../../src/server/console-routes.ts';
 import { findBrowser } from './browser.ts';
 
@@ -42,15 +42,16 @@ export function collectPageErrors(page: Page, url: string, errors: string[] = []
 export async function findA11yViolations(
   page: Page,
   schemes: readonly ('light' | 'dark')[] = ['light', 'dark'],
+  frame: Frame = page.mainFrame(),
 ): Promise<string[]> {
   const found: string[] = [];
-  if (await page.evaluate('!globalThis.axe')) await page.evaluate(AXE);
+  if (await frame.evaluate('!globalThis.axe')) await frame.evaluate(AXE);
   for (const colorScheme of schemes) {
     await page.emulateMedia({ colorScheme });
     // Only colors differ between the schemes.
     const rules = colorScheme === schemes[0] ? {} : { runOnly: ['color-contrast', 'link-in-text-block'] };
     const options = JSON.stringify({ resultTypes: ['violations'], ...rules });
-    const here = await page.evaluate<string[]>(
+    const here = await frame.evaluate<string[]>(
       `axe.run(${options}).then(({ violations }) => violations.map(({ id, impact, nodes }) => [impact, id, nodes[0].html].join(' ')))`,
     );
     found.push(...here.map((one) => `${colorScheme}: ${one}`));

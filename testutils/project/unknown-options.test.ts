@@ -1,5 +1,6 @@
 // Every public entry point must reject an option that it would otherwise ignore.
 import * as qed from '../../src/client/index-node.ts';
+import { mountViewer } from '../../src/client/viewer/mount.ts';
 import { createGateway, openLog } from '../../src/index.ts';
 import { logTransport } from '../fakes/log-transport.ts';
 
@@ -37,6 +38,7 @@ it.each<[string, () => unknown]>([
   ['quickSearch', () => client.quickSearch('', extra)],
   ['event', () => client.event(0, extra)],
   ['createViewerToken', () => client.createViewerToken(extra)],
+  ['mountViewer', () => mountViewer(untyped({}), { link: () => '', ...extra })],
   ['suggestLabels', () => client.suggestLabels('a', extra)],
   ['previewErasure', () => client.previewErasure('a', extra)],
   ['createGatewayClient', () => qed.createGatewayClient({ endpoint: endpoints[0]!, ...extra })],

@@ -14,6 +14,14 @@ it('accepts only a token with the same tenant, tenant key and label', () => {
   for (const token of [...others, later.slice(0, -1), 'an-api-key', 7]) expect(offer(token)).toBeUndefined();
 });
 
+it('accepts a bare token of the same scope, and keeps the tenant key of the link', () => {
+  const offer = (claims: object) =>
+    renewedToken(tokenOf({}), { type: 'qed:token', token: tokenOf(claims).split('~')[0] });
+  expect(offer({ exp: 1_800 })).toBe(tokenOf({ exp: 1_800 }));
+  for (const claims of [{ tenant: 'globex' }, { tenant: undefined }, { tenantId: '00' }, { label: 'a' }])
+    expect(offer(claims)).toBeUndefined();
+});
+
 it('renews shortly before the expiry, and never in a tight loop', () => {
   expect(renewalDelay(tokenOf({}), 0)).toBe(870_000);
   expect(renewalDelay(tokenOf({}), 1e9)).toBe(5_000);

@@ -1,9 +1,8 @@
 // Keeps the token of an embedded viewer valid. The client keeps its verified state, because the
 // token is replaced below it, in the transport.
 import { fieldsOf } from '../../base/json.ts';
-import { parseBoundCredential, tokenClaims } from '../../client/bound-credential.ts';
+import { formatBoundCredential, parseBoundCredential, tokenClaims } from '../../client/bound-credential.ts';
 import { type Transport } from '../../client/transport/transport.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
 
 const RENEW_BEFORE_MS = 30_000;
 /** Bounds the request rate if the parent replies with expired tokens, or the clock is wrong. */
@@ -11,23 +10,23 @@ const RENEW_DELAY_MIN_MS = 5_000;
 const RENEW_DELAY_MAX_MS = 3_600_000;
 
 /** Equal for tokens that give access to the same events. Undefined for anything but a token. */
-function scopeOf(token: string): string | undefined {
-  try {
-    const { secret, tenant } = parseBoundCredential(token);
-    const claims = tokenClaims(secret);
-    if (typeof claims['exp'] !== 'number') return undefined;
-    return JSON.stringify([claims['tenant'], claims['label'], tenant?.name, tenant && encodeHex(tenant.key)]);
-  } catch {
-    return undefined;
-  }
+function scopeOf(secret: string): string | undefined {
+  const { exp, tenant, tenantId, label } = tokenClaims(secret);
+  return typeof exp === 'number' ? JSON.stringify([tenant, tenantId, label]) : undefined;
 }
 
-/** The token in a `qed:token` message, if it has the scope of the current one. */
+/**
+ * The token in a `qed:token` message, if it has the scope of the current one. It may lack the
+ * tenant suffix, as `POST /tokens` returns it: the viewer keeps the tenant key of its link.
+ */
 export function renewedToken(current: string, message: unknown): string | undefined {
   const { type, token } = fieldsOf(message);
   if (type !== 'qed:token' || typeof token !== 'string') return undefined;
-  const scope = scopeOf(token);
-  return scope !== undefined && scope === scopeOf(current) ? token : undefined;
+  const { secret, tenant } = parseBoundCredential(current);
+  const [bare = ''] = token.split('~', 1);
+  const [scope, bound] = [scopeOf(bare), formatBoundCredential(bare, tenant)];
+  if (scope === undefined || scope !== scopeOf(secret)) return undefined;
+  return token === bare || token === bound ? bound : undefined;
 }
 
 export function renewalDelay(token: string, now: number): number {

@@ -2,17 +2,20 @@
 // unless the user has entered a key or trust file. It never uses the operator's API key.
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
+import { parseBoundCredential } from '../../client/bound-credential.ts';
 import { fetchTransport } from '../../client/transport/transport.ts';
 import { parseViewerLink, type ViewerLink } from '../../client/viewer-token.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
 import { Explorer } from '../explorer/explorer.tsx';
+import { Names } from '../explorer/names/names.ts';
 import { formatView, parseView, type View } from '../explorer/query.ts';
 import { parseAppearance, type Appearance } from './appearance.ts';
 import { FindingNotes } from './components.tsx';
 import { parseRoute, useCounter } from './hooks.tsx';
+import { openHostChannel, type HostChannel } from './host-channel.tsx';
 import { renewalDelay, renewedToken, withToken } from './token-renewal.ts';
 import { enteredKey } from './trust.ts';
-import { type Findings, fetchInfo, openClients, storage } from './connect.tsx';
+import { type Findings, openClients, storage } from './connect.tsx';
 
 /** How long a rejected request waits for a token from the parent page. */
 const RENEWAL_TIMEOUT_MS = 3_000;
@@ -28,43 +31,31 @@ export function takeViewerLink(): StyledLink | undefined {
   return link && { ...link, ...parseAppearance(state) };
 }
 
-/** Requests tokens from the parent page, if the node lists its origin. */
-function createRenewal(first: string) {
+/** Requests tokens from the parent page, if there is one. */
+function createRenewal(first: string, host: HostChannel | undefined) {
   let token = first;
   let pending: { readonly done: Promise<void>; readonly stop: AbortController } | undefined;
-  let origins: Promise<readonly string[]> | undefined;
-  const isEmbedded = parent !== window;
-  const allowedOrigins = () =>
-    (origins ??= fetchInfo().then(
-      ({ embedOrigins }) => embedOrigins,
-      () => {
-        origins = undefined;
-        return [];
-      },
-    ));
 
   async function request(signal: AbortSignal): Promise<void> {
-    // The browser delivers only the message whose target is the parent's origin.
-    for (const origin of await allowedOrigins()) parent.postMessage({ type: 'qed:token-request' }, origin);
+    await host?.send({ type: 'qed:token-request' });
     await sleep(RENEWAL_TIMEOUT_MS, signal);
     pending = undefined;
   }
   function renew(): Promise<void> {
-    if (!isEmbedded) return Promise.resolve();
+    if (!host) return Promise.resolve();
     const stop = new AbortController();
     return (pending ??= { stop, done: request(stop.signal) }).done;
   }
   async function listen(signal: AbortSignal, onToken: () => void): Promise<void> {
-    async function receive({ source, origin, data }: MessageEvent<unknown>): Promise<void> {
-      if (source !== parent || !(await allowedOrigins()).includes(origin)) return;
-      const next = renewedToken(token, data);
+    function receive(message: unknown): void {
+      const next = renewedToken(token, message);
       if (next === undefined || next === token) return;
       token = next;
       pending?.stop.abort();
       onToken();
     }
-    if (!isEmbedded) return;
-    addEventListener('message', (message) => void receive(message), { signal });
+    if (!host) return;
+    host.listen(receive, signal);
     for (;;) {
       await sleep(renewalDelay(token, Date.now()), signal);
       if (signal.aborted) return;
@@ -79,7 +70,9 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
   const [attempt, restart] = useCounter();
   const [tokens, onToken] = useCounter();
   const [view, setView] = useState(() => parseView(parseRoute(location.hash || '#/?zone=local').query));
-  const { transport, listen } = useMemo(() => createRenewal(link.token), []);
+  const [, redraw] = useCounter();
+  const host = useMemo(openHostChannel, []);
+  const { transport, listen } = useMemo(() => createRenewal(link.token, host), []);
   const entered = useMemo(() => enteredKey(storage), []);
   const log = useMemo(() => {
     // The key of a link must not replace the console's head.
@@ -90,6 +83,11 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
     } catch {
       return undefined;
     }
+  }, []);
+  const names = useMemo(() => {
+    if (!log || !host) return undefined;
+    const { tenant } = parseBoundCredential(link.token);
+    return new Names({ ask: host.ask, tenant, onChange: redraw, sleep });
   }, []);
   useLayoutEffect(() => {
     document.title = link.title;
@@ -120,6 +118,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
         <Explorer
           key={attempt}
           log={log}
+          names={names}
           findings={findings}
           view={{ ...view, query: { ...view.query, tenant: log.client.tenant ?? null, viewerScope } }}
           onNavigate={navigate}

@@ -7,6 +7,7 @@ import { type ClientVerdict } from '../../verify/checks.ts';
 import { type Highlighter } from './fields/message.ts';
 import { type QuickStats } from '../../client/search/api.ts';
 import { type StatsRequest } from './quick.ts';
+import { type Names } from './names/names.ts';
 import { type RunJob } from './worker/jobs.ts';
 
 export interface ExplorerState extends View {
@@ -15,6 +16,8 @@ export interface ExplorerState extends View {
   readonly runJob: RunJob;
   /** Requests unverified statistics. Undefined unless the node has answered the query. */
   readonly askNode: ((request: StatsRequest, signal: AbortSignal) => Promise<QuickStats>) | undefined;
+  /** Unproven names for display. Undefined except in an embedded viewer. */
+  readonly names: Names | undefined;
   readonly columns: readonly string[];
   readonly highlight: Highlighter;
   /** False if the user cannot change the text of the query. */

@@ -7,6 +7,7 @@ import { useCounter, useHead, type LogHeadState } from '../console/hooks.tsx';
 import { useFields } from './fields/use-fields.tsx';
 import { ExportMenu } from './export/export-menu.tsx';
 import { TenantMenu, TimeMenu } from './menus.tsx';
+import { NamesNote, SearchByName } from './names/named.tsx';
 import { type View } from './query.ts';
 import { InvalidQuery, SearchBar } from './search-bar.tsx';
 import { notesOfResults, summarize } from './summary.ts';
@@ -25,6 +26,7 @@ const EMPTY = new QedError('log-empty', 'the node reports that the log is empty'
 interface ExplorerProps {
   readonly log: Pick<LogConnection, 'client' | 'runJob'> & { readonly info?: Info };
   readonly findings: Findings;
+  readonly names?: ExplorerState['names'];
   readonly view: View;
   readonly onNavigate: (view: View) => void;
   /** Starts the polling of the head again after an error. */
@@ -52,6 +54,10 @@ function useErrors({ evidence }: Findings, searchError: QedError | undefined, he
   return { failure, error, setFailure };
 }
 
+function statsReader({ runJob }: ExplorerProps['log']): ExplorerState['askNode'] {
+  return (request, signal) => runJob('readStats', request, { signal });
+}
+
 export function Explorer(props: ExplorerProps) {
   const { log, view, onNavigate, canSwitchTenant, fixedFilter } = props;
   const head = useHead(log.client, log.info?.version === null);
@@ -67,9 +73,7 @@ export function Explorer(props: ExplorerProps) {
   const summary = summarize(query, run.results, error, view.utc, Date.now());
   // After a failure, no earlier response is displayed either.
   const results = summary.status === 'failed' || needsKey(error) ? undefined : run.results;
-  const askNode: ExplorerState['askNode'] = run.hasNodeAnswer
-    ? (request, signal) => log.runJob('readStats', request, { signal })
-    : undefined;
+  const askNode = run.hasNodeAnswer ? statsReader(log) : undefined;
   const fields = useFields(query, results, run.scan.kind === 'quick' ? undefined : askNode, attempt);
 
   const state: ExplorerState = {
@@ -82,6 +86,7 @@ export function Explorer(props: ExplorerProps) {
       return result as never;
     },
     askNode,
+    names: props.names,
     query,
     columns: view.columns ?? run.columns ?? [],
     highlight,
@@ -93,6 +98,7 @@ export function Explorer(props: ExplorerProps) {
 
   function refresh(): void {
     if (head.error) props.onRestart();
+    props.names?.forget();
     setFailure(undefined);
     retry();
   }
@@ -121,6 +127,7 @@ export function Explorer(props: ExplorerProps) {
             error={error}
           >
             {head.newest && props.renderBasis(head.newest)}
+            <NamesNote />
           </VerdictLine>
           <div class="actions">
             <Toggle name="Live" isOn={isLive} onChange={setLive} />
@@ -132,6 +139,7 @@ export function Explorer(props: ExplorerProps) {
           </div>
         </div>
       )}
+      {results && <SearchByName />}
       <ResultsArea
         results={results}
         unfinished={run.scan.state === 'done' || error || problem ? undefined : run}

@@ -1,8 +1,10 @@
 // The search bar. It completes the last word with unverified suggestions, and explains the syntax.
+import { type ComponentChildren, type RefObject } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { omitUndefined } from '../../base/options.ts';
 import { type FieldSummary } from './columns.ts';
 import { revealControls } from './detail/payload-tokens.ts';
+import { Named, useSuggestions } from './names/named.tsx';
 import { completions, lastWord } from './query-text.ts';
 import { type QueryError } from '../../search/parse.ts';
 import { sentence } from '../console/format.ts';
@@ -27,19 +29,19 @@ interface SearchBarProps {
   readonly onRefresh: () => void;
 }
 
-export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
-  const { client, query, search } = useExplorer();
-  const { text, tenant } = query;
-  const input = useRef<HTMLInputElement>(null);
-  const [typed, setTyped] = useState(text);
-  const [isOpen, setOpen] = useState(false);
-  const [active, setActive] = useState<string>();
-  useLayoutEffect(() => setTyped(text), [text]);
-  useLayoutEffect(
-    () => problem && input.current?.setSelectionRange(problem.position, problem.position),
-    [problem],
-  );
-  const word = isOpen ? lastWord(typed) : '';
+interface Choice {
+  readonly label: ComponentChildren;
+  /** The whole text of the search box after this choice. */
+  readonly query: string;
+}
+
+/** People and actions that the host page knows by this name, then completions of the last word. */
+function useChoices(typed: string, fields: readonly FieldSummary[]): readonly Choice[] {
+  const {
+    client,
+    query: { tenant },
+  } = useExplorer();
+  const word = lastWord(typed);
   // The search works without suggestions, so their errors are not reported.
   const { latest: labels = [] } = useQuery(suggest, [word, tenant]);
   async function suggest(signal: AbortSignal) {
@@ -48,9 +50,18 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
       ? []
       : client.suggestLabels(word, omitUndefined({ tenant: tenant ?? undefined }));
   }
-  const choices = completions(word, fields, labels);
-  const index = choices.indexOf(active ?? '');
+  const named = useSuggestions(typed).map(({ id, caption, query }) => ({
+    label: <Named caption={caption}>{revealControls(id)}</Named>,
+    query,
+  }));
+  const completed = completions(word, fields, labels).map((term) => ({
+    label: <bdi>{revealControls(term)}</bdi>,
+    query: typed.slice(0, -word.length) + term,
+  }));
+  return [...named, ...completed.filter(({ query }) => !named.some((one) => one.query === query))];
+}
 
+function useFocusOnSlash(input: RefObject<HTMLInputElement | null>): void {
   useEffect(() => {
     function focusOnSlash(key: KeyboardEvent): void {
       if (key.key !== '/' || (key.target as Element).matches('input, textarea')) return;
@@ -60,6 +71,23 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
     addEventListener('keydown', focusOnSlash);
     return () => removeEventListener('keydown', focusOnSlash);
   }, []);
+}
+
+export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
+  const { query, search } = useExplorer();
+  const { text } = query;
+  const input = useRef<HTMLInputElement>(null);
+  const [typed, setTyped] = useState(text);
+  const [isOpen, setOpen] = useState(false);
+  const [active, setActive] = useState<string>();
+  useLayoutEffect(() => setTyped(text), [text]);
+  useLayoutEffect(
+    () => problem && input.current?.setSelectionRange(problem.position, problem.position),
+    [problem],
+  );
+  const choices = useChoices(isOpen ? typed : '', fields);
+  const index = choices.findIndex((choice) => choice.query === active);
+  useFocusOnSlash(input);
 
   function edit(next: string): void {
     setTyped(next);
@@ -71,10 +99,9 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
     if (next.trim() === text) onRefresh();
     else search({ text: next.trim() });
   }
-  function choose(choice: string): void {
-    const next = typed.slice(0, -word.length) + choice;
+  function choose({ query: next }: Choice): void {
     edit(next);
-    if (!choice.endsWith(':')) submit(next);
+    if (!next.endsWith(':')) submit(next);
   }
   function onKeyDown(key: KeyboardEvent): void {
     if (key.isComposing) return;
@@ -84,7 +111,7 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
     else if (key.key === 'ArrowDown' || key.key === 'ArrowUp') {
       key.preventDefault();
       setOpen(true);
-      setActive(choices.at(key.key === 'ArrowDown' ? index + 1 : Math.max(index, 0) - 1));
+      setActive(choices.at(key.key === 'ArrowDown' ? index + 1 : Math.max(index, 0) - 1)?.query);
     }
   }
 
@@ -126,14 +153,14 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
         <ul id="suggestions" role="listbox" aria-label="Suggestions">
           {choices.map((choice, i) => (
             <li
-              key={choice}
+              key={choice.query}
               id={`suggestion-${i}`}
               class="item ellipsis"
               role="option"
               aria-selected={i === index}
               onClick={() => choose(choice)}
             >
-              <bdi>{revealControls(choice)}</bdi>
+              {choice.label}
             </li>
           ))}
         </ul>

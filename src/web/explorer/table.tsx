@@ -7,6 +7,7 @@ import { formatTimestamp, zoneName } from './time.ts';
 import { type Match } from '../../client/search/api.ts';
 import { MessageLine } from './fields/message-line.tsx';
 import { Value } from './fields/value.tsx';
+import { preferHostName } from './names/captions.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { MISSING } from '../console/content.tsx';
 import { useExplorer } from './context.tsx';
@@ -23,13 +24,16 @@ interface TableProps {
 }
 
 export function Table({ results, onEdge }: TableProps) {
-  const { columns, query, event: selected } = useExplorer();
+  const { columns, query, names, event: selected } = useExplorer();
   const { rows, start, skipped, count, scan } = results;
   const scroller = useRef<HTMLDivElement>(null);
   const [{ top, visible, rowHeight }, setViewport] = useState({ top: start, visible: 20, rowHeight: 36 });
   const [active, setActive] = useState<number>();
   const shown = useRef({ start, shouldFocus: false });
-  const widths = useMemo(() => columns.map((column) => widthOf(rows, column)), [columns.join('\n')]);
+  const widths = useMemo(
+    () => columns.map((column) => widthOf(rows, column, names?.hasCaptions)),
+    [columns.join('\n'), names?.hasCaptions],
+  );
 
   function measure(): void {
     const element = scroller.current;
@@ -196,12 +200,20 @@ interface RowProps {
 }
 
 function Row({ event, index, tabIndex, onFocus }: RowProps) {
-  const { columns, utc, event: selected, navigate } = useExplorer();
+  const { columns, utc, names, event: selected, navigate } = useExplorer();
   const { version, eventTime, payload } = event;
-  const cells = useMemo(
-    () => columns.map((column) => cellFields(event, column)),
-    [event, columns.join('\n')],
-  );
+  // Defined only if the payload is gone.
+  const action = names?.actionOf(event);
+  const cells = useMemo(() => {
+    function fieldsOf(name: string) {
+      if (name === 'action' && action !== undefined) return [{ name, value: action }];
+      return cellFields(event, name).map((field, i) =>
+        names && i < VALUES_MAX ? preferHostName(names, event, field) : field,
+      );
+    }
+    return columns.map(fieldsOf);
+  }, [event, columns.join('\n'), names?.revision]);
+  const actorAt = action === undefined ? -1 : columns.indexOf('actor.name');
   const timestamp = formatTimestamp(eventTime, utc);
   return (
     <tr
@@ -223,8 +235,13 @@ function Row({ event, index, tabIndex, onFocus }: RowProps) {
         </button>
       </td>
       {cells.map((values, i) => (
-        <td key={columns[i]} class="value" data-missing={i === 0 ? MISSING[payload] : undefined}>
+        <td
+          key={columns[i]}
+          class="value"
+          data-missing={i === 0 && i !== actorAt ? MISSING[payload] : undefined}
+        >
           <div>
+            {i === actorAt && <span class="quiet">({payload})</span>}
             {isUnknown(event, columns[i]!) && <span class="quiet">(unknown)</span>}
             {values.slice(0, VALUES_MAX).map((field) => (
               <Value key={field.value} {...field} chars={VALUE_CHARS} tabIndex={tabIndex} />
@@ -236,6 +253,11 @@ function Row({ event, index, tabIndex, onFocus }: RowProps) {
       <td class="payload">
         {lacksLabels(event) && <span class="badge">Label names missing</span>}
         {event.kind !== KIND.client && event.writer !== '' && <span class="badge">By {event.writer}</span>}
+        {action !== undefined && !columns.includes('action') && (
+          <bdi>
+            ({payload}) {names?.titles().get(action)}{' '}
+          </bdi>
+        )}
         <MessageLine event={event} />
       </td>
     </tr>

@@ -1,69 +1,147 @@
-// Runs examples/audit-trail in a browser, starting from an empty log.
+// Runs examples/audit-trail in a browser. Acme has an API key that is bound to it, and Globex an
+// unbound one.
 import { join } from 'node:path';
+import { type Page } from 'playwright-core';
+import { singleKey } from '../../../src/http/auth.ts';
+import { startServer } from '../../../src/server/server.ts';
+import { runQed } from '../../fixtures/run-client.ts';
+import { anyPort, serverOptions } from '../../fixtures/servers.ts';
 import { freePort } from '../../fixtures/temp.ts';
-import { API_KEY, withTestServer } from '../../fixtures/test-server.ts';
+import { API_KEY } from '../../fixtures/test-server.ts';
 import { startBrowser } from '../browser.ts';
 import { withProcesses } from '../harness/processes.ts';
-import { builtConsole, describeInBrowser, findA11yViolations, waitForVerdict } from '../pages.ts';
+import {
+  builtConsole,
+  describeInBrowser,
+  findA11yViolations,
+  waitForText,
+  waitForVerdict,
+} from '../pages.ts';
 import { copyExample } from './install-example.ts';
 
-describeInBrowser((browserPath) => {
-  it('shows a customer their events in the style of the application, and renews the token', async () => {
-    const port = await freePort();
-    const appUrl = `http://127.0.0.1:${port}`;
-    const options = { storeEvents: true, console: builtConsole(), now: Date.now, embedOrigins: [appUrl] };
-    await withTestServer(
-      ({ url, vkey }) =>
-        withProcesses(async (processes, directory) => {
-          const app = processes.start([], {
-            script: join(copyExample('audit-trail', directory), 'app.js'),
-            env: { PORT: String(port), QED_API_KEY: API_KEY, QED_ENDPOINT: url, QED_VKEY: vkey },
-          });
-          await app.waitForOutput(/listening at (\S+)/);
-          const browser = await startBrowser(browserPath);
-          try {
-            const page = await browser.newPage({ timezoneId: 'Asia/Tokyo' });
-            await page.goto(appUrl);
-            const frame = page.frameLocator('iframe');
-            await frame.getByRole('heading', { name: 'No events yet' }).waitFor();
-            await page.getByRole('button', { name: 'Share' }).click();
-            await waitForVerdict(
-              frame,
-              'verified',
-              /^1 event.*UTC\+09:00; completeness relies on the log's index$/,
-            );
-            expect(await frame.locator('td.value').allInnerTexts()).toEqual([
-              'Alice Ng',
-              'document.shared',
-              'Q3 forecast',
-            ]);
-            await frame.locator('.open').click();
-            await frame.locator('.detail-badge').waitFor();
-            expect(await frame.locator('h1').innerText()).toBe('Acme activity');
-            expect(await frame.locator('body').innerText()).not.toMatch(/qed|org_17|salt|[{}]/);
-            expect(await frame.locator('img').count()).toBe(0);
+interface Example {
+  readonly page: Page;
+  readonly logUrl: string;
+  /** Stops the log, and starts it again after the work. */
+  readonly duringOutage: (work: () => Promise<void>) => Promise<void>;
+}
 
-            const rejected = (await page.waitForRequest(`${url}/snapshots/**`)).headers()['api-key'];
-            await page.route(`${url}/**`, (route) =>
-              route.request().headers()['api-key'] === rejected
-                ? route.fulfill({ status: 401, json: { code: 'unauthorized', message: 'expired' } })
-                : route.fallback(),
-            );
-            await page.waitForResponse(
-              (response) =>
-                response.ok() && (response.request().headers()['api-key'] ?? rejected) !== rejected,
-            );
-            await page.unrouteAll({ behavior: 'ignoreErrors' });
-
-            const link = (await page.locator('iframe').getAttribute('src'))!;
-            await page.goto(link.replace('%235b3df5', '%23ffff00'));
-            await waitForVerdict(page, 'verified', /^1 event/);
-            expect(await findA11yViolations(page)).toEqual([]);
-          } finally {
-            await browser.close();
-          }
-        }),
-      options,
-    );
+function withExample(browserPath: string, test: (example: Example) => Promise<void>): Promise<void> {
+  return withProcesses(async (processes, directory) => {
+    const [appPort, port] = [await freePort(), await freePort()];
+    const [appUrl, logUrl] = [`http://127.0.0.1:${appPort}`, `http://127.0.0.1:${port}`];
+    const options = serverOptions(join(directory, 'data'), {
+      http: { ...anyPort, address: { host: '127.0.0.1', port } },
+      access: () => ({ keys: [singleKey(API_KEY)] }),
+      storeEvents: true,
+      console: builtConsole(),
+      embedOrigins: [appUrl],
+    });
+    let server = await startServer(options);
+    const browser = await startBrowser(browserPath);
+    try {
+      const { vkey } = server.node.identity.signer;
+      async function qed(command: string): Promise<string> {
+        const result = await runQed(
+          `${command} --endpoint ${logUrl} -k ${API_KEY} --trust ${vkey}`.split(' '),
+        );
+        if (result.exitCode !== 0) throw new Error(result.err);
+        return result.out.trim();
+      }
+      await qed('rules set --preset audit');
+      const env = {
+        PORT: String(appPort),
+        QED_ENDPOINT: logUrl,
+        QED_TRUST: vkey,
+        QED_API_KEY: await qed('key create app --scope append,read'),
+        QED_API_KEY_ACME: await qed('key create own-app --scope append,read --tenant acme'),
+      };
+      const script = join(copyExample('audit-trail', directory), 'app.js');
+      await processes.start([], { script, env }).waitForOutput(/listening at (\S+)/);
+      const page = await browser.newPage({ timezoneId: 'Asia/Tokyo' });
+      await page.goto(appUrl);
+      async function duringOutage(work: () => Promise<void>): Promise<void> {
+        await server.close(0);
+        await work().finally(async () => (server = await startServer(options)));
+      }
+      await test({ page, logUrl, duringOutage });
+    } finally {
+      await browser.close();
+      await server.close(0);
+    }
   });
+}
+
+const press = (page: Page, name: string) => page.getByRole('button', { name }).click();
+
+describeInBrowser((browserPath) => {
+  it('shows each customer their own events, and keeps those of a deleted user', () =>
+    withExample(browserPath, async ({ page }) => {
+      const frame = page.frameLocator('iframe');
+      async function cellsWith(name: string): Promise<string[]> {
+        await frame.getByText(name).waitFor();
+        return frame.locator('td.value').allTextContents();
+      }
+      await waitForVerdict(frame, 'pending', /^No events yet/);
+      await press(page, 'History');
+      await waitForText(page, 'Q3 forecast has no history yet');
+      // The open viewer notices the first event by itself.
+      await page.evaluate(`fetch('/api/acme/documents/doc_3/share?user=usr_81', { method: 'POST' })`);
+      await waitForVerdict(
+        frame,
+        'verified',
+        /^1 event.*UTC\+09:00; completeness relies on the log's index$/,
+      );
+      const shared = ['shared a document document.shared', 'Q3 forecast doc_3'];
+      expect(await cellsWith('Alice Ng')).toEqual(['Alice Ng usr_81', ...shared]);
+      await frame.locator('.open').click();
+      await frame.locator('.detail-badge').waitFor();
+      expect(await frame.locator('h1').innerText()).toBe('Acme activity');
+      expect(await frame.locator('body').innerText()).not.toMatch(/qed|acme|salt|[{}]/);
+      expect(await frame.locator('img').count()).toBe(0);
+
+      await press(page, 'Delete user');
+      await waitForVerdict(frame, 'verified', /^2 events/);
+      expect(await cellsWith('Dana Weiss')).toEqual([
+        ...['Dana Weiss usr_80', 'deleted a user user.deleted', 'usr_81'],
+        ...['usr_81', ...shared],
+      ]);
+      await press(page, 'History');
+      await waitForText(page, 'Deleted user usr_81 shared a document');
+
+      await page.getByRole('link', { name: 'Globex' }).click();
+      await waitForVerdict(frame, 'pending', /^No events yet/);
+      await press(page, 'Share');
+      await waitForVerdict(frame, 'verified', /^1 event/);
+      expect(await cellsWith('Carol')).toEqual(['Carol Diaz usr_91', shared[0], 'Supplier list doc_7']);
+
+      const link = (await page.locator('iframe').getAttribute('src'))!;
+      await page.goto(link.replace(/accent=[^&]+/, 'accent=%23ffff00'));
+      await waitForVerdict(page, 'verified', /^1 event/);
+      expect(await findA11yViolations(page)).toEqual([]);
+    }));
+
+  it('refuses changes during an outage, and then continues with a renewed token', () =>
+    withExample(browserPath, async ({ page, logUrl, duringOutage }) => {
+      const frame = page.frameLocator('iframe');
+      await waitForText(page, 'Acme documents');
+      await press(page, 'Share');
+      await waitForVerdict(frame, 'verified', /^1 event/);
+      const expired = (await page.waitForRequest(`${logUrl}/snapshots/**`)).headers()['api-key'];
+      await duringOutage(async () => {
+        await press(page, 'Delete user');
+        await waitForText(page, 'The audit log is unavailable');
+        await waitForVerdict(frame, 'incomplete', /the node is not responding/);
+        await page.route(`${logUrl}/**`, (route) =>
+          route.request().headers()['api-key'] === expired
+            ? route.fulfill({ status: 401, json: { code: 'unauthorized', message: 'expired' } })
+            : route.fallback(),
+        );
+      });
+      await waitForVerdict(frame, 'verified', /^1 event/);
+      await page.unrouteAll({ behavior: 'ignoreErrors' });
+      await press(page, 'Share');
+      await waitForText(page, 'Alice Ng shared Q3 forecast');
+      await waitForVerdict(frame, 'verified', /^2 events/);
+    }));
 });

@@ -14,6 +14,7 @@ import { RootPath } from './root-path.tsx';
 import { Surrounding } from './surrounding.tsx';
 import { payloadFields } from '../columns.ts';
 import { Value } from '../fields/value.tsx';
+import { NamesNote } from '../names/named.tsx';
 import { type Match } from '../../../client/search/api.ts';
 import { useExplorer } from '../context.tsx';
 
@@ -128,6 +129,7 @@ function EventDetails({ event }: { readonly event: Match }) {
         </dl>
       )}
       {tab === 'Fields' && fields.length > FIELDS_MAX && <p class="quiet">The payload has more fields.</p>}
+      {tab === 'Fields' && <NamesNote />}
       {tab === 'Payload' && <Payload event={event} />}
       {tab === 'Surrounding events' && <Surrounding event={event} />}
     </>

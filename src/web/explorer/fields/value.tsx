@@ -2,6 +2,8 @@
 import { revealControls } from '../detail/payload-tokens.ts';
 import { excerpt, type Field } from './message.ts';
 import { useExplorer } from '../context.tsx';
+import { captionOf } from '../names/captions.ts';
+import { Named } from '../names/named.tsx';
 import { withFilter } from '../query-text.ts';
 
 const TITLE_CHARS = 200;
@@ -25,8 +27,10 @@ export function Marked({ name, value, chars = Infinity }: MarkedProps) {
 }
 
 export function Value({ tabIndex, ...marked }: MarkedProps & Field & { readonly tabIndex?: number }) {
-  const { query, search, canFilter } = useExplorer();
+  const { query, search, canFilter, names } = useExplorer();
   const { name, value } = marked;
+  const caption = names && captionOf(names, marked);
+  const text = <Marked {...marked} />;
   const title = revealControls(value.slice(0, TITLE_CHARS));
   const button = (verb: 'Include' | 'Exclude') => (
     <button
@@ -43,9 +47,7 @@ export function Value({ tabIndex, ...marked }: MarkedProps & Field & { readonly 
   );
   return (
     <span class="filterable" title={title}>
-      <span class="text">
-        <Marked {...marked} />
-      </span>
+      <span class="text">{caption === undefined ? text : <Named caption={caption}>{text}</Named>}</span>
       {canFilter && (
         <span class="filters">
           {button('Include')}

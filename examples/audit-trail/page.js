@@ -1,0 +1,68 @@
+// The application's page. It needs no bundler, and would be the same with any other backend.
+import { mountViewer } from './qed-viewer.js';
+
+const ACTIONS = { 'document.shared': 'shared a document', 'user.deleted': 'deleted a user' };
+const customer = new URLSearchParams(location.search).get('customer') ?? 'acme';
+const $ = (selector) => document.querySelector(selector);
+let viewer;
+
+async function call(method, path, body) {
+  const json = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+  const response = await fetch(`/api/${encodeURIComponent(customer)}/${path}`, { method, ...json });
+  const result = await response.json();
+  if (!response.ok) throw new Error(result.message);
+  return result;
+}
+
+async function showCustomer() {
+  const { name, accent, admin, users, documents } = await call('GET', 'overview');
+  $('h1').textContent = `${name} documents`;
+  fill(
+    $('#user'),
+    users.filter(({ id }) => id !== admin),
+  );
+  fill($('#document'), documents);
+  $('#share').disabled = $('#delete').disabled = $('#user').length === 0;
+  $('ol').replaceChildren();
+
+  viewer?.unmount();
+  viewer = mountViewer($('#audit-trail'), {
+    link: async () => (await call('POST', 'audit/link')).link,
+    names: (ids) => call('POST', 'audit/names', { ids }),
+    people: (text) => call('POST', 'audit/people', { text }),
+    actions: ACTIONS,
+    title: `${name} activity`,
+    accent,
+  });
+}
+
+function fill(select, rows) {
+  select.replaceChildren(...rows.map(({ id, name }) => new Option(name, id, false, id === select.value)));
+}
+
+async function change(method, path) {
+  const { message } = await call(method, path);
+  await showCustomer();
+  return message;
+}
+
+async function showHistory() {
+  const { name, events } = await call('GET', `documents/${$('#document').value}/history`);
+  const items = events.map(({ time, who, action = '' }) => {
+    const item = document.createElement('li');
+    item.textContent = `${new Date(time).toLocaleString()}: ${who} ${ACTIONS[action] ?? action}`;
+    return item;
+  });
+  $('ol').replaceChildren(...items);
+  return events.length > 0 ? `History of ${name}:` : `${name} has no history yet.`;
+}
+
+async function report(work) {
+  $('output').textContent = await work.catch((error) => error.message);
+}
+
+$('#share').onclick = () =>
+  report(change('POST', `documents/${$('#document').value}/share?user=${$('#user').value}`));
+$('#delete').onclick = () => report(change('DELETE', `users/${$('#user').value}`));
+$('#history').onclick = () => report(showHistory());
+await report(showCustomer());

@@ -1,0 +1,170 @@
+// Shows the viewer in a page of an application, renews its token and answers its questions.
+// It is also built as viewer.js, one short file for pages without a bundler.
+import { QedError } from '../../base/errors.ts';
+import { fieldsOf, itemsOf } from '../../base/json.ts';
+import { omitUndefined, rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
+import { sleep } from '../../base/sleep.ts';
+import { IDS_MAX, QUESTION_CHARS_MAX, type Caption, type HostMessage } from './messages.ts';
+
+type Awaitable<Value> = Value | Promise<Value>;
+
+export interface ViewerOptions {
+  /** Fetches a new viewer link from your backend: at the start, and before each token expires. */
+  readonly link: () => Awaitable<string>;
+  /** Looks up the names of at most 100 actors and targets. Omit those that you do not know. */
+  readonly names?:
+    | ((ids: string[]) => Awaitable<Readonly<Record<string, string | null | undefined>>>)
+    | undefined;
+  /** Finds the people who match text in the search box, best match first. */
+  readonly people?:
+    | ((text: string) => Awaitable<readonly { readonly id: string; readonly name: string }[]>)
+    | undefined;
+  /** The titles of actions, such as `{ 'role.changed': 'changed a role' }`. */
+  readonly actions?: Readonly<Record<string, string>> | undefined;
+  /** The heading. Default: "Audit trail". */
+  readonly title?: string | undefined;
+  /** The colour of buttons and links, as `#rrggbb`. */
+  readonly accent?: string | undefined;
+  /** Default: the browser's. */
+  readonly theme?: 'light' | 'dark' | undefined;
+  /** Receives the errors of `link`, `names` and `people`. Default: the browser's console. */
+  readonly onError?: ((error: unknown) => void) | undefined;
+}
+
+export interface MountedViewer {
+  /** Removes the viewer. None of its options is called afterwards. */
+  readonly unmount: () => void;
+}
+
+/** An `Element`. The package must also compile in projects that have no DOM types. */
+export interface ViewerContainer {
+  readonly ownerDocument: object;
+  readonly append: (child: never) => void;
+}
+
+/** The parts of the DOM that this file uses. */
+interface Page {
+  readonly createElement: (tag: 'iframe' | 'p') => PageElement;
+  readonly defaultView: EventTarget & { readonly console: { readonly error: (error: unknown) => void } };
+}
+
+interface PageElement {
+  readonly style: { cssText: string };
+  readonly contentWindow?: { readonly postMessage: (message: HostMessage, origin: string) => void } | null;
+  readonly remove: () => void;
+}
+
+const OPTIONS: OptionNames<ViewerOptions> = {
+  link: true,
+  names: true,
+  people: true,
+  actions: true,
+  title: true,
+  accent: true,
+  theme: ['light', 'dark'],
+  onError: true,
+};
+
+/** The wait after a failure to get the first link grows by this step, up to the maximum. */
+const [RETRY_STEP_MS, RETRY_MAX_MS] = [1_000, 30_000];
+
+/** Adds the viewer to an element, which it fills. The node needs the page's `--embed-origin`. */
+export function mountViewer(container: ViewerContainer, options: ViewerOptions): MountedViewer {
+  rejectUnknownOptions('mountViewer', options, OPTIONS);
+  if (!fieldsOf(container)['ownerDocument'] || typeof fieldsOf(options)['link'] !== 'function')
+    throw new QedError('bad-request', 'mountViewer: expected an element, and a function as "link"');
+  const page = container.ownerDocument as Page;
+  const [frame, notice] = [page.createElement('iframe'), page.createElement('p')];
+  Object.assign(frame, { title: options.title ?? 'Audit trail', allow: 'clipboard-write' });
+  frame.style.cssText = 'display: block; width: 100%; height: 100%; min-height: 32rem; border: 0';
+  Object.assign(notice, { role: 'status', textContent: 'The audit trail is unavailable. Retrying…' });
+  const stop = new AbortController();
+  const { signal } = stop;
+
+  function report(error: unknown): undefined {
+    if (!signal.aborted) (options.onError ?? page.defaultView.console.error)(error);
+  }
+  function show(link: URL): void {
+    async function receive(message: unknown): Promise<void> {
+      const { source, origin, data } = fieldsOf(message);
+      // The frame can navigate to another origin, and other frames can have this one.
+      if (source !== frame.contentWindow || origin !== link.origin) return;
+      const reply = await replyTo(data, options, report);
+      if (reply) frame.contentWindow?.postMessage(reply, link.origin);
+    }
+    page.defaultView.addEventListener('message', (message) => void receive(message), { signal });
+    notice.remove();
+    container.append(Object.assign(frame, { src: link.href }) as never);
+  }
+  async function start(): Promise<void> {
+    for (let attempt = 1; !signal.aborted; attempt++) {
+      const link = await requestLink(options).catch(report);
+      if (stop.signal.aborted) return;
+      if (link) {
+        show(link.url);
+        return;
+      }
+      if (attempt === 1) container.append(notice as never);
+      await sleep(Math.min(RETRY_MAX_MS, attempt * RETRY_STEP_MS), signal);
+    }
+  }
+  void start();
+  return {
+    unmount() {
+      stop.abort();
+      frame.remove();
+      notice.remove();
+    },
+  };
+}
+
+/** Returns a new link with the appearance of the options, and its token. */
+async function requestLink({ link, title, accent, theme }: ViewerOptions) {
+  const text: unknown = await link();
+  // A link can come from the node, and a `javascript:` URL would run in the application's origin.
+  const url = typeof text === 'string' && /^https?:\/\//i.test(text) ? new URL(text) : undefined;
+  const fields = new URLSearchParams(url?.hash.slice(1));
+  const token = fields.get('token');
+  if (!url || !token)
+    throw new QedError('bad-request', 'mountViewer: "link" did not return a viewer link', {
+      hint: 'Return the "link" of createViewerToken, or of POST /tokens with a consoleUrl.',
+    });
+  for (const [name, value] of Object.entries(omitUndefined({ title, accent, theme })))
+    fields.set(name, value);
+  url.hash = fields.toString();
+  return { url, token };
+}
+
+async function replyTo(
+  message: unknown,
+  options: ViewerOptions,
+  report: (error: unknown) => undefined,
+): Promise<HostMessage | undefined> {
+  const { type, serial, question } = fieldsOf(message);
+  if (type === 'qed:token-request') {
+    const link = await requestLink(options).catch(report);
+    return link && { type: 'qed:token', token: link.token };
+  }
+  if (type !== 'qed:question' || typeof serial !== 'number') return undefined;
+  const captions = await answer(question, options).catch(report);
+  return { type: 'qed:answer', serial, ...(captions && { captions }) };
+}
+
+/** Passes on only the text that was asked for, whatever else the application's records hold. */
+async function answer(question: unknown, { names, people, actions }: ViewerOptions): Promise<Caption[]> {
+  const { about, ids, text } = fieldsOf(question);
+  let pairs: readonly (readonly unknown[])[] = [];
+  if (about === 'actions') pairs = Object.entries(actions ?? {});
+  else if (about === 'people' && people && isShortText(text))
+    pairs = (await people(text)).map(({ id, name }) => [id, name]);
+  else if (about === 'names' && names) {
+    const asked = itemsOf(ids).slice(0, IDS_MAX).filter(isShortText);
+    pairs = Object.entries(await names([...asked])).filter(([id]) => asked.includes(id));
+  }
+  // A backend may send a numeric identifier, which events hold as text.
+  return pairs.flatMap(([id, name]) => (typeof name === 'string' ? [[String(id), name] as const] : []));
+}
+
+function isShortText(value: unknown): value is string {
+  return typeof value === 'string' && value !== '' && value.length <= QUESTION_CHARS_MAX;
+}

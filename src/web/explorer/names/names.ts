@@ -1,0 +1,152 @@
+// The names of identifiers and the titles of actions, from the page that embeds the viewer.
+// They are unproven, so they are kept apart from the events: no search, count or export sees them.
+import { itemsOf } from '../../../base/json.ts';
+import { IDS_MAX, QUESTION_CHARS_MAX, type Caption, type Question } from '../../../client/viewer/messages.ts';
+import { encodeHex } from '../../../crypto/encoding.ts';
+import { portableHash } from '../../../crypto/hash.ts';
+import { labelDigest } from '../../../protocol/labels.ts';
+import { type TenantKey } from '../../../protocol/tenant.ts';
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { revealControls } from '../detail/payload-tokens.ts';
+
+const CAPTION_CHARS = 100;
+const PEOPLE_MAX = 20;
+const ACTIONS_MAX = 2_000;
+/** Far more than a page shows at once, so that a visible name is not evicted again and again. */
+const NAMES_MAX = 10_000;
+/** Collects the identifiers of one rendering, or of a short scroll, into one question. */
+const BATCH_MS = 20;
+const RETRY_MS = 5_000;
+
+/** Resolves with the host's captions, not yet validated, or undefined if it gave no answer. */
+export type AskHost = (question: Question) => Promise<unknown>;
+
+export interface NamesOptions {
+  readonly ask: AskHost;
+  /** The viewer's tenant, whose key blinds its label digests. */
+  readonly tenant: TenantKey | undefined;
+  /** Called when reading a name or title again may give another result. */
+  readonly onChange: () => void;
+  readonly sleep: (ms: number) => Promise<void>;
+}
+
+/** Reading what is not known yet asks the host for it. Every text is one short, printable line. */
+export class Names {
+  readonly #options: NamesOptions;
+  /** The answers so far, oldest first. Undefined for an identifier without a name. */
+  readonly #names = new Map<string, string | undefined>();
+  /** The identifiers of the next question. Those that do not fit are read again after it. */
+  readonly #wanted = new Set<string>();
+  #isAsking = false;
+  #hasCaptions = false;
+  #revision = 0;
+  /** Undefined until they are first read, and again after a failure. */
+  #titles: ReadonlyMap<string, string> | undefined;
+  /** The actions, by the hex digest of their label. */
+  #actionsByDigest: ReadonlyMap<string, string> = new Map();
+
+  constructor(options: NamesOptions) {
+    this.#options = options;
+  }
+
+  /** True once the host has given any name or title. */
+  get hasCaptions(): boolean {
+    return this.#hasCaptions;
+  }
+
+  /** Increases with each call of `onChange`, for those who cache what they have read. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  nameOf(id: string): string | undefined {
+    if (!this.#names.has(id) && isAskable(id) && this.#wanted.size < IDS_MAX) {
+      this.#wanted.add(id);
+      if (!this.#isAsking) void this.#askForNames();
+    }
+    return this.#names.get(id);
+  }
+
+  /** All titles, by action. */
+  titles(): ReadonlyMap<string, string> {
+    if (this.#titles) return this.#titles;
+    void this.#askForTitles();
+    return (this.#titles = new Map());
+  }
+
+  /**
+   * The action of an erased or expired event, if the host lists it. Identifiers are never tested
+   * like this: that would link the event to the person again.
+   */
+  actionOf({ labelDigests = [] }: Pick<LoggedEvent, 'labelDigests'>): string | undefined {
+    if (this.titles().size === 0) return undefined;
+    const actions = labelDigests.flatMap((digest) => this.#actionsByDigest.get(encodeHex(digest)) ?? []);
+    // A writer can add a second action as a label, and the payload can no longer settle it.
+    return actions.length === 1 ? actions[0] : undefined;
+  }
+
+  async findPeople(text: string): Promise<readonly Caption[]> {
+    if (!isAskable(text)) return [];
+    return [...readCaptions(await this.#options.ask({ about: 'people', text }), PEOPLE_MAX)];
+  }
+
+  /** Drops the names, because people may have been renamed or deleted since. */
+  forget(): void {
+    this.#names.clear();
+    this.#changed();
+  }
+
+  #changed(): void {
+    this.#revision++;
+    this.#options.onChange();
+  }
+
+  async #askForNames(): Promise<void> {
+    this.#isAsking = true;
+    await this.#options.sleep(BATCH_MS);
+    const ids = [...this.#wanted];
+    const answer = await this.#ask({ about: 'names', ids }, IDS_MAX);
+    if (answer) for (const id of ids) this.#names.set(id, answer.get(id));
+    for (const id of this.#names.keys()) if (this.#names.size > NAMES_MAX) this.#names.delete(id);
+    this.#wanted.clear();
+    this.#isAsking = false;
+    this.#changed();
+  }
+
+  async #askForTitles(): Promise<void> {
+    this.#titles = await this.#ask({ about: 'actions' }, ACTIONS_MAX);
+    const digestOf = (action: string) =>
+      encodeHex(labelDigest(portableHash, `action:${action}`, this.#options.tenant));
+    this.#actionsByDigest = new Map([...(this.#titles ?? [])].map(([action]) => [digestOf(action), action]));
+    this.#changed();
+  }
+
+  /** Without an answer, it resolves with undefined when it is time to ask again. */
+  async #ask(question: Question, countMax: number): Promise<ReadonlyMap<string, string> | undefined> {
+    const answer = await this.#options.ask(question);
+    if (answer === undefined) {
+      await this.#options.sleep(RETRY_MS);
+      return undefined;
+    }
+    const captions = readCaptions(answer, countMax);
+    this.#hasCaptions ||= captions.size > 0;
+    return captions;
+  }
+}
+
+function isAskable(text: unknown): text is string {
+  return typeof text === 'string' && text !== '' && text.length <= QUESTION_CHARS_MAX && text.isWellFormed();
+}
+
+/** Users choose their own names, so even an honest host passes on hostile ones. */
+function readCaptions(answer: unknown, countMax: number): ReadonlyMap<string, string> {
+  const captions = new Map<string, string>();
+  for (const item of itemsOf(answer).slice(0, countMax)) {
+    const [id, text] = itemsOf(item);
+    if (!isAskable(id) || typeof text !== 'string') continue;
+    const short = text.length > CAPTION_CHARS ? `${text.slice(0, CAPTION_CHARS)}…` : text;
+    const line = revealControls(short.toWellFormed().replace(/\s+/g, ' ').trim());
+    if (line !== '') captions.set(id, line);
+  }
+  return captions;
+}

@@ -1,0 +1,257 @@
+// The exchange between the viewer and the page that mounts it, in a real browser. The page has no
+// bundler and its backend no SDK: it serves a copy of viewer.js, and passes on `POST /tokens`.
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { type Browser, type Frame, type Page } from 'playwright-core';
+import { sleep } from '../../src/base/sleep.ts';
+import { createClient } from '../../src/client/client.ts';
+import { runQed } from '../fixtures/run-client.ts';
+import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
+import { ROOT } from '../project/sources.ts';
+import { startBrowser } from './browser.ts';
+import { builtConsole, describeInBrowser, findA11yViolations, waitForVerdict } from './pages.ts';
+
+const GUIDE = readFileSync(join(ROOT, 'docs/guides/viewer.md'), 'utf8');
+const MARKUP = '<img src=x onerror="globalThis.isOpen=1">';
+const HOSTILE = { usr_1: MARKUP, usr_2: `\u202eBob\n${'W'.repeat(100_000)}` };
+
+describeInBrowser((browserPath) => {
+  const stop = new AbortController();
+  let browser: Browser;
+  let log: TestServer;
+  let stopped: Promise<void>;
+  let page: Page;
+  /** Two origins of the same server. Only the first may embed the viewer. */
+  let [hostUrl, foreignUrl] = ['', ''];
+
+  async function post(path: string, body: object): Promise<string> {
+    const headers = {
+      'api-key': API_KEY,
+      'qed-origin': 'example.org/log',
+      'content-type': 'application/json',
+    };
+    const response = await fetch(log.url + path, { method: 'POST', headers, body: JSON.stringify(body) });
+    if (!response.ok) throw new Error(await response.text());
+    return response.text();
+  }
+  const requestToken = (tenant = 'acme') => post('/tokens', { tenant, consoleUrl: log.url });
+  const newToken = async (tenant?: string) =>
+    JSON.parse(await requestToken(tenant)) as { token: string; link: string };
+  const routes: Partial<Record<string, () => string | Promise<string>>> = {
+    '/guide': () => /^```html\n(.*?)^```$/ms.exec(GUIDE)![1]!,
+    '/qed-viewer.js': async () => (await fetch(`${log.url}/viewer.js`)).text(),
+    '/audit/link': requestToken,
+    '/audit/names': () => JSON.stringify({ usr_1: 'Alice Ng', usr_2: 'Bob Okafor', usr_9: 'Erin' }),
+    '/audit/people': () => JSON.stringify([{ id: 'usr_1', name: 'Alice Ng' }]),
+  };
+  const host = createServer(({ url = '' }, response) => {
+    response.setHeader('content-type', url.endsWith('.js') ? 'text/javascript' : 'text/html; charset=utf-8');
+    Promise.resolve(routes[url]?.()).then(
+      (body) => response.end(body),
+      () => response.writeHead(502).end(),
+    );
+  });
+
+  beforeAll(async () => {
+    await new Promise<void>((resolve) => host.listen(0, '127.0.0.1', resolve));
+    hostUrl = `http://127.0.0.1:${(host.address() as AddressInfo).port}`;
+    foreignUrl = hostUrl.replace('127.0.0.1', 'localhost');
+    const options = { storeEvents: true, console: builtConsole(), embedOrigins: [hostUrl] };
+    log = await new Promise((resolve, reject) => {
+      stopped = withTestServer((started) => {
+        resolve(started);
+        return sleep(3_600_000, stop.signal);
+      }, options).catch(reject);
+    });
+    await runQed([
+      'rules',
+      'set',
+      '--preset',
+      'audit',
+      '--endpoint',
+      log.url,
+      '-k',
+      API_KEY,
+      '--trust',
+      log.vkey,
+    ]);
+    const client = createClient({ endpoints: [log.url], trust: log.vkey, apiKey: API_KEY, tenant: 'acme' });
+    const change = { action: 'role.changed', targets: [{ id: 'usr_2', name: 'Robert' }] };
+    const { version } = await client.record({ ...change, actor: { id: 'usr_9' } });
+    await client.record({ action: 'user.login', actor: { id: 'constructor' } });
+    await client.record({ ...change, actor: { id: 'usr_1' } });
+    await post('/erasures', { tenant: 'acme', ranges: [[version, version]], reason: 'request 7' });
+    browser = await startBrowser(browserPath);
+  });
+  afterAll(async () => {
+    await browser.close();
+    host.close();
+    stop.abort();
+    await stopped;
+  });
+  beforeEach(async () => {
+    page = await browser.newPage({ viewport: { width: 1280, height: 900 } });
+    await page.addInitScript(
+      `globalThis.received = []; addEventListener('message', ({ data }) => received.push(data));`,
+    );
+  });
+  afterEach(async () => {
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    await page.close();
+  });
+
+  const lastFrame = async (): Promise<Frame> =>
+    (await (await page.locator('iframe').last().elementHandle()).contentFrame())!;
+  const cellsOf = (frame: Frame) => frame.locator('td.value').allTextContents();
+
+  /** `options` is the source code of further options. */
+  async function mount(options = '', url = hostUrl): Promise<void> {
+    await page.goto(url);
+    await page.evaluate(`import('/qed-viewer.js').then(({ mountViewer }) => {
+      Object.assign(globalThis, { errors: [], links: 0 });
+      const link = async () => (links++, await (await fetch('/audit/link')).json()).link;
+      globalThis.viewer = mountViewer(document.body, { link, onError: (error) => errors.push(error.message), ${options} });
+    })`);
+  }
+  async function addFrame(src: string): Promise<Frame> {
+    await page.evaluate(`new Promise((onload) => document.body.append(
+      Object.assign(document.createElement('iframe'), { src: '${src}', onload })))`);
+    return lastFrame();
+  }
+
+  it("shows names in the guide's page, searches by them, and keeps them out of proofs", async () => {
+    await page.goto(`${hostUrl}/guide`);
+    const frame = await lastFrame();
+    await waitForVerdict(frame, 'verified', /^3 events/);
+    await frame.getByText('Alice Ng').waitFor();
+    await frame.getByText('(erased)').waitFor();
+    expect(await cellsOf(frame)).toEqual([
+      ...['Alice Ng usr_1', 'changed a role role.changed', 'Bob Okafor usr_2'],
+      ...['constructor', 'user.login', ''],
+      ...['(erased)', 'changed a role role.changed', ''],
+    ]);
+    expect(await frame.evaluate('JSON.stringify(received)')).not.toContain('Erin');
+
+    const box = frame.getByRole('combobox');
+    await box.fill('Alice N');
+    await frame.getByRole('option', { name: 'Alice Ng usr_1' }).click();
+    await waitForVerdict(frame, 'verified', /^1 event for \(actor.id=usr_1 OR targets.id=usr_1\)/);
+    await box.fill('actor.id=usr_9');
+    await box.press('Enter');
+    await frame.locator('td.payload', { hasText: '(erased) changed a role' }).waitFor();
+    await box.fill('Alice');
+    await box.press('Enter');
+    await waitForVerdict(frame, 'verified', /^0 events for Alice/);
+    await frame.getByRole('button', { name: 'Alice Ng usr_1' }).click();
+    await waitForVerdict(frame, 'verified', /^1 event/);
+
+    await frame.locator('.open').click();
+    await frame.locator('.detail').getByText('are not verified').waitFor();
+    const download = page.waitForEvent('download');
+    await frame.getByRole('button', { name: 'Download proof' }).click();
+    expect(readFileSync(await (await download).path(), 'utf8')).not.toMatch(/Alice|Okafor|changed a role/);
+    expect(await findA11yViolations(page, ['light', 'dark'], frame)).toEqual([]);
+  });
+
+  it('shows hostile names as short text, and keeps the identifiers in view', async () => {
+    await mount(`names: () => (${JSON.stringify(HOSTILE)}), actions: { 'role.changed': '${MARKUP}' },
+      people: () => [{ id: '${MARKUP}', name: '${MARKUP}', password: 'secret' }]`);
+    const frame = await lastFrame();
+    await waitForVerdict(frame, 'verified', /^3 events/);
+    await frame.getByText('WWW').waitFor();
+    expect((await cellsOf(frame)).slice(0, 3)).toEqual([
+      `${MARKUP} usr_1`,
+      `${MARKUP} role.changed`,
+      `\\u202eBob ${'W'.repeat(95)}… usr_2`,
+    ]);
+    const hidden = `[...document.querySelectorAll('.identifier')].filter((id) => id.scrollWidth > id.clientWidth ||
+      id.getBoundingClientRect().right > id.closest('td').getBoundingClientRect().right).length`;
+    expect(await frame.evaluate(hidden)).toBe(0);
+    await frame.getByRole('combobox').fill('mallory');
+    await frame.getByRole('option', { name: MARKUP }).waitFor();
+    expect(await frame.locator('img').count()).toBe(0);
+    expect(await frame.evaluate('JSON.stringify(received)')).not.toContain('secret');
+  });
+
+  it('shows what the event has if the lookup fails', async () => {
+    await mount(`names: () => Promise.reject(new Error('no database'))`);
+    const frame = await lastFrame();
+    await waitForVerdict(frame, 'verified', /^3 events/);
+    await page.waitForFunction(`errors.includes('no database')`);
+    expect((await cellsOf(frame)).slice(0, 3)).toEqual(['usr_1', 'role.changed', 'Robert']);
+  });
+
+  it('ignores other frames on both sides, and its own frame at a foreign origin', async () => {
+    await mount(`names: () => new Promise((resolve) => (globalThis.answer = resolve))`);
+    const frame = await lastFrame();
+    const siblings = [await addFrame(foreignUrl), await addFrame(hostUrl), await addFrame(`${log.url}/`)];
+    await page.waitForFunction('globalThis.answer');
+    const serial = await page.evaluate<number>(`received.findLast((one) => one.question?.ids).serial`);
+    const steal = `parent.postMessage({ type: 'qed:token-request' }, '*')`;
+    const forged = JSON.stringify({ type: 'qed:answer', serial, captions: [['usr_1', 'Mallory']] });
+    for (const sibling of siblings) await sibling.evaluate(`parent[0].postMessage(${forged}, '*'); ${steal}`);
+    const requests = `received.filter(({ type }) => type === 'qed:token-request').length`;
+    await page.waitForFunction(`${requests} === 3`);
+    await page.evaluate(`answer({ usr_1: 'Alice Ng' })`);
+    expect(await frame.locator('.caption').textContent()).toBe('Alice Ng');
+
+    await frame.goto(foreignUrl);
+    await frame.evaluate(steal);
+    await page.waitForFunction(`${requests} === 4`);
+    expect(await page.evaluate('links')).toBe(1);
+  });
+
+  it('exchanges nothing with a foreign parent, even if a proxy drops the framing policy', async () => {
+    const refused = page.waitForEvent('console', (message) => message.text().includes('frame-ancestors'));
+    await mount('', foreignUrl);
+    await refused;
+
+    await page.route(`${log.url}/`, (route) =>
+      route.fulfill({ contentType: 'text/html', body: builtConsole().get('/')!.bytes }),
+    );
+    // Lets the parent guess the serial numbers of the questions.
+    await page.addInitScript('Math.random = () => 0.5');
+    await mount('', foreignUrl);
+    const frame = await lastFrame();
+    const forged = JSON.stringify({ type: 'qed:answer', serial: 0.5, captions: [['usr_1', 'Mallory']] });
+    await waitForVerdict(frame, 'verified', /^3 events/);
+    await page.evaluate(`setInterval(() => frames[0].postMessage(${forged}, '*'), 20)`);
+    await frame.waitForFunction('received.length > 10');
+    expect((await cellsOf(frame))[0]).toBe('usr_1');
+    expect(await page.evaluate('received')).toEqual([]);
+  });
+
+  it('runs no code from the node in the page, and retries until it has a link', async () => {
+    const links = JSON.stringify(['javascript:parent.isOpen=1//#token=x', (await newToken('new')).link]);
+    await mount(`link: () => ${links}[globalThis.isFixed ? 1 : 0]`);
+    await page.getByText('The audit trail is unavailable').waitFor();
+    expect(await page.evaluate('errors[0]')).toMatch('did not return a viewer link');
+    await expect(page.evaluate(`import('${log.url}/viewer.js')`)).rejects.toThrow('Failed to fetch');
+    await page.evaluate('globalThis.isFixed = true');
+    await waitForVerdict(await lastFrame(), 'pending', /^No events yet/);
+    expect(await page.evaluate('viewer.unmount(), [document.body.innerHTML, globalThis.isOpen]')).toEqual([
+      '',
+      undefined,
+    ]);
+  });
+
+  it('renews a token with the bare one of POST /tokens', async () => {
+    const first = await newToken();
+    const { token } = JSON.parse(await post('/tokens', { tenant: 'acme', ttlSeconds: 60 })) as {
+      token: string;
+    };
+    expect(token).not.toContain('~');
+    await page.route(`${log.url}/**`, (route) =>
+      route.request().headers()['api-key'] === first.token
+        ? route.fulfill({ status: 401, json: { code: 'unauthorized', message: 'expired' } })
+        : route.fallback(),
+    );
+    await page.goto(hostUrl);
+    const frame = await addFrame(first.link);
+    await page.waitForFunction(`received.some(({ type }) => type === 'qed:token-request')`);
+    await page.evaluate(`frames[0].postMessage({ type: 'qed:token', token: '${token}' }, '${log.url}')`);
+    await waitForVerdict(frame, 'verified', /^3 events/);
+  });
+});
