@@ -20,7 +20,7 @@ import {
   type QueryPage,
 } from './query-pages.ts';
 import { clausesOf, hasTenant, type LabelQuery } from '../verify/queries/label-run.ts';
-import { type Range } from '../verify/queries/range.ts';
+import { type InclusiveRange } from '../verify/queries/range.ts';
 import { requireScopeAt } from './read-scope.ts';
 import { saveProof } from './save.ts';
 import { Heads, ruleChains } from './search/heads.ts';
@@ -38,7 +38,7 @@ export interface LabelResult extends AsyncIterable<LoggedEvent> {
    * The version range for which the events yielded so far are proven complete. Undefined before the
    * first event, and if that range is empty.
    */
-  readonly proven: Range | undefined;
+  readonly proven: InclusiveRange | undefined;
   /**
    * The number of matches in the interval, regardless of the limit. For one label it is known from
    * the first event on; for several, only after a full scan.
@@ -66,7 +66,7 @@ export interface LabelReader {
 }
 
 interface Progress {
-  proven?: Range | undefined;
+  proven?: InclusiveRange | undefined;
   count?: number | undefined;
   notes?: readonly string[];
   checks?: readonly Check[];

@@ -5,7 +5,7 @@ import { aliasOf, isPathOnly } from './event.ts';
 import { fieldsOfPayload } from './fields.ts';
 import { findInLine, LINE_MEMBERS, type Line } from './line.ts';
 import { type FieldTerm, type Query, type Term } from './parse.ts';
-import { type Range } from './pattern.ts';
+import { type TextRange } from './pattern.ts';
 
 const FIELDS_MAX = 1_000;
 const MATCHES_MAX = 100;
@@ -34,7 +34,7 @@ export function fieldsOf(
 }
 
 /** Ascending, disjoint matches in a value of `field`, or else in a payload that is not JSON. */
-export function highlight(query: Query, text: string, field?: string): readonly Range[] {
+export function highlight(query: Query, text: string, field?: string): readonly TextRange[] {
   const ranges = wantedTerms(query, true).flatMap((term) => rangesOf(term, text, field));
   const merged: [number, number][] = [];
   for (const [start, end] of ranges.sort((a, b) => a[0] - b[0])) {
@@ -51,8 +51,8 @@ function wantedTerms(query: Query, isWanted: boolean): readonly Term[] {
   return isWanted ? [query] : [];
 }
 
-function rangesOf(term: Term, text: string, field: string | undefined): readonly Range[] {
-  const wholeIf = (isMatch: boolean): Range[] => (isMatch ? [[0, text.length]] : []);
+function rangesOf(term: Term, text: string, field: string | undefined): readonly TextRange[] {
+  const wholeIf = (isMatch: boolean): TextRange[] => (isMatch ? [[0, text.length]] : []);
   if (term.type === 'label') return wholeIf(term.label === (field === undefined ? text : `${field}:${text}`));
   const member = field ?? 'message';
   if ('field' in term && !isAtOrBelow(member, term.field))
@@ -65,13 +65,13 @@ function rangesOf(term: Term, text: string, field: string | undefined): readonly
 }
 
 /** The matching pairs, or the whole line if the match has no position in it. */
-function rangesInLine(term: FieldTerm, line: Line): readonly Range[] {
+function rangesInLine(term: FieldTerm, line: Line): readonly TextRange[] {
   const { accepts, inLine } = testOf(term);
   if (!inLine?.(line)) {
     const field = aliasOf(term.field);
     return field === undefined ? [] : rangesInLine({ ...term, field }, line);
   }
-  const ranges = findInLine(line, term.field).flatMap(({ value, pair }): Range[] =>
+  const ranges = findInLine(line, term.field).flatMap(({ value, pair }): TextRange[] =>
     pair?.text === line.text && accepts(value)
       ? [[pair.separator - pair.name.length, pair.start + value.length]]
       : [],

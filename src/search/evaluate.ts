@@ -15,7 +15,7 @@ import {
   type Literals,
   type Needle,
   type Pattern,
-  type Range,
+  type TextRange,
 } from './pattern.ts';
 import { rangeMatcher, type TimeRange } from './time.ts';
 import { lacksYear, readPeriod } from './timestamp.ts';
@@ -35,7 +35,7 @@ export interface TermTest {
   /** Tests a value of the term's field or, if it has none, any text. */
   readonly accepts: (value: string) => boolean;
   /** Where a value matches as it is written. Empty if the term applies only to whole values. */
-  readonly locate: (value: string, matchesMax: number) => readonly Range[];
+  readonly locate: (value: string, matchesMax: number) => readonly TextRange[];
   /** Every accepted value contains this. */
   readonly needle: Needle;
   /** Tests the values that a line has for the term's field. Unset for words and for `.path`. */

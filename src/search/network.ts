@@ -1,5 +1,5 @@
 // Finds the IPv4 and IPv6 addresses of a CIDR range in text.
-import { type Range } from './pattern.ts';
+import { type TextRange } from './pattern.ts';
 
 /** IPv4 is mapped into IPv6. */
 export interface Network {
@@ -50,9 +50,9 @@ export function networkNeedle(range: string): RegExp | undefined {
 }
 
 /** A range in the text matches only itself, so that 0.0.0.0/0 finds the open firewall rules. */
-export function locateAddresses(network: Network, text: string, matchesMax: number): readonly Range[] {
+export function locateAddresses(network: Network, text: string, matchesMax: number): readonly TextRange[] {
   const { hostBits } = network;
-  const ranges: Range[] = [];
+  const ranges: TextRange[] = [];
   for (const expression of [IPV4, IPV6])
     for (const { 0: found, index } of text.matchAll(expression)) {
       const written = parseNetwork(found);

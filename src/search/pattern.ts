@@ -2,7 +2,7 @@
 import { parseDocument } from './document.ts';
 
 /** The end is exclusive. */
-export type Range = readonly [start: number, end: number];
+export type TextRange = readonly [start: number, end: number];
 
 /** The text between the wildcards. It is empty before a leading one and after a trailing one. */
 export type Literals = readonly string[];
@@ -122,7 +122,7 @@ export function splits(unit: Unit, text: string, at: number): boolean {
   return inside.test(text);
 }
 
-function find({ expression, start, end }: Part, text: string, from: number): Range | undefined {
+function find({ expression, start, end }: Part, text: string, from: number): TextRange | undefined {
   expression.lastIndex = from;
   for (let found; (found = expression.exec(text));) {
     const { index } = found;
@@ -146,8 +146,8 @@ export function fits({ parts }: Pattern, text: string): boolean {
 }
 
 /** The positions of the literals in successive matches. */
-export function locate({ parts }: Pattern, text: string, matchesMax: number): readonly Range[] {
-  const ranges: Range[] = [];
+export function locate({ parts }: Pattern, text: string, matchesMax: number): readonly TextRange[] {
+  const ranges: TextRange[] = [];
   for (let matches = 0; matches < matchesMax; matches++) {
     for (const part of parts) {
       const found = find(part, text, ranges.at(-1)?.[1] ?? 0);

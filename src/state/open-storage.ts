@@ -9,7 +9,7 @@ import { KIND } from '../protocol/entry-kinds.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { joinHeaders } from '../storage/segments/entry-block.ts';
 import { openSegments, type Segments } from '../storage/segments/open.ts';
-import { type Range, type Store, corrupt } from '../storage/store.ts';
+import { type KeyRange, type Store, corrupt } from '../storage/store.ts';
 import { type WriteBuffer } from '../storage/write-buffer.ts';
 import { openView, readState } from './balloon-rows.ts';
 import { Balloon } from './balloon.ts';
@@ -95,7 +95,7 @@ async function openContent(
   const payloads = openPayloadStore({ segments, balloon, tenantOf, view: () => view });
 
   /** Ranges are read from the store itself, so the buffered writes are flushed first. */
-  async function* range(keys: Range): ReturnType<Store['range']> {
+  async function* range(keys: KeyRange): ReturnType<Store['range']> {
     await flush();
     yield* store.range(keys);
   }

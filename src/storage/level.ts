@@ -30,7 +30,7 @@ import {
   CORRUPT_HINT,
   checkRange,
   checkWrites,
-  type Range,
+  type KeyRange,
   type Span,
   type Store,
   type Write,
@@ -405,7 +405,7 @@ function innerWrite(write: Write): Write {
   return write.type === 'del' ? del(key) : put(key, addChecksum(key, write.value));
 }
 
-function innerRange({ from, to, reverse = false, limit = -1 }: Range) {
+function innerRange({ from, to, reverse = false, limit = -1 }: KeyRange) {
   return {
     gte: from ? innerKey(from) : Uint8Array.of(CALLER),
     lt: to ? innerKey(to) : Uint8Array.of(CALLER + 1),

@@ -6,7 +6,7 @@
 // sorted for the first range and kept until a key is added or deleted.
 import { QedError } from '../base/errors.ts';
 import { createLifecycle } from './store-lifecycle.ts';
-import { checkRange, checkWrites, type Range, type Store, type Write, del, keyText } from './store.ts';
+import { checkRange, checkWrites, type KeyRange, type Store, type Write, del, keyText } from './store.ts';
 import { bisect } from '../base/bisect.ts';
 
 /**
@@ -74,7 +74,12 @@ export function openMemoryStore(disk?: MemoryDisk): Store {
    * Returns the rows of a range as they are now. Stored arrays are never changed, so later writes
    * do not affect the result.
    */
-  function select({ from, to, reverse = false, limit = Infinity }: Range): (readonly [string, Uint8Array])[] {
+  function select({
+    from,
+    to,
+    reverse = false,
+    limit = Infinity,
+  }: KeyRange): (readonly [string, Uint8Array])[] {
     const all = (sorted ??= [...values.keys()].sort());
     const position = (key: string) => bisect(0, all.length, (at) => all[at]! >= key);
     const start = from ? position(keyText(from)) : 0;

@@ -1,7 +1,7 @@
 // Conformance suite for all Store implementations. Each test gets its own location in which a store
 // can be opened, closed and reopened.
 import fc from 'fast-check';
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX, type Range, type Store, type Write } from './store.ts';
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX, type KeyRange, type Store, type Write } from './store.ts';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { seedCount } from '../../testutils/fixtures/seeds.ts';
 
@@ -34,7 +34,7 @@ export function describeStore(name: string, location: () => Promise<StorePlace>)
       await store.write(keys.map((key) => put(key, key)));
     }
 
-    async function keysOf(range: Range): Promise<string[]> {
+    async function keysOf(range: KeyRange): Promise<string[]> {
       return (await rowsOf(store, range)).map(([key]) => text(key));
     }
 
@@ -185,7 +185,7 @@ export function describeStore(name: string, location: () => Promise<StorePlace>)
         expect(keys).toEqual(ordered);
       });
 
-      it.each<[string, Range, string[]]>([
+      it.each<[string, KeyRange, string[]]>([
         ['everything', {}, ['a', 'ab', 'b', 'c', 'd']],
         ['from, inclusive', { from: bytes('b') }, ['b', 'c', 'd']],
         ['from between keys', { from: bytes('aa') }, ['ab', 'b', 'c', 'd']],
@@ -358,7 +358,7 @@ export function describeStore(name: string, location: () => Promise<StorePlace>)
 }
 
 /** The rows that a range must return, found by looking at every row. */
-function referenceRows(reference: ReadonlyMap<string, Write & { readonly type: 'put' }>, range: Range) {
+function referenceRows(reference: ReadonlyMap<string, Write & { readonly type: 'put' }>, range: KeyRange) {
   const rows = [...reference.entries()]
     .filter(([key]) => range.from === undefined || key >= hex(range.from))
     .filter(([key]) => range.to === undefined || key < hex(range.to))
@@ -368,7 +368,7 @@ function referenceRows(reference: ReadonlyMap<string, Write & { readonly type: '
   return rows.slice(0, range.limit);
 }
 
-export async function rowsOf(store: Store, range: Range): Promise<(readonly [Uint8Array, Uint8Array])[]> {
+export async function rowsOf(store: Store, range: KeyRange): Promise<(readonly [Uint8Array, Uint8Array])[]> {
   const rows: (readonly [Uint8Array, Uint8Array])[] = [];
   for await (const row of store.range(range)) rows.push(row);
   return rows;

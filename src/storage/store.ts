@@ -44,7 +44,7 @@ export function corrupt(why: string, cause?: unknown): QedError {
   });
 }
 
-export interface Range {
+export interface KeyRange {
   /** First key, inclusive. By default the range starts at the first key of the store. */
   readonly from?: Uint8Array;
   /** End, exclusive. By default the range ends after the last key of the store. */
@@ -63,7 +63,7 @@ export interface Store {
    */
   get(key: Uint8Array): Uint8Array | undefined;
   /** Rows in key order. All come from the state at the first step of the iteration. */
-  range(range: Range): AsyncIterable<readonly [key: Uint8Array, value: Uint8Array]>;
+  range(range: KeyRange): AsyncIterable<readonly [key: Uint8Array, value: Uint8Array]>;
   /**
    * Applies all writes or none, in the order of the calls. If a batch has several writes for one
    * key, the last counts.
@@ -106,6 +106,6 @@ export function checkWrites(writes: readonly Write[]): void {
 }
 
 /** Checks the argument of `range` for every implementation. */
-export function checkRange({ limit = 0 }: Range): void {
+export function checkRange({ limit = 0 }: KeyRange): void {
   assert(Number.isSafeInteger(limit) && limit >= 0 && limit <= RANGE_LIMIT_MAX, `a range limit of ${limit}`);
 }

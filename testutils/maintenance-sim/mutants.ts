@@ -12,12 +12,12 @@ export const MUTANTS = {
         add(rows);
         this.clearMissing(rows.map(({ version }) => version));
       }),
-      // `restore` would otherwise wait for the block to be gone, which also prevents the bug.
+      // `refill` would otherwise wait for the block to be gone, which also prevents the bug.
       replaceMethod(Payloads.prototype, 'has', () => false),
     ];
     return () => undo.forEach((one) => one());
   },
-  /** Deletes an unreferenced object without restoring the payloads that only it has. */
+  /** Deletes an unreferenced object without refilling the payloads that only it has. */
   'blind-sweep': ({ bucket }) =>
     replaceMethod(ManifestWriter.prototype, 'sweep', function* (sweep, isSelected) {
       const steps = sweep(isSelected);

@@ -213,9 +213,9 @@ export class ArchiveWriter {
    */
   async #remove(name: string, { isReplaced = false } = {}): Promise<boolean> {
     if (!isPayloads(name)) return this.#store.remove(name);
-    // Before restoring, because a rewrite may turn a corrupt block into missing payloads meanwhile.
+    // Before refilling, because a rewrite may turn a corrupt block into missing payloads meanwhile.
     if (!isReplaced && (await this.#log.isDamagedLocally(name))) return false;
-    await this.#log.restoreFrom(name);
+    await this.#log.refillFrom(name);
     // Without a claim, what the archive is missing is unknown. The next writer sweeps.
     const segments = this.#manifest.contents?.segments;
     if (!segments || (await this.#log.isNeeded(name, segments))) return false;

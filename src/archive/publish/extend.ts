@@ -21,7 +21,7 @@ export interface LocalSegments {
   /** Changes whenever `render` would give other payloads. */
   readonly revision: (part: VersionRange) => number;
   /** Durably copies from an object the payloads that the node lacks. Rejects in an outage. */
-  readonly restoreFrom: (name: string) => Promise<void>;
+  readonly refillFrom: (name: string) => Promise<void>;
   readonly hasErasure: (range: VersionRange) => Promise<boolean>;
   /** The checkpoint of the last batch that ends within the range, if one does. */
   readonly lastCheckpoint: (range: VersionRange) => Promise<string | undefined>;
@@ -57,7 +57,7 @@ export async function extend(
   if (checkpoint === base.checkpoint && kept.every(Boolean)) return undefined;
   const replaced = base.tail.filter((part) => !kept.includes(part));
   // So that the new parts lack nothing that the old ones have.
-  for (const { name } of replaced.flatMap(({ objects }) => objects)) await log.restoreFrom(name);
+  for (const { name } of replaced.flatMap(({ objects }) => objects)) await log.refillFrom(name);
 
   const segments: Part[] = [];
   const tail: Part[] = [];

@@ -15,7 +15,7 @@ import { termsOf } from '../../search/parse.ts';
 import { labelClauses } from '../../search/plan.ts';
 import { effectiveHistory, mayHaveDateRule, rulesAt, type RuleHistory } from '../../search/rule-history.ts';
 import { sieveOf } from '../../search/sieve.ts';
-import { rangeQuery, timeQuery, type Range } from '../../verify/queries/range.ts';
+import { rangeQuery, timeQuery, type InclusiveRange } from '../../verify/queries/range.ts';
 import { NoTenantsError } from '../query-pages.ts';
 import { queryContext, runPages, runQuery } from '../run-query.ts';
 import { type Session } from '../session.ts';
@@ -62,10 +62,10 @@ export async function rangeSource(
   const end = until === undefined || time === 'event' ? snapshot.version + 1 : await versionAt(until + 1);
   const to = Math.min(bounds.to ?? Infinity, end - 1);
   const openPage = only ? ofOneTenant(context.hash, only) : ofAllTenants(session, heads, signal);
-  const read = (range: Range, direction?: 'asc' | 'desc') =>
+  const read = (range: InclusiveRange, direction?: 'asc' | 'desc') =>
     runPages(session, rangeQuery({ ...range, order: direction }, context), { pinned, signal });
 
-  async function* readAll(range: Range) {
+  async function* readAll(range: InclusiveRange) {
     for await (const page of read(range, order))
       yield { events: page.events, proofs: () => [parseList(responseOf(page)).proof] };
   }

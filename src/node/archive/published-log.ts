@@ -14,7 +14,7 @@ import {
   type ObjectSource,
   type VersionRange,
 } from '../../storage/sealed/object.ts';
-import { restore } from '../maintenance/restore.ts';
+import { refill } from '../maintenance/refill.ts';
 import { hasMissing, salvageFor } from '../maintenance/unreferenced-objects.ts';
 import { type Node } from '../node.ts';
 import { checkFiles, segmentOf } from '../maintenance/repair/local-repair.ts';
@@ -44,7 +44,7 @@ export function publishedLog(
     sealed: (range) => sealedObjects(state, range),
     render: (range) => sealed.render(range),
     revision: (range) => sealed.revision(range),
-    restoreFrom: (name) => restoreFrom(state, store, name),
+    refillFrom: (name) => refillFrom(state, store, name),
     isNeeded: (name, segments) => isNeeded(state, store, name, segments),
     async isDamagedLocally(name) {
       const object = parseObjectName(name);
@@ -65,7 +65,7 @@ export function publishedLog(
 
 /**
  * Only a settled segment is uploaded. The files of another one may neither have a payload that was
- * restored meanwhile nor list it as missing, and then nothing would ever add it to the archive.
+ * refilled meanwhile nor list it as missing, and then nothing would ever add it to the archive.
  */
 export async function* sealedObjects(
   { sealed }: StateMachine,
@@ -88,11 +88,11 @@ export async function* sealedObjects(
 }
 
 /** Rejects in an outage, because the caller is about to delete the object with its old versions. */
-async function restoreFrom(state: StateMachine, store: ObjectStore, name: string): Promise<void> {
+async function refillFrom(state: StateMachine, store: ObjectStore, name: string): Promise<void> {
   const object = parseObjectName(name);
   if (object?.kind !== 'payloads') return;
   const range = { first: object.first, end: segmentOf(state, object.first).end };
-  const { outage } = await restore(state, range, async () =>
+  const { outage } = await refill(state, range, async () =>
     objectCopies(await versionsOf(store, name, object.first)),
   );
   if (outage) throw outage.error;

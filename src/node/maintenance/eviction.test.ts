@@ -70,7 +70,7 @@ async function openPair(path: string, alter: Alter, hasColumns: boolean) {
     isDamagedLocally: () => Promise.resolve(false),
     isNeeded: () => Promise.resolve(false),
     hasErasure: () => Promise.resolve(false),
-    restoreFrom: () => Promise.resolve(),
+    refillFrom: () => Promise.resolve(),
     lastCheckpoint: () => Promise.resolve(undefined),
   });
   await writer.publish();

@@ -17,11 +17,11 @@ import { type NewPayload, type StoredPayload } from '../../storage/segments/type
 import {
   findCopies,
   missingByBundle,
-  restore,
+  refill,
   type OpenSources,
   type PayloadSource,
-  type Restored,
-} from './restore.ts';
+  type Refilled,
+} from './refill.ts';
 import { type Node, type NodeContext, type Service } from '../node.ts';
 import { createPeerPayloads, type PeerPayloads } from './peer-payloads.ts';
 import { lossesOf } from './repair/losses.ts';
@@ -42,18 +42,18 @@ export function missingPayloadService(
   store: ObjectStore | undefined,
 ): Service {
   const { engine, identity, health, metrics, logger } = context;
-  const refill = { ...context, expiryCutoff };
+  const refilling = { ...context, expiryCutoff };
   const fetchPage = createPeerPayloads(engine);
   let archive = { attempts: 0, dueAt: 0 };
   let missing = 0;
 
   async function askSources(signal: AbortSignal): Promise<number> {
-    const rest = await fetchMissing(refill, fetchPage, signal);
+    const rest = await fetchMissing(refilling, fetchPage, signal);
     if (rest > missing) archive = { attempts: 0, dueAt: 0 };
     if (rest === 0 || !store || performance.now() < archive.dueAt) return rest;
     const { attempts } = archive;
     archive = { attempts: attempts + 1, dueAt: performance.now() + backoffMs(attempts, ARCHIVE_BACKOFF) };
-    return restoreAll(refill, await openArchiveCopies(store, identity.signer.verifier), signal);
+    return refillAll(refilling, await openArchiveCopies(store, identity.signer.verifier), signal);
   }
 
   async function retry(signal: AbortSignal): Promise<void> {
@@ -83,10 +83,10 @@ export function fetchMissing(
   fetchPage: PeerPayloads,
   signal: AbortSignal,
 ): Promise<number> {
-  return restoreAll(context, () => [sourceOf(fetchPage)], signal);
+  return refillAll(context, () => [sourceOf(fetchPage)], signal);
 }
 
-async function restoreAll(
+async function refillAll(
   context: RefillContext,
   sourcesOf: (segment: VersionRange) => readonly PayloadSource[],
   signal: AbortSignal,
@@ -99,19 +99,19 @@ async function restoreAll(
     // An object is found by its first version, which may precede the first missing one.
     const start = first - (first % sealed.segmentLength);
     const segment = { first: start, end: start + sealed.segmentLength };
-    missing += (await restoreRequired(context, segment, () => sourcesOf(segment), signal)).missing;
+    missing += (await refillRequired(context, segment, () => sourcesOf(segment), signal)).missing;
     from = segment.end;
   }
   return missing;
 }
 
-/** Gives up the missing payloads of the range that have expired, and restores the others. */
-export async function restoreRequired(
+/** Gives up the missing payloads of the range that have expired, and refills the others. */
+export async function refillRequired(
   { state, now, expiryCutoff }: RefillContext,
   range: VersionRange,
   openSources: OpenSources,
   signal: AbortSignal,
-): Promise<Restored> {
+): Promise<Refilled> {
   for await (const versions of missingByBundle(state, range)) {
     signal.throwIfAborted();
     if ((await requiredAmong(state, versions, now() - SKEW_MS)).length === versions.length) continue;
@@ -119,7 +119,7 @@ export async function restoreRequired(
     const required = await requiredAmong(state, versions, await expiryCutoff(signal));
     state.maintenance.clearMissing(versions.filter((version) => !required.includes(version)));
   }
-  return restore(state, range, openSources, signal);
+  return refill(state, range, openSources, signal);
 }
 
 /** For the archive: looks on this node and its peers for the required ones of these versions. */

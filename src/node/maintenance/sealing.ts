@@ -1,5 +1,5 @@
 // Seals full segments in the background, and settles sealed ones: it brings their files up to date
-// after an erasure, a loss or a restored payload. The archive and eviction wait for both.
+// after an erasure, a loss or a refilled payload. The archive and eviction wait for both.
 import { repeat, sleep } from '../../base/sleep.ts';
 import { type NodeContext, type Service } from '../node.ts';
 import { checkWritableAfter } from '../safety/disk-guard.ts';

@@ -20,7 +20,7 @@ import { type VersionRange } from '../../storage/sealed/object.ts';
 import { bundleOf, groupBy } from '../../storage/segments/layout.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
 import { absencesIn, payloadsOf } from './archived-objects.ts';
-import { findCopies } from './restore.ts';
+import { findCopies } from './refill.ts';
 
 const SALVAGE_BYTES = 16 * 1024 * 1024;
 

@@ -20,7 +20,7 @@ import { concat, decodeUtf8, encodeU64, encodeUtf8, equalBytes, readU64 } from '
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { mergeLines } from '../../crypto/note.ts';
 import { assert, QedError } from '../../base/errors.ts';
-import { type Range, type Store, type Write } from '../../storage/store.ts';
+import { type KeyRange, type Store, type Write } from '../../storage/store.ts';
 import { type TreeHead } from '../safety/fork-guard.ts';
 import { withLines } from './cosigning.ts';
 
@@ -285,7 +285,7 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
     return withLines(options.signed(version), linesOf(value));
   }
 
-  async function list(range: Range): Promise<SignedSnapshot[]> {
+  async function list(range: KeyRange): Promise<SignedSnapshot[]> {
     const found: SignedSnapshot[] = [];
     for await (const [key, value] of store.range(range)) {
       // Signing is slow, so yield to request handlers.

@@ -183,10 +183,10 @@ export class ColumnSearch implements Searcher {
         if (absences.erased.has(version)) erased.push(version);
         else if (state === STATE.absent || missing.has(version)) absent.push(version);
       });
-      // Restored payloads would cost a scan in every search, so they get columns too.
-      const isRestored =
+      // Refilled payloads would cost a scan in every search, so they get columns too.
+      const isRefilled =
         missing.size === 0 && !sealed.isEvicted(file.first) && absent.some((one) => payloads.has(one));
-      if (isRestored) {
+      if (isRefilled) {
         this.#files.discard(file);
         return undefined;
       }

@@ -97,7 +97,7 @@ export class Sealer {
     return buffer.flush({ durable: true });
   }
 
-  /** Only for reports: a copy of such a payload is still restored. */
+  /** Only for reports: a copy of such a payload is still refilled. */
   acceptedMissing(first: number): readonly number[] {
     const row = this.#parts.buffer.get(keyOf(ROW.accepted, first));
     return row ? readVersions(readerOf(row)) : [];

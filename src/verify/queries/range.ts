@@ -26,7 +26,7 @@ export interface PageRequest {
 }
 
 /** Inclusive versions. */
-export interface Range {
+export interface InclusiveRange {
   readonly from: number;
   readonly to: number;
 }
@@ -59,7 +59,7 @@ function pinnedPage(request: PageRequest, context: PinnedContext): Query<readonl
 }
 
 export function* rangeQuery(
-  { from, to, order }: Range & Pick<PageRequest, 'order'>,
+  { from, to, order }: InclusiveRange & Pick<PageRequest, 'order'>,
   context: PinnedContext,
 ): Query<void, EventPage> {
   if (to > context.snapshot.version)
@@ -126,7 +126,7 @@ export function* batchQuery(version: number, context: PinnedContext): Query<void
     throw new QedError('query-mismatch', `the snapshot is from a later batch than version ${version}`);
 }
 
-export interface SavedRange extends Range, SavedEvents {
+export interface SavedRange extends InclusiveRange, SavedEvents {
   readonly kind: 'range';
 }
 

@@ -43,12 +43,12 @@ import {
   type SavedQuery,
 } from '../saved/kind.ts';
 import { clausesOf, describeQuery } from './label-run.ts';
-import { listPath, type Range } from './range.ts';
+import { listPath, type InclusiveRange } from './range.ts';
 import { formatMatches } from './matches.ts';
 
 type Sent = Omit<SentEvent, 'isPayloadSent'>;
 
-export interface SavedReceipt extends Range {
+export interface SavedReceipt extends InclusiveRange {
   readonly kind: 'receipt';
   readonly writer: string;
   readonly time: number;

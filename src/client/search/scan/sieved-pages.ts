@@ -4,7 +4,7 @@ import { QedError } from '../../../base/errors.ts';
 import { type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
 import { RANGE_EVENTS_MAX } from '../../../storage/stored-range.ts';
 import { type PageProof } from '../../../verify/queries/matches.ts';
-import { selectionQuery, type Range } from '../../../verify/queries/range.ts';
+import { selectionQuery, type InclusiveRange } from '../../../verify/queries/range.ts';
 import { queryContext, runQuery } from '../../run-query.ts';
 import { deadline, postJson, type AcceptedSnapshot, type Session } from '../../session.ts';
 import { createPrefetcher } from '../../transport/prefetch.ts';
@@ -25,15 +25,15 @@ export interface Scan extends Pick<SearchRequest, 'order' | 'signal'> {
   readonly session: Session;
   readonly pinned: AcceptedSnapshot;
   /** Reads every event of a range, in the order of the search. */
-  readonly readAll: (range: Range) => AsyncIterable<ScanPage>;
+  readonly readAll: (range: InclusiveRange) => AsyncIterable<ScanPage>;
   /** Called at most once, and only if one page does not end the search. */
   readonly openFilter: () => Promise<Filter | undefined>;
 }
 
-const sizeOf = ({ from, to }: Range): number => to - from + 1;
+const sizeOf = ({ from, to }: InclusiveRange): number => to - from + 1;
 
 /** The first page is not sieved: it ends most searches, and is the sample for notes on fields. */
-export async function* sievedPages(scan: Scan, range: Range): AsyncGenerator<ScanPage, void> {
+export async function* sievedPages(scan: Scan, range: InclusiveRange): AsyncGenerator<ScanPage, void> {
   let rest = range;
   const advance = (count: number) =>
     (rest = scan.order === 'asc' ? { ...rest, from: rest.from + count } : { ...rest, to: rest.to - count });
@@ -73,7 +73,7 @@ export async function* sievedPages(scan: Scan, range: Range): AsyncGenerator<Sca
 }
 
 /** The next ranges. They are aligned, like the stored blocks. */
-function rangesOf({ from, to }: Range, order: Scan['order']): Range[] {
+function rangesOf({ from, to }: InclusiveRange, order: Scan['order']): InclusiveRange[] {
   const [start, step] = order === 'asc' ? [from, RANGE_EVENTS_MAX] : [to, -RANGE_EVENTS_MAX];
   return Array.from({ length: 1 + RANGES_AHEAD }, (_, i) => start - (start % RANGE_EVENTS_MAX) + i * step)
     .map((first) => ({ from: Math.max(from, first), to: Math.min(to, first + RANGE_EVENTS_MAX - 1) }))
@@ -84,7 +84,7 @@ function createMarker({ session, pinned, signal }: Scan, filter: Filter) {
   const { version: at, historyDigest: root } = pinned.signedSnapshot.snapshot;
   const scanBlocks = session.primitives.scanBlocks ?? portableScan(session.primitives.hash);
 
-  async function marksOf(range: Range, cancel: AbortSignal | undefined): Promise<Uint8Array> {
+  async function marksOf(range: InclusiveRange, cancel: AbortSignal | undefined): Promise<Uint8Array> {
     const [marks, end] = [new Uint8Array(sizeOf(range)), range.to + 1];
     for (let first = range.from; first < end;) {
       const request = postJson('/proofs/blocks', { from: first, limit: end - first, at });
@@ -106,14 +106,14 @@ function createMarker({ session, pinned, signal }: Scan, filter: Filter) {
 
   // The prefetcher drops errors, and the request is then repeated. That must not hide a forgery.
   const prefetcher = createPrefetcher(
-    (range: Range, cancel) =>
+    (range: InclusiveRange, cancel) =>
       marksOf(range, cancel).catch((error: unknown) =>
         error instanceof QedError && error.kind === 'verification' ? error : undefined,
       ),
     signal,
   );
   return {
-    async mark(range: Range, later: readonly Range[]): Promise<Uint8Array> {
+    async mark(range: InclusiveRange, later: readonly InclusiveRange[]): Promise<Uint8Array> {
       prefetcher.expect([range, ...later]);
       const marks = (await prefetcher.take(range)) ?? (await marksOf(range, signal));
       if (marks instanceof QedError) throw marks;

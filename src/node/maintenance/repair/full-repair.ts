@@ -29,7 +29,7 @@ import {
   snapshotAfterGaps,
   type ArchiveContext,
 } from './archive-repair.ts';
-import { checkFiles, repairFiles, restoreFromAnywhere } from './local-repair.ts';
+import { checkFiles, repairFiles, refillFromAnywhere } from './local-repair.ts';
 import { lossesOf, missingIn } from './losses.ts';
 import { type ScrubberOptions } from './scrubber.ts';
 import { within, type RepairContext } from './sources.ts';
@@ -134,14 +134,14 @@ async function repairSegment(
   const isIntact = refused.length === 0;
   if (subject && isIntact) for (const one of [subject, ...known]) health.clearDamage(one);
   // Consent would also cover what was missing before, so that is sought and counted in any case.
-  const restore = () => restoreFromAnywhere(context, segment);
-  const { restored = 0, outage } = (await (isIntact ? restore() : unlessDamaged(restore))) ?? {};
+  const refill = () => refillFromAnywhere(context, segment);
+  const { refilled = 0, outage } = (await (isIntact ? refill() : unlessDamaged(refill))) ?? {};
   const { unaccepted } = await missingIn(state, segment);
   const newGaps = gaps().flatMap((gap) => aroundGaps(oldGaps, gap));
   tally.add([...refused, ...lossOf(newGaps), ...lossAmong(unaccepted)]);
   if (unaccepted.length > 0 && onLoss && !outage)
     await sealed.acceptMissing(segment.first, (await sealed.absences(segment)).missing);
-  return isIntact && (damage !== undefined || restored > 0 || countLost(gaps()) < countLost(oldGaps));
+  return isIntact && (damage !== undefined || refilled > 0 || countLost(gaps()) < countLost(oldGaps));
 }
 
 async function repairArchive(

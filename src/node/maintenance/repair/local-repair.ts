@@ -2,7 +2,7 @@
 //
 // A sealed segment is reassembled from all copies and replaces the old files in one commit. In an
 // unsealed one, entries are overwritten in place, while corrupt payload blocks are dropped and then
-// restored. Each payload of such a block is first shown to exist elsewhere, or its loss accepted.
+// refilled. Each payload of such a block is first shown to exist elsewhere, or its loss accepted.
 import { type Copy } from '../../../archive/repair/copies.ts';
 import { lossAmong } from '../../../archive/repair/loss.ts';
 import { type Salvage } from '../../../archive/repair/salvage.ts';
@@ -14,8 +14,8 @@ import { split } from '../../../storage/segments/layout.ts';
 import { filesOf } from '../../../storage/segments/sealed-files.ts';
 import { type SealedSegment } from '../../../storage/segments/types.ts';
 import { TILE_WIDTH } from '../../../trees/history/position.ts';
-import { type Restored } from '../restore.ts';
-import { restoreRequired } from '../missing-payloads.ts';
+import { type Refilled } from '../refill.ts';
+import { refillRequired } from '../missing-payloads.ts';
 import { copiesOf, salvageOf, type RepairContext } from './sources.ts';
 import { checkGaps } from '../../../storage/sealed/gaps.ts';
 
@@ -107,14 +107,14 @@ async function repairUnsealed(
     const damage = await check(bundle);
     if (damage?.kind === 'payloads') await maintenance.discardDamaged(damage.first);
   }
-  await restoreRequired(context, range, () => copies, signal);
+  await refillRequired(context, range, () => copies, signal);
   for (const bundle of damaged) await sealed.checkUnsealed(bundle);
   return damaged.length > 0;
 }
 
-/** Restores missing payloads from local files, the archive, any backup and the peers. */
-export function restoreFromAnywhere(context: RepairContext, range: VersionRange): Promise<Restored> {
-  return restoreRequired(context, range, () => copiesOf(context, range), context.signal);
+/** Refills missing payloads from local files, the archive, any backup and the peers. */
+export function refillFromAnywhere(context: RepairContext, range: VersionRange): Promise<Refilled> {
+  return refillRequired(context, range, () => copiesOf(context, range), context.signal);
 }
 
 function payloadsOf({ entries }: StateMachine, { first, end }: VersionRange, salvage: Salvage) {

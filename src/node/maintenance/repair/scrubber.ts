@@ -14,7 +14,7 @@ import { type VersionRange } from '../../../storage/sealed/object.ts';
 import { split } from '../../../storage/segments/layout.ts';
 import { type NodeContext } from '../../node.ts';
 import { checkObjects, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
-import { checkFiles, repairFiles, restoreFromAnywhere, segmentOf } from './local-repair.ts';
+import { checkFiles, repairFiles, refillFromAnywhere, segmentOf } from './local-repair.ts';
 import { dueSegment, readScrubState, scrubState, type ScrubState } from './scrub-state.ts';
 import { type RepairContext } from './sources.ts';
 import { call } from '../../../consensus/peers/peer-call.ts';
@@ -61,7 +61,7 @@ export class Scrubber {
     const local = { first: state.sealed.evictedEnd, end: state.entries.size };
     await this.#scrub('local', local, async (segment) => {
       const damage = await checkFiles(state, segment);
-      if (!damage) await restoreFromAnywhere(this.#options, segment);
+      if (!damage) await refillFromAnywhere(this.#options, segment);
       return damage;
     });
     const writer = this.#writer();

@@ -1,7 +1,7 @@
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { append, exportBatches, openState } from '../../../testutils/fixtures/test-state.ts';
 import { versionsFrom } from '../../state/payloads.ts';
-import { restore, type PayloadSource } from './restore.ts';
+import { refill, type PayloadSource } from './refill.ts';
 
 const ALL = { first: 0, end: 300 };
 
@@ -16,12 +16,12 @@ async function withoutPayloads() {
   return { state, intact };
 }
 
-it('restores only the range, and opens no source if nothing is missing there', async () => {
+it('refills only the range, and opens no source if nothing is missing there', async () => {
   const { state, intact } = await withoutPayloads();
   const range = { first: 1, end: 299 };
-  expect(await restore(state, range, () => [intact])).toEqual({ restored: 298, missing: 0 });
+  expect(await refill(state, range, () => [intact])).toEqual({ refilled: 298, missing: 0 });
   expect(await state.payloads.missing(0, 10)).toEqual([0, 299]);
-  expect(await restore(state, range, () => Promise.reject(new Error()))).toEqual({ restored: 0, missing: 0 });
+  expect(await refill(state, range, () => Promise.reject(new Error()))).toEqual({ refilled: 0, missing: 0 });
 });
 
 it('continues past an outage and a forged copy, and reports the outage', async () => {
@@ -34,7 +34,7 @@ it('continues past an outage and a forged copy, and reports the outage', async (
       (await intact.payloads(range)).map((row) => (row.version === 7 ? { ...row, labels: ['x'] } : row)),
   };
   const outage = { error };
-  expect(await restore(state, ALL, () => [down, forging])).toEqual({ restored: 299, missing: 1, outage });
+  expect(await refill(state, ALL, () => [down, forging])).toEqual({ refilled: 299, missing: 1, outage });
   expect(requests).toHaveLength(1);
-  expect(await restore(state, ALL, () => [forging, intact])).toEqual({ restored: 1, missing: 0 });
+  expect(await refill(state, ALL, () => [forging, intact])).toEqual({ refilled: 1, missing: 0 });
 });

@@ -2,7 +2,7 @@
 //
 // A payload goes missing when a rewrite drops a corrupt block, or when a catch-up cannot obtain
 // it. The node then lists its version as missing, in the same write that creates the gap. That
-// entry is all that protects the remaining copies: the archive's writer restores the listed
+// entry is all that protects the remaining copies: the archive's writer refills the listed
 // payloads from an object before it deletes the object. So an entry goes only when the payload is
 // stored again, is erased, or is no longer required (missing-payloads.ts).
 //
@@ -26,23 +26,23 @@ export type PayloadSource = Pick<Copy, 'payloads'>;
 /** Called at most once, and only if something is missing. The sources are tried in order. */
 export type OpenSources = () => readonly PayloadSource[] | Promise<readonly PayloadSource[]>;
 
-export interface Restored {
+export interface Refilled {
   /** These are durable, so their source may be deleted. */
-  readonly restored: number;
+  readonly refilled: number;
   readonly missing: number;
   /** The first failure of a source, which may have more of the missing payloads. */
   readonly outage: { readonly error: unknown } | undefined;
 }
 
 /** Tries once to store each payload of the range that is listed as missing. */
-export async function restore(
+export async function refill(
   state: StateMachine,
   range: VersionRange,
   openSources: OpenSources,
   signal?: AbortSignal,
-): Promise<Restored> {
-  let [restored, missing] = [0, 0];
-  let outage: Restored['outage'];
+): Promise<Refilled> {
+  let [refilled, missing] = [0, 0];
+  let outage: Refilled['outage'];
   let sources: readonly PayloadSource[] | undefined;
   const onOutage = (error: unknown): void => void (outage ??= { error });
   for await (const versions of missingByBundle(state, range)) {
@@ -50,10 +50,10 @@ export async function restore(
     sources ??= (await openSources()).map((source) => untilOutage(source, onOutage));
     const found = await findCopies(state, versions, sources);
     if (found.length > 0) await store(state, found);
-    restored += found.length;
+    refilled += found.length;
     missing += versions.length - found.length;
   }
-  return { restored, missing, outage };
+  return { refilled, missing, outage };
 }
 
 /** The local versions of the range that are listed as missing. Each step reads the list anew. */
