@@ -23,7 +23,7 @@ import { keysOf } from '../../src/verify/trust.ts';
 import { adminUrls, apiOptions, UNVERIFIED } from '../cli/admin.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { apiRequest } from './admin-request.ts';
-import { liveKey } from './heads-file.ts';
+import { liveKey } from '../../src/verify/saved-key.ts';
 import { connect, connectionOptions, trustOptions, type ConnectionFlags } from './connect.ts';
 
 export const changeOptions = { ...trustOptions, verify: connectionOptions.verify, ...apiOptions } as const;

@@ -18,7 +18,7 @@ import { hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
 import { readCa, readSeconds, readUrls, usage, listOption } from '../cli/flags.ts';
 import { headOptions, readTrust, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { type Cursor } from '../search/cursor.ts';
+import { type Cursor } from '../../src/feed/cursor.ts';
 import { forgetHeads, openHeads, otherKeys } from './heads-file.ts';
 import { withRetryNotice } from './retry-notice.ts';
 import { readTime } from '../cli/query-flags.ts';

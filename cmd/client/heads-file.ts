@@ -13,11 +13,12 @@ import { makeDirectorySync } from '../../src/base/make-directory.ts';
 import { fieldOf, fieldsOf, isObject } from '../../src/base/json.ts';
 import { editFileAtomicSync } from '../../src/base/atomic-file.ts';
 import { checkUnchanged, type HeadStore } from '../../src/client/verified-head.ts';
-import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
+import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { decodeHex, encodeHex, isSize } from '../../src/crypto/encoding.ts';
-import { formatVkey, type Verifier } from '../../src/crypto/vkey.ts';
+import { formatVkey } from '../../src/crypto/vkey.ts';
 import { survivingSize, thinRoots } from '../../src/replay/stored-head.ts';
-import { listedKey, pastOf } from '../../src/verify/head.ts';
+import { pastOf } from '../../src/verify/head.ts';
+import { liveKey } from '../../src/verify/saved-key.ts';
 import { keysOf, type TreeHead, type TrustRoot } from '../../src/verify/trust.ts';
 
 const FORMAT = 'qed-heads/v1';
@@ -122,21 +123,6 @@ function parseRoot(json: unknown): TreeHead | undefined {
 
 /** Oldest first. */
 const vkeysOf = (trust: TrustRoot): string[] => keysOf(trust).map(formatVkey).reverse();
-
-/** The standby key if it signed this verified head, or else the `log` key. */
-export function liveKey({ log, next }: TrustRoot, head: unknown): Verifier {
-  const isStandby = next && String(fieldOf(head, 'checkpoint')).startsWith(`${next.name}\n`);
-  return isStandby ? next : log;
-}
-
-/** Where a recovery ended the key that `owner` was saved under. Undefined for a current key. */
-export function cutOf(trust: TrustRoot, vkey: string, owner: string): TreeHead | undefined {
-  const key = listedKey(trust, vkey);
-  if (key) return pastOf(trust, { origin: key.name });
-  throw usage(`${owner} belongs to a different log: ${vkey}`, {
-    hint: 'If the log was recovered, pass its new trust file with --trust. Otherwise start with a new file.',
-  });
-}
 
 /** Removes the heads of all listed origins, whatever their keys. */
 export function forgetHeads(path: string, trust: TrustRoot): void {

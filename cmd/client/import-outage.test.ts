@@ -8,7 +8,7 @@ import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { skipBackoff } from '../../testutils/fakes/skip-backoff.ts';
 import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
-import { waitOutOutages } from './bulk-append/wait-out.ts';
+import { waitOutOutages } from '../../src/import/wait-out.ts';
 
 const OUTAGE_MS = 12 * 60_000;
 /** Three chunks. The second repeats a line of its own, and one of the first. */

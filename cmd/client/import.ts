@@ -1,7 +1,7 @@
 // qed import: appends the records of log files and exports.
 import { hash } from 'node:crypto';
 import { join, resolve } from 'node:path';
-import { createReadStream, existsSync, rmSync } from 'node:fs';
+import { createReadStream, existsSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { type InferredOptionTypes } from 'yargs';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
@@ -9,28 +9,24 @@ import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { RECORD_FORMATS } from '../../src/ingest/split.ts';
 import { type LabelRule } from '../../src/protocol/label-rules/rule.ts';
 import { UndatedCounter, type Undated } from '../../src/search/undated.ts';
-import { type InputFile, listFiles } from './import/list-files.ts';
-import { type SkipReason } from './import/read-export.ts';
-import { readEvents } from './import/read-records.ts';
-import { RuleSuggester } from './import/suggest-rules.ts';
+import { type InputFile, listFiles } from '../../src/import/list-files.ts';
+import { type SkipReason } from '../../src/import/read-export.ts';
+import { readEvents } from '../../src/import/read-records.ts';
+import { RuleSuggester } from '../../src/import/suggest-rules.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, connectionOptions, sendOptions, tenantOptions } from './connect.ts';
 import { readRuleHistory } from './setting-history.ts';
-import { appendLines, type BulkResult } from './bulk-append/append-lines.ts';
-import { tenantName } from '../../src/client/session.ts';
+import { type BulkResult } from '../../src/import/append-lines.ts';
+import { importEvents, openProgress } from '../../src/import/import-events.ts';
 import { BATCH_EVENTS_MAX } from '../../src/protocol/limits.ts';
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
-import { type TrustRoot } from '../../src/verify/trust.ts';
-import { cutOf } from './heads-file.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
-import { openEventReader, untilStopped, type InputEvent } from './bulk-append/stream-input.ts';
+import { openEventReader, untilStopped, type InputEvent } from '../../src/import/stream-input.ts';
 import { digestFields, exitWith, printFields, reportVerdict, verboseOption, verdictJson } from './print.ts';
 import { counted } from './print-events.ts';
-import { newProgress, readProgress, rewindProgress, type Progress } from './bulk-append/progress-file.ts';
-import { waitOutOutages } from './bulk-append/wait-out.ts';
+import { waitOutOutages } from '../../src/import/wait-out.ts';
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 const { default: TIMEOUT_S, ...timeoutOption } = connectionOptions.timeout;
@@ -125,29 +121,22 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
   const chunkEvents = readChunkEvents(flags.chunk);
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
-  const before = openProgress(source.progressPath, flags.resume);
   const sendEvents = flags['send-events'];
-  if (before && before.sendEvents !== sendEvents)
-    throw usage(`the interrupted run used ${before.sendEvents ? '--send-events' : '--no-send-events'}`);
+  const before = openProgress(source.progressPath, flags.resume, sendEvents);
   const waitOut = source.waitsOutOutages
     ? waitOutOutages(stopping.signal, context.err, context.network?.sleep)
     : undefined;
   const open = () => connect(flags, context, { sendEvents });
-  const { client, trust } = await (waitOut ? waitOut(open) : open());
+  const { client } = await (waitOut ? waitOut(open) : open());
   const reader = openEventReader(readInput(source, context, stopping.signal));
   // A file can be read again, but lines taken from a pipe exist only in this process.
   if (!source.files) for (const signal of STOP_SIGNALS) process.once(signal, stop);
   let logged = 0;
   try {
-    const tenant = tenantName(client.tenant) ?? null;
-    const vkey = trust ? formatVkey(trust.log) : null;
-    const progress = before
-      ? resumeUnder(trust, before, context)
-      : newProgress(context.random(16), { vkey, tenant, sendEvents });
-    if (progress.tenant !== tenant)
-      throw usage(`the interrupted run was adding to another tenant: ${progress.tenant ?? 'the default'}`);
-    const done = await appendLines({ reader, progressPath: source.progressPath }, progress, {
+    const done = await importEvents({ reader, progressPath: source.progressPath }, before, {
       client,
+      sendEvents,
+      random: context.random,
       apiKey: flags['api-key'],
       onLogged: (count) => (logged += count),
       chunkEvents,
@@ -159,7 +148,7 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
     if (reader.wasInterrupted()) {
       context.err('qed: interrupted before the end of the input; all complete lines read so far were added');
       context.exit(EXIT_INCOMPLETE);
-    } else if (source.progressPath !== undefined) rmSync(source.progressPath, { force: true });
+    }
     reportSkipped(source, context);
     if (done.signedSnapshot) exitWith(done.verdict, flags, context);
     report(done, source, flags, context);
@@ -201,34 +190,6 @@ function reportSkipped({ skipped }: BulkInput, context: ProcessContext): void {
   if (counts.length > 0) context.err(`qed: exported events that were not imported: ${counts.join(', ')}`);
   if (labels > 0) context.err(`qed: events imported without labels, whose names the export lacks: ${labels}`);
   if (skipped.missing + labels > 0) context.exit(EXIT_INCOMPLETE);
-}
-
-/** An interrupted run requires --resume, to prevent resuming or repeating it by accident. */
-function openProgress(path: string | undefined, isResumed: boolean): Progress | undefined {
-  const exists = path !== undefined && existsSync(path);
-  if (isResumed && path === undefined)
-    throw usage('--resume requires --progress-file when reading standard input');
-  if (isResumed && exists) return readProgress(path);
-  // The run may have completed, or have had other arguments. Starting again would duplicate it.
-  if (isResumed)
-    throw usage(`--resume: there is no interrupted run in ${path}`, {
-      hint: 'If the run had other files, endpoints or tenant, pass its --progress-file.',
-    });
-  if (!exists) return undefined;
-  throw usage(`an earlier run was interrupted: its progress is in ${path}`, {
-    hint: 'Continue with --resume, or remove that file to add everything again.',
-  });
-}
-
-function resumeUnder(trust: TrustRoot | undefined, before: Progress, context: ProcessContext): Progress {
-  if (!trust || before.vkey === null) return before;
-  const cut = cutOf(trust, before.vkey, 'the interrupted run');
-  const progress = cut ? rewindProgress(before, cut, formatVkey(trust.log)) : before;
-  if (progress.events < before.events)
-    context.err(
-      `qed: a recovery lost events ${progress.events + 1} to ${before.events} of the input; the run resumes before them`,
-    );
-  return progress;
 }
 
 function report(

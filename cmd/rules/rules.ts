@@ -8,7 +8,7 @@ import { PRESET_NAMES, PRESETS } from '../../src/features/label-rules/presets.ts
 import { previewRules } from '../../src/features/label-rules/preview.ts';
 import { isPointer, isRuleName, RULES_MAX, type LabelRule } from '../../src/protocol/label-rules/rule.ts';
 import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
-import { readRecords } from '../client/import/read-records.ts';
+import { readRecords } from '../../src/import/read-records.ts';
 import { readRuleHistory, settingVerdictLines } from '../client/setting-history.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { usage, listOption } from '../cli/flags.ts';

@@ -12,9 +12,9 @@ import { usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventLine, visible } from '../client/print-events.ts';
 import { reportVerdict } from '../client/print.ts';
-import { type Receiver } from './batches.ts';
+import { type Receiver } from '../../src/feed/batches.ts';
 import { type Flags } from './flags.ts';
-import { ndjsonLine } from './ndjson.ts';
+import { ndjsonLine } from '../../src/feed/ndjson.ts';
 import { encodeBase64, encodeHex } from '../../src/crypto/encoding.ts';
 import { formatPayload } from '../../src/protocol/proofs/listed-entry.ts';
 

@@ -6,7 +6,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { connect } from '../client/connect.ts';
 import { exitWith, verdictJson } from '../client/print.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
-import { Batches } from './batches.ts';
+import { Batches } from '../../src/feed/batches.ts';
 import { completeAnswer, scanNotice } from './complete.ts';
 import { runFeed } from './feed.ts';
 import { checkVersions, isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
@@ -46,7 +46,9 @@ async function searchEndpoint(
 ): Promise<void> {
   // Its schema library takes as long to load as a short search.
   const cursor =
-    flags.cursor === undefined ? undefined : (await import('./cursor.ts')).openCursor(flags.cursor);
+    flags.cursor === undefined
+      ? undefined
+      : (await import('../../src/feed/cursor.ts')).openCursor(flags.cursor);
   // A feed stops at an event that it cannot verify, because it would never return to it.
   const connection = await connect(flags, context, { allowIncomplete: !isFeed(flags) }, cursor);
   if (isFeed(flags)) await runFeed({ ...connection, ...request, cursor }, flags, context);

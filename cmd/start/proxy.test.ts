@@ -11,7 +11,7 @@ import { startForwardProxy, type ForwardProxy } from '../../testutils/fakes/forw
 import { keyOfSeed } from '../../testutils/fixtures/signed-log.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { createPoster, NDJSON } from '../search/post.ts';
+import { createPoster, NDJSON } from '../../src/feed/post.ts';
 import { readNodeOptions, type StartFlags } from './flags.ts';
 import { readOidc } from './oidc-flags.ts';
 

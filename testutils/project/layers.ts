@@ -22,7 +22,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['node'],
   ['features'],
   ['server', 'client'],
-  ['gateway', 'relay', 'embed', 'recovery'],
+  ['gateway', 'relay', 'import', 'feed', 'embed', 'recovery'],
   ['web', 'index'],
   ['agents'],
   ['cmd'],
@@ -78,7 +78,7 @@ const EXCLUSIVE = [
 ];
 
 /** Clients accept several keys. Nodes and agents have one, and may check signatures directly. */
-const CLIENTS = /^(src\/(client|gateway|relay|web\/(?!lab\/))|cmd\/(client|erase)\/)/;
+const CLIENTS = /^(src\/(client|gateway|relay|import|feed|web\/(?!lab\/))|cmd\/(client|erase)\/)/;
 const SINGLE_KEY = /\b(open(Checkpoint|Note)|(check|verify)SignedSnapshot|verify(Memberships?|List|Chain))\(/;
 
 const IMPORT =

@@ -45,7 +45,7 @@ const RULES = [
     pattern: /= ([\w.#]+)\.then\(.*\n\s*\1 = |\s([\w.#]+) = \2\s*\.then\(/,
     sample: 'const result = last.then(work);\nlast = result.catch(ignore);',
     // A failed flush must fail all later ones, which Mutex does not do.
-    exceptions: ['src/storage/write-buffer.ts', 'cmd/search/batches.ts'],
+    exceptions: ['src/storage/write-buffer.ts', 'src/feed/batches.ts'],
   },
   {
     helper: 'src/base/sleep.ts',

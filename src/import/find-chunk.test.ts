@@ -1,7 +1,7 @@
-import { API_KEY, withMemoryServer } from '../../../testutils/fixtures/memory-server.ts';
-import { type BulkOptions } from '../../../src/client/append/append.ts';
-import { createClient } from '../../../src/client/index-node.ts';
-import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
+import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
+import { type BulkOptions } from '../client/append/append.ts';
+import { createClient } from '../client/index-node.ts';
+import { encodeUtf8 } from '../crypto/encoding.ts';
 import { findChunk } from './find-chunk.ts';
 
 const payloads = ['one', 'two'].map(encodeUtf8);

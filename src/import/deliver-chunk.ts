@@ -1,8 +1,8 @@
 // Logs one chunk once. A request of unknown outcome is repeated while the log is sure to retain its
 // idempotency key. After that, its events are looked up first.
-import { hasCode } from '../../../src/base/errors.ts';
-import { mayBeLogged, type AddedBulk } from '../../../src/client/append/send.ts';
-import { type Client } from '../../../src/client/client.ts';
+import { hasCode } from '../base/errors.ts';
+import { mayBeLogged, type AddedBulk } from '../client/append/send.ts';
+import { type Client } from '../client/client.ts';
 import { findChunk, type SentChunk } from './find-chunk.ts';
 import { type WaitOut } from './wait-out.ts';
 

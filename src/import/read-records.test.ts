@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
-import { splitRecords } from '../../../src/ingest/split.ts';
+import { splitRecords } from '../ingest/split.ts';
 import { readEvents } from './read-records.ts';
 
 async function read(bytes: Buffer, size: number): Promise<Uint8Array[]> {

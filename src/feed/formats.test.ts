@@ -1,7 +1,7 @@
-import { type Match } from '../../src/client/search/api.ts';
-import { decodeUtf8 } from '../../src/crypto/encoding.ts';
-import { openExport, readEvents } from '../../src/ingest/otlp/events.ts';
-import { readProtobuf } from '../../src/ingest/otlp/protobuf.ts';
+import { type Match } from '../client/search/api.ts';
+import { decodeUtf8 } from '../crypto/encoding.ts';
+import { openExport, readEvents } from '../ingest/otlp/events.ts';
+import { readProtobuf } from '../ingest/otlp/protobuf.ts';
 import { ndjsonLine } from './ndjson.ts';
 import { OTLP } from './otlp.ts';
 

@@ -1,13 +1,7 @@
 // Applies the record splitter to a stream, buffering one line or top-level JSON value at a time.
-import { QedError } from '../../../src/base/errors.ts';
-import {
-  CLOSE_ARRAY,
-  CLOSE_OBJECT,
-  OPEN_ARRAY,
-  OPEN_OBJECT,
-  QUOTE,
-} from '../../../src/ingest/json-extent.ts';
-import { splitRecords, type RecordFormat } from '../../../src/ingest/split.ts';
+import { QedError } from '../base/errors.ts';
+import { CLOSE_ARRAY, CLOSE_OBJECT, OPEN_ARRAY, OPEN_OBJECT, QUOTE } from '../ingest/json-extent.ts';
+import { splitRecords, type RecordFormat } from '../ingest/split.ts';
 
 const BUFFER_BYTES_MAX = 256 * 1024 * 1024;
 const [LF, BACKSLASH] = [0x0a, 0x5c];

@@ -1,7 +1,7 @@
 // The lines of --format ndjson. Each has an `event` that is not blank, which Splunk requires.
-import { type Match } from '../../src/client/search/api.ts';
-import { encodeBase64 } from '../../src/crypto/encoding.ts';
-import { eventJson } from '../../src/verify/logged-event.ts';
+import { type Match } from '../client/search/api.ts';
+import { encodeBase64 } from '../crypto/encoding.ts';
+import { eventJson } from '../verify/logged-event.ts';
 import { parseStructured } from './structured-payload.ts';
 
 /** Includes control characters, which receivers trim like spaces. */

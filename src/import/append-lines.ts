@@ -3,20 +3,20 @@
 // With a progress file, a successful run has logged every line exactly once, regardless of earlier
 // failures. See progress-file.ts.
 import { createHash, hash, type Hash } from 'node:crypto';
-import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { encodeHex } from '../../../src/crypto/encoding.ts';
-import { UNCHECKED, type ClientVerdict } from '../../../src/verify/checks.ts';
-import { type Client } from '../../../src/client/client.ts';
-import { tenantName } from '../../../src/client/session.ts';
-import { LABELS_MAX } from '../../../src/protocol/labels.ts';
-import { DISTINCT_LABELS_MAX } from '../../../src/protocol/limits.ts';
-import { hasCode, usage, type QedError } from '../../../src/base/errors.ts';
+import { type SignedSnapshot } from '../protocol/proofs/proof.ts';
+import { encodeHex } from '../crypto/encoding.ts';
+import { UNCHECKED, type ClientVerdict } from '../verify/checks.ts';
+import { type Client } from '../client/client.ts';
+import { tenantName } from '../client/session.ts';
+import { LABELS_MAX } from '../protocol/labels.ts';
+import { DISTINCT_LABELS_MAX } from '../protocol/limits.ts';
+import { hasCode, usage, type QedError } from '../base/errors.ts';
 import { type EventReader, type InputEvent } from './stream-input.ts';
 import { deliverChunk, type DeliveryOptions } from './deliver-chunk.ts';
 import { readSize } from './find-chunk.ts';
 import { type WaitOut } from './wait-out.ts';
-import { formatVkey } from '../../../src/crypto/vkey.ts';
-import { liveKey } from '../heads-file.ts';
+import { formatVkey } from '../crypto/vkey.ts';
+import { liveKey } from '../verify/saved-key.ts';
 import { chunkKey, keyFingerprint, MARKS_MAX, writeProgress, type Progress } from './progress-file.ts';
 
 /** Fits the body limit with one more event of maximum size, even if escaping doubles both. */
@@ -37,7 +37,7 @@ export interface BulkResult {
   readonly resumedAt: number;
 }
 
-interface AppendOptions extends DeliveryOptions {
+export interface AppendOptions extends DeliveryOptions {
   readonly apiKey: string | undefined;
   readonly onLogged: (events: number) => void;
   readonly chunkEvents: number;

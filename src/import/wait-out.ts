@@ -1,6 +1,6 @@
 // Waits out outages of the log. A pipe needs this, because its lines cannot be read again.
-import { QedError } from '../../../src/base/errors.ts';
-import { sleep } from '../../../src/base/sleep.ts';
+import { QedError } from '../base/errors.ts';
+import { sleep } from '../base/sleep.ts';
 
 /** Repeats `attempt` for as long as the log is unavailable. Any other failure is thrown. */
 export type WaitOut = <Result>(attempt: () => Promise<Result>) => Promise<Result>;

@@ -1,12 +1,12 @@
 // Determines the outcome of an unacknowledged chunk whose idempotency key may have expired.
-import { omitUndefined } from '../../../src/base/options.ts';
-import { hasCode, QedError, usage } from '../../../src/base/errors.ts';
-import { equalBytes } from '../../../src/crypto/encoding.ts';
-import { type ClientVerdict } from '../../../src/verify/checks.ts';
-import { type Client } from '../../../src/client/client.ts';
-import { tenantOrAll } from '../../../src/client/read-scope.ts';
-import { SKEW_MS } from '../../../src/protocol/limits.ts';
-import { MEMBERSHIPS_MAX } from '../../../src/protocol/proofs/multiproof.ts';
+import { omitUndefined } from '../base/options.ts';
+import { hasCode, QedError, usage } from '../base/errors.ts';
+import { equalBytes } from '../crypto/encoding.ts';
+import { type ClientVerdict } from '../verify/checks.ts';
+import { type Client } from '../client/client.ts';
+import { tenantOrAll } from '../client/read-scope.ts';
+import { SKEW_MS } from '../protocol/limits.ts';
+import { MEMBERSHIPS_MAX } from '../protocol/proofs/multiproof.ts';
 
 export interface SentChunk {
   readonly payloads: readonly Uint8Array[];

@@ -2,14 +2,14 @@
 // detects a log that was replaced, rolled back or forked, and rewinds after a recovery.
 import { readFileSync } from 'node:fs';
 import { z } from 'zod';
-import { writeFileAtomic } from '../../src/base/atomic-file.ts';
-import { QedError, reasonOf, usage } from '../../src/base/errors.ts';
-import { fieldOf } from '../../src/base/json.ts';
-import { Mutex } from '../../src/base/mutex.ts';
-import { type HeadStore } from '../../src/client/verified-head.ts';
-import { type TrustRoot } from '../../src/verify/trust.ts';
-import { formatVkey } from '../../src/crypto/vkey.ts';
-import { cutOf, liveKey } from '../client/heads-file.ts';
+import { writeFileAtomic } from '../base/atomic-file.ts';
+import { QedError, reasonOf, usage } from '../base/errors.ts';
+import { fieldOf } from '../base/json.ts';
+import { Mutex } from '../base/mutex.ts';
+import { type HeadStore } from '../client/verified-head.ts';
+import { type TrustRoot } from '../verify/trust.ts';
+import { formatVkey } from '../crypto/vkey.ts';
+import { cutOf, liveKey } from '../verify/saved-key.ts';
 
 const FORMAT = 'qed-cursor/v1';
 
@@ -31,17 +31,28 @@ const schema = selectionSchema.extend({
 
 type Selection = z.infer<typeof selectionSchema>;
 
-export type Cursor = ReturnType<typeof openCursor>;
+export interface Cursor {
+  /** The client's store. A new cursor starts from the head that commands share. */
+  readonly headStore: (shared: HeadStore | undefined) => HeadStore;
+  /** Throws if the file was created for a different log or selection. */
+  readonly bind: (trust: TrustRoot | undefined, selection: Selection) => Position;
+}
 
-export function openCursor(path: string) {
+export interface Position {
+  /** The version at which delivery resumes. Undefined for a new cursor. */
+  readonly next: number | undefined;
+  /** Records durably that every match before `next` was delivered. */
+  readonly save: (next: number) => Promise<void>;
+}
+
+export function openCursor(path: string): Cursor {
   const saved = readCursor(path);
   let head = saved?.head;
   /** Writes the last saved position with the current head. */
   let write: (() => Promise<void>) | undefined;
   const mutex = new Mutex();
   return {
-    /** The client's store. A new cursor starts from the head that commands share. */
-    headStore: (shared: HeadStore | undefined): HeadStore => ({
+    headStore: (shared) => ({
       load: async () => (head ??= await shared?.load()),
       // Without matching events, no delivery would record the head.
       async save(latest) {
@@ -49,8 +60,7 @@ export function openCursor(path: string) {
         await write?.();
       },
     }),
-    /** Rejects a different log or selection. */
-    bind: (trust: TrustRoot | undefined, selection: Selection) => {
+    bind: (trust, selection) => {
       if (!trust) throw usage('a cursor requires verification');
       const cut = saved && cutOf(trust, saved.vkey, `the cursor ${path}`);
       if (saved) checkSelection(path, saved, selection);
@@ -64,7 +74,6 @@ export function openCursor(path: string) {
         });
       };
       return {
-        /** Where delivery resumes. Undefined for a new cursor. */
         next: cut ? Math.min(saved.next, cut.size) : saved?.next,
         save: (next: number) => {
           write = () => mutex.run(() => writeAt(next));

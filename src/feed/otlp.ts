@@ -1,12 +1,12 @@
 // --format otlp: encodes matches as OTLP log records, and reads the responses of OTLP/HTTP.
-import { ByteWriter, viewOf } from '../../src/base/bytes.ts';
-import { QedError } from '../../src/base/errors.ts';
-import { type Match } from '../../src/client/search/api.ts';
-import { concatAll, decodeJson, encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { readJson } from '../../src/ingest/otlp/json.ts';
-import { MESSAGES } from '../../src/ingest/otlp/messages.ts';
-import { readProtobuf } from '../../src/ingest/otlp/protobuf.ts';
-import { lacksLabels } from '../../src/protocol/proofs/payloads.ts';
+import { ByteWriter, viewOf } from '../base/bytes.ts';
+import { QedError } from '../base/errors.ts';
+import { type Match } from '../client/search/api.ts';
+import { concatAll, decodeJson, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
+import { readJson } from '../ingest/otlp/json.ts';
+import { MESSAGES } from '../ingest/otlp/messages.ts';
+import { readProtobuf } from '../ingest/otlp/protobuf.ts';
+import { lacksLabels } from '../protocol/proofs/payloads.ts';
 import { type Acknowledgement, type Protocol } from './post.ts';
 import { parseStructured, type JsonValue } from './structured-payload.ts';
 

@@ -1,7 +1,7 @@
 // Expands directories in a fixed order, which resumption depends on.
 import { readdirSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { QedError, reasonOf, usage } from '../../../src/base/errors.ts';
+import { QedError, reasonOf, usage } from '../base/errors.ts';
 
 export interface InputFile {
   readonly path: string;

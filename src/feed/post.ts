@@ -1,14 +1,14 @@
 // Posts batches to a receiver, one at a time. A batch is delivered only if the receiver has
 // acknowledged all of it.
 import { validateHeaderName, validateHeaderValue } from 'node:http';
-import { QedError, usage } from '../../src/base/errors.ts';
-import { httpRequest } from '../../src/base/http-client.ts';
-import { backoffMs, isTransientStatus } from '../../src/base/retry.ts';
-import { sleep as defaultSleep } from '../../src/base/sleep.ts';
-import { type Match } from '../../src/client/search/api.ts';
-import { concatAll, encodeUtf8 } from '../../src/crypto/encoding.ts';
-import { createOutbound, type OutboundResponse } from '../../src/http/outbound.ts';
-import { checkProxyFor } from '../../src/http/proxy-settings.ts';
+import { QedError, usage } from '../base/errors.ts';
+import { httpRequest } from '../base/http-client.ts';
+import { backoffMs, isTransientStatus } from '../base/retry.ts';
+import { sleep as defaultSleep } from '../base/sleep.ts';
+import { type Match } from '../client/search/api.ts';
+import { concatAll, encodeUtf8 } from '../crypto/encoding.ts';
+import { createOutbound, type OutboundResponse } from '../http/outbound.ts';
+import { checkProxyFor } from '../http/proxy-settings.ts';
 import { type Receiver } from './batches.ts';
 import { ndjsonLine } from './ndjson.ts';
 

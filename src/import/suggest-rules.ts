@@ -1,13 +1,8 @@
 // Suggests label rules that fit the first records of an import.
-import { PRESET_NAMES, PRESETS } from '../../../src/features/label-rules/presets.ts';
-import { parseTimestamp } from '../../../src/protocol/label-rules/derive.ts';
-import { isPointer, pointerTokens, type LabelRule } from '../../../src/protocol/label-rules/rule.ts';
-import {
-  decodePayload,
-  parseDocument,
-  selectPointer,
-  type JsonDocument,
-} from '../../../src/search/document.ts';
+import { PRESET_NAMES, PRESETS } from '../features/label-rules/presets.ts';
+import { parseTimestamp } from '../protocol/label-rules/derive.ts';
+import { isPointer, pointerTokens, type LabelRule } from '../protocol/label-rules/rule.ts';
+import { decodePayload, parseDocument, selectPointer, type JsonDocument } from '../search/document.ts';
 
 const SAMPLES_MAX = 100;
 /** Records are untrusted, and the suggestion is pasted into a shell. */

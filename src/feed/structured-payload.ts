@@ -2,7 +2,7 @@
 //
 // Writers choose the payloads, and a receiver that refuses one refuses its whole batch, which stops
 // the feed for good. So only JSON that every parser accepts is structured; the rest remains text.
-import { decodeJson, isUnicode } from '../../src/crypto/encoding.ts';
+import { decodeJson, isUnicode } from '../crypto/encoding.ts';
 
 /** A number keeps its digits, which a double could round. */
 export type JsonValue = null | boolean | string | { readonly number: string } | JsonContainer;

@@ -1,13 +1,13 @@
 // Reads the client events of an export. They are checked against the file's own snapshots, but
 // their signatures are not: that needs the key of the exporting log.
-import { QedError } from '../../../src/base/errors.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
-import { KIND } from '../../../src/protocol/entry-kinds.ts';
-import { headerOf } from '../../../src/protocol/proofs/listed-entry.ts';
-import { type VerifiedEvent } from '../../../src/protocol/proofs/payloads.ts';
-import { PROOF_FORMAT, splitLines } from '../../../src/verify/saved/format.ts';
-import { readHeader, replay, type LineReader } from '../../../src/verify/saved/replay.ts';
-import { type InputEvent } from '../bulk-append/stream-input.ts';
+import { QedError } from '../base/errors.ts';
+import { nativeHash } from '../crypto/hash-node.ts';
+import { KIND } from '../protocol/entry-kinds.ts';
+import { headerOf } from '../protocol/proofs/listed-entry.ts';
+import { type VerifiedEvent } from '../protocol/proofs/payloads.ts';
+import { PROOF_FORMAT, splitLines } from '../verify/saved/format.ts';
+import { readHeader, replay, type LineReader } from '../verify/saved/replay.ts';
+import { type InputEvent } from './stream-input.ts';
 
 /**
  * `missing` is a payload that was withheld or never stored. `labels` skips only the given labels of

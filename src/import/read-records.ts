@@ -1,11 +1,11 @@
 // Streams the records of a file or pipe. Compression and format are detected from the content.
 import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
-import { QedError, reasonOf } from '../../../src/base/errors.ts';
-import { gunzip } from '../../../src/ingest/http/gunzip.ts';
-import { startsProof } from '../../../src/verify/saved/format.ts';
-import { checkNotBinary, startsJson, type RecordFormat } from '../../../src/ingest/split.ts';
-import { INTERRUPTION, type InputEvent } from '../bulk-append/stream-input.ts';
+import { QedError, reasonOf } from '../base/errors.ts';
+import { gunzip } from '../ingest/http/gunzip.ts';
+import { startsProof } from '../verify/saved/format.ts';
+import { checkNotBinary, startsJson, type RecordFormat } from '../ingest/split.ts';
+import { INTERRUPTION, type InputEvent } from './stream-input.ts';
 import { readExport, resemblesExport, type SkipReason } from './read-export.ts';
 import { splitStream } from './split-stream.ts';
 

@@ -8,10 +8,10 @@
 import { hash, scryptSync } from 'node:crypto';
 import { z } from 'zod';
 import { readFileSync } from 'node:fs';
-import { writeFileAtomicSync } from '../../../src/base/atomic-file.ts';
-import { concat, encodeHex, encodeU64, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { QedError, reasonOf, usage } from '../../../src/base/errors.ts';
-import { type TreeHead } from '../../../src/verify/trust.ts';
+import { writeFileAtomicSync } from '../base/atomic-file.ts';
+import { concat, encodeHex, encodeU64, encodeUtf8 } from '../crypto/encoding.ts';
+import { QedError, reasonOf, usage } from '../base/errors.ts';
+import { type TreeHead } from '../verify/trust.ts';
 
 const FORMAT = 'qed-import/v1';
 const RUN_BYTES = 16;

@@ -1,0 +1,87 @@
+// Delivers the matches of a search at least once, in order and without gaps.
+import { QedError } from '../base/errors.ts';
+import { type Client } from '../client/client.ts';
+import { type Match, type SearchOptions, type SearchStatus } from '../client/search/api.ts';
+import { TENANT_KEY_NOT_CHECKED } from '../verify/checks.ts';
+import { Batches, type Receiver } from './batches.ts';
+import type { Position } from './cursor.ts';
+
+interface Feed {
+  readonly client: Client;
+  readonly query: string;
+  readonly scope: SearchOptions;
+  /** Where the feed resumes, and records its progress. */
+  readonly position: Position | undefined;
+  /** Whether a new feed starts at the beginning of its scope, instead of the end of the log. */
+  readonly wantsHistory: boolean;
+  /** A new feed starts with this many of the latest matches. */
+  readonly limit: number | undefined;
+  /** If given, the feed waits for new events, and passes on the errors that it retries. */
+  readonly follow: ((error: QedError) => void) | undefined;
+  readonly onProgress: (status: SearchStatus) => void;
+}
+
+export interface Destination<Item> extends Receiver<Item> {
+  /** Precedes the matches, unless the feed is resumed. */
+  readonly header?: readonly Item[];
+  readonly encode: (match: Match) => Item;
+}
+
+export async function deliverMatches<Item>(
+  destination: Destination<Item>,
+  feed: Feed,
+): Promise<SearchStatus> {
+  const { client, query, scope, position, follow } = feed;
+  const from = position?.next ?? (await firstVersion(feed));
+  // Otherwise a restart before the first delivery would move a relative start.
+  await position?.save(from);
+
+  const batches = new Batches(destination, position?.save);
+  function onProgress(status: SearchStatus): void {
+    // The cursor also passes events that do not match, so that a restart does not scan them again.
+    // Under an unconfirmed tenant key it stays, because the right one could find events there.
+    if (status.verdict.notChecked.includes(TENANT_KEY_NOT_CHECKED)) batches.flush();
+    else batches.flush(Math.max(from, status.searched.to + 1));
+    feed.onProgress(status);
+  }
+  const search = client.search(query, {
+    ...scope,
+    from,
+    // As a filter, it would let a writer keep an event from the feed by backdating it.
+    since: undefined,
+    order: 'asc',
+    notes: false,
+    onProgress,
+    signal: batches.failed,
+  });
+  try {
+    if (position?.next === undefined) for (const item of destination.header ?? []) await batches.add(item);
+    for await (const match of follow ? search.follow(follow) : search)
+      await batches.add(destination.encode(match), match.version + 1);
+  } finally {
+    await batches.drain();
+  }
+  return search.status;
+}
+
+/** Where a feed starts if it is not resumed. Only log time decides, which no writer chooses. */
+async function firstVersion({ client, query, scope, limit, wantsHistory }: Feed): Promise<number> {
+  const { from = 0, since } = scope;
+  if (wantsHistory && (limit ?? since) === undefined) return from;
+  try {
+    const { version: to } = (await client.snapshot()).snapshot;
+    let first = Math.max(from, to + 1);
+    if (from > to) return first;
+    const history = { ...scope, to, time: 'log', notes: false } as const;
+    if (limit === undefined && since !== undefined)
+      for await (const { version } of client.search('', { ...history, system: true, order: 'asc' }))
+        return version;
+    if (limit !== undefined && limit > 0)
+      for await (const { version } of client.search(query, { ...history, limit })) first = version;
+    return first;
+  } catch (error) {
+    // This response is unsigned, but starting early skips nothing.
+    if (error instanceof QedError && error.code === 'log-empty') return from;
+    throw error;
+  }
+}
