@@ -54,7 +54,7 @@ export interface AgentOptions {
   readonly ca?: string | undefined;
   readonly trust?: TrustRoot | undefined;
   readonly alertsUrls: readonly string[];
-  /** Without a path, state is in memory and lost on exit. */
+  /** The directory for the agent's state. Without one, state is in memory and lost on exit. */
   readonly statePath?: string | undefined;
   readonly identityPath?: string | undefined;
   readonly passphrase?: string | undefined;
@@ -70,7 +70,7 @@ export interface Agent {
   readonly name: string;
   readonly identity: AgentIdentity;
   readonly trustResolver: TrustResolver;
-  /** Its responses are not verified. */
+  /** Fetches snapshots and proofs from the nodes. Its responses are not verified. */
   readonly source: SnapshotSource;
   readonly transport: Transport;
   /**
@@ -99,7 +99,10 @@ export interface Agent {
   ) => void;
   /** Sets the role's callback for when more URLs of the log have become known. */
   readonly onUrls: (listener: () => void) => void;
-  /** `ready` only while all checks run and pass, and no case of tampering is open. */
+  /**
+   * The agent's overall state: `ready` only while all checks run and pass, and no case of tampering
+   * is open.
+   */
   readonly health: () => Health;
   /** Adds the role's own fields to GET /status. */
   readonly addStatus: (getStatus: () => object) => void;

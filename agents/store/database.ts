@@ -31,9 +31,9 @@ import { openSnapshotIndex, textOf } from '../runtime/snapshots/snapshot-index.t
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 
 export interface SnapshotDatabaseOptions {
-  /** Closed with the database. */
+  /** Holds the snapshots. It is closed with the database. */
   readonly store: Store;
-  /** If set, permanently binds the database to this log and accepts only its snapshots. */
+  /** The log to accept snapshots of. If set, the database is bound to it permanently. */
   readonly trust?: Trust | undefined;
   /** Maximum number of snapshots to retain. The oldest are deleted first. */
   readonly snapshotsMax?: number | undefined;

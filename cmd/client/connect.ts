@@ -138,7 +138,7 @@ export type ConnectionFlags = InferredOptionTypes<typeof connectionOptions> &
 export interface Connection {
   readonly client: Client;
   readonly clientOptions: ClientOptions;
-  /** Undefined with --no-verify. */
+  /** What responses are verified against. Undefined with --no-verify. */
   readonly trust: TrustRoot | undefined;
 }
 

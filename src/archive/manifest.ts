@@ -54,16 +54,16 @@ export interface Contents {
   readonly purged: number;
   readonly segments: readonly Part[];
   readonly tail: readonly Part[];
-  /** Within the segments. Their entries objects have placeholders exactly there. */
+  /** The lost ranges within the segments. Entries objects have placeholders exactly there. */
   readonly lost: Gaps;
-  /** Oldest first. */
+  /** The archived state snapshots, oldest first. */
   readonly snapshots: readonly StateSnapshot[];
 }
 
 export interface Manifest extends Omit<Contents, 'segments'> {
-  /** Increases with every write. */
+  /** The manifest's revision, which increases with every write. */
   readonly sequence: number;
-  /** Increases whenever a writer takes over. */
+  /** The writer's generation, which increases whenever one takes over. */
   readonly epoch: number;
   /** Catalog and snapshots are unchanged since this sequence. The writer replicates it. */
   readonly floor: number;

@@ -58,7 +58,7 @@ export function publishSnapshot(
 }
 
 export interface ArchivedSnapshots {
-  /** Newest first. */
+  /** The archived state snapshots, newest first. */
   readonly snapshots: readonly { readonly size: number; readonly parts: AsyncIterable<Uint8Array> }[];
   /** The size of the checkpoint that was published with them. */
   readonly size: number;

@@ -2,7 +2,7 @@
 import type { Server } from 'node:net';
 
 export interface Address {
-  /** Undefined means all interfaces. */
+  /** A host name or IP address. Undefined means all interfaces. */
   readonly host: string | undefined;
   readonly port: number;
 }

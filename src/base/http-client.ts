@@ -26,7 +26,7 @@ export interface HttpOptions {
   /** JSON to POST. Without it, the request is a GET. */
   readonly body?: string | Uint8Array | undefined;
   readonly apiKey?: string | undefined;
-  /** Covers the whole response. Default: 10 s. */
+  /** The timeout for the whole response. Default: 10 s. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Attached to the `unreachable` error. */

@@ -113,7 +113,7 @@ export interface ClientOptions {
   readonly primitives?: Session['primitives'] | undefined;
   /** Sends the requests, for example through a proxy. Ignored with `transport`. */
   readonly fetch?: typeof fetch | undefined;
-  /** Default: `node:http` on Node, else `fetch`. */
+  /** Sends the HTTP requests. Default: `node:http` on Node, else `fetch`. */
   readonly transport?: Transport | undefined;
   readonly now?: (() => number) | undefined;
   readonly random?: ((length: number) => Uint8Array) | undefined;

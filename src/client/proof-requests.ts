@@ -35,7 +35,7 @@ export interface Incremental extends Checked, Savable {
   readonly start: number;
   readonly end: number;
   readonly proof: IncrementalProof;
-  /** Undefined without trust. */
+  /** The verified snapshots of both versions. Undefined without trust. */
   readonly signedSnapshots: { readonly start: SignedSnapshot; readonly end: SignedSnapshot } | undefined;
 }
 

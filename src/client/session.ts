@@ -24,10 +24,10 @@ export interface ClientPrimitives extends Primitives {
 
 export interface Session {
   readonly caller: Caller;
-  /** Undefined if verification is disabled. */
+  /** Tracks the newest verified snapshot. Undefined if verification is disabled. */
   readonly head: VerifiedHead | undefined;
   readonly trust: TrustRoot | undefined;
-  /** Undefined without a policy. */
+  /** Tracks what the witnesses have cosigned. Undefined without a policy. */
   readonly quorumTracker: QuorumTracker | undefined;
   /** Maximum age of the latest snapshot: by quorum time with a policy, else by the log's clock. */
   readonly maxAgeMs: number | undefined;
@@ -42,7 +42,7 @@ export interface Session {
   /** The credential name that receipts must show. */
   readonly writer: string | undefined;
   readonly payloadsAsOf: Date | undefined;
-  /** Set for a viewer token, which reads one tenant or one label in it. */
+  /** The scope of the viewer token, if the client has one: a tenant, or one label in it. */
   readonly token: { readonly label: string | undefined } | undefined;
   /** True for a viewer token or a tenant's key. They may read chains, but not list versions. */
   readonly isBound: boolean;

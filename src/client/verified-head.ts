@@ -27,7 +27,10 @@ import { initialState, isSameTree, pairOf, step, verifiedAt, type HeadState } fr
 /** Persists the head. `load` returns the last saved JSON value, or undefined. */
 export interface HeadStore {
   readonly load: () => Promise<unknown>;
-  /** `previous` is the value that this client last loaded or saved. See `checkUnchanged`. */
+  /**
+   * Stores the head. `previous` is the value that this client last loaded or saved. See
+   * `checkUnchanged`.
+   */
   readonly save: (head: SignedSnapshotJson, previous?: unknown) => Promise<void>;
   /** Keeps a head that a recovery has lost as evidence, before `save` replaces it. */
   readonly setAside?: ((head: SignedSnapshotJson) => Promise<void>) | undefined;

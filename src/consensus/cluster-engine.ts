@@ -55,7 +55,7 @@ export interface ClusterStatus extends EngineStatus {
 }
 
 export interface MemberStatus extends MemberRecord {
-  /** Learners receive all records but do not count towards the quorum. */
+  /** False for a learner, which receives all records but does not count towards the quorum. */
   readonly isVoter: boolean;
   readonly isLeader: boolean;
   /** Round trip to this node. Undefined for the node itself, and while there is no connection. */
@@ -73,7 +73,7 @@ export interface ClusterEngine extends Engine {
    */
   readonly ownId: number;
   readonly status: () => ClusterStatus;
-  /** Undefined if there is no known leader. */
+  /** The current leader. Undefined if none is known. */
   readonly leader: () => MemberRecord | undefined;
   readonly members: () => readonly MemberStatus[];
   /** The voters of the newest known membership, which may be ahead of the local log. */

@@ -43,7 +43,10 @@ export interface EngineStatus {
 }
 
 export interface Engine {
-  /** Read the fields at once: `committed` and `behind` may change in place. */
+  /**
+   * The engine's current state. Read the fields at once: `committed` and `behind` may change in
+   * place.
+   */
   readonly status: () => EngineStatus;
   /**
    * Subscribes to changes of `routeId`, `isLeader`, `term` or `failure`. Returns an unsubscribe

@@ -30,7 +30,7 @@ export interface Hash {
     out: Uint8Array,
     at: number,
   ) => void;
-  /** See `digestMany`. Undefined if batching is no faster than `digestTo`. */
+  /** Hashes many messages at once: see `digestMany`. Undefined if `digestTo` is as fast. */
   readonly many?: (out: Uint8Array, feed: (add: AddMessage) => void) => void;
 }
 

@@ -40,7 +40,7 @@ export interface NoteSignature {
 
 export interface Note {
   readonly text: string;
-  /** In the order of their lines. */
+  /** The note's signatures, in the order of their lines. */
   readonly signatures: readonly NoteSignature[];
 }
 

@@ -24,7 +24,7 @@ import {
 } from './vkey.ts';
 
 export interface Policy {
-  /** Empty if the log key is configured separately. */
+  /** The logs that the policy names. Empty if the log key is configured separately. */
   readonly logs: readonly PolicyKey[];
   readonly witnesses: readonly PolicyKey[];
   readonly quorum: Quorum;

@@ -59,7 +59,7 @@ export interface Gossip {
   readonly idOf: (publicKey: Uint8Array) => string;
   /** Sends to all peers subscribed to the topic. Resolves with their count, which may be 0. */
   readonly publish: (topic: string, data: Uint8Array) => Promise<number>;
-  /** Each topic has one subscriber. Returns a function that ends the subscription. */
+  /** Registers a topic's only subscriber. Returns a function that ends the subscription. */
   readonly subscribe: (topic: string, subscriber: Subscriber) => () => void;
   /**
    * Connects to a member. Resolves with its id, which can also be that of this member itself.

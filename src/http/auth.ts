@@ -38,7 +38,7 @@ export type Permission =
 export interface Credential {
   /** The writer of its events. Empty without a valid key. A viewer token has its parent's. */
   readonly name: string;
-  /** `admin` includes the other scopes. */
+  /** What the caller may do. `admin` includes the other scopes. */
   readonly scopes: readonly Scope[];
   readonly tenant?: string | undefined;
   readonly label?: string | undefined;
@@ -100,9 +100,9 @@ export interface Access {
   readonly isRemoved?: boolean;
   /** Logged keys and people that this node rejects. Unlike a revocation, it needs no quorum. */
   readonly deniedKeys?: ReadonlySet<string> | undefined;
-  /** Absent without single sign-on. */
+  /** Authenticates the tokens of an identity provider. Absent without single sign-on. */
   readonly oidc?: OidcAuthenticator | undefined;
-  /** Absent on servers that hold no replicated state. */
+  /** Waits until the replicated credentials are current. Absent on servers without such state. */
   readonly barrier?: ReadBarrier;
   readonly resolve?: Resolver;
 }

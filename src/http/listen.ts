@@ -48,7 +48,7 @@ export interface ListenConfig {
 /** A port held by a placeholder listener. */
 export interface ReservedPort {
   readonly config: ListenConfig;
-  /** Call this right before listening. */
+  /** Frees the port. Call this right before listening. */
   readonly release: () => Promise<void>;
 }
 

@@ -23,7 +23,7 @@ export interface OutboundOptions {
   readonly idleTimeoutMs?: number;
   /** Consumes a response body. Default: up to 4 MiB, beyond which it throws `server-failed`. */
   readonly read?: (body: AsyncIterable<unknown>, url: string) => Promise<Uint8Array>;
-  /** Default: the process environment. */
+  /** The variables that configure proxies. Default: the process environment. */
   readonly env?: Environment | undefined;
 }
 

@@ -12,7 +12,7 @@ const ENTITY_FIELDS = ['id', 'type', 'name', 'email', 'metadata'];
 
 /** The actor or a target of an event. */
 export interface Entity {
-  /** Use an opaque identifier: indexed values remain searchable after erasure. */
+  /** Identifies the entity. Use an opaque value: indexed ones remain searchable after erasure. */
   readonly id: string;
   readonly type?: string | null | undefined;
   readonly name?: string | null | undefined;

@@ -58,7 +58,7 @@ export interface Header {
   /** When that obligation ends; 0 for never. */
   readonly expiresAt: number;
   readonly writer: string;
-  /** In the chain of all events of this kind and tenant. */
+  /** The event's place in the chain of all events of its kind and tenant. */
   readonly link: Link;
   readonly given: readonly LabelLink[];
   readonly derived: readonly LabelLink[];

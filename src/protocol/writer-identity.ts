@@ -10,7 +10,7 @@ export const OIDC_PREFIX = 'oidc:';
 const WRITER = /^((?:local:)?[\w.-]{1,64})?(?:@gateway:(0|[1-9]\d{0,4}))?$/;
 
 export interface Writer {
-  /** Empty without authentication. */
+  /** The name of the credential that appended the event. Empty without authentication. */
   readonly credential: string;
   readonly range?: number | undefined;
 }

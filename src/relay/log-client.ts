@@ -29,7 +29,10 @@ export interface LogClient {
   /** The number of archived entries, as the node reports it; Infinity without an archive. */
   readonly archivedSize: () => Promise<number>;
   readonly lookUp: (rows: readonly OutboxRow[]) => Promise<readonly (LogPosition | undefined)[]>;
-  /** Sends no request, not even a retry, after `until`. Concurrent calls must agree on that. */
+  /**
+   * Appends to the log. Sends no request, not even a retry, after `until`. Concurrent calls must
+   * agree on that.
+   */
   readonly append: (row: OutboxRow, until: number) => Promise<LogPosition>;
 }
 

@@ -49,7 +49,10 @@ export interface Backlog {
 export interface Outbox {
   /** Leases the rows that have been due longest, at most as many as one membership proof covers. */
   readonly claim: (claim: Claim) => Promise<readonly OutboxRow[]>;
-  /** Skips rows that were claimed again, so that a late relay cannot end the lease of another. */
+  /**
+   * Makes rows due again later. Skips rows that were claimed again, so that a late relay cannot end
+   * the lease of another.
+   */
   readonly postpone: (postponements: readonly Postponement[]) => Promise<void>;
   readonly remove: (rows: readonly OutboxRow[]) => Promise<void>;
   readonly backlog: () => Promise<Backlog>;

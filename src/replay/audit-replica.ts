@@ -35,14 +35,14 @@ import { EMPTY_VIEW } from '../protocol/system-events/index.ts';
 export interface ReplicaOptions {
   /** A directory. Without it, the replica is kept in memory. */
   readonly path?: string | undefined;
-  /** For a source without headers: there is no index and no configuration. */
+  /** Keeps neither index nor configuration, for a source without headers. */
   readonly publicOnly?: boolean | undefined;
   readonly hash: Hash;
   readonly onEvent?: (event: BalloonEvent) => void;
 }
 
 export interface AuditReplica extends Replica {
-  /** Keys that start with `x` are free for rows that must be deleted with the replica. */
+  /** The replica's database. Keys that start with `x` are free for rows to be deleted with it. */
   readonly store: ReplicaStorage['store'];
   /** The number of verified events. */
   readonly size: number;

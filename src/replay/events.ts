@@ -21,7 +21,7 @@ export interface ReplayedEvent {
   readonly eventDigest: Uint8Array;
   readonly header: Header;
   readonly headerBytes: Uint8Array;
-  /** Set exactly for system events. */
+  /** The payload of a system event. Undefined for a client event. */
   readonly payload: Uint8Array | undefined;
 }
 

@@ -24,7 +24,7 @@ export function describeCheckpoint({ size, root }: Pick<SignedHead, 'size' | 'ro
 export interface HeaderItem {
   /** The canonical encoding. */
   readonly header: Uint8Array;
-  /** Only for a system event. */
+  /** The payload, only for a system event. */
   readonly payload?: Uint8Array | undefined;
 }
 
@@ -55,9 +55,9 @@ export interface LogSource {
   readonly entries: (from: number, to: number) => Promise<Uint8Array>;
   /** Proof from a smaller size to the head. */
   readonly consistency: (size: number) => Promise<readonly Uint8Array[]>;
-  /** Without headers, only the public rules are checked. */
+  /** Reads the headers. Without it, only the public rules are checked. */
   readonly headers?: HeaderReader | undefined;
-  /** Needs `headers`. Without it, payloads are neither checked nor counted. */
+  /** Reads the payloads, and needs `headers`. Without it, they are neither checked nor counted. */
   readonly payloads?: PayloadReader | undefined;
   /** Random access to the head's tree, for evidence. */
   readonly tree?: Tree;

@@ -30,7 +30,7 @@ import { type AuditReplica } from './audit-replica.ts';
 import { type Link } from '../protocol/header.ts';
 
 export interface ReplayOptions extends AccountingOptions {
-  /** Must exceed BATCH_EVENTS_MAX + 1. */
+  /** How many entries are fetched at once. Must exceed BATCH_EVENTS_MAX + 1. */
   readonly segmentEntries: number;
   /** Requests evidence. The source needs a `tree`. */
   readonly evidence?: Pick<EvidenceContext, 'log' | 'earlierNote'>;

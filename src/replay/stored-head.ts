@@ -79,7 +79,7 @@ export function worstOf(all: readonly HeadComparison[]): HeadComparison {
 export interface StoredHeads {
   /** The size that the live log must have reached, or 0. */
   readonly size: number;
-  /** Changes nothing. A tree that only lags is no conflict. */
+  /** Looks for a conflict with the heads, and changes nothing. A tree that only lags is none. */
   readonly compare: (signed: SignedTree) => Promise<HeadComparison>;
   /**
    * Stores the checkpoint if it extends the heads and satisfies the trust file. Throws for a

@@ -28,7 +28,7 @@ import { ByteReader } from '../base/bytes.ts';
 /** An entry bundle, truncated to the tree size. */
 export interface Bundle {
   readonly name: TileName;
-  /** Concatenated. */
+  /** The encoded entries, concatenated. */
   readonly entries: Uint8Array;
 }
 

@@ -4,7 +4,7 @@
 export interface JsonNode {
   /** A member name or an array index. The root has index 0. */
   readonly key: string | number;
-  /** Undefined for an array, an object and null. */
+  /** The value of a scalar, as text. Undefined for an array, an object and null. */
   readonly text: string | undefined;
   /** The position after the last descendant. */
   end: number;

@@ -30,7 +30,7 @@ export type EventData = Pick<VerifiedEvent, 'kind' | 'time' | 'payload' | 'label
 export interface EventContext {
   /** The tenant's effective rules at the event's version. */
   readonly rules: Rules;
-  /** Those at the snapshot. */
+  /** The label rules at the snapshot. */
   readonly current: Rules;
   /** The tenant's digest of a label, preferably cached. Undefined if the tenant is unknown. */
   readonly digestOf: ((label: string) => Uint8Array) | undefined;

@@ -24,7 +24,7 @@ export interface Index {
   readonly scope: ChainSelector;
   /** The chains of the system events in the scope. */
   readonly system: Chains;
-  /** Undefined if the chain cannot be read. */
+  /** The number of events in a chain. Undefined if it cannot be read. */
   readonly length: (chain: ChainSelector) => number | undefined;
 }
 
@@ -32,18 +32,18 @@ type Chains = readonly ChainSelector[];
 type Clauses = readonly (readonly string[])[];
 
 export interface Step {
-  /** Its times are log times. */
+  /** The part of the log that the step covers. Its times are log times. */
   readonly interval: Interval & { readonly from: number; readonly to: number };
-  /** Their union is read. */
+  /** The chains whose union is read. */
   readonly chains: Chains;
-  /** Here, the plan's clauses select exactly the matches, and no event is unknown. */
+  /** True if the plan's clauses select exactly the matches here, and no event is unknown. */
   readonly isExact: boolean;
   /** No label narrows this step, so it reads every event of the scope in its interval. */
   readonly isScan: boolean;
 }
 
 export interface Plan {
-  /** Disjoint, in log order. */
+  /** The parts of the search: disjoint, and in log order. */
   readonly steps: readonly Step[];
   /** The query as an AND of ORs of labels, if it has that form. */
   readonly clauses: Clauses | undefined;

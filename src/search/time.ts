@@ -8,7 +8,7 @@ const DAY_MS = 86_400_000;
 const LABELLED_DAYS_MAX = 100 * 366;
 
 export interface TimeRange {
-  /** Inclusive, in Unix milliseconds. */
+  /** The ends of the range: inclusive, in Unix milliseconds. */
   readonly bounds: { readonly since?: number | undefined; readonly until?: number | undefined };
   readonly time: 'event' | 'log';
 }

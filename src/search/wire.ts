@@ -39,7 +39,7 @@ export interface SearchParameters {
   readonly q?: string | undefined;
   /** The empty string is the default tenant. Default: all that the credential may read. */
   readonly tenant?: string | undefined;
-  /** Inclusive: an age such as `1h`, a timestamp, a UTC day or Unix milliseconds. */
+  /** The inclusive start: an age such as `1h`, a timestamp, a UTC day or Unix milliseconds. */
   readonly since?: string | number | undefined;
   readonly until?: string | number | undefined;
   /** The time that the range, the histogram and `sort` refer to. Default: `event`. */
@@ -54,9 +54,9 @@ export interface SearchParameters {
 }
 
 export interface PageParameters extends SearchParameters {
-  /** Equal times are in the order of their versions. Default: `version`. */
+  /** What to order by. Equal times are in the order of their versions. Default: `version`. */
   readonly sort?: 'version' | 'time' | undefined;
-  /** Default: `desc`, newest first. */
+  /** The direction of the sort. Default: `desc`, newest first. */
   readonly order?: 'asc' | 'desc' | undefined;
   readonly limit?: number | undefined;
   /** The `next` of the previous page. The parameters that select and sort must be the same. */
@@ -82,11 +82,11 @@ export interface StatsParameters extends SearchParameters {
 export interface Unsearched {
   readonly erased: number;
   readonly expired: number;
-  /** Logged as a digest only. */
+  /** Events that were logged as a digest only. */
   readonly notStored: number;
   /** The node should have the payload, but lacks it. The result is incomplete. */
   readonly withheld: number;
-  /** Readable, but truncated where the query would be decided. */
+  /** Events that are readable, but truncated where the query would be decided. */
   readonly undecided: number;
 }
 
@@ -120,7 +120,7 @@ export interface SearchResponse {
 /** A match as it is sent. A client that verifies reads `proof` instead. */
 export interface MatchJson {
   readonly version: number;
-  /** Null for the default tenant. */
+  /** The tenant's name. Null for the default tenant. */
   readonly tenant: string | null;
   /** When it happened according to its payload, in Unix milliseconds. */
   readonly eventTime: number;
@@ -159,19 +159,21 @@ export interface TopValues {
 }
 
 export interface FieldNames {
-  /** With the number of events in the scope and range that have each, the most frequent first. */
+  /**
+   * Each field with the number of events in the scope and range that have it, most frequent first.
+   */
   readonly names: readonly { readonly name: string; readonly count: number }[];
-  /** True if there are more. */
+  /** True if there are more fields than `names` lists. */
   readonly isTruncated: boolean;
 }
 
 export interface SearchStats extends SearchResponse {
   readonly count: number;
-  /** By field. */
+  /** The most frequent values of each requested field. */
   readonly by: Readonly<Record<string, TopValues>>;
-  /** Null unless requested. */
+  /** The number of matches over time. Null unless requested. */
   readonly histogram: TimeCounts | null;
-  /** Null unless requested. The query does not narrow them. */
+  /** The field names of the scope, which the query does not narrow. Null unless requested. */
   readonly fields: FieldNames | null;
 }
 

@@ -31,7 +31,7 @@ export interface Check extends CheckResult<CheckName>, IndexReliance {
 }
 
 export interface ClientVerdict extends ScopedVerdict<Check>, IndexReliance {
-  /** Present if payloads were requested. */
+  /** The number of payloads with each status, if payloads were requested. */
   readonly payloads?: PayloadCounts;
 }
 

@@ -35,13 +35,16 @@ export interface LoggedEvent {
   readonly labelDigests?: readonly Uint8Array[] | undefined;
   /** How many of the labels the writer gave; the rest are derived. Undefined without a header. */
   readonly givenLabelCount: number | undefined;
-  /** Undefined for the default tenant, and without a payload unless a search names the tenant. */
+  /**
+   * The tenant's name. Undefined for the default tenant, and without a payload unless a search
+   * names the tenant.
+   */
   readonly tenant: string | undefined;
   /** The credential name, according to the log. Undefined without a header. */
   readonly writer: string | undefined;
   /** When the payload expires; 0 for never. Undefined without a header. */
   readonly expiresAt: number | undefined;
-  /** False without trust, and if the payload is withheld. */
+  /** Whether the event is proven. False without trust, and if the payload is withheld. */
   readonly verified: boolean;
 }
 

@@ -27,7 +27,7 @@ export interface TrustRoot {
   readonly log: Verifier;
   readonly next: Verifier | undefined;
   readonly past: readonly PastKey[];
-  /** Undefined if no witness is listed. */
+  /** The witnesses that must cosign. Undefined if none is listed. */
   readonly policy: Policy | undefined;
 }
 

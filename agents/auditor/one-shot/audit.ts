@@ -48,7 +48,7 @@ export interface Audit {
   readonly vkey: string;
   /** Unix time in milliseconds. */
   readonly time: number;
-  /** Undefined if no valid checkpoint could be read. */
+  /** The number of entries in the audited checkpoint. Undefined if no valid one could be read. */
   readonly size: number | undefined;
   readonly note: string | undefined;
   /** The earlier audit that this one resumed from. */
@@ -60,7 +60,7 @@ export interface Audit {
   /** The part of `notChecked` without which the verdict would mislead. */
   readonly verdictLimits?: readonly string[] | undefined;
   readonly payloads: PayloadCounts | undefined;
-  /** Null unless the system events were read and verified. */
+  /** The logged changes of configuration. Null unless the system events were read and verified. */
   readonly changes: Changes | null;
   readonly status: VerdictStatus;
 }

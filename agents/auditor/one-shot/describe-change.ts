@@ -33,7 +33,7 @@ interface Wording {
 export interface Change extends Wording {
   readonly version: number;
   readonly time: number;
-  /** Empty if the log recorded none. */
+  /** The name of the credential that made the change. Empty if the log recorded none. */
   readonly credential: string;
 }
 

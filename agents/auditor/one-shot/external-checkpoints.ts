@@ -20,7 +20,10 @@ import { unlessLost } from '../../../src/storage/sealed/gaps.ts';
 
 export interface ExternalSource {
   readonly files: Files;
-  /** False for the audited location, whose checkpoint cannot confirm itself. */
+  /**
+   * Whether it counts as a comparison. False for the audited location, whose checkpoint cannot
+   * confirm itself.
+   */
   readonly isCompared: boolean;
   /** Whether it lists published snapshots, as nodes, stores and sinks do. */
   readonly publishes: boolean;

@@ -33,7 +33,7 @@ export interface Verdict {
   /** Number of signed snapshots that were checked. */
   readonly checkpoints: number;
   readonly size: number;
-  /** Empty if all checks pass. */
+  /** One message per failed check. Empty if all checks pass. */
   readonly problems: readonly string[];
 }
 

@@ -12,7 +12,7 @@ export interface Reread {
   readonly bytes: number;
   /** Missing or corrupt objects. The copy now has them again, or no longer needs them. */
   readonly damaged: readonly string[];
-  /** Of all objects that the copy has now. Null if one has no recorded check. */
+  /** When the least recently checked object was read. Null if one has no recorded check. */
   readonly oldestCheck: number | null;
 }
 

@@ -15,7 +15,7 @@ import { type StoredPayload } from '../../storage/segments/types.ts';
 
 /** An unverified source of versions within one bundle. It rejects only for an outage. */
 export interface Copy {
-  /** May extend beyond the range. */
+  /** Reads the bundle of entries that has the range. It may extend beyond the range. */
   readonly bundle: (range: VersionRange) => Promise<Bundle | undefined>;
   readonly payloads: (range: VersionRange) => Promise<readonly StoredPayload[]>;
   /** The index of that entries object, if this copy has its footer. */

@@ -15,7 +15,7 @@ export interface StoredObject {
 
 export interface ObjectVersion {
   readonly name: string;
-  /** Undefined for a current object that has no version id. */
+  /** The store's version id. Undefined for a current object that has none. */
   readonly version?: string | undefined;
   /** Unix time in milliseconds, by the clock of the store. */
   readonly storedAt?: number | undefined;
@@ -34,9 +34,9 @@ export interface ObjectStore {
   readonly name: string;
   /** True if the store has a lock period for the class `entries`. */
   readonly locksCheckpoints?: boolean;
-  /** Undefined if the object does not exist. `version` comes from a listing. */
+  /** Reads a whole object. Undefined if it does not exist. `version` comes from a listing. */
   readonly get: (name: string, version?: string) => Promise<StoredObject | undefined>;
-  /** Undefined if the object does not exist, and short if it ends before the range does. */
+  /** Reads part of an object. Undefined if it does not exist, and short if it ends too early. */
   readonly getRange: (name: string, offset: number, length: number) => Promise<Uint8Array | undefined>;
   /**
    * Writes an immutable object, atomically and durably. Returns false, changing nothing, if it
@@ -67,7 +67,7 @@ export interface ObjectStore {
   readonly lockedUntil?: (name: string) => Promise<number | undefined>;
   /** Throws unless the store is safe to write an archive to. Leaves no object behind. */
   readonly checkWritable: () => Promise<void>;
-  /** Requests in flight may fail. */
+  /** Releases the store's resources. Requests in flight may fail. */
   readonly close: () => Promise<void>;
 }
 

@@ -34,7 +34,7 @@ interface Appended extends Checked {
 }
 
 export interface Added extends Appended {
-  /** As logged: blinded for a named tenant. */
+  /** The event's digest as logged, which is blinded for a named tenant. */
   readonly eventDigest: Uint8Array;
   readonly version: number;
 }

@@ -19,7 +19,7 @@ const LISTED_MAX = 20;
 export interface NearMisses {
   /** The events that a search for the same query returns. */
   readonly spared: Listed;
-  /** Undefined if the query has no value of a field. */
+  /** Events that have a value of the query outside its field. Undefined if the query has none. */
   readonly elsewhere: Elsewhere | undefined;
   readonly byText: readonly DecidedByText[];
   /** The longer identifiers that contain a word or value of the query, and their event counts. */
@@ -44,7 +44,10 @@ interface Elsewhere extends Listed {
 
 /** Events whose selection depends on whether text such as `user=ann` counts as a field. */
 export interface DecidedByText extends Listed {
-  /** `in-line` if it counted, in the message of a JSON event; `literal` if it did not. */
+  /**
+   * How the text was read: `in-line` if it counted, in the message of a JSON event; `literal` if it
+   * did not.
+   */
   readonly kind: 'in-line' | 'literal';
   readonly isSelected: boolean;
   /** An erasure with this query decides them the other way. */

@@ -44,14 +44,17 @@ export interface SearchOptions extends SearchBounds, WideScope {
    * `name:text` a whole value.
    */
   readonly strict?: boolean | undefined;
-  /** Writers can backdate `event` time, which each payload states. Default: `event`. */
+  /**
+   * Which time the range and order use. Writers can backdate `event` time, which each payload
+   * states. Default: `event`.
+   */
   readonly time?: 'event' | 'log' | undefined;
   /**
-   * With `time`, iteration reads all matches before it yields the first `limit` of them, and
-   * `status.matches` counts them all. Default: `version`.
+   * What to order by. With `time`, iteration reads all matches before it yields the first `limit`
+   * of them, and `status.matches` counts them all. Default: `version`.
    */
   readonly sort?: 'version' | 'time' | undefined;
-  /** Default: `desc`, newest first. */
+  /** The direction of the sort. Default: `desc`, newest first. */
   readonly order?: 'asc' | 'desc' | undefined;
   /** Stops after this many matches. */
   readonly limit?: number | undefined;
@@ -59,7 +62,7 @@ export interface SearchOptions extends SearchBounds, WideScope {
   readonly budget?: number | undefined;
   /** Counts near misses, for which a small scope is scanned despite the index. Default: true. */
   readonly notes?: boolean | undefined;
-  /** Stops without an error. */
+  /** Stops the search, without an error. */
   readonly signal?: AbortSignal | undefined;
   /** Called once the search is planned, and after the matches of each page are consumed. */
   readonly onProgress?: ((status: SearchStatus) => void) | undefined;
@@ -162,7 +165,7 @@ export type ScanProgress = Pick<SearchStatus, 'notice' | 'read' | 'total'>;
 
 /** If the node has answered, the verdict is at best `partial`, and `verified` is false. */
 export interface QuickStatus extends Checked, Pick<SearchStatus, 'summary' | 'rules' | 'hints'> {
-  /** `node`, unless a complete search has run instead. */
+  /** How the search was answered: `node`, unless a complete search has run instead. */
   readonly strategy: Strategy;
   /** The matches returned so far or, after `stats`, the node's count. */
   readonly matches: number;
@@ -184,7 +187,7 @@ export interface QuickStatus extends Checked, Pick<SearchStatus, 'summary' | 'ru
   readonly unsearched: Unsearched;
   /** Likely mistakes in the query, such as a field that no event has. */
   readonly notes: readonly NodeNote[];
-  /** Set if a complete search runs instead. */
+  /** The progress of the complete search, if one runs instead. */
   readonly scan?: ScanProgress;
 }
 

@@ -10,7 +10,7 @@ import { type ProvenScope, type SearchRequest } from './source.ts';
 
 export interface Scope {
   readonly tenant: Tenant | undefined;
-  /** Has all client events of the scope. */
+  /** The chain that has all client events of the scope. */
   readonly chain: ChainSelector;
   readonly system: readonly ChainSelector[];
   readonly isWholeLog: boolean;

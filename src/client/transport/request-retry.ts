@@ -20,7 +20,7 @@ import {
 
 export interface ApiRequest {
   readonly method: 'GET' | 'POST';
-  /** Begins with a slash. */
+  /** The path of the URL, beginning with a slash. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
@@ -78,7 +78,7 @@ export interface CallerOptions extends RetryDependencies {
 }
 
 export interface Caller {
-  /** `until` is the absolute deadline. */
+  /** Sends a request, with retries and failover. `until` is the absolute deadline. */
   readonly call: (request: ApiRequest, until: number) => Promise<TransportResponse>;
   /** Like `call`, but parses the response as JSON. */
   readonly callJson: (request: ApiRequest, until: number) => Promise<unknown>;

@@ -16,7 +16,7 @@ export interface StoppedWal {
   readonly last: { readonly term: number; readonly index: number };
   /** True if it has lost records that the database has applied. */
   readonly isShort: boolean;
-  /** It has the records after `start` and up to `end`. */
+  /** The index before its first record: it has those after `start` and up to `end`. */
   readonly start: number;
   readonly end: number;
   /** Records up to this index are known to be committed. Later ones may have been. */

@@ -47,7 +47,7 @@ export interface LogWatcher {
 
 export interface LogOptions extends BootstrapOptions, LogSettings {
   readonly self: NodeRecord;
-  /** Opened here, and closed with the log. */
+  /** Opens the WAL, which is closed with the log. */
   readonly openWal: () => Promise<WriteAheadLog>;
   readonly network: Network;
   readonly clock: Clock;
@@ -63,14 +63,14 @@ export interface ReplicatedLog extends Omit<Engine, 'peers' | 'resign'> {
   readonly status: () => ClusterStatus;
   /** Describes the WAL repair performed on open, if any. */
   readonly repair: string | undefined;
-  /** Exposed for membership and leadership operations. */
+  /** Runs the Raft core. Exposed for membership and leadership operations. */
   readonly driver: RaftDriver;
   readonly memberState: () => MembershipSnapshot;
   /** Starts Raft. On a sole voter, resolves once the node is leader. */
   readonly start: () => Promise<void>;
   /** Handles a peer message. Returns false on a protocol violation. */
   readonly receive: (m: Message) => boolean;
-  /** Call this when a connection has opened. */
+  /** Recomputes `status`. Call this when a connection has opened. */
   readonly refreshStatus: () => void;
   /** Tells the followers the commit index now, instead of with the next append. */
   readonly announceCommit: () => void;

@@ -20,7 +20,7 @@ export interface AdminCommandsOptions {
   readonly members: () => readonly MemberRecord[];
   readonly isConnected: (id: number) => boolean;
   readonly positionOf: PositionOf;
-  /** Undefined until the voters have confirmed that etcd has lost nothing. */
+  /** The latest view. Undefined until the voters have confirmed that etcd has lost nothing. */
   readonly confirmedView: () => ClusterView | undefined;
   /** The node id of the leader. */
   readonly leader: () => string | undefined;

@@ -41,7 +41,7 @@ export interface RegistrationOptions {
   readonly node: NodeRecord;
   /** The database has applied everything up to this index. */
   readonly appliedIndex: number;
-  /** False if the log must already exist in etcd. */
+  /** Whether this node may create the log in etcd. False if it must already exist. */
   readonly canBootstrap: boolean;
 }
 

@@ -7,7 +7,7 @@ import { type FetchOptions, type Peer } from './peer.ts';
 /** One segment of a path. The last parameter of a call takes the rest of the path. */
 export interface Parameter<Value> {
   readonly format: (value: Value) => string;
-  /** Undefined if the text is invalid. */
+  /** Reads the value from a path segment. Undefined if the text is invalid. */
   readonly parse: (text: string) => Value | undefined;
 }
 
@@ -20,21 +20,24 @@ export interface Codec<Sent, Received = Sent | undefined> {
 export interface PeerCall<Request, Sent, Received> {
   /** The start of the path: one or two segments. */
   readonly name: string;
-  /** In the order in which they follow the name. */
+  /** The call's arguments, in the order in which they follow its name in the path. */
   readonly parameters: { readonly [Name in keyof Request]: Parameter<Request[Name]> };
   readonly response: Codec<Sent, Received>;
   /** A caller may override them. */
   readonly limits: Omit<FetchOptions, 'signal'> & { readonly bytesMax: number; readonly timeoutMs: number };
   /** The first peer version that serves it. Call it only from that cluster version on. */
   readonly since: number;
-  /** For docs/reference/peer-protocol.md. */
+  /** What the call does, for docs/reference/peer-protocol.md. */
   readonly summary: string;
 }
 
 /** A call with its handler. */
 export interface PeerRoute {
   readonly name: string;
-  /** Takes the segments after the name. Undefined if they are invalid or nothing is there. */
+  /**
+   * Handles the call, given the segments after its name. Undefined if they are invalid or nothing
+   * is there.
+   */
   readonly serve: (segments: readonly string[]) => Promise<Uint8Array | undefined>;
 }
 

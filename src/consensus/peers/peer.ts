@@ -2,7 +2,10 @@
 
 export interface Peer {
   readonly nodeId: string;
-  /** Rejects with the error that the peer sent, or with `unreachable`. */
+  /**
+   * Requests a path from the peer. Rejects with the error that the peer sent, or with
+   * `unreachable`.
+   */
   readonly fetch: (path: string, options?: FetchOptions) => Promise<Uint8Array>;
 }
 

@@ -32,14 +32,17 @@ export interface Transport {
   readonly isConnected: (id: number) => boolean;
   /** True if the last attempt to connect found a build with another protocol. */
   readonly isIncompatible: (id: number) => boolean;
-  /** Its requests settle as soon as they time out or are aborted, whatever the peer does. */
+  /**
+   * A client for one member. Its requests settle as soon as they time out or are aborted, whatever
+   * the peer does.
+   */
   readonly peer: (record: MemberRecord) => Peer;
   /** Sends an admin command to the leader. */
   readonly sendCommand: (to: MemberRecord, command: unknown, signal?: AbortSignal) => Promise<unknown>;
   readonly setFault: (nodeId: string, fault: Fault) => void;
   /** Closes the server and the streams. Requests can still be sent. */
   readonly disconnect: () => Promise<void>;
-  /** Also fails pending and later requests. Never waits for a peer. */
+  /** Disconnects, and fails pending and later requests. Never waits for a peer. */
   readonly close: () => Promise<void>;
 }
 

@@ -9,7 +9,7 @@ export const RULE_TYPES = ['value', 'date'] as const;
 
 export interface LabelRule {
   readonly name: string;
-  /** RFC 6901. In an array, `*` matches every element. */
+  /** The JSON Pointer (RFC 6901) of the value. In an array, `*` matches every element. */
   readonly pointer: string;
   readonly type: (typeof RULE_TYPES)[number];
 }

@@ -73,12 +73,12 @@ export const parseChain: (json: unknown) => SignedChain = signedProof({
 export interface ChainProof {
   /** The label index, pruned to the keys of all chains. Null if pinned. */
   readonly index: readonly PrunedItem[] | null;
-  /** One per chain; none if pinned. Heads and bounds have headers, but no payloads. */
+  /** The newest event of each chain; none if pinned. Heads and bounds have no payloads. */
   readonly heads: readonly (ListedEntry | null)[];
   readonly read: number;
-  /** Null if the request has a position. */
+  /** The events on both sides of each end of the interval. Null if the request has a position. */
   readonly bounds: Readonly<Record<'before' | 'first' | 'last' | 'after', ListedEntry | null>> | null;
-  /** In the requested order. */
+  /** The events of the page, in the requested order. */
   readonly events: readonly ListedEntry[];
   readonly erasures: ErasuresProof | null;
   /** One inclusion proof for the distinct versions of the events, heads and four bounds. */

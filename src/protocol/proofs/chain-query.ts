@@ -17,7 +17,7 @@ const MATCH_LABELS_MAX = 256;
 export interface ChainSelector {
   readonly label?: string | undefined;
   readonly kind?: number | undefined;
-  /** Only for rules, in `chains`: selects those of the default tenant. */
+  /** Selects the rules of the default tenant. Only for rules, in `chains`. */
   readonly inherited?: boolean | undefined;
 }
 

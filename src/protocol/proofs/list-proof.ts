@@ -41,11 +41,11 @@ export function listsPayload(kind: number): boolean {
 }
 
 export interface ListQuery extends Partial<PayloadClock> {
-  /** Default: payloads. */
+  /** How much of each event to return. Default: payloads. */
   readonly detail?: ListDetail | undefined;
   /** The version of the first entry on the page. */
   readonly from: number;
-  /** Default: `asc`. */
+  /** The direction in which versions are listed. Default: `asc`. */
   readonly order?: 'asc' | 'desc' | undefined;
   /** Maximum entries on the page. */
   readonly limit?: number | undefined;

@@ -44,7 +44,7 @@ export interface ListedEntry extends Entry {
   readonly payload?: Uint8Array | undefined;
   /** All label names, given then derived. Only with a payload. */
   readonly labels?: readonly string[] | undefined;
-  /** Only with the payload of a named tenant. */
+  /** The tenant's name. Only with the payload of a named tenant. */
   readonly tenant?: TenantKey | undefined;
   /** The version of the erasure. Only without a payload. */
   readonly erasedBy?: number | undefined;

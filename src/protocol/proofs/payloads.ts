@@ -198,7 +198,7 @@ function checkErasures(hash: Hash, proof: ErasuresProof, page: Snapshot): readon
 // --- pages
 
 export interface VerifiedEvent extends OpenedEvent {
-  /** Undefined if the payload was not requested. */
+  /** Whether the payload is present, or why not. Undefined if it was not requested. */
   readonly status?: PayloadStatus | undefined;
   readonly erasure?: ProvenErasure | undefined;
 }

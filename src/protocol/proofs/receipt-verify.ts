@@ -57,7 +57,7 @@ export interface ReceiptQuery {
 
 export interface ReceiptEvent {
   readonly version: number;
-  /** As logged: blinded for a named tenant. */
+  /** The event's digest as logged, which is blinded for a named tenant. */
   readonly eventDigest: Uint8Array;
   readonly header: Header;
 }

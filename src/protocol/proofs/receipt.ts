@@ -60,13 +60,13 @@ export const readReceipt: (json: unknown) => Receipt = object('receipt', {
 export interface Receipt {
   /** The version of the first event. */
   readonly version: number;
-  /** Null for gateways. */
+  /** The value from which the salts of the events are derived. Null for gateways. */
   readonly seed: Uint8Array | null;
   readonly writer: string;
   readonly time: number;
   readonly hyperDigest: Uint8Array;
   readonly indexDigest: Uint8Array;
-  /** From `encodeReceiptHeaders`. */
+  /** The parts of the headers that the writer cannot compute, from `encodeReceiptHeaders`. */
   readonly headers: Uint8Array;
   /** One inclusion proof for the whole range: see `checkInclusions`. */
   readonly history: readonly Uint8Array[];

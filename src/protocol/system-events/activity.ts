@@ -22,7 +22,7 @@ export const membershipEvent: SystemEvent<Salted<MembershipChange>> = {
 };
 
 export interface AccessCount {
-  /** Empty for unauthenticated callers. */
+  /** The name of the caller's credential. Empty for unauthenticated callers. */
   readonly credential: string;
   readonly denied: number;
   readonly exports: number;

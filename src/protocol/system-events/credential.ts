@@ -24,13 +24,13 @@ export const EXPIRES_AT_MAX = 253_402_300_799_999;
 
 export interface CredentialChange {
   readonly action: (typeof ACTIONS)[number];
-  /** Null for `suspend-all`, and for a `confirm` of all keys. */
+  /** The name of the API key. Null for `suspend-all`, and for a `confirm` of all keys. */
   readonly name: string | null;
-  /** Null except for `create` and `rotate`. */
+  /** The hash of the new API key. Null except for `create` and `rotate`. */
   readonly keyHash: Uint8Array | null;
-  /** Empty except for `create`. */
+  /** What the API key may do. Empty except for `create`. */
   readonly scopes: readonly Scope[];
-  /** Null except for the `create` of a bound key. */
+  /** The tenant to which the API key is bound. Null except for the `create` of a bound key. */
   readonly tenant: string | null;
   /**
    * When nodes stop accepting the key, in Unix milliseconds. Only for `create`, and for a `rotate`

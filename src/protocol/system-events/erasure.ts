@@ -13,9 +13,11 @@ export const ERASURE_VERSIONS_MAX = 10_000;
 export type InclusiveRange = readonly [first: number, last: number];
 
 export interface Erasure {
-  /** Ascending and disjoint. Versions of other tenants and kinds are ignored. */
+  /**
+   * The versions to erase, ascending and disjoint. Those of other tenants and kinds are ignored.
+   */
   readonly ranges: readonly InclusiveRange[];
-  /** Stored in the log permanently. */
+  /** Why the events are erased. Stored in the log permanently. */
   readonly reason: string;
 }
 

@@ -6,11 +6,11 @@ import { type LabelRule } from '../label-rules/rule.ts';
 import { DEFAULT_TENANT_ID } from '../tenant.ts';
 
 export interface RetentionPolicy {
-  /** Null for the default tenant. */
+  /** The tenant to which the policy applies. Null for the default tenant. */
   readonly tenant: string | null;
   /** Suspends erasure and deletion, also of earlier events. */
   readonly hold: boolean;
-  /** 0 keeps payloads for ever. */
+  /** How long payloads are kept. 0 keeps them for ever. */
   readonly lifetimeMs: number;
   readonly minimumAgeMs: number;
 }
@@ -32,7 +32,7 @@ export type Scope = (typeof SCOPES)[number];
 
 export interface LoggedCredential {
   readonly name: string;
-  /** Null once revoked. The name stays taken. */
+  /** The hash of the API key. Null once it is revoked; the name stays taken. */
   readonly keyHash: Uint8Array | null;
   readonly scopes: readonly Scope[];
   /** The tenant that the key is bound to. */
@@ -54,18 +54,18 @@ export interface RangeClaim {
 
 export interface LogView {
   readonly tenantSecret: Uint8Array | undefined;
-  /** By tenant id in hex. */
+  /** The retention policies, by tenant id in hex. */
   readonly policies: ImmutableMap<LoggedPolicy>;
   readonly rules: ImmutableMap<RuleSet & { readonly version: number }>;
-  /** By name. */
+  /** The logged API keys, by name. */
   readonly credentials: ImmutableMap<LoggedCredential>;
-  /** By every key hash that was ever logged, in hex. */
+  /** The name for every key hash that was ever logged, by that hash in hex. */
   readonly credentialNames: ImmutableMap<string>;
   /** Credentials last confirmed before this version are suspended. */
   readonly suspendedAt: number;
   /** The version of the latest revocation of an admin key, or -1. */
   readonly adminRevokedAt: number;
-  /** By range in decimal. */
+  /** The claims of gateways, by range in decimal. */
   readonly claims: ImmutableMap<RangeClaim & { readonly version: number }>;
 }
 

@@ -13,9 +13,9 @@ export interface EventContext {
 export interface SystemEvent<T = unknown> {
   readonly name: string;
   readonly kind: number;
-  /** Throws `bad-request` for an invalid value. */
+  /** Returns the canonical payload. Throws `bad-request` for an invalid value. */
   encode(value: T): Uint8Array;
-  /** Undefined unless the payload is canonical. */
+  /** Parses a payload. Undefined unless it is canonical. */
   decode(payload: Uint8Array): T | undefined;
   /** The name of the header's tenant, if the payload has it; null for the default tenant. */
   tenantOf?(value: T): string | null;

@@ -34,7 +34,7 @@ export type Responses = ReadonlyMap<string, Report | Fault>;
 
 export interface NodeSummary extends Omit<Member, 'isVoter'> {
   readonly role: 'leader' | 'follower' | 'learner';
-  /** `unknown`: it responded, but not with a report that could be read. It may be working. */
+  /** The node's condition. With `unknown`, it sent no readable report, but may be working. */
   readonly state: 'ready' | 'not ready' | 'joining' | 'catching up' | 'unreachable' | 'unknown';
   readonly status: NodeStatus | null;
 }
@@ -46,12 +46,12 @@ export interface Problem extends Finding {
 
 export interface Diagnosis extends Omit<AgentsDiagnosis, 'tampering'> {
   readonly origin: string;
-  /** `healthy` covers only what was checked. The `warnings` name the rest. */
+  /** The overall result. `healthy` covers only what was checked; `warnings` names the rest. */
   readonly health: 'healthy' | 'degraded' | 'unavailable' | 'unknown' | 'tampering';
   readonly leaderId: string | null;
   readonly events: number;
   readonly clusterVersion: number;
-  /** In events. Null without an archive, or without the leader, which writes it. */
+  /** Events not yet archived. Null without an archive, or without the leader, which writes it. */
   readonly archiveLag: number | null;
   readonly nodes: readonly NodeSummary[];
   readonly problems: readonly Problem[];

@@ -51,7 +51,7 @@ export const PRUNED_ITEMS_MAX = 2_000_001;
 /** An encoded entry. Entries with an invalid time cannot be represented otherwise. */
 export interface RawEntry {
   readonly version: number;
-  /** 137 bytes. */
+  /** The encoded entry: 137 bytes. */
   readonly entry: Uint8Array;
   /** Proves that the entry is in the tree of the note. */
   readonly history: readonly Uint8Array[];
@@ -151,7 +151,7 @@ export interface FalseBatchInput {
   readonly history: History;
   /** The hyper tree or the index before the batch, pruned to the batch's keys. */
   readonly tree?: PrunedTree;
-  /** Those of the batch, if `tree` is the index. */
+  /** The headers of the batch, if `tree` is the index. */
   readonly headers?: readonly Uint8Array[];
   /** The last entry of `history`, proven in that tree. Null at the start of the log. */
   readonly before: RawEntry | null;

@@ -39,7 +39,7 @@ export interface LabelRequest {
   readonly tenant: Tenant | undefined;
   readonly interval: Interval;
   readonly order: 'asc' | 'desc';
-  /** 0 only counts. */
+  /** The maximum number of events. 0 only counts. */
   readonly limit: number;
   readonly payloads: boolean;
 }

@@ -58,7 +58,7 @@ export function tenantSecretOf({ events, run }: LabelPage): Uint8Array {
 export interface SavedLabel extends SavedEvents {
   readonly kind: 'label';
   readonly query: Clauses;
-  /** Set if the last clause selects these days by event time. */
+  /** The days that the last clause selects by event time, if it does. */
   readonly period: Period | undefined;
   /** The rules that derive labels of the query. No file proves when they were in force. */
   readonly rules: readonly string[];
