@@ -5,11 +5,12 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { connectionHint, QedError, reasonOf } from '../../base/errors.ts';
 import { readLimited } from '../../base/read-limited.ts';
 import { backoffMs, isTransientStatus } from '../../base/retry.ts';
-import { decodeUtf8, encodeHex } from '../../crypto/encoding.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
 import { createOutbound } from '../../http/outbound.ts';
 import { checkProxyFor } from '../../http/proxy-settings.ts';
 import { OBJECT_BYTES_MAX } from './object-store.ts';
 import { type Bucket } from './s3-credentials.ts';
+import { parseRoot, textOf } from './s3-xml.ts';
 
 export interface S3Request {
   /** For messages, such as "read manifest". */
@@ -156,8 +157,9 @@ function isTransient({ status, code }: Pick<S3Response, 'status' | 'code'>): boo
   return status === 409 || code === 'RequestTimeout' || (status !== 501 && isTransientStatus(status));
 }
 
+/** Messages repeat the code, so other text is ignored. */
 function errorCodeIn(bytes: Uint8Array): string | undefined {
-  return /<Code>([\w.]{1,80})<\/Code>/.exec(decodeUtf8(bytes.subarray(0, 4_096)) ?? '')?.[1];
+  return textOf(parseRoot(bytes), 'Code')?.match(/^[\w.]{1,80}$/)?.[0];
 }
 
 /** Bucket names with dots do not match AWS's wildcard certificates, so they use path-style URLs. */

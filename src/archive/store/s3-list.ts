@@ -1,7 +1,8 @@
 // Lists the objects of a bucket, or their versions. A partial list is an error.
+import type { XmlElement } from '@rgrove/parse-xml';
 import { QedError } from '../../base/errors.ts';
-import { decodeUtf8 } from '../../crypto/encoding.ts';
 import { type S3Client } from './s3-client.ts';
+import { childrenOf, parseRoot, textOf } from './s3-xml.ts';
 
 export interface ListedVersion {
   readonly key: string;
@@ -35,25 +36,28 @@ const VERSIONS: Operation = {
 
 export async function* listKeys(client: S3Client, prefix: string): AsyncGenerator<string> {
   for await (const xml of pages(client, OBJECTS, prefix))
-    for (const [, key = ''] of xml.matchAll(/<Key>([^<]*)<\/Key>/g)) if (key.startsWith(prefix)) yield key;
+    for (const item of childrenOf(xml, 'Contents')) {
+      const key = textOf(item, 'Key');
+      if (key?.startsWith(prefix)) yield key;
+    }
 }
 
 export async function* listVersions(client: S3Client, prefix: string): AsyncGenerator<ListedVersion> {
   for await (const xml of pages(client, VERSIONS, prefix))
-    for (const [item, element] of xml.matchAll(/<(Version|DeleteMarker)>.*?<\/\1>/gs)) {
+    for (const item of childrenOf(xml, 'Version', 'DeleteMarker')) {
       const key = textOf(item, 'Key');
       if (!key?.startsWith(prefix)) continue;
       yield {
         key,
         versionId: textOf(item, 'VersionId') ?? 'null',
         isLatest: textOf(item, 'IsLatest') === 'true',
-        isDeleteMarker: element === 'DeleteMarker',
+        isDeleteMarker: item.name === 'DeleteMarker',
         storedAt: Date.parse(textOf(item, 'LastModified') ?? '') || undefined,
       };
     }
 }
 
-async function* pages(client: S3Client, operation: Operation, prefix: string): AsyncGenerator<string> {
+async function* pages(client: S3Client, operation: Operation, prefix: string): AsyncGenerator<XmlElement> {
   const query: Record<string, string> = { ...operation.query, prefix };
   const incomplete = () =>
     new QedError('store-failed', `cannot list objects in ${client.name}: the response is incomplete`, {
@@ -62,8 +66,8 @@ async function* pages(client: S3Client, operation: Operation, prefix: string): A
   for (;;) {
     const response = await client.send({ action: operation.action, method: 'GET', query });
     if (response.status !== 200) throw response.toError();
-    const xml = decodeUtf8(response.bytes) ?? '';
-    if (!xml.includes(`</${operation.root}>`)) throw incomplete();
+    const xml = parseRoot(response.bytes);
+    if (xml?.name !== operation.root) throw incomplete();
     yield xml;
     if (textOf(xml, 'IsTruncated') !== 'true') return;
     let hasAdvanced = false;
@@ -75,8 +79,4 @@ async function* pages(client: S3Client, operation: Operation, prefix: string): A
     }
     if (!hasAdvanced) throw incomplete();
   }
-}
-
-function textOf(xml: string, element: string): string | undefined {
-  return new RegExp(`<${element}>([^<]+)</${element}>`).exec(xml)?.[1];
 }

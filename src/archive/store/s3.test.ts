@@ -186,7 +186,7 @@ it('takes only NoSuchKey for a missing object, and no 412 for a conflict with on
       const code = url!.split('/').at(-1);
       response
         .writeHead(method === 'PUT' ? 412 : 404)
-        .end(code === 'html' ? '<h1>Not Found</h1>' : `<Code>${code}</Code>`);
+        .end(code === 'html' ? '<h1>Not Found</h1>' : `<Error><Code>${code}</Code></Error>`);
     },
     async (store) => {
       expect(await store.get('NoSuchKey')).toBeUndefined();
@@ -222,6 +222,12 @@ it.each(['nothing', 'If-None-Match', 'If-Match', 'If-Match on a missing key'])(
   },
 );
 
+it('does not take a truncated configuration for a bucket without versions', () =>
+  withServer(
+    (_, response) => response.end('<VersioningConfiguration><Sta'),
+    (store) => expect(store.remove('a')).rejects.toThrow('the response is not XML'),
+  ));
+
 describe('the list of a bucket', () => {
   const page = (content: string) => `<ListBucketResult>${content}</ListBucketResult>`;
   const MORE = '<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>';
@@ -232,13 +238,23 @@ describe('the list of a bucket', () => {
     );
 
   it('has the valid names of all pages', async () => {
-    const keys = ['', '.hidden', '0', '0 (1)', 'b/'].map((name) => `<Key>p/a/${name}</Key>`);
-    expect(await listOf(page(keys.join('') + MORE), page('<Key>p/a/1</Key>'))).toEqual(['a/0', 'a/1']);
+    const keys = ['', '.hidden', '0', '0 (1)', 'b/', 'c&#x1;', 'd&#27;'].map(
+      (name) => `<Contents><Key>p/a/${name}</Key></Contents>`,
+    );
+    expect(await listOf(page(keys.join('') + MORE), page('<Contents><Key>p/a/1</Key></Contents>'))).toEqual([
+      'a/0',
+      'a/1',
+    ]);
+  });
+
+  it('decodes references in keys and tokens, and ignores comments', async () => {
+    const first = page(`<!-- <Contents><Key>p/a/0</Key></Contents> -->${MORE.replace('>t<', '>&#116;<')}`);
+    expect(await listOf(first, page('<Contents><Key>p&#47;a/1</Key></Contents>'))).toEqual(['a/1']);
   });
 
   it.each([
     '<html></html>',
-    '<ListBucketResult><Key>p/a/0</Key>',
+    '<ListBucketResult><Contents><Key>p/a/0</Key></Contents>',
     page('<IsTruncated>true</IsTruncated>'),
     page(MORE),
   ])('is rejected if it is %s', (body) =>
@@ -252,7 +268,7 @@ describe('the versions of a bucket', () => {
       ({ url }, response) =>
         url!.includes('versions')
           ? response.writeHead(status).end()
-          : response.end('<ListBucketResult><Key>p/a/0</Key></ListBucketResult>'),
+          : response.end('<ListBucketResult><Contents><Key>p/a/0</Key></Contents></ListBucketResult>'),
       (store) => collect(store.listVersions!('a/')),
     );
 

@@ -1,7 +1,7 @@
 // S3 backend, for buckets with or without versioning and Object Lock.
 import { hash, randomUUID } from 'node:crypto';
+import type { XmlElement } from '@rgrove/parse-xml';
 import { QedError } from '../../base/errors.ts';
-import { decodeUtf8 } from '../../crypto/encoding.ts';
 import {
   checkName,
   isObjectName,
@@ -16,6 +16,7 @@ import {
 import { createS3Client, type S3Request, type S3Response } from './s3-client.ts';
 import { type Bucket } from './s3-credentials.ts';
 import { listKeys, listVersions } from './s3-list.ts';
+import { childrenOf, parseRoot, textOf } from './s3-xml.ts';
 
 const VERBS = { GET: 'read', HEAD: 'read', PUT: 'write', DELETE: 'delete' };
 const LOCK_MODE = 'x-amz-object-lock-mode';
@@ -165,21 +166,26 @@ export function openBucket(bucket: Bucket): ObjectStore {
 
   /** A bucket keeps its old versions when the status is Suspended. */
   async function readVersioning(): Promise<boolean> {
-    return /<Status>\w/.test(await readConfiguration('versioning'));
+    return textOf(await readConfiguration('versioning'), 'Status') !== undefined;
   }
 
-  /** Empty if the feature is not configured or not implemented. */
-  async function readConfiguration(feature: string): Promise<string> {
+  /** Undefined if the feature is not configured or not implemented. */
+  async function readConfiguration(feature: string): Promise<XmlElement | undefined> {
     const action = `read the ${feature} configuration`;
     const response = await client.send({ action, method: 'GET', query: { [feature]: '' } });
-    if (response.status === 200) return decodeUtf8(response.bytes) ?? '';
-    if (response.status === 501 || (response.status === 404 && response.code !== 'NoSuchBucket')) return '';
-    throw response.toError();
+    if (response.status === 501 || (response.status === 404 && response.code !== 'NoSuchBucket'))
+      return undefined;
+    if (response.status !== 200) throw response.toError();
+    const xml = parseRoot(response.bytes);
+    if (xml || response.bytes.length === 0) return xml;
+    throw new QedError('store-failed', `cannot ${action} in ${client.name}: the response is not XML`, {
+      hint: 'Check AWS_ENDPOINT_URL.',
+    });
   }
 
   async function checkObjectLock(): Promise<void> {
     const xml = await readConfiguration('object-lock');
-    if (xml.includes('<DefaultRetention>'))
+    if (childrenOf(xml, 'Rule').some((rule) => childrenOf(rule, 'DefaultRetention').length > 0))
       throw new QedError(
         'store-failed',
         `${client.name} has a default retention, which would lock temporary objects`,
@@ -187,7 +193,7 @@ export function openBucket(bucket: Bucket): ObjectStore {
           hint: `Remove it from the bucket, and lock only sealed objects: ${client.name}?lock=365d`,
         },
       );
-    if (Object.keys(bucket.lockMs).length > 0 && !xml.includes('<ObjectLockEnabled>Enabled<'))
+    if (Object.keys(bucket.lockMs).length > 0 && textOf(xml, 'ObjectLockEnabled') !== 'Enabled')
       throw new QedError('store-failed', `cannot lock objects in ${client.name}: Object Lock is disabled`, {
         hint: 'Enable it on the bucket, without a default retention.',
       });
