@@ -4,34 +4,24 @@
 // its own end, and the log has the digests of each payload and its labels. So the blocks are
 // decoded from the start, and each row is offered for the versions that have its digests. Like any
 // copy, this one is not trusted.
-import { inflateRawSync } from 'node:zlib';
 import { Lru } from '../../base/lru.ts';
-import { concatAll, decodeJson, encodeHex } from '../../crypto/encoding.ts';
+import { concatAll, encodeHex } from '../../crypto/encoding.ts';
 import { decodeHeader } from '../../protocol/header.ts';
 import { labelDigest } from '../../protocol/labels.ts';
 import { eventDigestOf, isTenantName } from '../../protocol/tenant.ts';
+import { type NamedPayload } from '../../replay/log-source.ts';
 import { versionsFrom } from '../../state/payloads.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
+import { payloadsAt, type ScannedPayloads } from '../../storage/scan/scan.ts';
 import { nodeCodec } from '../../storage/sealed/codec-node.ts';
-import { CHECKSUM_BYTES } from '../../storage/sealed/codec.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
-import { describeObject, parserOf, SEGMENT_LENGTH, type VersionRange } from '../../storage/sealed/object.ts';
-import { decodePayloads, PLAIN_BYTES_MAX } from '../../storage/segments/payload-block.ts';
+import { describeObject, SEGMENT_LENGTH, type VersionRange } from '../../storage/sealed/object.ts';
 import { type StoredPayload } from '../../storage/segments/types.ts';
-import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { type Candidate, type Copy } from './copies.ts';
 
 type Log = Pick<StateMachine, 'entries' | 'tenantOf'>;
 
-interface ScannedBlock {
-  /** Their versions count from 0. */
-  readonly rows: readonly StoredPayload[];
-  readonly end: number;
-}
-
 const CACHED_BLOCKS = 4;
-const COMPRESSED = 1;
-const OPENING_BRACKET = 0x5b;
 
 /** Each object is read when it is first needed. One with an intact footer yields nothing. */
 export function unindexedCopies(log: Log, candidates: readonly Candidate[]): Copy[] {
@@ -58,56 +48,27 @@ export function unindexedCopies(log: Log, candidates: readonly Candidate[]): Cop
 async function scan(
   log: Log,
   { read }: Candidate,
-): Promise<((key: string) => StoredPayload | undefined) | undefined> {
+): Promise<((key: string) => NamedPayload | undefined) | undefined> {
   const bytes = await unlessDamaged(read);
   if (!bytes || describeObject(nodeCodec, bytes)) return undefined;
   const locations = new Map<string, { readonly offset: number; readonly index: number }>();
   for (let offset = 0, count = 0; count < SEGMENT_LENGTH;) {
-    const block = blockAt(bytes, offset);
+    const block = payloadsAt(bytes, offset);
+    // Searching damaged bytes for the next block would stall a running node.
     if (!block) break;
     for (const [index, row] of block.rows.entries()) locations.set(keyOfRow(log, row), { offset, index });
-    [offset, count] = [block.end, count + block.rows.length];
+    [offset, count] = [offset + block.length, count + block.rows.length];
     await nodeCodec.pause();
   }
   if (locations.size === 0) return undefined;
-  const blocks = new Lru<number, ScannedBlock>(CACHED_BLOCKS);
+  const blocks = new Lru<number, ScannedPayloads>(CACHED_BLOCKS);
   return (key) => {
     const at = locations.get(key);
-    return at && blocks.get(at.offset, () => blockAt(bytes, at.offset)!).rows[at.index];
+    return at && blocks.get(at.offset, () => payloadsAt(bytes, at.offset)!).rows[at.index];
   };
 }
 
-/** Undefined at the footer, at the end of the bytes, and for a block that cannot be decoded. */
-function blockAt(bytes: Uint8Array, offset: number): ScannedBlock | undefined {
-  if (bytes[offset] !== COMPRESSED) return undefined;
-  try {
-    const options = { info: true, maxOutputLength: PLAIN_BYTES_MAX };
-    // The type declarations ignore `info`.
-    const { buffer, engine } = inflateRawSync(bytes.subarray(offset + 1), options) as unknown as {
-      readonly buffer: Uint8Array;
-      readonly engine: { readonly bytesWritten: number };
-    };
-    const indexes = versionsFrom(0, countRows(buffer));
-    const rows = indexes.map(decodePayloads(buffer, indexes));
-    return { rows, end: offset + 1 + engine.bytesWritten + CHECKSUM_BYTES };
-  } catch {
-    return undefined;
-  }
-}
-
-/** The payloads end where the rest is a JSON array with the names of as many rows. */
-function countRows(plain: Uint8Array): number {
-  const reader = parserOf(plain);
-  for (let count = 1; count <= TILE_WIDTH; count++) {
-    reader.skip(reader.varint());
-    const rest = plain.subarray(plain.length - reader.remaining);
-    const names = rest[0] === OPENING_BRACKET ? decodeJson(rest) : undefined;
-    if (Array.isArray(names) && names.length === count) return count;
-  }
-  return reader.fail('a block exceeds its bundle');
-}
-
-function keyOfRow({ tenantOf }: Log, row: StoredPayload): string {
+function keyOfRow({ tenantOf }: Log, row: NamedPayload): string {
   const { hash } = nodeCodec;
   const tenant = isTenantName(row.tenant) ? tenantOf(row.tenant) : undefined;
   const labels = row.labels.map((label) => labelDigest(hash, label, tenant));

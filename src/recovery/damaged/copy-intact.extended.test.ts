@@ -12,7 +12,7 @@ import { setRetention } from '../../features/retention/service.ts';
 import { preparedOnce } from '../../server/cluster.suite.ts';
 import { type Server } from '../../server/server.ts';
 import { versionsFrom } from '../../state/payloads.ts';
-import { scanEntries } from './scan.ts';
+import { scanEntries } from '../../storage/scan/scan.ts';
 
 const consent = { acceptsDataLoss: true };
 const BATCH = 40;

@@ -23,8 +23,8 @@ import { SEGMENT_NAME } from '../../storage/segments/open.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
 import { ENTRY_BYTES, ENTRY_HEADER_AT, ENTRY_INDEX_AT } from '../../trees/history/entry.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
-import { versionOf } from './checksums.ts';
-import { scanEntries, scanPayloads } from './scan.ts';
+import { versionOf } from '../../storage/scan/checksums.ts';
+import { scanEntries, scanPayloads } from '../../storage/scan/scan.ts';
 
 export interface ImportedEntries {
   /** Counts the intact entries from this version on. */

@@ -5,14 +5,14 @@
 import { inflateRawSync } from 'node:zlib';
 import { viewOf } from '../../base/bytes.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
-import { nodeCodec as codec } from '../../storage/sealed/codec-node.ts';
-import { CHECKSUM_BYTES } from '../../storage/sealed/codec.ts';
-import { entriesFooter } from '../../storage/sealed/entries-object.ts';
-import { describeObject, parserOf, SEGMENT_LENGTH } from '../../storage/sealed/object.ts';
-import { BLOCK_EVENTS, findBlockStart, PackedRun, skipEvent } from '../../storage/segments/entry-block.ts';
-import { type BlockLocation } from '../../storage/segments/layout.ts';
-import { decodePayloads, PLAIN_BYTES_MAX } from '../../storage/segments/payload-block.ts';
-import { type NamedPayload } from '../../replay/log-source.ts';
+import { nodeCodec as codec } from '../sealed/codec-node.ts';
+import { CHECKSUM_BYTES } from '../sealed/codec.ts';
+import { entriesFooter } from '../sealed/entries-object.ts';
+import { describeObject, parserOf, SEGMENT_LENGTH } from '../sealed/object.ts';
+import { BLOCK_EVENTS, findBlockStart, PackedRun, skipEvent } from '../segments/entry-block.ts';
+import { type BlockLocation } from '../segments/layout.ts';
+import { decodePayloads, PLAIN_BYTES_MAX } from '../segments/payload-block.ts';
+import { type StoredPayload } from '../segments/types.ts';
 import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { seedOf, versionOf, withBitCorrected } from './checksums.ts';
 
@@ -112,21 +112,27 @@ function sizedObjects(bytes: Uint8Array): Uint8Array[] {
 }
 
 export interface ScannedPayloads {
-  /** See `seedOf`. Wrong if the block is corrupt. */
-  readonly seed: number;
+  /** The stored size of the block, with its checksum. */
+  readonly length: number;
   /** Unverified, and in the order of their versions, which are in one bundle. */
-  readonly rows: readonly NamedPayload[];
+  readonly rows: readonly Omit<StoredPayload, 'version'>[];
 }
 
-export function* scanPayloads(bytes: Uint8Array): Generator<ScannedPayloads> {
+/** Every block that can be decoded, with its `seedOf`, which is wrong if the block is corrupt. */
+export function* scanPayloads(bytes: Uint8Array): Generator<ScannedPayloads & { readonly seed: number }> {
   for (let at = bytes.indexOf(IS_COMPRESSED); at >= 0; at = bytes.indexOf(IS_COMPRESSED, at)) {
-    const block = attempt(() => payloadsAt(bytes.subarray(at)));
+    const block = payloadsAt(bytes, at);
+    if (block) yield { ...block, seed: seedOf(bytes.subarray(at, at + block.length)) };
     at += block?.length ?? 1;
-    if (block) yield block;
   }
 }
 
-function payloadsAt(bytes: Uint8Array): (ScannedPayloads & { readonly length: number }) | undefined {
+/** Undefined at a footer, at the end of the bytes, and for a block that cannot be decoded. */
+export function payloadsAt(bytes: Uint8Array, offset: number): ScannedPayloads | undefined {
+  return bytes[offset] === IS_COMPRESSED ? attempt(() => inflateBlock(bytes.subarray(offset))) : undefined;
+}
+
+function inflateBlock(bytes: Uint8Array): ScannedPayloads | undefined {
   const options = { info: true, maxOutputLength: PLAIN_BYTES_MAX };
   // Node's types do not describe the result with `info`.
   const { buffer: plain, engine } = inflateRawSync(bytes.subarray(1), options) as unknown as {
@@ -135,16 +141,13 @@ function payloadsAt(bytes: Uint8Array): (ScannedPayloads & { readonly length: nu
   };
   const length = 1 + engine.bytesWritten + CHECKSUM_BYTES;
   const reader = parserOf(plain);
+  // The payloads end where the rest is a JSON array with the names of as many rows.
   for (const places: number[] = []; places.length < TILE_WIDTH;) {
     reader.skip(reader.varint());
     places.push(places.length);
     const names = plain[reader.offset] === OPEN_BRACKET && decodeJson(plain.subarray(reader.offset));
     if (Array.isArray(names) && names.length === places.length)
-      return {
-        length,
-        seed: seedOf(bytes.subarray(0, length)),
-        rows: places.map(decodePayloads(plain, places)),
-      };
+      return { length, rows: places.map(decodePayloads(plain, places)) };
   }
   return undefined;
 }

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { concatAll, encodeUtf8 } from '../../crypto/encoding.ts';
-import { nodeCodec } from '../../storage/sealed/codec-node.ts';
-import { frame } from '../../storage/sealed/codec.ts';
-import { compressBlock } from '../../storage/segments/payload-block.ts';
+import { nodeCodec } from '../sealed/codec-node.ts';
+import { frame } from '../sealed/codec.ts';
+import { compressBlock } from '../segments/payload-block.ts';
 import { seedOf, versionOf, withBitCorrected } from './checksums.ts';
 import { scanPayloads } from './scan.ts';
 

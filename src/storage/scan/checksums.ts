@@ -2,8 +2,8 @@
 // stored and the computed checksum reveals either the seed, which is the block's first version, or
 // the position of a single flipped bit. Neither is proof: the trees verify the content later.
 import { viewOf } from '../../base/bytes.ts';
-import { nodeCodec } from '../../storage/sealed/codec-node.ts';
-import { CHECKSUM_BYTES } from '../../storage/sealed/codec.ts';
+import { nodeCodec } from '../sealed/codec-node.ts';
+import { CHECKSUM_BYTES } from '../sealed/codec.ts';
 
 const POLYNOMIAL = 0xedb88320;
 
