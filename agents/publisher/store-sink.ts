@@ -2,7 +2,8 @@
 // a fork, and delivery continues. A conflict that the store does not show is a failed delivery.
 import { QedError } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
-import { httpRequest, requireSuccess, type HttpTransport } from '../../src/base/http-client.ts';
+import { httpRequest, requireSuccess } from '../../src/base/http-client.ts';
+import { type Transport } from '../../src/base/transport.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';
@@ -13,7 +14,7 @@ import { type Sink } from './sink.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
 
 export interface StoreSinkOptions {
-  readonly transport: HttpTransport;
+  readonly transport: Transport;
   /** The store's own API key, never that of the log. */
   readonly apiKey: string | undefined;
   readonly url: string;

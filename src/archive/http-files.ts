@@ -1,6 +1,7 @@
 // Read-only HTTP backend for nodes, mirrors and stores.
 import { setTimeout as wait } from 'node:timers/promises';
-import { httpRequest, type HttpTransport } from '../base/http-client.ts';
+import { httpRequest } from '../base/http-client.ts';
+import { type Transport } from '../base/transport.ts';
 import { backoffMs } from '../base/retry.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { type File, type Files } from '../storage/archive-files.ts';
@@ -9,7 +10,7 @@ export interface HttpFilesOptions {
   /** Base URLs without a trailing slash, in failover order. */
   readonly urls: readonly string[];
   readonly apiKey?: string | undefined;
-  readonly fetch: HttpTransport;
+  readonly fetch: Transport;
   readonly sleep?: ((ms: number) => Promise<void>) | undefined;
   readonly close?: (() => Promise<void>) | undefined;
 }

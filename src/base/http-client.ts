@@ -1,41 +1,36 @@
 // Sends one HTTP request with a timeout and a response size limit. Never follows redirects, which
-// could leak the API key. Node.js only: the SDK has its own browser-safe transport.
+// could leak the API key. Node.js only.
 import http from 'node:http';
 import https from 'node:https';
 import { withTimeout } from './clock.ts';
 import { QedError, reasonOf, connectionHint } from './errors.ts';
-import { readLimited } from './read-limited.ts';
+import {
+  flatHeaders,
+  RESPONSE_BYTES_MAX,
+  responseTooLarge,
+  type Transport,
+  type TransportResponse,
+} from './transport.ts';
 
-export interface HttpResponse {
-  readonly status: number;
-  readonly bytes: Uint8Array;
-  /** This machine's address on the connection. Only the default transport reports it. */
+export interface HttpResponse extends TransportResponse {
+  /** This machine's address on the connection. Only `directTransport` reports it. */
   readonly localAddress?: string | undefined;
 }
-
-/** The SDK's transports implement this type. */
-export type HttpTransport = (
-  method: string,
-  url: string,
-  headers: Readonly<Record<string, string>>,
-  body: Uint8Array | undefined,
-  signal: AbortSignal,
-) => Promise<HttpResponse>;
 
 export interface HttpOptions {
   /** JSON to POST. Without it, the request is a GET. */
   readonly body?: string | Uint8Array | undefined;
   readonly apiKey?: string | undefined;
+  /** Further headers, in lower case. They can replace the content type. */
+  readonly headers?: Readonly<Record<string, string>>;
   /** The timeout for the whole response. Default: 10 s. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Attached to the `unreachable` error. */
   readonly hint?: string;
   /** Default: `directTransport()`. A request that leaves the cluster needs http/outbound.ts. */
-  readonly transport?: HttpTransport;
+  readonly transport?: Transport;
 }
-
-export const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Resolves for every status. Rejects with `unreachable` if no complete response arrives. */
 export function httpRequest(url: string, options: HttpOptions = {}): Promise<HttpResponse> {
@@ -44,6 +39,7 @@ export function httpRequest(url: string, options: HttpOptions = {}): Promise<Htt
   const headers = {
     ...(body && { 'content-type': 'application/json' }),
     ...(apiKey !== undefined && { 'api-key': apiKey }),
+    ...options.headers,
   };
   return withTimeout(timeoutMs, signal, async (timeout) => {
     try {
@@ -65,32 +61,57 @@ export function requireSuccess(server: string, { status, bytes }: HttpResponse):
   throw new QedError('server-failed', `${server} returned ${status}: ${body}`);
 }
 
-/**
- * For peers and local processes: ignores proxies. Opens one connection per request, unless
- * `settings` has an agent.
- */
-export function directTransport(
-  settings: https.RequestOptions = {},
-  read: typeof readLimited = readLimited,
-): HttpTransport {
-  return async (method, url, headers, body, signal) => {
-    const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-      (url.startsWith('https:') ? https : http)
-        .request(url, { agent: false, ...settings, method, headers, signal }, resolve)
-        .on('error', reject)
-        // Node.js otherwise closes the request on status 101 without a response or an error.
-        .on('upgrade', (_response, socket) => {
-          socket.destroy();
-          reject(new Error('unexpected protocol upgrade'));
-        })
-        .end(body);
+interface DirectOptions {
+  /** Connection pools. One that is omitted is Node's global agent. Default: no pooling. */
+  readonly agents?: Partial<Record<'http' | 'https', http.Agent | false>>;
+  readonly tls?: Pick<https.RequestOptions, 'ca' | 'rejectUnauthorized'>;
+  /** The size limit of a response. Default: 4 MiB. */
+  readonly bytesMax?: (url: string) => number;
+}
+
+/** The transport over `node:http`, for the SDK, peers and local processes. It ignores proxies. */
+export function directTransport({
+  agents = { http: false, https: false },
+  tls,
+  bytesMax = () => RESPONSE_BYTES_MAX,
+}: DirectOptions = {}): Transport {
+  return (method, url, headers, body, signal) =>
+    new Promise<HttpResponse>((resolve, reject) => {
+      signal.throwIfAborted();
+      const target = new URL(url);
+      const [protocol, agent] = target.protocol === 'https:' ? [https, agents.https] : [http, agents.http];
+      const request = protocol.request(target, { method, headers, agent, ...tls });
+      const fail = (error: Error): void => {
+        reject(error);
+        request.destroy();
+      };
+      const abort = (): void => fail(new Error('the request was aborted'));
+      signal.addEventListener('abort', abort);
+      request.on('close', () => signal.removeEventListener('abort', abort));
+      request.on('timeout', () => {
+        if (agent && request.socket?.connecting)
+          fail(Object.assign(new Error('connection timed out'), { code: 'ERR_SOCKET_CONNECTION_TIMEOUT' }));
+      });
+      // Node.js otherwise closes the request on status 101 without a response or an error.
+      request.on('upgrade', (_response, socket) => {
+        socket.destroy();
+        fail(new Error('unexpected protocol upgrade'));
+      });
+      request.on('error', fail).on('response', (response) => {
+        const { localAddress } = response.socket;
+        const parts: Uint8Array[] = [];
+        let bytesLeft = bytesMax(url);
+        response.on('error', fail).on('data', (part: Uint8Array) => {
+          bytesLeft -= part.length;
+          if (bytesLeft < 0) fail(responseTooLarge(url, bytesMax(url)));
+          else parts.push(part);
+        });
+        response.on('end', () => {
+          const status = response.statusCode ?? 0;
+          const bytes = new Uint8Array(Buffer.concat(parts));
+          resolve({ status, headers: flatHeaders(response.headers), bytes, localAddress });
+        });
+      });
+      request.end(body);
     });
-    const { localAddress } = response.socket;
-    const tooLarge = (): QedError =>
-      new QedError('server-failed', `the response from ${new URL(url).origin} is too large`);
-    const bytes = await read(response, RESPONSE_BYTES_MAX, tooLarge);
-    // Without a Content-Length, an aborted body ends like a complete one.
-    signal.throwIfAborted();
-    return { status: response.statusCode ?? 0, bytes, localAddress };
-  };
 }

@@ -2,12 +2,12 @@
 // acknowledged all of it.
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { QedError, usage } from '../base/errors.ts';
-import { httpRequest } from '../base/http-client.ts';
+import { httpRequest, type HttpResponse } from '../base/http-client.ts';
 import { backoffMs, isTransientStatus } from '../base/retry.ts';
 import { sleep as defaultSleep } from '../base/sleep.ts';
 import { type Match } from '../client/search/api.ts';
 import { concatAll, encodeUtf8 } from '../crypto/encoding.ts';
-import { createOutbound, type OutboundResponse } from '../http/outbound.ts';
+import { createOutbound } from '../http/outbound.ts';
 import { checkProxyFor } from '../http/proxy-settings.ts';
 import { type Receiver } from './batches.ts';
 import { ndjsonLine } from './ndjson.ts';
@@ -76,24 +76,18 @@ export function createPoster(options: PostOptions): Poster {
   const { origin } = new URL(url);
   const given = Object.fromEntries(options.headers.map(parseHeader));
   const headers = { 'content-type': protocol.contentType, ...given };
-  const outbound = createOutbound({ read: readStart });
+  const { transport } = createOutbound({ read: readStart });
   let warning = '';
 
   /** Undefined if no response arrived. */
-  async function post(body: Uint8Array): Promise<OutboundResponse | undefined> {
-    let response: OutboundResponse | undefined;
+  async function post(body: Uint8Array): Promise<HttpResponse | undefined> {
     try {
-      await httpRequest(url, {
-        body,
-        timeoutMs,
-        transport: async (method, to, _headers, _body, signal) =>
-          (response = await outbound.transport(method, to, headers, body, signal)),
-      });
+      return await httpRequest(url, { body, headers, timeoutMs, transport });
     } catch (error) {
       if (!(error instanceof QedError)) throw error;
       onError(error);
+      return undefined;
     }
-    return response;
   }
 
   async function deliver(batch: readonly Encoded[]): Promise<void> {
@@ -159,7 +153,7 @@ function printable(text: string): string {
 }
 
 /** Seconds, or a date, which is compared with the receiver's own clock if possible. */
-function retryAfterMs({ 'retry-after': value = '', date = '' }: OutboundResponse['headers'] = {}): number {
+function retryAfterMs({ 'retry-after': value = '', date = '' }: HttpResponse['headers'] = {}): number {
   const delayMs = /^\d+$/.test(value)
     ? Number(value) * 1000
     : Date.parse(value) - (Date.parse(date) || Date.now());

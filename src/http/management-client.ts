@@ -31,7 +31,7 @@ export async function requestManagement(
   } = await httpRequest(url, {
     ...options,
     body: body === undefined ? undefined : JSON.stringify(body),
-    transport: directTransport({ ca: options.ca, rejectUnauthorized: true }),
+    transport: directTransport({ tls: { ca: options.ca, rejectUnauthorized: true } }),
     hint: 'Check that the node is running and that this is its management address (--mgmt-addr, port 8700 by default). With TLS, use https://.',
   });
   const json = decodeJson(bytes);

@@ -6,8 +6,8 @@
 import { Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import type { buildConnector, Dispatcher } from 'undici';
-import { PROXY_FAILED, PROXY_REFUSED, QedError, reasonOf } from '../base/errors.ts';
-import { RESPONSE_BYTES_MAX, type HttpResponse, type HttpTransport } from '../base/http-client.ts';
+import { PROXY_FAILED, PROXY_REFUSED, reasonOf } from '../base/errors.ts';
+import { flatHeaders, RESPONSE_BYTES_MAX, responseTooLarge, type Transport } from '../base/transport.ts';
 import { readLimited } from '../base/read-limited.ts';
 import { isTransientStatus } from '../base/retry.ts';
 import { createProxySelector, type Environment, type Proxy } from './proxy-settings.ts';
@@ -27,17 +27,12 @@ export interface OutboundOptions {
   readonly env?: Environment | undefined;
 }
 
-export interface OutboundResponse extends HttpResponse {
-  /** The names are in lower case. */
-  readonly headers: Readonly<Record<string, string>>;
-}
-
 export interface Outbound {
   /**
    * Resolves for every status, and never follows redirects. Rejects as soon as the signal aborts.
    * No error contains the credentials of the proxy.
    */
-  readonly transport: (...request: Parameters<HttpTransport>) => Promise<OutboundResponse>;
+  readonly transport: Transport;
   /** Fails pending and later requests. Idle connections do not keep the process alive. */
   readonly close: () => Promise<void>;
 }
@@ -50,17 +45,16 @@ export function createOutbound(options: OutboundOptions = {}): Outbound {
   let pools: Promise<Pools> | undefined;
   let isClosed = false;
 
-  const send: Outbound['transport'] = async (method, target, given, body, signal) => {
+  const send: Transport = async (method, target, given, body, signal) => {
     if (isClosed) throw new Error('the HTTP client is closed');
     const url = new URL(target);
     const proxy = selectProxy(url);
     const { request } = await (pools ??= openPools(options));
     const headers = { ...basicAuthorization(url), ...given };
     const response = await request(url, proxy, { method, headers, body: body ?? null, signal });
-    const fields = Object.entries(response.headers).map(([name, value]) => [name, [value].flat().join(', ')]);
     return {
       status: response.statusCode,
-      headers: Object.fromEntries(fields) as Record<string, string>,
+      headers: flatHeaders(response.headers),
       bytes: await read(response.body, target),
     };
   };
@@ -193,9 +187,11 @@ function basicAuthorization({ username, password }: URL): Record<string, string>
   return { authorization: `Basic ${login.toString('base64')}` };
 }
 
-/** The error omits the path, which may be a secret. */
-function readBody(body: AsyncIterable<unknown>, url: string): Promise<Uint8Array> {
-  const tooLarge = () =>
-    new QedError('server-failed', `the response from ${new URL(url).origin} is too large`);
-  return readLimited(body, RESPONSE_BYTES_MAX, tooLarge);
+/** Throws `server-failed` for a larger body. */
+export function readBody(
+  body: AsyncIterable<unknown>,
+  url: string,
+  bytesMax = RESPONSE_BYTES_MAX,
+): Promise<Uint8Array> {
+  return readLimited(body, bytesMax, () => responseTooLarge(url, bytesMax));
 }

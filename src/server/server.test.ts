@@ -193,7 +193,7 @@ describe('TLS', () => {
         serverOptions(path, { http, management, metrics, join, tls: pem, signal: stop.signal }),
       ).catch(() => undefined);
       const get = async (url: string) => {
-        const { status, bytes } = await httpRequest(url, { transport: directTransport({ ca }) });
+        const { status, bytes } = await httpRequest(url, { transport: directTransport({ tls: { ca } }) });
         return { http: status, ...(decodeJson(bytes) as object) };
       };
       const urls = [http, management, metrics].map(

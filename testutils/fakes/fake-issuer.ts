@@ -32,7 +32,7 @@ export function fakeIssuer(options: Partial<OidcOptions> = {}) {
       state.requests.push(url);
       if (state.isDown) return Promise.reject(new Error('it is down'));
       const document = url.endsWith('/keys') ? { keys: state.keys.map(({ jwk }) => jwk) } : state.discovery;
-      return Promise.resolve({ status: 200, bytes: Buffer.from(JSON.stringify(document)) });
+      return Promise.resolve({ status: 200, headers: {}, bytes: Buffer.from(JSON.stringify(document)) });
     },
     ...options,
   });

@@ -24,7 +24,6 @@ const RULES = [
     // Browser code and specialised transports.
     exceptions: [
       'src/web/',
-      'src/client/transport/transport-node.ts',
       'cmd/cli/container-health.ts',
       'cmd/demo/proxy.ts',
       'cmd/demo/toolbar.ts',

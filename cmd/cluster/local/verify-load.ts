@@ -4,8 +4,7 @@
 // - Every acknowledged event is in the log exactly once, at the acknowledged version.
 // - Every signed snapshot has the root of the log at that size. So no two of them contradict each
 //   other.
-import { globalAgent } from 'node:http';
-import { directTransport } from '../../../src/base/http-client.ts';
+import { httpTransport } from '../../../src/client/transport/transport-node.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
@@ -143,7 +142,7 @@ async function readLog(
   const remote = openHttpFiles({
     urls: [urlOf(node)],
     apiKey,
-    fetch: directTransport({ agent: globalAgent }),
+    fetch: httpTransport,
   });
   // Consecutive snapshots need the same tiles.
   const cache = new Lru<string, ReturnType<typeof remote.get>>(CACHED_TILES);

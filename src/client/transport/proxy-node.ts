@@ -1,9 +1,8 @@
 // The transport of commands, agents and the gateway. It needs undici, so the SDK does not have it.
-import { readLimited } from '../../base/read-limited.ts';
-import { createOutbound, type OutboundOptions } from '../../http/outbound.ts';
+import { createOutbound, readBody, type OutboundOptions } from '../../http/outbound.ts';
 import { createProxySelector } from '../../http/proxy-settings.ts';
 import { nodeTransport, type NodeTransport, type NodeTransportOptions } from './transport-node.ts';
-import { responseBytesMax, responseTooLarge } from './transport.ts';
+import { responseBytesMax } from './transport.ts';
 
 /**
  * Like `nodeTransport`, but uses the proxy of the environment. Direct requests stay with
@@ -16,7 +15,7 @@ export function proxyAwareTransport(
   const direct = nodeTransport(options);
   const proxied = createOutbound({
     ...options,
-    read: (body, url) => readLimited(body, responseBytesMax(url), () => responseTooLarge(url)),
+    read: (body, url) => readBody(body, url, responseBytesMax(url)),
   });
   return {
     transport: async (method, url, ...rest) =>

@@ -7,7 +7,8 @@ import { createLocalJWKSet } from 'jose/jwks/local';
 import { z } from 'zod';
 import { isLoopbackUrl } from '../../base/address.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
-import { httpRequest, type HttpTransport } from '../../base/http-client.ts';
+import { httpRequest } from '../../base/http-client.ts';
+import { type Transport } from '../../base/transport.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 
 export const PAUSE_MS = 10_000;
@@ -23,7 +24,7 @@ const keySetDocument = z.object({ keys: z.array(z.looseObject({ kty: z.string() 
 export interface IssuerOptions {
   /** The `iss` claim, exactly. */
   readonly issuer: string;
-  readonly transport: HttpTransport;
+  readonly transport: Transport;
   readonly now: () => number;
   readonly logger: Readonly<Record<'info' | 'warn', (message: string) => void>>;
 }
