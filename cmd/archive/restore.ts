@@ -52,12 +52,13 @@ export const restoreCommand: Command<typeof options> = {
     const source = discovered?.files ?? files;
     const head = openHeadOf(source, trust, await readCheckpoint(source), 'saved');
     const isReplaced = pastOf(trust, head) !== undefined;
+    const replays =
+      flags.replay || !flags.events || (isReplaced && !(await hasSnapshots(files, trust, head)));
     const restored = await restore({
       tables: TABLES,
       files: source,
       checkpoint: head.note,
-      replays: flags.replay || (isReplaced && !(await hasSnapshots(files, trust, head))),
-      skipsPayloads: !flags.events,
+      method: replays ? { kind: 'replay', skipsPayloads: !flags.events } : { kind: 'snapshot' },
       now: context.now,
       path,
       log: head.key,

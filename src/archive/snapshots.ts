@@ -3,7 +3,7 @@ import { QedError } from '../base/errors.ts';
 import { type Verifier } from '../crypto/vkey.ts';
 import { exportSnapshot } from '../state/snapshot/export.ts';
 import { type SegmentSource } from '../state/snapshot/install.ts';
-import { type StateMachine } from '../state/state-machine.ts';
+import { type MaintainedState } from '../state/state-machine.ts';
 import { matchesRef, type Contents, type ObjectRef, type StateSnapshot } from './manifest.ts';
 import { type ArchiveWriter } from './publish/archive-writer.ts';
 import { readManifest, catalogReader } from './read/layout.ts';
@@ -29,7 +29,7 @@ export function isSnapshotDue(
 /** The previous snapshot stays, for readers that have begun to download it. */
 export function publishSnapshot(
   writer: ArchiveWriter,
-  state: StateMachine,
+  state: MaintainedState,
   { pollMs, signal }: { readonly pollMs: number; readonly signal?: AbortSignal },
 ): Promise<void> {
   return writer.update(async ({ upload }) => {

@@ -48,10 +48,7 @@ import {
 import { clusterVersionService } from './cluster-version.ts';
 import { createCluster, watchLeader } from './cluster.ts';
 import { acceptsForwarded, createWriter } from './write/writer.ts';
-import { missingPayloadService } from './maintenance/missing-payloads.ts';
 import { holdPurgeLease } from './catch-up/purge-lease.ts';
-import { sealingService } from './maintenance/sealing.ts';
-import { columnService } from './maintenance/columns.ts';
 import { registerNodeMetrics, type StorageBytes } from './metrics.ts';
 import { logThrottled, withHint } from '../base/logger.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
@@ -79,6 +76,9 @@ export interface NodeParts {
 const LEAVE_MS = 5_000;
 /** How long a peer that catches up may wait for this node to reach the state it needs. */
 const CATCH_UP_WAIT_MS = 20_000;
+
+/** The context as this file holds it. Services cannot apply records or close the state. */
+type OwnerContext = NodeContext & Pick<NodeParts, 'state'>;
 
 export interface ComposedNode {
   /** Only for building services until `start` has resolved. It then owns the parts. */
@@ -153,7 +153,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   const signed = createSnapshotSigner(state.balloon, identity, health.checkSigning);
   const pipeline = (): Pipeline => runtime.pipeline ?? throwStarting();
   // Required, so that the compiler reports an option that is not passed on.
-  const context: Required<NodeContext> = {
+  const context: Required<OwnerContext> = {
     archive: options.archive,
     cacheBytes: options.cacheBytes,
     compareMs: options.compareMs,
@@ -211,10 +211,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     services.push(
       ...added,
       clockService,
-      missingPayloadService(node, context, options.archive?.store),
       clusterVersionService(context),
-      sealingService(context),
-      columnService(context, parts.reserve),
       snapshotService(context),
       catchUpService(context),
     );
@@ -348,7 +345,7 @@ function catchUpService({ state, signed, health, pipeline }: NodeContext): Servi
 }
 
 function openNodePipeline(
-  context: NodeContext,
+  context: OwnerContext,
   disk: DiskGuard | undefined,
   isAwaited: () => boolean,
   onApplied: () => void,
@@ -404,7 +401,7 @@ function openNodePipeline(
   });
 }
 
-function startWatching(context: NodeContext, reader: Reader): Tasks {
+function startWatching(context: OwnerContext, reader: Reader): Tasks {
   const { state, engine, health, logger } = context;
   const { applier } = context.pipeline();
   const readiness = startReadiness({
@@ -427,7 +424,7 @@ function startWatching(context: NodeContext, reader: Reader): Tasks {
 
 /** Not simply the reverse order: appends must settle first, while everything else still runs. */
 async function closeNode(
-  { pipeline, state, tracing }: NodeContext,
+  { pipeline, state, tracing }: OwnerContext,
   guards: Guards,
   tasks: Tasks | undefined,
 ): Promise<void> {

@@ -40,7 +40,7 @@ export interface HealthWatch {
   /** Lists a damaged file or object. It fails only the requests that need it. */
   readonly reportDamage: (found: Damage) => void;
   readonly clearDamage: (repaired: Damage) => void;
-  /** Only the first warning is kept. */
+  /** Adds a warning to the status. Only the first is kept. */
   readonly warn: (text: string) => void;
   /** Stops all further writes after a failed one, whatever the error was. */
   readonly reportWriteFailure: (error: QedError) => void;

@@ -11,7 +11,7 @@ import { type VersionRange } from '../storage/sealed/object.ts';
 import { type ObjectStore } from '../archive/store/object-store.ts';
 import type { QedError } from '../base/errors.ts';
 import { type ClusterEngine, type MemberStatus } from '../consensus/cluster-engine.ts';
-import { type StateMachine } from '../state/state-machine.ts';
+import { type MaintainedState } from '../state/state-machine.ts';
 import { type Added, type AddRequest } from './write/proposer.ts';
 import { type Cosigning } from './publish/cosigning.ts';
 import { type ForkGuard } from './safety/fork-guard.ts';
@@ -41,11 +41,11 @@ export interface NodeOptions {
   readonly compareMs?: number | undefined;
   /** Milliseconds since 1970. */
   readonly now: () => number;
-  /** Default: `performance.now`. A simulated `now` belongs here too, or it appears to jump. */
+  /** Detects jumps of `now`. Default: `performance.now`. Pass a simulated `now` here too. */
   readonly monotonic?: (() => number) | undefined;
   readonly metrics: Metrics;
   readonly logger: Logger;
-  /** A write failed on a full disk, which has space again. Repeated until the node is closed. */
+  /** Called, until the node closes, once a disk that failed a write has space again. */
   readonly onReopenDue?: (() => void) | undefined;
   /** Called when the log has grown. */
   readonly onApplied?: (() => void) | undefined;
@@ -84,9 +84,9 @@ export interface ArchiveProgress {
 
 /** The replicated sequence below which a manifest of the archive is a rollback. */
 export interface ArchiveFloor {
-  /** Linearizable. */
+  /** Reads the floor linearizably. */
   readonly read: () => Promise<number>;
-  /** Only on the leader. Resolves when the floor is at least `sequence`. */
+  /** Resolves when the floor is at least `sequence`. Only the leader may call it. */
   readonly raise: (sequence: number) => Promise<void>;
 }
 
@@ -94,7 +94,7 @@ export interface ArchiveFloor {
 export interface NodeClock {
   /** The time for new events. */
   readonly now: () => number;
-  /** Undefined while expiry is paused. */
+  /** The time by which payloads expire. Undefined while expiry is paused. */
   readonly expiryTime: () => number | undefined;
   /** An unconfirmed jump, or a log dated in the future. It blocks erasure, but not appends. */
   readonly error: () => QedError | undefined;
@@ -104,7 +104,7 @@ export interface NodeClock {
 
 /** `writer` is the name of the credential, and empty by default. */
 export type ClientRequest = Omit<AddRequest, 'seed' | 'writer' | 'kind'> & {
-  /** From `randomSeed`, for requests that share a receipt. */
+  /** The source of the salts. Pass one `randomSeed` to all requests that share a receipt. */
   readonly seed?: Uint8Array | undefined;
   readonly writer?: string | undefined;
 };
@@ -112,10 +112,10 @@ export type ClientRequest = Omit<AddRequest, 'seed' | 'writer' | 'kind'> & {
 /** `add` and `addSystemEvent` log the tenant secret before the first event of a named tenant. */
 export interface Writer {
   readonly ensureTenantSecret: (writer: string) => Promise<void>;
-  /** Throws `rate-limited`. Has its own allowance, so that appends cannot delay an erasure. */
+  /** Counts an erasure, or throws `rate-limited`. Appends cannot use up this allowance. */
   readonly chargeErasure: (tenant: string) => void;
   readonly add: (request: ClientRequest) => Promise<Added>;
-  /** Rejects with `system-event-rejected` if the event violates a rule of the log. */
+  /** Logs a system event. Rejects with `system-event-rejected` if it violates a rule of the log. */
   readonly addSystemEvent: <T>(
     type: Pick<SystemEvent<T>, 'kind' | 'encode'>,
     value: T,
@@ -169,7 +169,7 @@ export interface BackgroundTask {
 /** The internals shared by the components and services of a node. */
 export interface NodeContext extends NodeOptions {
   readonly identity: Identity;
-  readonly state: StateMachine;
+  readonly state: MaintainedState;
   readonly engine: ClusterEngine;
   readonly hash: Hash;
   readonly health: HealthWatch;
@@ -178,8 +178,8 @@ export interface NodeContext extends NodeOptions {
   readonly clock: NodeClock;
   /** Rejects if a reading of the local clock is implausible, or ahead of the cluster. */
   readonly checkClock: (time?: number) => Promise<void>;
-  /** Throws `busy` while the node is starting. */
+  /** The proposer and the applier. Throws `busy` while the node is starting. */
   readonly pipeline: () => Pipeline;
-  /** Components register here during assembly. */
+  /** The services that start with the node. Components add theirs during assembly. */
   readonly services: Service[];
 }

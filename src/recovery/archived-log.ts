@@ -1,7 +1,5 @@
 // Answers the read API from an archive, without a node or the private key. The trees are restored
 // to a scratch directory, and every proof refers to the checkpoint that the log has signed.
-import { join } from 'node:path';
-import { isArchiveFiles } from '../archive/open-archive.ts';
 import { QedError } from '../base/errors.ts';
 import { type Logger } from '../base/logger.ts';
 import { nativeHash as hash } from '../crypto/hash-node.ts';
@@ -24,10 +22,7 @@ import { proofRoutes } from '../server/proof-routes.ts';
 import { scanRoutes } from '../server/scan-routes.ts';
 import { scheduledReads } from '../server/scheduled-reads.ts';
 import { searchRoutes } from '../server/search-routes.ts';
-import { openStateMachine } from '../state/open-state-machine.ts';
-import { openLevelStore } from '../storage/level.ts';
-import { restore, type RestoreOptions } from './restore.ts';
-import { stateOnDisk } from '../node/startup/data-directory.ts';
+import { openUnverifiedCopy, type RestoreOptions } from './restore.ts';
 import { type Snapshot } from '../protocol/proofs/proof.ts';
 import { type Gaps } from '../storage/sealed/gaps.ts';
 
@@ -37,7 +32,7 @@ export interface ArchivedLog {
   readonly snapshot: Snapshot;
   /** Adds the read API. */
   readonly addRoutes: (app: App, access: () => Access) => void;
-  /** Reads that need these versions fail. */
+  /** The versions whose entries the archive has lost. Reads that need them fail. */
   readonly lost: Gaps;
   readonly close: () => Promise<void>;
 }
@@ -49,21 +44,8 @@ type Options = Pick<RestoreOptions, 'files' | 'log' | 'path' | 'now' | 'checkHis
 
 /** A state snapshot is not trusted here, because clients verify every response. */
 export async function openArchivedLog(options: Options): Promise<ArchivedLog> {
-  const { files, log, path, software, logger, now = Date.now } = options;
-  const { size, note, lost } = await restore({
-    ...options,
-    tables: TABLES,
-    hash,
-    leavesSegments: true,
-    trustsSnapshot: true,
-  });
-  const store = await openLevelStore(join(path, 'db'));
-  const target = stateOnDisk(
-    store,
-    { path, tables: TABLES },
-    isArchiveFiles(files) ? files.store : undefined,
-  );
-  const state = await openStateMachine({ ...target, files: target.openFiles() });
+  const { log, software, logger, now = Date.now } = options;
+  const { state, size, note, lost } = await openUnverifiedCopy({ ...options, tables: TABLES, hash });
   const { snapshot, audit } = state.balloon.snapshotAt(size - 1);
   const signed = signedOf({ snapshot, audit, checkpoint: note });
 

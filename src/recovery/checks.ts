@@ -16,7 +16,7 @@ import { decodeHeader } from '../protocol/header.ts';
 import { SKEW_MS } from '../protocol/limits.ts';
 import { recoveryEvent } from '../protocol/system-events/recovery.ts';
 import { isRequired } from '../state/retention.ts';
-import { type StateMachine } from '../state/state-machine.ts';
+import { type StateReader } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { DamageError } from '../storage/sealed/damage.ts';
@@ -30,7 +30,7 @@ import { describeGaps, gapAt, unlessLost } from '../storage/sealed/gaps.ts';
 const TIMEOUT_MS = 30_000;
 const SCAN_BYTES = 4 * 1024 * 1024;
 
-export function treeOf({ balloon, entries }: StateMachine): LocalTree {
+export function treeOf({ balloon, entries }: StateReader): LocalTree {
   return {
     size: balloon.size,
     rootAt: async (size) =>
@@ -61,7 +61,7 @@ export async function checkLineage(trust: TrustRoot, vkey: string, tree: LocalTr
 }
 
 /** A key that is missing from the new trust file would invalidate the proofs saved under it. */
-export async function checkEarlierKeys(trust: TrustRoot, state: StateMachine): Promise<void> {
+export async function checkEarlierKeys(trust: TrustRoot, state: StateReader): Promise<void> {
   for await (const { kind, payload } of state.systemEvents(0, state.balloon.size)) {
     const recovery = kind === KIND.recovery ? recoveryEvent.decode(payload) : undefined;
     if (recovery) lineOf(trust, recovery.previousVkey);
@@ -156,7 +156,7 @@ export async function checkEtcd(
  * recovery: the log opens, so it can continue around the lost blocks.
  */
 export async function scanData(
-  state: StateMachine,
+  state: StateReader,
   now: number,
   erased?: ReadonlySet<number>,
 ): Promise<string[]> {
@@ -180,7 +180,7 @@ export async function scanData(
   ].filter((warning) => warning !== false);
 }
 
-async function missingIn(state: StateMachine, first: number, end: number, now: number): Promise<number[]> {
+async function missingIn(state: StateReader, first: number, end: number, now: number): Promise<number[]> {
   const { entries, payloads } = state;
   // The list of missing payloads would lack those that were deleted while the clock was ahead.
   const mustExist = (version: number): boolean =>

@@ -102,11 +102,11 @@ export interface RecoverOptions
   readonly acceptsDataLoss?: boolean | undefined;
   /** Reports the plan without requiring consent, and leaves the node's files untouched. */
   readonly isDryRun?: boolean | undefined;
-  /** If set, and `from` is `archive`, the segments of a state snapshot are not downloaded. */
+  /** The node's cache size. With it, a snapshot's segments stay in `archive` if that is `from`. */
   readonly cacheBytes?: number | undefined;
-  /** A state snapshot of `from` was corrupt or forged, so its events were replayed instead. */
+  /** Called for a corrupt or forged state snapshot of `from`, whose events are replayed instead. */
   readonly onSkippedSnapshot?: ((reason: string) => void) | undefined;
-  /** The state snapshot of `from` could not be verified there. */
+  /** Receives the versions that `from` has lost, where its state snapshot is unverified. */
   readonly onGaps?: ((lost: Gaps) => void) | undefined;
   readonly now: () => number;
 }
@@ -308,7 +308,7 @@ async function restoreArchive(files: Files, context: Context): Promise<void> {
     files: source,
     log,
     hash,
-    leavesSegments,
+    method: head === undefined ? { kind: 'snapshot', leavesSegments } : { kind: 'replay', head },
   });
   for (const reason of skipped) context.onSkippedSnapshot?.(reason);
   if (lost.length > 0) context.onGaps?.(lost);

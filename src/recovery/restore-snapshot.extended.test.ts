@@ -62,8 +62,12 @@ it('trusts no snapshot with a pinned checkpoint, not even from an earlier run', 
   withTestCluster(async (cluster) => {
     const { options } = await stoppedLog(cluster);
     const { note: head } = await restore(options);
-    await expect(restore({ ...options, head })).rejects.toThrow('contains a state snapshot');
-    expect(await restore({ ...options, head, path: join(cluster.path, 'other') })).toMatchObject({
+    await expect(restore({ ...options, method: { kind: 'replay', head } })).rejects.toThrow(
+      'contains a state snapshot',
+    );
+    expect(
+      await restore({ ...options, method: { kind: 'replay', head }, path: join(cluster.path, 'other') }),
+    ).toMatchObject({
       before: 0,
     });
   }));

@@ -13,7 +13,8 @@ import { hyperOnDisk } from '../state/hyper-disk/open-hyper.ts';
 import { archiveFiles } from '../archive/open-archive.ts';
 import { memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
 import { publishLog } from '../../testutils/fixtures/publish-log.ts';
-import { restore, type RestoreOptions } from './restore.ts';
+import { checkRestoreFinished } from '../node/startup/directory-state.ts';
+import { openUnverifiedCopy, restore, type RestoreOptions } from './restore.ts';
 import { stateOf } from '../node/startup/directory-state.ts';
 import { TABLES } from '../features/tables.ts';
 import { diskFiles } from '../storage/segments/disk-files.ts';
@@ -130,9 +131,21 @@ it('counts damaged payloads as withheld, and fetches them when it is repeated', 
     expect(messages).toEqual([expect.stringContaining(name)]);
   }));
 
+it('lets no node start on an unverified copy', () =>
+  inDirectory(async (options) => {
+    const { state } = await openUnverifiedCopy({ ...options, files: await archived(2) });
+    await state.close();
+    expect(state.balloon.size).toBe(303);
+    expect(() => checkRestoreFinished(options.path)).toThrow('the restore is incomplete');
+  }));
+
 it('stops at a given head', () =>
   inDirectory(async (options) => {
-    await restore({ ...options, files: await archived(3), head: log.signedSnapshot(302).checkpoint });
+    await restore({
+      ...options,
+      files: await archived(3),
+      method: { kind: 'replay', head: log.signedSnapshot(302).checkpoint },
+    });
     expect(await rootsIn(options.path)).toMatchObject(log.snapshots[1]!);
   }));
 
@@ -141,7 +154,7 @@ it('counts a payload as withheld, and not also as erased, if its erasure is not 
     const all = [secret, payloadRequest(['kept', 'private']), erasureOf(2), payloadRequest(['last'])];
     const files = archiveFiles(await published(signedLog(all)));
     const head = signedLog(all).signedSnapshot(2).checkpoint;
-    expect(await restore({ ...options, files, head })).toMatchObject({
+    expect(await restore({ ...options, files, method: { kind: 'replay', head } })).toMatchObject({
       size: 3,
       payloads: { present: 1, erased: 0, expired: 0, withheld: 1 },
     });

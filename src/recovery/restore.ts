@@ -16,7 +16,7 @@ import { QedError } from '../base/errors.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
 import { checkOwner, hasWal, type StateOptions, stateOnDisk } from '../node/startup/data-directory.ts';
 import { readState, writeState } from '../node/startup/directory-state.ts';
-import { type StateMachine } from '../state/state-machine.ts';
+import { type StateMachine, type StateReader } from '../state/state-machine.ts';
 import { openStateMachine } from '../state/open-state-machine.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { makeDirectory } from '../base/make-directory.ts';
@@ -39,10 +39,27 @@ import { restoreSnapshot } from './restore-snapshot.ts';
 import { isRequired } from '../state/retention.ts';
 import { aroundGaps, GapError, gapsWithin, mergeGaps, type Gaps } from '../storage/sealed/gaps.ts';
 
+/** Verifies the newest intact state snapshot, if there is one, and replays the later entries. */
+interface FromSnapshot {
+  readonly kind: 'snapshot';
+  /** Leaves the snapshot's segments in the archive, which the node then requires. */
+  readonly leavesSegments?: boolean;
+}
+
+/** Replays the whole log, and ignores state snapshots. */
+interface ByReplay {
+  readonly kind: 'replay';
+  /** A checkpoint to restore instead of the archive's own, which is then not trusted. */
+  readonly head?: string;
+  /** Restores no payloads. The node then reports all stored ones as withheld. */
+  readonly skipsPayloads?: boolean;
+}
+
+type Method = FromSnapshot | ByReplay | { readonly kind: 'unverified' };
+type CommonOptions = Omit<RestoreOptions, 'method'>;
+
 export interface RestoreOptions extends StateOptions {
   readonly files: Files;
-  /** The restored node then reports all stored payloads as withheld. */
-  readonly skipsPayloads?: boolean | undefined;
   readonly now?: (() => number) | undefined;
   /** The data directory: empty, or left by an earlier restore. */
   readonly path: string;
@@ -50,16 +67,10 @@ export interface RestoreOptions extends StateOptions {
   readonly hash: Hash;
   /** The archive's own checkpoint, if the caller has read it to select `log`. */
   readonly checkpoint?: string | undefined;
-  /** A checkpoint to restore instead of the archive's own, which is then not trusted. */
-  readonly head?: string | undefined;
-  /** Ignores state snapshots. `head` and `skipsPayloads` imply it. */
-  readonly replays?: boolean | undefined;
-  /** The segments of a state snapshot stay in the archive, which the node then requires. */
-  readonly leavesSegments?: boolean | undefined;
+  /** How to rebuild the state. Default: from a state snapshot, with all segments. */
+  readonly method?: FromSnapshot | ByReplay;
   /** Rejects the history, by throwing, before anything is written. */
   readonly checkHistory?: CheckHistory | undefined;
-  /** Installs a state snapshot unverified. No node may ever start on the result. */
-  readonly trustsSnapshot?: boolean | undefined;
   readonly onProgress?: ((progress: { readonly events: number; readonly of: number }) => void) | undefined;
   readonly onDamage?: ((error: QedError) => void) | undefined;
 }
@@ -72,17 +83,40 @@ export interface Restored {
   readonly before: number;
   /** Why state snapshots could not be used. */
   readonly skipped: readonly string[];
-  /** The state snapshot is unverified there, and `payloads` does not count them. */
+  /** The lost versions. The state snapshot is unverified there, and `payloads` omits them. */
   readonly lost: Gaps;
-  /** Covers this run, and the payloads that an earlier run could not obtain. */
+  /** The payloads of this run, and those that an earlier run could not obtain, by outcome. */
   readonly payloads: PayloadCounts;
 }
 
-export async function restore(given: RestoreOptions): Promise<Restored> {
+/** An open log whose state may be forged. It suits only readers that verify every response. */
+export interface UnverifiedCopy extends Pick<Restored, 'size' | 'note' | 'lost'> {
+  readonly state: StateReader & Pick<StateMachine, 'columns' | 'close'>;
+}
+
+/** Builds a verified data directory, on which a read-only node or a recovery can start. */
+export async function restore(options: RestoreOptions): Promise<Restored> {
+  const { state, ...restored } = await importArchive(options, options.method ?? { kind: 'snapshot' });
+  await markComplete(options).finally(state.close);
+  return restored;
+}
+
+/**
+ * Opens an archive quickly, in a temporary directory: it neither verifies the state snapshot nor
+ * downloads its segments. The directory is never marked complete, so no node starts on it.
+ */
+export function openUnverifiedCopy(options: CommonOptions): Promise<UnverifiedCopy> {
+  return importArchive(options, { kind: 'unverified' });
+}
+
+async function importArchive(
+  given: CommonOptions,
+  method: Method,
+): Promise<Restored & { readonly state: StateMachine }> {
   const { files, path, log, hash } = given;
-  const vkey = formatVkey(log);
+  const byReplay = method.kind === 'replay' ? method : undefined;
   checkOwner(path);
-  const target = await readTarget(given);
+  const target = await readTarget(given, byReplay?.head);
   const tree = await openTree({ files, hash, checkpoint: target });
   await given.checkHistory?.({ target: openHead(trustKey(log), target.note, 'live', nativeVerify), tree });
   const source = {
@@ -90,18 +124,15 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     ...(isArchiveFiles(files)
       ? files.readers((error) => given.onDamage?.(error))
       : openPrivateReaders(files)),
-    ...(given.skipsPayloads && { payloads: NO_PAYLOADS }),
+    ...(byReplay?.skipsPayloads && { payloads: NO_PAYLOADS }),
     hash,
     tree,
     newestTree: (version?: number) => openNewestTree({ files, log, hash }, tree, version),
   };
   const options = { ...given, source, counts: emptyCounts(), now: given.now ?? Date.now };
-  const replays = given.replays === true || given.skipsPayloads === true || given.head !== undefined;
-  const archive = !replays && isArchiveFiles(files) ? files.store : undefined;
-  const wasComplete = await begin(path, vkey, archive !== undefined);
-  const markComplete = (): Promise<void> =>
-    writeState(path, { ...readState(path), state: 'read-only', vkey });
-  const { state, isInstalled, skipped, lost: signed } = await openState(archive, options);
+  const archive = !byReplay && isArchiveFiles(files) ? files.store : undefined;
+  const wasComplete = await begin(path, formatVkey(log), archive !== undefined);
+  const { state, isInstalled, skipped, lost: signed } = await openState(archive, method, options);
   let mismatch: string | undefined;
   try {
     const before = state.balloon.size;
@@ -122,18 +153,23 @@ export async function restore(given: RestoreOptions): Promise<Restored> {
     await state.finishImport(state.balloon.appliedIndex, []);
     await recountRequired(options.counts, state, options.now());
     await state.maintenance.removeErased();
-    await markComplete();
-    return { size: target.size, note: target.note, before, skipped, lost, payloads: options.counts };
-  } finally {
+    return { state, size: target.size, note: target.note, before, skipped, lost, payloads: options.counts };
+  } catch (error) {
     await state.close();
     // Nothing was imported, so the earlier restore is still complete.
-    if (wasComplete && mismatch !== undefined) await markComplete();
+    if (wasComplete && mismatch !== undefined) await markComplete(given);
+    throw error;
   }
 }
 
+/** From now on a node may start on the directory. */
+function markComplete({ path, log }: CommonOptions): Promise<void> {
+  return writeState(path, { ...readState(path), state: 'read-only', vkey: formatVkey(log) });
+}
+
 /** Installs a state snapshot of `archive` first. */
-async function openState(archive: ObjectStore | undefined, options: RestoreContext) {
-  const { path, log, leavesSegments } = options;
+async function openState(archive: ObjectStore | undefined, method: Method, options: RestoreContext) {
+  const { path, log } = options;
   const { size } = options.source.tree;
   const store = await openLevelStore(join(path, 'db'));
   const target = stateOnDisk(store, options, archive);
@@ -144,8 +180,8 @@ async function openState(archive: ObjectStore | undefined, options: RestoreConte
         archive,
         log,
         size,
-        leavesSegments,
-        skipsVerification: options.trustsSnapshot,
+        leavesSegments: method.kind === 'snapshot' ? method.leavesSegments : true,
+        skipsVerification: method.kind === 'unverified',
         record: (isFromSnapshot) => writeState(path, { ...readState(path)!, isFromSnapshot }),
         onProgress: ({ versions }) => options.onProgress?.({ events: versions, of: size }),
       }));
@@ -163,20 +199,20 @@ function replayStopped({ code, message }: GapError): QedError {
   });
 }
 
-function sealedPayloads({ sealed }: StateMachine): number {
+function sealedPayloads({ sealed }: StateReader): number {
   const files = sealed.all().flatMap(({ payloads }) => payloads);
   return files.reduce((sum, { descriptor }) => sum + descriptor.count, 0);
 }
 
 /** Describes why the local events cannot be extended to `tree`. */
-async function findMismatch({ balloon }: StateMachine, tree: Tree): Promise<string | undefined> {
+async function findMismatch({ balloon }: StateReader, tree: Tree): Promise<string | undefined> {
   const { size, root } = balloon.view.history;
   if (size > tree.size) return `holds more events than ${CHECKPOINT}: ${size}`;
   if (size === 0 || equalBytes(await tree.rootAt(size), root)) return undefined;
   return `holds ${size} events that are not a prefix of the archived log`;
 }
 
-interface RestoreContext extends RestoreOptions {
+interface RestoreContext extends CommonOptions {
   readonly source: PrivateSource;
   readonly counts: PayloadCounts;
 }
@@ -187,9 +223,12 @@ export async function readCheckpoint(files: Files): Promise<string> {
   return note;
 }
 
-async function readTarget(options: RestoreOptions): Promise<Checkpoint & { readonly note: string }> {
+async function readTarget(
+  options: CommonOptions,
+  head?: string,
+): Promise<Checkpoint & { readonly note: string }> {
   const { files, log } = options;
-  const note = options.head ?? options.checkpoint ?? (await readCheckpoint(files));
+  const note = head ?? options.checkpoint ?? (await readCheckpoint(files));
   const checkpoint = openCheckpoint(note, log, nativeVerify);
   if (checkpoint.size === 0) throw new QedError('log-empty', `${files.name} holds no event yet`);
   return { ...checkpoint, note };
@@ -227,7 +266,7 @@ async function importWithheld(
 }
 
 /** Counts as withheld the missing payloads that are neither erased nor free to expire. */
-async function recountRequired(counts: PayloadCounts, state: StateMachine, time: number): Promise<void> {
+async function recountRequired(counts: PayloadCounts, state: StateReader, time: number): Promise<void> {
   let [required, unexpired] = [0, 0];
   for (let from = 0; ;) {
     const versions = await state.payloads.missing(from, IMPORT_ENTRIES);

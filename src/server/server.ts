@@ -142,7 +142,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   let reported: { readonly node: Node; readonly options: StatusOptions } | undefined = undefined;
   const ports = await reservePorts(options);
   defer(() => releaseAll(ports));
-  const { node, archive, repair, unconfigured } = await openNode({
+  const { node, archive, repair, startArchiving, unconfigured } = await openNode({
     tables: TABLES,
     ...options,
     peerRoutes: [reportRoute(() => reported)],
@@ -199,8 +199,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   const { outbox } = publishing;
   // After the rollback check has begun, so that the node does not sign while it waits.
   await archive?.checkLocation();
-  archive?.start(() => outbox.newest()?.checkpoint);
-  defer(() => archive?.close());
+  defer(startArchiving(() => outbox.newest()?.checkpoint).close);
   const accessLog = options.logsAccess ? startAccessLog(node, node.clock.now, logger) : undefined;
   defer(() => accessLog?.close());
   defer(closeApps);

@@ -54,7 +54,7 @@ import { corrupt, put, putNumber, readNumber } from '../storage/store.ts';
 export interface Plan {
   readonly snapshot: Snapshot;
   readonly versionFirst: number;
-  /** Entries, headers and writes must be stored in one atomic step before `commit`. */
+  /** The new entries. Store them, `headers` and `writes` in one atomic step before `commit`. */
   readonly entries: Uint8Array;
   readonly headers: HeaderRun;
   readonly writes: readonly Write[];
@@ -72,6 +72,26 @@ interface State {
   readonly snapshot: Snapshot | undefined;
   readonly appliedIndex: number;
 }
+
+/** Reads and proves the committed state of the three trees. */
+export type TreeReader = Pick<
+  Balloon,
+  | 'size'
+  | 'appliedIndex'
+  | 'snapshot'
+  | 'hyper'
+  | 'index'
+  | 'view'
+  | 'seek'
+  | 'firstVersion'
+  | 'membership'
+  | 'memberships'
+  | 'incremental'
+  | 'snapshotAt'
+  | 'entry'
+  | 'checkVersion'
+  | 'current'
+>;
 
 export class Balloon {
   readonly #hash: Hash;

@@ -3,12 +3,12 @@
 import { equalBytes } from '../crypto/encoding.ts';
 import { BATCH_EVENTS_MAX } from '../protocol/limits.ts';
 import { ENTRY_HEADER_AT, ENTRY_INDEX_AT } from '../trees/history/entry.ts';
-import { type StateMachine } from './state-machine.ts';
+import { type StateReader } from './state-machine.ts';
 
 export function findBatchBoundaries(
-  balloon: StateMachine['balloon'],
-  entries: StateMachine['entries'],
-): Pick<StateMachine, 'batchStart' | 'batchEnd'> {
+  balloon: StateReader['balloon'],
+  entries: StateReader['entries'],
+): Pick<StateReader, 'batchStart' | 'batchEnd'> {
   const indexDigestOf = (version: number): Promise<Uint8Array> =>
     entries.loadHeaders([version], () =>
       entries.entries(version, version + 1).subarray(ENTRY_INDEX_AT, ENTRY_HEADER_AT),

@@ -13,12 +13,12 @@ import { viewEntry, type Entry } from '../trees/history/entry.ts';
 import { entryAt, inclusionsProof } from '../trees/history/reader.ts';
 import { readEntry } from './balloon.ts';
 import { type ChainSource } from './chains/chain.ts';
-import { type StateMachine } from './state-machine.ts';
+import { type StateReader } from './state-machine.ts';
 import { corrupt } from '../storage/store.ts';
 
-export interface ProofSource extends Pick<StateMachine, 'balloon' | 'systemPayload' | 'tenantOf'> {
-  readonly entries: ChainSource['entries'] & Pick<StateMachine['entries'], 'headerBytes' | 'versionsAround'>;
-  readonly payloads: Pick<StateMachine['payloads'], 'read' | 'erasedBy'>;
+export interface ProofSource extends Pick<StateReader, 'balloon' | 'systemPayload' | 'tenantOf'> {
+  readonly entries: ChainSource['entries'] & Pick<StateReader['entries'], 'headerBytes' | 'versionsAround'>;
+  readonly payloads: Pick<StateReader['payloads'], 'read' | 'erasedBy'>;
 }
 
 export type Sign = (version: number) => SignedSnapshot;
@@ -29,7 +29,7 @@ export interface Draft<Proof> {
   readonly wanted: readonly number[];
   /** The versions that `finish` proves, apart from erasures. */
   readonly proven: readonly number[];
-  /** `rows` corresponds to `wanted`. If it is shorter, so is the page. */
+  /** Builds the page from the payloads of `wanted`. If `rows` is shorter, so is the page. */
   readonly finish: (
     rows: readonly (StoredPayload | undefined)[],
     sign: Sign,

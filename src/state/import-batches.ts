@@ -14,10 +14,10 @@ import { tenantIdIn } from './retention.ts';
 import { type ErasureScope } from './request.ts';
 import { planSystemEvent, type ValidSystemEvent } from './system-rows.ts';
 import { addRun, planTables, type WriterRun } from './table.ts';
-import { type Entries } from '../storage/segments/entries.ts';
-import { type openStorage } from './open-storage.ts';
+import { type EntryReader } from '../storage/segments/entries.ts';
+import { type LogStorage } from './open-storage.ts';
 
-interface ImportTarget extends Awaited<ReturnType<typeof openStorage>> {
+interface ImportTarget extends LogStorage {
   readonly write: (writes: readonly Write[]) => void;
 }
 
@@ -46,7 +46,7 @@ interface ParsedBatch {
 
 /** Reads everything that `importInto` needs from events that may be evicted. */
 export async function loadEarlierScopes(
-  entries: Entries,
+  entries: EntryReader,
   { batches, systemPayloads }: Pick<ImportInput, 'batches' | 'systemPayloads'>,
 ): Promise<EarlierScopes> {
   const { size } = entries;

@@ -25,6 +25,9 @@ export const FLUSH_BYTES = 1024 * 1024;
 /** The size at which appends wait for a flush. */
 const BUFFER_BYTES_MAX = 8 * FLUSH_BYTES;
 
+/** The log's content with everything that changes it. It never leaves src/state. */
+export type LogStorage = Awaited<ReturnType<typeof openStorage>>;
+
 export async function openStorage(options: StateMachineOptions) {
   const { store } = options;
   let torn: { readonly cause: unknown } | undefined;

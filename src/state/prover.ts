@@ -15,7 +15,7 @@ import { encodeReceiptHeaders, type Receipt } from '../protocol/proofs/receipt.t
 import { inclusionsProof, type ProofMemo } from '../trees/history/reader.ts';
 import { readEntry } from './balloon.ts';
 import { runReads, type Reads } from './chains/reads.ts';
-import { type StateMachine } from './state-machine.ts';
+import { type StateReader } from './state-machine.ts';
 import { draftChain } from './chains/chain-prover.ts';
 import {
   draftPage,
@@ -34,7 +34,7 @@ import { headerAt } from './chains/chain.ts';
 export type AppendedRange = Pick<Outcome, 'versionFirst' | 'count' | 'seed'>;
 
 /** `sign` signs the snapshot in which erasures are proven. */
-export function createProver(source: ProofSource & Pick<StateMachine, 'entries'>, sign: Sign) {
+export function createProver(source: ProofSource & Pick<StateReader, 'entries'>, sign: Sign) {
   const { entries, payloads } = source;
   async function prove<Proof>(at: number | undefined, draft: Reads<Draft<Proof>>) {
     const { wanted, proven, finish } = await runReads(entries, at === undefined ? [] : [at, at + 1], draft);

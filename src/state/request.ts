@@ -9,21 +9,21 @@ export const REQUEST_KEY_BYTES = 16;
 export interface AppendRequest {
   /** Idempotency key, scoped to `writer`. Without one, a retry counts as a new request. */
   readonly key: Uint8Array | undefined;
-  /** From `randomSeed`. Unused in gateway requests. */
+  /** Random bytes from `randomSeed`, from which the salts derive. Unused in gateway requests. */
   readonly seed: Uint8Array;
   /** The name of the credential, without a gateway suffix. Empty if there is none. */
   readonly writer: string;
   /** The hash of each payload, concatenated and not blinded. */
   readonly eventDigests: Uint8Array;
-  /** An undefined item is the default tenant. For a system event, the tenant concerned. */
+  /** Each event's tenant, undefined for the default. For a system event, the tenant concerned. */
   readonly tenants?: readonly (string | undefined)[] | undefined;
   /** Names of the given labels. */
   readonly labels?: readonly (readonly string[])[] | undefined;
   /** Payloads to store. Undefined: only a digest was sent. Null: sent, but not to be stored. */
   readonly events?: readonly (Uint8Array | null | undefined)[] | undefined;
-  /** Replaces key and seed. */
+  /** The place of the events in a gateway's range. It replaces `key` and `seed`. */
   readonly gateway?: GatewayDelivery | undefined;
-  /** Set only for a system event, which must be alone in its record. */
+  /** The kind of a system event, which must be alone in its record. Undefined for client events. */
   readonly kind?: number | undefined;
   /**
    * A log size that covers the state on which the request is based. A retention policy is rejected
@@ -31,7 +31,7 @@ export interface AppendRequest {
    * revoked since. It is not logged, so replay does not depend on it.
    */
   readonly readAtSize?: number | undefined;
-  /** Only for an erasure, which is rejected without it. See erasure-scope.ts. */
+  /** What an erasure covers (erasure-scope.ts). An erasure is rejected without it. */
   readonly scope?: ErasureScope | undefined;
 }
 
@@ -64,11 +64,11 @@ export interface ErasureScope {
 
 export interface GatewayDelivery {
   readonly range: number;
-  /** At most 255 bytes, which the range table compares with the claim. */
+  /** Identifies the gateway in at most 255 bytes. The range table compares it with the claim. */
   readonly owner: Uint8Array;
   /** Offset of the first event in the range. */
   readonly offset: number;
-  /** 32 bytes. */
+  /** The 32 bytes from which the salts of the events derive. */
   readonly saltKey: Uint8Array;
 }
 

@@ -6,7 +6,7 @@
 // of the history tree are replaced a few records later. A crash may lose the latest writes, but
 // never a part in the middle: each flush is atomic and includes the position. After a failed flush,
 // later writes are rejected until the log is reopened.
-import { type AuditedSnapshot, type Balloon } from './balloon.ts';
+import { type AuditedSnapshot, type TreeReader } from './balloon.ts';
 import { type AppliedRecords } from './applied-records.ts';
 import { type Comparison, type AppendRequest, type LogRecord } from './record.ts';
 import { type IdempotencyTable, type Outcome } from './idempotency.ts';
@@ -24,8 +24,8 @@ import { type SegmentFiles } from '../storage/segments/types.ts';
 import { type EncodedBatch } from './batch.ts';
 import { type SystemRow } from './system-rows.ts';
 import { type TenantOf } from '../protocol/tenant-cache.ts';
-import { type Entries } from '../storage/segments/entries.ts';
-import { type Sealer } from '../storage/segments/sealer.ts';
+import { type EntryReader } from '../storage/segments/entries.ts';
+import { type SealedMaintenance, type SealedReader } from '../storage/segments/sealer.ts';
 import { type ColumnMaintenance } from '../storage/column-cache/column-cache.ts';
 import { type Searcher } from '../storage/column-cache/searcher.ts';
 import { type SegmentsOptions } from '../storage/segments/open.ts';
@@ -39,18 +39,16 @@ export interface StateMachineOptions {
   readonly store: Store;
   /** Holds entries, headers and payloads. By default they are kept inside the store. */
   readonly files?: SegmentFiles | undefined;
-  /** For a new log. Only tests change the default. */
+  /** The versions in a segment of a new log. Only tests change the default. */
   readonly segmentLength?: number | undefined;
   /** Supplies evicted segments. */
   readonly remote?: RemoteSegments | undefined;
-  /** Needed for searching: `threadJobs` or `inlineJobs` of src/storage/column-cache. */
+  /** Runs searches and column builds: `threadJobs` or `inlineJobs` of src/storage/column-cache. */
   readonly columnJobs?: SegmentsOptions['columnJobs'];
   readonly hash: Hash;
-  /** Must be the same on all nodes of a log, at every start. */
+  /** The tables of the features. They must be the same on all nodes of a log, at every start. */
   readonly tables: readonly TableType[];
-  /**
-   * `hyperOnDisk` of open-hyper.ts. Without it, each opening computes the tree from all entries.
-   */
+  /** Opens the hyper trees, like `hyperOnDisk`. By default they are computed from all entries. */
   readonly openHyper?: OpenHyper | undefined;
   /**
    * How many records are retained (applied-records.ts). Must be the same on all nodes of a cluster.
@@ -75,42 +73,41 @@ export interface NextRecord {
 
 /** The applied state. Whatever is read in one turn of the event loop describes the same record. */
 export interface StateReader {
-  /** Read-only. Modified only through `applyAll` and `importBatches`. */
-  readonly balloon: Omit<
-    Balloon,
-    'plan' | 'planEncoded' | 'plannedSnapshot' | 'commit' | 'discard' | 'renumber'
-  >;
+  /** The three trees, which prove what the other members return. */
+  readonly balloon: TreeReader;
   /** Everything up to this index of the replicated log is applied. */
   readonly position: number;
   /** How many records were applied. */
   readonly count: number;
   /** The peer version that all members support. Nothing newer may be proposed. */
   readonly clusterVersion: number;
-  /** A manifest of the archive with a lower sequence is a rollback. */
+  /** The lowest valid sequence of the archive's manifest. A lower one is a rollback. */
   readonly archiveFloor: number;
-  /** Not verified against the history tree. Read only versions below `balloon.size`. */
-  readonly entries: Entries;
-  readonly sealed: Sealer;
+  /** The stored entries and headers, unverified. Read only versions below `balloon.size`. */
+  readonly entries: EntryReader;
+  readonly sealed: SealedReader;
   readonly payloads: PayloadReader;
   readonly search: Searcher;
-  /** Matches the entry's digest. Undefined unless the version is a system event. */
+  /** The payload of a system event, checked against its entry. Undefined for other versions. */
   readonly systemPayload: (version: number) => Uint8Array | undefined;
   /** The system events in [from, to). */
   readonly systemEvents: (from: number, to: number) => AsyncIterable<SystemRow>;
   readonly tenantOf: TenantOf;
-  /** Both are replaced by an import. */
+  /** Recent records, to drop a retried proposal. An import replaces it, so keep no reference. */
   readonly records: Pick<AppliedRecords, 'find' | 'window' | 'isLate' | 'table'>;
+  /** Recent idempotency keys, to drop a retried request. An import replaces it too. */
   readonly idempotency: Pick<IdempotencyTable, 'table' | 'row'>;
+  /** The configuration that the system events have set so far. */
   readonly view: LogView;
-  /** The instance of one of `options.tables`. */
-  readonly table: <T extends Table>(type: TableType<T>) => T;
+  /** The queries of one of `options.tables`. */
+  readonly table: <T extends Table>(type: TableType<T>) => Omit<T, keyof Table>;
   /** The state digest after this many records, or undefined if it is not known. */
   readonly stateDigest: (number: number) => Uint8Array | undefined;
   /** True during an import, while the tables do not match the trees. */
   readonly isImporting: boolean;
   /** The last expiry cutoff that was applied since the start, or 0. */
   readonly expiryCutoff: number;
-  /** Set if this node has diverged from the cluster and must stop serving. */
+  /** How this node has diverged from the cluster, if it has. It must then stop serving. */
   readonly divergence: QedError | undefined;
   /** The first version of the batch that contains `version`. */
   readonly batchStart: (version: number) => Promise<number>;
@@ -128,6 +125,7 @@ export interface StateReader {
 /** Changes how this node stores its state, but never the replicated state itself. */
 export interface MaintainedState
   extends StateReader, Pick<OpenedHyper, 'imagedSize' | 'imageTrees' | 'pinTreeFiles' | 'keysPerGib'> {
+  readonly sealed: SealedMaintenance;
   readonly maintenance: PayloadMaintenance;
   readonly columns: ColumnMaintenance;
   /**
@@ -158,9 +156,9 @@ export interface ImportingState extends MaintainedState {
    * No record can be applied until `finishImport`, even after a crash.
    */
   readonly importRequests: (first: number, pieces: AsyncIterable<readonly Uint8Array[]>) => Promise<void>;
-  /** A replay numbers its batches consecutively. This gives the last one its record's index. */
+  /** Gives the last batch its record's index, because a replay numbers batches consecutively. */
   readonly importLastIndex: (index: number) => void;
-  /** Call after all batches are imported. Makes the state durable as of `position`. */
+  /** Ends an import after its last batch, and makes the state durable as of `position`. */
   readonly finishImport: (
     position: number,
     records: readonly Write[],

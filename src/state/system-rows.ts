@@ -105,7 +105,7 @@ export function decodeSystemRow(version: number, value: Uint8Array): SystemRow {
 }
 
 export interface SystemCopy {
-  /** Must resolve before the Store gets the writes. Undefined if they log no system event. */
+  /** Copies the system events among the writes, if any. Await it before the Store gets them. */
   readonly append: (writes: readonly Write[]) => Promise<void> | undefined;
 }
 

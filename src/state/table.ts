@@ -11,7 +11,7 @@ export type TableRows = Pick<Store, 'get' | 'range'>;
 export interface Table {
   /** Reads the stored rows at startup. */
   load?(store: Pick<Store, 'range'>): Promise<void>;
-  /** Narrows earlier decisions. Has no side effects. */
+  /** Refuses requests among those that earlier tables have allowed. Has no side effects. */
   admit?(requests: readonly AppendRequest[], allowed: Admission): Admission;
   /**
    * Called for each batch in order, applied or imported. Must not throw, and has no side effects:
@@ -31,7 +31,7 @@ export interface SequencedBatch {
 }
 
 export interface WriterRun {
-  /** Includes the gateway suffix. */
+  /** The name of the credential, with any gateway suffix. */
   readonly writer: string;
   readonly versionFirst: number;
   readonly count: number;

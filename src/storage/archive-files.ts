@@ -6,9 +6,9 @@ export interface File {
 }
 
 export interface Files {
-  /** For messages: a path or a URL. */
+  /** The path or URL, for messages. */
   readonly name: string;
-  /** Undefined if the file does not exist. */
+  /** Reads a file. Undefined if it does not exist. */
   readonly get: (path: string) => Promise<File | undefined>;
   readonly close: () => Promise<void>;
 }

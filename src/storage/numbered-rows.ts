@@ -8,9 +8,9 @@ export interface Row {
 }
 
 export interface RowRange {
-  /** Inclusive. */
+  /** The first row number. */
   readonly from?: number;
-  /** Exclusive. */
+  /** The number after the last row. */
   readonly to?: number;
   readonly reverse?: boolean;
   readonly limit?: number;

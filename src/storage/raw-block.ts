@@ -2,7 +2,7 @@
 // SDK's type declarations, which must not need Node's.
 
 export interface BlockContent {
-  /** Ascending, within one bundle. */
+  /** The versions of the block's payloads: ascending, and within one bundle. */
   readonly versions: readonly number[];
   /** The size before compression. */
   readonly plainBytes: number;

@@ -9,7 +9,7 @@ import { TABLES } from '../../src/features/tables.ts';
 import { createMetrics } from '../../src/http/metrics.ts';
 import { type NodeArchive } from '../../src/node/archive/node-archive.ts';
 import { composeNode } from '../../src/node/compose-node.ts';
-import { type Node } from '../../src/node/node.ts';
+import { type BackgroundTask, type Node } from '../../src/node/node.ts';
 import { type RepairService } from '../../src/node/maintenance/repair/service.ts';
 import { readState } from '../../src/state/balloon-rows.ts';
 import { inlineJobs } from '../../src/storage/column-cache/jobs.ts';
@@ -45,6 +45,7 @@ export interface Running {
   readonly node: Node;
   readonly state: StateMachine;
   readonly archive: NodeArchive;
+  readonly archiving: BackgroundTask;
   readonly repair: RepairService;
 }
 
@@ -111,22 +112,21 @@ export class Member {
         logger: trace ? loggerTo((line) => isCurrent() && trace(`${nodeIdOf(id)}: ${line}`)) : silent,
       },
     );
-    const config = { path: undefined, archive: { store, everyMs: PUBLISH_MS } };
-    const { archive, repair, services } = createMaintenance(node, context, config);
-    await start(services);
+    const maintenance = createMaintenance(node, context, { archive: { store, everyMs: PUBLISH_MS } });
+    await start([maintenance]);
     // Stands in for the time that a node saves in its data directory.
     await node.clock.confirm(Date.now());
     const { reader } = node;
-    archive!.start(() =>
+    const archiving = maintenance.startArchiving(() =>
       reader.version === undefined ? undefined : reader.latest().signedSnapshot.checkpoint,
     );
-    this.running = { node, state, archive: archive!, repair };
+    this.running = { node, state, archive: maintenance.archive!, archiving, repair: maintenance.repair };
   }
 
   /** Cuts the power. The old process is cut off, and winds down on storage that nothing reads. */
   async crash(): Promise<void> {
     const { random, log } = this.#options;
-    const { node, archive } = this.running!;
+    const { node, archiving } = this.running!;
     this.running = undefined;
     this.writes = 0;
     this.disk = this.disk.restart('synced', random);
@@ -134,7 +134,7 @@ export class Member {
     crashDisk(this.db, random.below(this.db.undo.length + 1));
     this.#image = [...this.#image];
     log.disconnect(this.id);
-    void Promise.allSettled([archive.close(), node.close()]);
+    void Promise.allSettled([archiving.close(), node.close()]);
     for (const name of new Set([...this.place.names(), ...(await this.disk.list(SEGMENTS))]))
       await this.#observe(name);
   }

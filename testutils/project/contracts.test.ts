@@ -5,6 +5,8 @@ import { readSources } from './sources.ts';
 
 const INFERRED_MAX = 20;
 const FOLDER_FILES_MAX = 25;
+/** The write path, startup and recovery. Everything else takes a part, such as `StateReader`. */
+const STATE_MACHINE_FILES_MAX = 20;
 
 const INFERRED = /^export type (\w+)\b[^;]*?\bReturnType<\s*typeof\b/gm;
 const IMPORT = /^(?:import|export) (?:type )?\{([^}]*)\} from '(\.[^']+)'/gm;
@@ -34,6 +36,9 @@ function crossings(sources: Sources): string[] {
 }
 
 const sources = readSources();
+const productFiles = [...sources.keys()].filter((file) =>
+  /^(src|agents|cmd)\/(?!.*\.(test|suite)\.ts$)/.test(file),
+);
 
 it(`exports at most ${INFERRED_MAX} types that are inferred from a function`, () => {
   const inferred = inferredTypes(sources);
@@ -55,8 +60,12 @@ it('finds an inferred type in another folder, but not an interface or a use with
 
 it(`has at most ${FOLDER_FILES_MAX} product files in a folder`, () => {
   const counts = new Map<string, number>();
-  for (const file of sources.keys())
-    if (/^(src|agents|cmd)\/(?!.*\.(test|suite)\.ts$)/.test(file))
-      counts.set(dirname(file), (counts.get(dirname(file)) ?? 0) + 1);
+  for (const file of productFiles) counts.set(dirname(file), (counts.get(dirname(file)) ?? 0) + 1);
   expect([...counts].filter(([, count]) => count > FOLDER_FILES_MAX)).toEqual([]);
+});
+
+it(`names the whole state machine in at most ${STATE_MACHINE_FILES_MAX} product files`, () => {
+  const files = productFiles.filter((file) => /\bStateMachine\b/.test(sources.get(file)!));
+  expect(files).toContain('src/node/write/pipeline.ts');
+  expect(files.length > STATE_MACHINE_FILES_MAX ? files : []).toEqual([]);
 });

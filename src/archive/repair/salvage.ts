@@ -9,7 +9,7 @@ import { decodeHeader, type Header } from '../../protocol/header.ts';
 import { isTenantName } from '../../protocol/tenant.ts';
 import { payloadProblem } from '../../protocol/named-payload.ts';
 import { type RetainedEvent, type Retention } from '../../state/retention.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import {
   encodeBundle,
@@ -34,7 +34,7 @@ import { LossError, lossAmong, lossOf, type Loss } from './loss.ts';
 import { gapAt, type Gaps } from '../../storage/sealed/gaps.ts';
 
 export interface SalvageOptions {
-  readonly state: Pick<StateMachine, 'balloon' | 'sealed' | 'payloads' | 'tenantOf'>;
+  readonly state: Pick<StateReader, 'balloon' | 'sealed' | 'payloads' | 'tenantOf'>;
   readonly retention: (event: RetainedEvent) => Promise<Retention>;
   readonly signal: AbortSignal;
   /** Accepts the loss of one segment. Without it, a loss throws `LossError`. */

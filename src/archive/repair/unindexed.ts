@@ -11,7 +11,7 @@ import { labelDigest } from '../../protocol/labels.ts';
 import { eventDigestOf, isTenantName } from '../../protocol/tenant.ts';
 import { type NamedPayload } from '../../replay/log-source.ts';
 import { versionsFrom } from '../../state/payloads.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import { payloadsAt, type ScannedPayloads } from '../../storage/scan/scan.ts';
 import { nodeCodec } from '../../storage/sealed/codec-node.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
@@ -19,7 +19,7 @@ import { describeObject, SEGMENT_LENGTH, type VersionRange } from '../../storage
 import { type StoredPayload } from '../../storage/segments/types.ts';
 import { type Candidate, type Copy } from './copies.ts';
 
-type Log = Pick<StateMachine, 'entries' | 'tenantOf'>;
+type Log = Pick<StateReader, 'entries' | 'tenantOf'>;
 
 const CACHED_BLOCKS = 4;
 

@@ -8,11 +8,9 @@ import { type Locks, type ObjectStore } from '../../archive/store/object-store.t
 import { waitAtMost } from '../../base/clock.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
 import { acceptedParts, lacksPayloads } from '../maintenance/repair/archive-repair.ts';
-import { startSnapshots } from '../snapshot/publish.ts';
 import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
-import { startTiering } from '../maintenance/tiering.ts';
 import { erasedSegments, findLocked } from '../maintenance/unreferenced-objects.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { gauge } from '../../base/metrics.ts';
@@ -41,10 +39,10 @@ export interface NodeArchive {
    * on all nodes at once, and a rolling restart would then stop the log.
    */
   readonly checkLocation: () => Promise<void>;
-  /** Queried before the node signs. */
+  /** The archive as a source of checkpoints, which the node compares before it signs. */
   readonly mirror: Mirror;
-  /** Starts publishing. `published` returns the last cosigned checkpoint. */
-  readonly start: (published: () => string | undefined) => void;
+  /** Starts the loop that extends the archive. `published` returns the last cosigned checkpoint. */
+  readonly startPublishing: (published: () => string | undefined) => BackgroundTask;
   /** A lower bound on the number of archived entries. Never waits for the archive. */
   readonly size: () => number;
   /** Likewise, the version below which all erasures are applied to the archive. */
@@ -53,9 +51,8 @@ export interface NodeArchive {
   readonly locks: (erasures: VersionRange) => Promise<Locks | undefined>;
   /** A failure, or missing payloads. Undefined on followers, which do not write the archive. */
   readonly warning: () => Warning | undefined;
-  /** Empty on followers, too. */
+  /** What the archive lacks with the operator's consent. Empty on followers. */
   readonly acceptedLoss: () => AcceptedLoss;
-  readonly close: () => Promise<void>;
 }
 
 type Progress = Pick<Contents, 'size' | 'purged'>;
@@ -70,7 +67,6 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   const writer = new ArchiveWriter(store, log);
   const polled = pollManifest(options);
   const progress = (): Progress => writer.contents ?? polled();
-  const tasks: BackgroundTask[] = [];
   let loop: PublishLoop | undefined;
   // The stale size of a former leader would hide a rollback.
   gauge(
@@ -89,14 +85,19 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
         context.logger.error({ err: error }, `cannot use the archive ${store.name}; starting anyway`);
       }),
     mirror: { name: `the archive ${store.name}`, checkpoint: () => archivedCheckpoint(store, key) },
-    start: (published: () => string | undefined) => {
-      if (node.isReadOnly) return;
+    startPublishing(published) {
       newest = published;
       const { monotonic = () => performance.now() } = context;
       const round = createSchedule({ writer, log, everyMs, monotonic });
-      tasks.push(startSnapshots(writer, context, everyMs));
       loop = startPublishLoop({ ...options, writer }, round);
-      tasks.push(startTiering({ ...options, writer }));
+      return {
+        close() {
+          // The last acknowledged events may not be cosigned yet.
+          newest = () =>
+            node.reader.version === undefined ? undefined : node.reader.latest().signedSnapshot.checkpoint;
+          return loop?.close();
+        },
+      };
     },
     size: () => progress().size,
     purged: () => progress().purged,
@@ -106,12 +107,6 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
       entries: writer.contents?.lost ?? [],
       payloads: acceptedParts(writer.contents),
     }),
-    close: async () => {
-      // The last acknowledged events may not be cosigned yet.
-      newest = () =>
-        node.reader.version === undefined ? undefined : node.reader.latest().signedSnapshot.checkpoint;
-      await Promise.all([...tasks, loop].map(async (task) => task?.close()));
-    },
   };
 }
 

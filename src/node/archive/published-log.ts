@@ -18,14 +18,14 @@ import { refill } from '../maintenance/refill.ts';
 import { hasMissing, salvageFor } from '../maintenance/unreferenced-objects.ts';
 import { type Node } from '../node.ts';
 import { checkFiles, segmentOf } from '../maintenance/repair/local-repair.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type MaintainedState } from '../../state/state-machine.ts';
 import { unlessLost } from '../../storage/sealed/gaps.ts';
 
 const SETTLE_ATTEMPTS = 3;
 
 export function publishedLog(
   { identity, reader, archiveFloor }: Node,
-  state: StateMachine,
+  state: MaintainedState,
   store: ObjectStore,
   checkpoint: () => string | undefined,
 ): PublishedLog {
@@ -68,7 +68,7 @@ export function publishedLog(
  * refilled meanwhile nor list it as missing, and then nothing would ever add it to the archive.
  */
 export async function* sealedObjects(
-  { sealed }: StateMachine,
+  { sealed }: MaintainedState,
   { first, end }: VersionRange,
 ): AsyncGenerator<EncodedObject> {
   const isSettled = (): boolean => sealed.end >= end && sealed.isSettled(first);
@@ -88,7 +88,7 @@ export async function* sealedObjects(
 }
 
 /** Rejects in an outage, because the caller is about to delete the object with its old versions. */
-async function refillFrom(state: StateMachine, store: ObjectStore, name: string): Promise<void> {
+async function refillFrom(state: MaintainedState, store: ObjectStore, name: string): Promise<void> {
   const object = parseObjectName(name);
   if (object?.kind !== 'payloads') return;
   const range = { first: object.first, end: segmentOf(state, object.first).end };
@@ -99,7 +99,7 @@ async function refillFrom(state: StateMachine, store: ObjectStore, name: string)
 }
 
 async function isNeeded(
-  state: StateMachine,
+  state: MaintainedState,
   store: ObjectStore,
   name: string,
   segments: readonly Part[],

@@ -10,7 +10,7 @@ const WARNING = {
 
 export interface UnconfiguredWatch extends Service {
   readonly warning: () => Warning | undefined;
-  /** Nothing counts as archived, so erasures are incomplete and gateways keep their events. */
+  /** The archived size: 0 during the warning, so that erasures and gateways keep waiting. */
   readonly progress: () => 0 | undefined;
 }
 

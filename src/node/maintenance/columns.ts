@@ -2,6 +2,7 @@
 // the newest events do not wait for a backlog. Columns never take the disk's reserve.
 import { logThrottled } from '../../base/logger.ts';
 import { repeat, sleep } from '../../base/sleep.ts';
+import { type MaintainedState, type StateReader } from '../../state/state-machine.ts';
 import { isBraked, watchAppends } from '../../storage/column-cache/threads.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { DamageError } from '../../storage/sealed/damage.ts';
@@ -16,8 +17,12 @@ const SEARCHED_EVENTS = 16;
 /** The shortest pause between two builds of the newest events. */
 const OPEN_PAUSE_MS = 10;
 
+interface ColumnContext extends Pick<NodeContext, 'logger' | 'now'> {
+  readonly state: StateReader & Pick<MaintainedState, 'columns'>;
+}
+
 export function columnService(
-  { state, logger, now }: Pick<NodeContext, 'state' | 'logger' | 'now'>,
+  { state, logger, now }: ColumnContext,
   reserve: Pick<DiskReserve, 'available' | 'bytes'> | undefined,
 ): Service {
   const { files, builder } = state.columns;

@@ -14,7 +14,7 @@ import { equalBytes } from '../../crypto/encoding.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { isRequired } from '../../state/retention.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type MaintainedState } from '../../state/state-machine.ts';
 import { readBlock, readObject } from '../../storage/sealed/object.ts';
 import { payloadsFooter } from '../../storage/sealed/payloads-object.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
@@ -27,7 +27,7 @@ import { catalogReader } from '../../archive/read/layout.ts';
 export interface EvictionOptions extends Pick<NodeClock, 'expiryTime'> {
   readonly key: Verifier;
   readonly readFloor: ArchiveFloor['read'];
-  readonly state: StateMachine;
+  readonly state: MaintainedState;
   readonly store: ObjectStore;
   readonly cacheBytes: number;
 }
@@ -67,7 +67,7 @@ function bytesOf(segments: readonly SealedSegment[]): number {
 }
 
 /** Returns the milliseconds that it took. */
-async function writeImages(state: StateMachine, after: number): Promise<number> {
+async function writeImages(state: MaintainedState, after: number): Promise<number> {
   const start = performance.now();
   await state.imageTrees();
   if (state.imagedSize() <= after) throw new QedError('store-failed', 'cannot write the tree images');

@@ -1,34 +1,76 @@
-// The maintenance that a node runs beyond sealing and refilling its own segments: purging, repair
-// and the archive. docs/design/storage.md says what each loop may delete.
+// Lists, starts and stops every loop that maintains a node's files and its archive.
+// docs/design/storage.md says what each loop may delete.
+import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../archive/node-archive.ts';
-import { type Node, type NodeContext, type Service } from '../node.ts';
+import { type BackgroundTask, type Node, type NodeContext, type Service } from '../node.ts';
+import { startSnapshots } from '../snapshot/publish.ts';
+import { startCleanup, type NodeData } from '../startup/rebuild.ts';
+import { columnService } from './columns.ts';
+import { missingPayloadService } from './missing-payloads.ts';
 import { purgeService } from './purge.ts';
 import { createRepairService, type RepairService } from './repair/service.ts';
+import { sealingService } from './sealing.ts';
+import { startTiering } from './tiering.ts';
 
 export interface MaintenanceOptions {
-  /** The data directory. Without it, scrubbing does not save its progress. */
-  readonly path: string | undefined;
+  /** The node's directories. Without them, scrubbing does not save its progress. */
+  readonly data?: NodeData;
   readonly archive: ArchiveConfig | undefined;
+  readonly reserve?: DiskReserve | undefined;
 }
 
-export interface Maintenance {
-  /**
-   * Idle, and without resources, until it is started. That needs cosigned checkpoints, so the
-   * owner of the outbox starts it, and closes it before the outbox.
-   */
+/** As a service, it runs the loops for the node's own files while the node is open. */
+export interface Maintenance extends Service {
   readonly archive: NodeArchive | undefined;
   readonly repair: RepairService;
-  /** They start and close with the node. */
-  readonly services: readonly Service[];
+  /**
+   * Starts the loops for the archive, if this node may write one. They are separate because they
+   * need the last cosigned checkpoint from the outbox, which opens after the node. Close them
+   * before both.
+   */
+  readonly startArchiving: (published: () => string | undefined) => BackgroundTask;
 }
 
 export function createMaintenance(
   node: Node,
   context: NodeContext,
-  options: MaintenanceOptions,
+  { data, archive: config, reserve }: MaintenanceOptions,
 ): Maintenance {
-  const purge = purgeService(node, context);
-  const archive = options.archive && createNodeArchive({ ...options.archive, node, context });
-  const repair = createRepairService(node, context, { path: options.path, archive });
-  return { archive, repair, services: [purge, repair] };
+  const archive = config && createNodeArchive({ ...config, node, context });
+  const repair = createRepairService(node, context, { path: data?.path, archive });
+  const loops = [...segmentLoops(node, context, reserve), repair];
+  if (data) loops.push({ start: () => startCleanup(data, node, context) });
+  return {
+    archive,
+    repair,
+    routes: loops.flatMap(({ routes = [] }) => routes),
+    start: () => asOneTask(loops.flatMap(({ start }) => start?.() ?? [])),
+    startArchiving(published) {
+      if (!archive || node.isReadOnly) return asOneTask([]);
+      return asOneTask([
+        startSnapshots(archive.writer, context, config.everyMs),
+        archive.startPublishing(published),
+        startTiering({ ...config, node, context, writer: archive.writer }),
+      ]);
+    },
+  };
+}
+
+/** The loops that keep the local segments in step with the log. */
+export function segmentLoops(node: Node, context: NodeContext, reserve: DiskReserve | undefined): Service[] {
+  return [
+    purgeService(node, context),
+    missingPayloadService(node, context),
+    sealingService(context),
+    columnService(context, reserve),
+  ];
+}
+
+function asOneTask(tasks: readonly BackgroundTask[]): BackgroundTask {
+  return {
+    notify: () => tasks.forEach((task) => task.notify?.()),
+    async close() {
+      await Promise.all(tasks.map(async (task) => task.close()));
+    },
+  };
 }

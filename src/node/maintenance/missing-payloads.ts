@@ -3,14 +3,13 @@
 //
 // The peers are asked every ten seconds. Asking the archive means a listing and whole objects, so
 // that backs off until further payloads go missing.
-import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { logThrottled } from '../../base/logger.ts';
 import { backoffMs } from '../../base/retry.ts';
 import { repeat, sleep } from '../../base/sleep.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
 import { isRequired } from '../../state/retention.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { groupBy, bundleOf } from '../../storage/segments/layout.ts';
 import { type NewPayload, type StoredPayload } from '../../storage/segments/types.ts';
@@ -36,12 +35,9 @@ const ARCHIVE_BACKOFF = { initialMs: RETRY_MS, maxMs: BACKOFF_MS_MAX };
 const CLOSE_MS = 2_000;
 const FIND_BYTES = 16 * 1024 * 1024;
 
-export function missingPayloadService(
-  { expiryCutoff }: Node,
-  context: NodeContext,
-  store: ObjectStore | undefined,
-): Service {
+export function missingPayloadService({ expiryCutoff }: Node, context: NodeContext): Service {
   const { engine, identity, health, metrics, logger } = context;
+  const store = context.archive?.store;
   const refilling = { ...context, expiryCutoff };
   const fetchPage = createPeerPayloads(engine);
   let archive = { attempts: 0, dueAt: 0 };
@@ -157,7 +153,7 @@ function sourceOf(fetchPage: PeerPayloads): PayloadSource {
   };
 }
 
-function requiredAmong(state: StateMachine, versions: readonly number[], cutoff: number): Promise<number[]> {
+function requiredAmong(state: StateReader, versions: readonly number[], cutoff: number): Promise<number[]> {
   return state.entries.loadHeaders(versions, () =>
     versions.filter((version) => isRequired(state, version, cutoff)),
   );

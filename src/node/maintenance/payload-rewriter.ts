@@ -10,7 +10,7 @@ import { type LogView } from '../../protocol/system-events/index.ts';
 import { holdOn } from '../../protocol/system-events/retention.ts';
 import { DEFAULT_TENANT_ID, tenantIdOf } from '../../protocol/tenant.ts';
 import { retentionOf } from '../../state/retention.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import { despiteDamage } from '../../storage/sealed/damage.ts';
 import { type EncodedObject } from '../../storage/sealed/object.ts';
 import { encodePayloadsObjects } from '../../storage/sealed/payloads-object.ts';
@@ -23,7 +23,7 @@ import { absencesIn, download, payloadsOf, rowsIn, type PayloadsSource } from '.
 import { erasedSegments, hasMissing, listUnreferenced, salvageFor } from './unreferenced-objects.ts';
 
 export interface RewriterOptions extends Pick<Node, 'expiryCutoff'> {
-  readonly state: StateMachine;
+  readonly state: StateReader;
   readonly store: ObjectStore;
   readonly writer: Pick<ArchiveWriter, 'contents' | 'update' | 'purge' | 'requestSweep'>;
   readonly now: () => number;

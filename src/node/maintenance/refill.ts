@@ -13,7 +13,7 @@
 // only what is absent.
 import { type Copy } from '../../archive/repair/copies.ts';
 import { assert } from '../../base/errors.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type MaintainedState, type StateReader } from '../../state/state-machine.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { bundleOf } from '../../storage/segments/layout.ts';
 import { type NewPayload } from '../../storage/segments/types.ts';
@@ -27,7 +27,7 @@ export type PayloadSource = Pick<Copy, 'payloads'>;
 export type OpenSources = () => readonly PayloadSource[] | Promise<readonly PayloadSource[]>;
 
 export interface Refilled {
-  /** These are durable, so their source may be deleted. */
+  /** How many payloads were stored. They are durable, so their source may be deleted. */
   readonly refilled: number;
   readonly missing: number;
   /** The first failure of a source, which may have more of the missing payloads. */
@@ -36,7 +36,7 @@ export interface Refilled {
 
 /** Tries once to store each payload of the range that is listed as missing. */
 export async function refill(
-  state: StateMachine,
+  state: MaintainedState,
   range: VersionRange,
   openSources: OpenSources,
   signal?: AbortSignal,
@@ -58,7 +58,7 @@ export async function refill(
 
 /** The local versions of the range that are listed as missing. Each step reads the list anew. */
 export async function* missingByBundle(
-  { payloads }: StateMachine,
+  { payloads }: StateReader,
   { first, end }: VersionRange,
 ): AsyncGenerator<number[]> {
   for (let from = first; from < end;) {
@@ -72,7 +72,7 @@ export async function* missingByBundle(
 
 /** At most one verified copy for each of the ascending versions, which are of one bundle. */
 export async function findCopies(
-  state: StateMachine,
+  state: StateReader,
   versions: readonly number[],
   sources: readonly PayloadSource[],
 ): Promise<NewPayload[]> {
@@ -95,7 +95,7 @@ export async function findCopies(
 }
 
 async function store(
-  { payloads, maintenance, flush }: StateMachine,
+  { payloads, maintenance, flush }: MaintainedState,
   found: readonly NewPayload[],
 ): Promise<void> {
   // A corrupt block is listed before it is dropped, and until then `add` ignores its versions.

@@ -14,7 +14,7 @@ import { listObjects, type ListedObject } from '../../archive/repair/discover.ts
 import { summarizeLocks, type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { namedVersions } from '../../state/erasure-scope.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import { unlessDamaged } from '../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { bundleOf, groupBy } from '../../storage/segments/layout.ts';
@@ -33,7 +33,7 @@ export interface ErasedSegments {
 }
 
 /** For the erasure events within the range. */
-export async function erasedSegments(state: StateMachine, events: VersionRange): Promise<ErasedSegments> {
+export async function erasedSegments(state: StateReader, events: VersionRange): Promise<ErasedSegments> {
   const numberOf = (version: number): number => Math.floor(version / state.sealed.segmentLength);
   const numbers = new Set<number>();
   for await (const { kind, payload } of state.systemEvents(events.first, events.end))
@@ -65,7 +65,7 @@ export function hasMissing({ objects }: Part): boolean {
  * expired ones, because only expiry, with its cutoff, may decide that they can go.
  */
 export async function salvageFor(
-  state: StateMachine,
+  state: StateReader,
   store: ObjectStore,
   segment: Part,
   candidates: readonly Candidate[],

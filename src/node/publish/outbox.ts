@@ -73,7 +73,7 @@ export interface OutboxOptions {
 
 /** Stores each version durably before it publishes it. May repeat one, but never skips one. */
 export interface Outbox {
-  /** Call this when the log has grown or this node has become leader. */
+  /** Wakes the outbox. Call it when the log has grown or this node has become leader. */
   readonly notify: () => void;
   /** Collects cosignatures and publishes again within `retryMs`, even if the log is idle. */
   readonly repeatSoon: () => void;
@@ -117,103 +117,218 @@ const RECENT_MAX = 256;
 const RETAINED = 100_000;
 
 export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
-  const { store, now, cadenceMs = CADENCE_MS, repeatMs = REPEAT_MS, retryMs = RETRY_MS } = options;
-  let cursor = await lastPublished(store);
-  if (cursor !== undefined && options.isLeader()) {
+  const { store } = options;
+  const last = await lastPublished(store);
+  const list = new PublicationList(options, last);
+  const loop = new OutboxLoop(options, list);
+  if (last !== undefined && options.isLeader()) {
     try {
-      await options.load([cursor], () => checkContinues(cursor!, options));
+      await options.load([last], () => checkContinues(last, options));
     } catch (error) {
       await store.close();
       throw error;
     }
+    await options.load([last], () => loop.resend(last));
   }
-  let untilTrim = 0;
-  let publishedAt = -Infinity;
-  /** True if the last publication failed, or lacks cosignatures that are available now. */
-  let isRepeatDue = false;
-  let pauseMs = cadenceMs;
-  /** The version of the last attempt, if that was the first one for this version. */
-  let missed: number | undefined;
-  const stop = new AbortController();
-  let wake: () => void = () => undefined;
-  let isAwake = false;
+  const running = loop.run();
 
-  const isStopped = (): boolean => stop.signal.aborted;
+  return {
+    notify: loop.notify,
+    repeatSoon: loop.repeatSoon,
+    published: (from, limit) => list.read({ from: encodeU64(from), limit }),
+    async recent(from) {
+      const newestFirst = await list.read({ from: encodeU64(from), limit: RECENT_MAX, reverse: true });
+      return newestFirst.reverse().map(({ checkpoint }) => checkpoint);
+    },
+    newest() {
+      const version = options.version();
+      if (list.last !== undefined && list.last <= (version ?? -1)) return list.at(list.last);
+      if (list.last === undefined && version === undefined) return undefined;
+      throw new QedError('busy', 'this node has no published snapshot yet', {
+        hint: 'Retry shortly, or use GET /snapshots/latest.',
+      });
+    },
+    check() {
+      if (list.last !== undefined) checkContinues(list.last, options);
+    },
+    version: () => list.last,
+    async close() {
+      loop.stop();
+      await running;
+      await store.close();
+    },
+  };
+}
 
-  function notify(): void {
-    isAwake = true;
-    wake();
+/** What was published: the history digest and the cosignatures, stored by version. */
+class PublicationList {
+  readonly #options: OutboxOptions;
+  #last: number | undefined;
+  /** How many more publications are stored before the next trim. */
+  #untilTrim = 0;
+
+  constructor(options: OutboxOptions, last: number | undefined) {
+    this.#options = options;
+    this.#last = last;
   }
 
-  async function sleep({ ms, isUntilNotified }: Pause): Promise<void> {
-    if ((isUntilNotified && isAwake) || isStopped()) return;
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, ms);
-      wake = () => {
-        if (!isUntilNotified && !isStopped()) return;
-        clearTimeout(timer);
-        resolve();
-      };
-    });
+  /** The last published version, or undefined if there is none. */
+  get last(): number | undefined {
+    return this.#last;
   }
 
   /**
    * Stores each cosigner's latest cosignature for this version. Followers skip the fsync, because
    * they can refetch after a crash.
    */
-  async function record({ snapshot, lines }: Publication, durable: boolean): Promise<void> {
+  async record({ snapshot, lines }: Publication, durable: boolean): Promise<void> {
     const { version, historyDigest } = snapshot;
     const key = encodeU64(version);
-    const before = store.get(key);
+    const before = this.#options.store.get(key);
     const value = concat(historyDigest, encodeUtf8(mergeLines(before ? linesOf(before) : '', lines)));
-    if (!before || !equalBytes(before, value)) await store.write([{ type: 'put', key, value }], { durable });
-    if (cursor === undefined || version > cursor) cursor = version;
-    if (!before) untilTrim -= 1;
+    if (!before || !equalBytes(before, value))
+      await this.#options.store.write([{ type: 'put', key, value }], { durable });
+    if (this.#last === undefined || version > this.#last) this.#last = version;
+    if (!before) this.#untilTrim -= 1;
   }
 
-  /** Reads the whole list, so it runs only after the list has grown by a sixteenth. */
-  async function trim(): Promise<void> {
-    const { retained = RETAINED } = options;
-    untilTrim = retained / 16;
+  /** Drops the oldest. That reads the whole list, so it waits until it has grown by a sixteenth. */
+  async trim(): Promise<void> {
+    if (this.#untilTrim >= 0) return;
+    const { retained = RETAINED } = this.#options;
+    this.#untilTrim = retained / 16;
     const writes: Write[] = [];
     let count = 0;
-    for await (const [key] of store.range({ reverse: true }))
+    for await (const [key] of this.#options.store.range({ reverse: true }))
       if (++count > retained) writes.push({ type: 'del', key });
-    if (writes.length > 0) await store.write(writes, { durable: false });
+    if (writes.length > 0) await this.#options.store.write(writes, { durable: false });
+  }
+
+  /** The stored cosignatures of a published version. */
+  lines(version: number): string {
+    const value = this.#options.store.get(encodeU64(version));
+    assert(value !== undefined, 'a published version is missing from the outbox');
+    return linesOf(value);
+  }
+
+  /** A snapshot as it was published. */
+  at(version: number, lines = this.lines(version)): SignedSnapshot {
+    return withLines(this.#options.signed(version), lines);
+  }
+
+  async read(range: KeyRange): Promise<SignedSnapshot[]> {
+    const found: SignedSnapshot[] = [];
+    for await (const [key, value] of this.#options.store.range(range)) {
+      // Signing is slow, so yield to request handlers.
+      if (found.length % SIGNED_AT_A_TIME === 0) await setImmediate();
+      const version = versionOf(key);
+      found.push(await this.#options.load([version], () => this.at(version, linesOf(value))));
+    }
+    return found;
+  }
+}
+
+/** Decides when a leader publishes or repeats a snapshot, and when a follower asks for them. */
+class OutboxLoop {
+  readonly #options: OutboxOptions;
+  readonly #list: PublicationList;
+  readonly #intervals: Record<'cadenceMs' | 'busyCadenceMs' | 'repeatMs' | 'retryMs', number>;
+  readonly #stop = new AbortController();
+  #publishedAt = -Infinity;
+  /** True if the last publication failed, or lacks cosignatures that are available now. */
+  #isRepeatDue = false;
+  /** The pause after the next new publication. */
+  #pauseMs: number;
+  /** The version of the last attempt, if that was the first one for this version. */
+  #missed: number | undefined;
+  /** True if `notify` was called since the current step began. */
+  #isAwake = false;
+  #wake = (): void => undefined;
+
+  constructor(options: OutboxOptions, list: PublicationList) {
+    const { cadenceMs = CADENCE_MS, busyCadenceMs = BUSY_CADENCE_MS } = options;
+    const { repeatMs = REPEAT_MS, retryMs = RETRY_MS } = options;
+    this.#options = options;
+    this.#list = list;
+    this.#intervals = { cadenceMs, busyCadenceMs, repeatMs, retryMs };
+    this.#pauseMs = cadenceMs;
+  }
+
+  readonly notify = (): void => {
+    this.#isAwake = true;
+    this.#wake();
+  };
+
+  readonly repeatSoon = (): void => {
+    this.#isRepeatDue = true;
+    this.notify();
+  };
+
+  stop(): void {
+    this.#stop.abort();
+    this.#wake();
+  }
+
+  /** The last stored version may not have been sent before the crash, so it is sent first. */
+  resend(last: number): void {
+    if ((this.#options.version() ?? -1) > last && this.#options.isLeader()) this.#send(this.#list.at(last));
+  }
+
+  /** Resolves after `stop`. */
+  async run(): Promise<void> {
+    while (!this.#isStopped()) {
+      try {
+        const pause = await this.#step();
+        await this.#list.trim();
+        await this.#sleep(pause);
+      } catch (error) {
+        if (this.#isStopped()) return;
+        this.#options.onFailure(error);
+        this.#isRepeatDue = true;
+        await this.#sleep(fixedPause(this.#intervals.retryMs));
+      }
+    }
   }
 
   /** Runs one iteration of the publishing loop. */
-  async function step(): Promise<Pause> {
-    isAwake = false;
-    const version = options.version();
+  async #step(): Promise<Pause> {
+    this.#isAwake = false;
+    const { repeatMs } = this.#intervals;
+    const { untilWitnesses = () => 0 } = this.#options;
+    const version = this.#options.version();
     if (version === undefined) return untilNotified(repeatMs);
-    if (!options.isLeader()) return follow(version);
-    const isNew = cursor === undefined || version > cursor;
+    if (!this.#options.isLeader()) return this.#follow(version);
+    const isNew = this.#list.last === undefined || version > this.#list.last;
     const isDue = untilWitnesses() <= 0;
     if (isNew && isDue) {
-      await publishNext(version);
-      return nextBackoff();
+      await this.#publishNext(version);
+      return this.#nextBackoff();
     }
-    pauseMs = cadenceMs;
-    if (cursor === undefined) return untilNotified(untilWitnesses());
-    if (version < cursor) return untilNotified(repeatMs);
-    if (untilRepeat() <= 0) await cosignAndSend(cursor, isDue);
-    return untilNotified(Math.max(1, Math.min(untilRepeat(), isNew ? untilWitnesses() : Infinity)));
+    this.#pauseMs = this.#intervals.cadenceMs;
+    if (this.#list.last === undefined) return untilNotified(untilWitnesses());
+    if (version < this.#list.last) return untilNotified(repeatMs);
+    if (this.#untilRepeat() <= 0) await this.#cosignAndSend(this.#list.last, isDue);
+    return untilNotified(Math.max(1, Math.min(this.#untilRepeat(), isNew ? untilWitnesses() : Infinity)));
   }
 
   /** While the log is ahead of what was published, the leader will publish more. */
-  async function follow(version: number): Promise<Pause> {
-    const before = cursor;
-    for (const publication of await options.fetchPublished(cursor ?? 0)) await record(publication, false);
-    if (cursor !== version) return cursor === before ? fixedPause(cadenceMs) : nextBackoff();
-    pauseMs = cadenceMs;
+  async #follow(version: number): Promise<Pause> {
+    const before = this.#list.last;
+    for (const publication of await this.#options.fetchPublished(this.#list.last ?? 0))
+      await this.#list.record(publication, false);
+    if (this.#list.last !== version)
+      return this.#list.last === before ? fixedPause(this.#intervals.cadenceMs) : this.#nextBackoff();
+    this.#pauseMs = this.#intervals.cadenceMs;
     return untilNotified(FOLLOWER_POLL_MS);
   }
 
   /** Doubles the interval after each consecutive new publication. */
-  function nextBackoff(): Pause {
-    const pause = fixedPause(pauseMs);
-    pauseMs = Math.max(cadenceMs, Math.min(2 * pauseMs, options.busyCadenceMs ?? BUSY_CADENCE_MS));
+  #nextBackoff(): Pause {
+    const pause = fixedPause(this.#pauseMs);
+    this.#pauseMs = Math.max(
+      this.#intervals.cadenceMs,
+      Math.min(2 * this.#pauseMs, this.#intervals.busyCadenceMs),
+    );
     return pause;
   }
 
@@ -221,113 +336,57 @@ export async function openOutbox(options: OutboxOptions): Promise<Outbox> {
    * Publishes the newest state. If a version did not get its cosignatures in time, it is tried once
    * more before a newer one. A follower that is always slightly behind has applied it by then.
    */
-  async function publishNext(newest: number): Promise<void> {
-    const again = missed !== undefined && missed > (cursor ?? -1) ? missed : undefined;
-    missed = again === undefined ? newest : undefined;
-    await cosignAndSend(again ?? newest, true);
+  async #publishNext(newest: number): Promise<void> {
+    const again =
+      this.#missed !== undefined && this.#missed > (this.#list.last ?? -1) ? this.#missed : undefined;
+    this.#missed = again === undefined ? newest : undefined;
+    await this.#cosignAndSend(again ?? newest, true);
   }
 
-  const untilRepeat = (): number =>
-    publishedAt + (isRepeatDue ? Math.min(retryMs, repeatMs) : repeatMs) - now();
-  const untilWitnesses = (): number => options.untilWitnesses?.() ?? 0;
+  #untilRepeat(): number {
+    const { repeatMs, retryMs } = this.#intervals;
+    return (
+      this.#publishedAt + (this.#isRepeatDue ? Math.min(retryMs, repeatMs) : repeatMs) - this.#options.now()
+    );
+  }
 
   /**
    * Collects new cosignatures and stores them before publishing. So a repetition also shows that
    * the log is still alive.
    */
-  async function cosignAndSend(version: number, asksWitnesses: boolean): Promise<void> {
-    isRepeatDue = false;
-    const signedSnapshot = await options.load([version], () => options.signed(version));
-    const lines = await options.cosign(signedSnapshot, asksWitnesses);
-    if (isStopped()) return;
-    await record({ snapshot: signedSnapshot.snapshot, lines }, true);
-    send(withLines(signedSnapshot, asksWitnesses ? lines : linesOf(store.get(encodeU64(version))!)));
+  async #cosignAndSend(version: number, asksWitnesses: boolean): Promise<void> {
+    this.#isRepeatDue = false;
+    const signedSnapshot = await this.#options.load([version], () => this.#options.signed(version));
+    const lines = await this.#options.cosign(signedSnapshot, asksWitnesses);
+    if (this.#isStopped()) return;
+    await this.#list.record({ snapshot: signedSnapshot.snapshot, lines }, true);
+    this.#send(withLines(signedSnapshot, asksWitnesses ? lines : this.#list.lines(version)));
   }
 
   /** Publishes without waiting for the network. If that fails, the snapshot is repeated soon. */
-  function send(signedSnapshot: SignedSnapshot): void {
-    publishedAt = now();
-    options.publish(signedSnapshot).catch((error: unknown) => {
-      options.onFailure(error);
-      repeatSoon();
+  #send(signedSnapshot: SignedSnapshot): void {
+    this.#publishedAt = this.#options.now();
+    this.#options.publish(signedSnapshot).catch((error: unknown) => {
+      this.#options.onFailure(error);
+      this.repeatSoon();
     });
   }
 
-  function repeatSoon(): void {
-    isRepeatDue = true;
-    notify();
+  async #sleep({ ms, isUntilNotified }: Pause): Promise<void> {
+    if ((isUntilNotified && this.#isAwake) || this.#isStopped()) return;
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, ms);
+      this.#wake = () => {
+        if (!isUntilNotified && !this.#isStopped()) return;
+        clearTimeout(timer);
+        resolve();
+      };
+    });
   }
 
-  async function run(): Promise<void> {
-    while (!isStopped()) {
-      try {
-        const pause = await step();
-        if (untilTrim < 0) await trim();
-        await sleep(pause);
-      } catch (error) {
-        if (isStopped()) return;
-        options.onFailure(error);
-        isRepeatDue = true;
-        await sleep(fixedPause(retryMs));
-      }
-    }
+  #isStopped(): boolean {
+    return this.#stop.signal.aborted;
   }
-
-  /** The last stored version may not have been sent before the crash, so it is sent first. */
-  function begin(): void {
-    const version = options.version();
-    if (cursor === undefined || version === undefined || version <= cursor || !options.isLeader()) return;
-    send(publishedAs(cursor, store.get(encodeU64(cursor))));
-  }
-
-  function publishedAs(version: number, value: Uint8Array | undefined): SignedSnapshot {
-    assert(value !== undefined, 'a published version is missing from the outbox');
-    return withLines(options.signed(version), linesOf(value));
-  }
-
-  async function list(range: KeyRange): Promise<SignedSnapshot[]> {
-    const found: SignedSnapshot[] = [];
-    for await (const [key, value] of store.range(range)) {
-      // Signing is slow, so yield to request handlers.
-      if (found.length % SIGNED_AT_A_TIME === 0) await setImmediate();
-      const version = versionOf(key);
-      found.push(await options.load([version], () => publishedAs(version, value)));
-    }
-    return found;
-  }
-
-  if (cursor !== undefined && options.isLeader()) await options.load([cursor], begin);
-  const running = run();
-
-  return {
-    notify,
-    repeatSoon,
-    published: (from: number, limit: number) => list({ from: encodeU64(from), limit }),
-    recent: async (from: number) => {
-      const newestFirst = await list({ from: encodeU64(from), limit: RECENT_MAX, reverse: true });
-      return newestFirst.reverse().map(({ checkpoint }) => checkpoint);
-    },
-    newest: () => {
-      const version = options.version();
-      if (cursor !== undefined && cursor <= (version ?? -1)) {
-        return publishedAs(cursor, store.get(encodeU64(cursor)));
-      }
-      if (cursor === undefined && version === undefined) return undefined;
-      throw new QedError('busy', 'this node has no published snapshot yet', {
-        hint: 'Retry shortly, or use GET /snapshots/latest.',
-      });
-    },
-    check: () => {
-      if (cursor !== undefined) checkContinues(cursor, options);
-    },
-    version: () => cursor,
-    close: async () => {
-      stop.abort();
-      wake();
-      await running;
-      await store.close();
-    },
-  };
 }
 
 /** The size and root of the last publication in the store of an outbox that is not open. */

@@ -71,7 +71,7 @@ export interface Mirror {
 /** What a node shows to others: cosigned snapshots, in its outbox and on gossip. */
 export interface Publishing {
   readonly outbox: Outbox;
-  /** Undefined until `join` has resolved. */
+  /** This node's part in gossip. Undefined until `join` has resolved. */
   readonly gossipView: () => ServerGossip | undefined;
   /** Joins gossip. Resolves with the address on which it listens. */
   readonly join: (wanted: GossipConfig, api: Address, scheme: 'http' | 'https') => Promise<Address>;

@@ -13,7 +13,7 @@ import { QedError } from '../../base/errors.ts';
 export type Lane = 'main' | 'threads' | 'memory';
 
 export interface ReadOptions {
-  /** Default: `main`. */
+  /** The queue in which the read waits. Default: `main`. */
   readonly lane?: Lane;
   /** Rejects the call at once. A read that has started keeps its slot until it ends. */
   readonly signal?: AbortSignal | undefined;

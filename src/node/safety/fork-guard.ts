@@ -24,7 +24,7 @@ export interface TreeHead {
 
 export interface LocalTree {
   readonly size: number;
-  /** Defined for all sizes from 1 up to the current one. Rejects if the data is unavailable. */
+  /** The history digest at any size from 1 to the current one. Rejects if it is unavailable. */
   readonly rootAt: (size: number) => Promise<Uint8Array>;
 }
 

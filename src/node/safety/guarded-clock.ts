@@ -10,7 +10,7 @@ import { repeat } from '../../base/sleep.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { SKEW_MS } from '../../protocol/limits.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import { type NodeClock, type NodeOptions, type Service } from '../node.ts';
 import { ClockGuard, type GuardedTime, type SavedTime } from './clock-guard.ts';
 import { formatTime } from './clock-skew.ts';
@@ -21,7 +21,7 @@ import { PEER_API } from '../peer-api.ts';
 export interface GuardedClockOptions extends Pick<NodeOptions, 'now' | 'monotonic' | 'metrics' | 'logger'> {
   /** The file for the saved time. */
   readonly path: string | undefined;
-  readonly state: Pick<StateMachine, 'balloon' | 'entries' | 'sealed' | 'view'>;
+  readonly state: Pick<StateReader, 'balloon' | 'entries' | 'sealed' | 'view'>;
   readonly peers: () => readonly Peer[];
   readonly isCaughtUp: () => boolean;
 }

@@ -47,7 +47,7 @@ export interface SearchControl {
   readonly schedule: <Result>(read: () => Promise<Result>, options: ReadOptions) => Promise<Result>;
   /** Aborts when nobody waits for the result. */
   readonly cancelled: AbortSignal;
-  /** Aborts then too, and at the timeout with a `searchTimeout`. */
+  /** Aborts with `cancelled`, and at the timeout with a `searchTimeout`. */
   readonly deadline: AbortSignal;
   /** The current time, which tells an expired payload from a withheld one. */
   readonly now: () => number;

@@ -14,7 +14,7 @@ import { type Registration, type EtcdConfig } from '../../consensus/etcd/etcd-en
 import { QedError, reasonOf, usage } from '../../base/errors.ts';
 import { type JoinResponse, type MemberRecord } from '../../consensus/peers/members.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import { nodeDisk, type Disk } from '../../storage/disk.ts';
 import { stateOf } from './directory-state.ts';
 import { hasIdentity, type Identity } from './identity.ts';
@@ -47,7 +47,7 @@ export interface StartupContext {
   /** The configured join addresses, and the cluster discovered through them. */
   readonly join: JoinOptions | undefined;
   readonly cluster: FoundCluster | undefined;
-  /** Set if a rebuild has already joined that cluster. */
+  /** The cluster's response, if a rebuild has already joined it. */
   readonly joined: JoinResponse | undefined;
   readonly joinContext: JoinContext;
   /** Throws if this node must not bootstrap an empty log. */
@@ -56,7 +56,7 @@ export interface StartupContext {
 
 /** An engine that is ready to be opened. */
 export interface EngineOpener {
-  readonly openLog: (hooks: NodeHooks, state: StateMachine) => Promise<ClusterEngine>;
+  readonly openLog: (hooks: NodeHooks, state: StateReader) => Promise<ClusterEngine>;
   /** The members from which an empty node should copy a state snapshot. */
   readonly peers: () => Promise<readonly Peer[]>;
   /** The other members, before the engine is open. */
@@ -238,7 +238,7 @@ async function moveWal(from: string, to: string): Promise<string> {
 }
 
 export function checkArchiveGiven(
-  { sealed }: Pick<StateMachine, 'sealed'>,
+  { sealed }: Pick<StateReader, 'sealed'>,
   { path, archive }: { readonly path: string; readonly archive?: object | undefined },
 ): void {
   if (archive || sealed.evictedEnd === 0) return;
@@ -250,7 +250,7 @@ export function checkArchiveGiven(
 export interface StateOptions {
   readonly path: string;
   readonly tables: readonly TableType[];
-  /** For a new log. Only tests change the default. */
+  /** The versions in a segment of a new log. Only tests change the default. */
   readonly segmentLength?: number | undefined;
   readonly disk?: Disk | undefined;
 }

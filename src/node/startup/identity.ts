@@ -47,14 +47,14 @@ export interface Identity {
 export interface IdentityOptions {
   /** The data directory of the node. It must exist. */
   readonly path: string;
-  /** If undefined, the node creates a key of its own in the data directory. */
+  /** The file of the signing key. By default the node creates one in the data directory. */
   readonly logKeyPath?: string | undefined;
   readonly passphrase?: string | undefined;
   readonly origin?: string | undefined;
   readonly nodeId?: string | undefined;
-  /** Persisted at first start. */
+  /** The detected host under which peers reach the node. It is saved at the first start. */
   readonly host?: string | undefined;
-  /** Persisted, so that a restart without the option never starts storing payloads. */
+  /** Whether to store payloads. Saved, so that a restart without it never starts storing them. */
   readonly keepsEvents?: boolean | undefined;
   /**
    * The log of the cluster that the node is about to join. The node must have the same log key, and

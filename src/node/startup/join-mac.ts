@@ -6,7 +6,7 @@ import { decodeHex } from '../../crypto/encoding.ts';
 import { formatJson, type JoinResponse, type NodeRecord } from '../../consensus/peers/members.ts';
 
 export interface JoinMac {
-  /** Both return 64 hex digits. */
+  /** The MAC of a join request. Like that of the response, it has 64 hex digits. */
   readonly ofRequest: (nonce: string, record: NodeRecord, keepsEvents?: boolean) => string;
   readonly ofResponse: (nonce: string, response: JoinResponse) => string;
 }

@@ -20,7 +20,7 @@ import { dataLossError } from '../../consensus/etcd/record-reader.ts';
 import { createCredentials } from '../../consensus/peers/mutual-tls.ts';
 import { connectToOthers } from '../../consensus/peers/transport.ts';
 import { QedError, usage } from '../../base/errors.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateReader } from '../../state/state-machine.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 import {
   etcdFolder,
@@ -130,7 +130,7 @@ function idOf(record: Uint8Array): string | undefined {
 }
 
 /** The last record that appended entries. */
-function lastRecordOf(state: StateMachine): LastRecord | undefined {
+function lastRecordOf(state: StateReader): LastRecord | undefined {
   const { rows } = state.records.table();
   for (let at = rows.length - RECORD_ROW_BYTES; at >= 0; at -= RECORD_ROW_BYTES) {
     if (readU64(rows, at + ID_BYTES + U64_BYTES) === 0) continue;

@@ -63,7 +63,7 @@ import {
 } from './data-directory.ts';
 import { prepareEmbedded } from './open-embedded.ts';
 import { resolveStoreEvents } from './store-events.ts';
-import { checkStopped, REQUEST_FILE, setAside, startCleanup } from './rebuild.ts';
+import { checkStopped, REQUEST_FILE, setAside, type NodeData } from './rebuild.ts';
 import { checkLocation, checkOwnLocation, STARTUP_CHECK_MS } from '../archive/startup-checks.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
@@ -114,10 +114,10 @@ export interface OpenNodeOptions extends IdentityOptions, NodeOptions, Omit<Stat
   readonly handshakeTimeoutMs?: number | undefined;
 }
 
-export interface OpenedNode extends Pick<Maintenance, 'archive' | 'repair'> {
-  /** Running. Closing it stops its maintenance, and closes its data directory. */
+export interface OpenedNode extends Pick<Maintenance, 'archive' | 'repair' | 'startArchiving'> {
+  /** The running node. Closing it stops its maintenance, and closes its data directory. */
   readonly node: Node;
-  /** Only without an archive, unless archiving is disabled. */
+  /** Warns of a forgotten --archive. Undefined with an archive, or if archiving is disabled. */
   readonly unconfigured: UnconfiguredWatch | undefined;
 }
 
@@ -222,24 +222,13 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
   }
 }
 
-async function startNode(
-  parts: NodeParts,
-  startup: StartupContext,
-  options: OpenNodeOptions,
-): Promise<OpenedNode> {
+async function startNode(parts: NodeParts, data: NodeData, options: OpenNodeOptions): Promise<OpenedNode> {
   const { node, context, start } = await composeNode(parts, options);
-  const { archive, repair, services } = createMaintenance(node, context, {
-    path: options.path,
-    archive: options.archive,
-  });
-  const unconfigured = archive || options.isArchiveDisabled ? undefined : watchUnconfigured(node, context);
-  await start([
-    { routes: options.peerRoutes ?? [] },
-    ...services,
-    unconfigured ?? {},
-    { start: () => startCleanup(startup, node, context) },
-  ]);
-  return { node, archive, repair, unconfigured };
+  const { archive, isArchiveDisabled, peerRoutes = [] } = options;
+  const maintenance = createMaintenance(node, context, { data, archive, reserve: parts.reserve });
+  const unconfigured = archive || isArchiveDisabled ? undefined : watchUnconfigured(node, context);
+  await start([{ routes: peerRoutes }, maintenance, unconfigured ?? {}]);
+  return { ...maintenance, node, unconfigured };
 }
 
 function openState(

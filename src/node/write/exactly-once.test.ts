@@ -6,7 +6,7 @@ import { digestsOf, MemoryState } from '../../../testutils/fakes/memory-state.ts
 import { seededRandom, type Random } from '../../../testutils/fixtures/random.ts';
 import { virtualClock } from '../../../testutils/fakes/virtual-clock.ts';
 import { QedError, type ErrorCode } from '../../base/errors.ts';
-import { createProposer, type Added, type Proposer, type AddRequest } from './proposer.ts';
+import { Proposer, type Added, type AddRequest } from './proposer.ts';
 import { openApplier, type Applier } from './applier.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 
@@ -36,7 +36,7 @@ async function play(seed: number, tally: Tally): Promise<void> {
 
   for (const [node, engine] of cluster.engines.entries()) {
     const state = states[node]!;
-    proposer[node] = createProposer({
+    proposer[node] = new Proposer({
       engine,
       state,
       clock,

@@ -3,13 +3,7 @@
 import { NONCE_BYTES } from '../../state/record.ts';
 import { type AuditedSnapshot } from '../../state/balloon.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
-import {
-  proposerLimits,
-  createProposer,
-  type Proposer,
-  type ProposerLimits,
-  type ProposerOptions,
-} from './proposer.ts';
+import { proposerLimits, Proposer, type ProposerLimits, type ProposerOptions } from './proposer.ts';
 import { openApplier, type Applier, type ApplierOptions } from './applier.ts';
 
 export interface PipelineOptions
@@ -33,7 +27,7 @@ export interface Pipeline {
 export async function openPipeline(options: PipelineOptions): Promise<Pipeline> {
   const { state, random, now, onPrepared, ...rest } = options;
   let applier: Applier | undefined = undefined;
-  const proposer = createProposer({
+  const proposer = new Proposer({
     ...rest,
     state: {
       find: state.find,

@@ -4,7 +4,7 @@ import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { MemoryState } from '../../../testutils/fakes/memory-state.ts';
 import { virtualClock } from '../../../testutils/fakes/virtual-clock.ts';
 import { QedError } from '../../base/errors.ts';
-import { proposerLimits, createProposer, type ProposerOptions, type AddRequest } from './proposer.ts';
+import { proposerLimits, Proposer, type ProposerOptions, type AddRequest } from './proposer.ts';
 
 function openBench(options: Partial<ProposerOptions> = {}) {
   const time = virtualClock();
@@ -36,7 +36,7 @@ function openBench(options: Partial<ProposerOptions> = {}) {
       return engine.takes;
     },
   };
-  const proposer = createProposer({
+  const proposer = new Proposer({
     engine,
     state,
     clock: { ...time, soon: (run) => void turns.push(run) },

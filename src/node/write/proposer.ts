@@ -70,21 +70,6 @@ export interface ProposerOptions {
   readonly onRecord?: (record: { readonly events: number; readonly seconds: number }) => void;
 }
 
-/** Each request settles exactly once, within `waitMs`. */
-export interface Proposer {
-  readonly add: (request: AddRequest) => Promise<Added>;
-  /** True if no request is queued or in flight. */
-  readonly isIdle: () => boolean;
-  readonly waitingEvents: number;
-  readonly waitingBytes: number;
-  /** Call this after the state has changed. */
-  readonly applied: () => void;
-  /** Call when the state machine has failed. Rejects all further requests. */
-  readonly fail: (error: QedError) => void;
-  /** Rejects new requests, and resolves when the pending ones have settled. */
-  readonly close: () => Promise<void>;
-}
-
 export const proposerLimits: ProposerLimits = {
   eventsMax: 100_000,
   bytesMax: 64 * 1024 * 1024,
@@ -112,26 +97,39 @@ interface Proposal {
   retry: RetryState;
 }
 
-export function createProposer(options: ProposerOptions): Proposer {
-  const { engine, state, clock, limits, admit, makeRecord, onRecord, countLabels = labelCountOf } = options;
-  const queue = new RequestQueue<Waiter>(limits);
-  let inFlight: Proposal | undefined;
+/** Each request settles exactly once, within `waitMs`. */
+export class Proposer {
+  readonly #options: ProposerOptions;
+  readonly #clock: Clock;
+  readonly #queue: RequestQueue<Waiter>;
+  readonly #timer: DeadlineTimer;
+  readonly #stopListening: () => void;
+  #inFlight: Proposal | undefined;
   /** True if no other record preceded the last proposal, so speculation is likely to pay off. */
-  let isNextLikely = true;
-  let isGathering = false;
-  let failure: QedError | undefined;
-  let closing: Promise<void> | undefined;
-  let closed: (() => void) | undefined;
-  let timerAt = Infinity;
-  let cancelTimer = (): void => undefined;
-  // Delayed, because the engine may call back while `submit` is still running.
-  const stopListening = engine.onChange(() => clock.soon(() => advance()));
+  #isNextLikely = true;
+  /** True while the next record waits a turn or two for more requests. */
+  #isGathering = false;
+  #failure: QedError | undefined;
+  /** The result of `close`, which `#closed` resolves. */
+  #closing: Promise<void> | undefined;
+  #closed: (() => void) | undefined;
 
-  function add(request: AddRequest): Promise<Added> {
-    if (failure) return Promise.reject(failure);
-    if (closing) return Promise.reject(new QedError('store-closed', 'cannot append: the node is stopping'));
+  constructor(options: ProposerOptions) {
+    const { engine, clock, limits } = options;
+    this.#options = options;
+    this.#clock = clock;
+    this.#queue = new RequestQueue(limits);
+    this.#timer = createDeadlineTimer(clock, () => this.#advance());
+    // Delayed, because the engine may call back while `submit` is still running.
+    this.#stopListening = engine.onChange(() => clock.soon(() => this.#advance()));
+  }
+
+  readonly add = (request: AddRequest): Promise<Added> => {
+    if (this.#failure) return Promise.reject(this.#failure);
+    if (this.#closing)
+      return Promise.reject(new QedError('store-closed', 'cannot append: the node is stopping'));
     return new Promise((resolve, reject) => {
-      const deadline = clock.now() + limits.waitMs;
+      const deadline = this.#clock.now() + this.#options.limits.waitMs;
       const events = entryCountOf(request);
       // A system event is alone in its record.
       const labels = request.kind === undefined ? undefined : Infinity;
@@ -146,97 +144,122 @@ export function createProposer(options: ProposerOptions): Proposer {
         resolve,
         reject,
       };
-      if (!queue.offer(waiter)) {
+      if (!this.#queue.offer(waiter)) {
         reject(
-          new QedError('busy', `the append queue is full (${queue.events} events)`, {
+          new QedError('busy', `the append queue is full (${this.#queue.events} events)`, {
             hint: 'Try again soon.',
           }),
         );
         return;
       }
-      if (!request.tenants) state.prefetch?.(request.eventDigests);
-      scheduleAt(deadline);
-      if (inFlight) return;
-      options.onBusy?.();
-      gather(1);
+      if (!request.tenants) this.#options.state.prefetch?.(request.eventDigests);
+      this.#timer.fireBy(deadline);
+      if (this.#inFlight) return;
+      this.#options.onBusy?.();
+      this.#gather(1);
     });
+  };
+
+  /** True if no request is queued or in flight. */
+  isIdle(): boolean {
+    return !this.#inFlight && this.#queue.length === 0;
+  }
+
+  get waitingEvents(): number {
+    return this.#queue.events;
+  }
+
+  get waitingBytes(): number {
+    return this.#queue.bytes;
+  }
+
+  /** Resolves the requests whose record is applied. Call it after the state has changed. */
+  applied(): void {
+    if (this.#inFlight) this.#resolveIfApplied(this.#inFlight);
+    this.#advance();
+  }
+
+  /** Rejects all pending and further requests. Call it when the state machine has failed. */
+  fail(error: QedError): void {
+    this.#failure ??= error;
+    this.#advance();
+  }
+
+  /** Rejects new requests, and resolves when the pending ones have settled. */
+  close(): Promise<void> {
+    return (this.#closing ??= new Promise((resolve) => {
+      this.#closed = resolve;
+      this.#advance();
+    }));
   }
 
   /** Makes a record after this many turns of the event loop. */
-  function gather(turns: 1 | 2): void {
-    if (isGathering) return;
-    isGathering = true;
-    if (turns === 1) clock.soon(endGathering);
-    else clock.soon(() => clock.soon(endGathering));
+  #gather(turns: 1 | 2): void {
+    if (this.#isGathering) return;
+    this.#isGathering = true;
+    if (turns === 1) this.#clock.soon(this.#endGathering);
+    else this.#clock.soon(() => this.#clock.soon(this.#endGathering));
   }
 
-  function endGathering(): void {
-    isGathering = false;
-    advance(true);
-  }
+  readonly #endGathering = (): void => {
+    this.#isGathering = false;
+    this.#advance(true);
+  };
 
   /** Advances the proposer. Called on every state change, engine change and timer. */
-  function advance(isGathered = false): void {
-    if (inFlight || queue.length > 0) {
-      const now = clock.now();
-      const { routeId, failure: engineFailure } = engine.status();
-      const rejection = failure ?? engineFailure ?? options.proposalError();
-      if (rejection || firstDeadline() <= now) rejectLate(now, routeId, rejection);
-      if (isGathered && !inFlight && queue.length > 0 && routeId !== undefined) inFlight = begin();
-      if (
-        inFlight?.isAdmitted &&
-        inFlight.waiters.length > 0 &&
-        routeId !== undefined &&
-        dueAt(inFlight.retry, routeId) <= now
-      )
-        submit(inFlight, routeId, now);
-      if (inFlight?.isAdmitted && inFlight.waiters.length === 0) {
-        inFlight = undefined;
-        if (queue.length > 0) gather(2);
+  #advance(isGathered = false): void {
+    if (!this.isIdle()) {
+      const now = this.#clock.now();
+      const { routeId, failure: engineFailure } = this.#options.engine.status();
+      const rejection = this.#failure ?? engineFailure ?? this.#options.proposalError();
+      if (rejection || this.#firstDeadline() <= now) this.#rejectLate(now, routeId, rejection);
+      if (isGathered && !this.#inFlight && this.#queue.length > 0 && routeId !== undefined)
+        this.#inFlight = this.#begin();
+      const admitted = this.#inFlight?.isAdmitted ? this.#inFlight : undefined;
+      if (admitted?.waiters.length && routeId !== undefined && dueAt(admitted.retry, routeId) <= now)
+        this.#submit(admitted, routeId, now);
+      if (admitted?.waiters.length === 0) {
+        this.#inFlight = undefined;
+        if (this.#queue.length > 0) this.#gather(2);
       }
-      if (!inFlight && queue.length > 0 && routeId !== undefined) gather(1);
-      if (inFlight?.isAdmitted) scheduleAt(dueAt(inFlight.retry, routeId));
-      scheduleAt(firstDeadline());
+      if (!this.#inFlight && this.#queue.length > 0 && routeId !== undefined) this.#gather(1);
+      if (this.#inFlight?.isAdmitted) this.#timer.fireBy(dueAt(this.#inFlight.retry, routeId));
+      this.#timer.fireBy(this.#firstDeadline());
     }
-    if (closed && !inFlight && queue.length === 0) {
-      cancelTimer();
-      stopListening();
-      closed();
+    if (this.#closed && this.isIdle()) {
+      this.#timer.cancel();
+      this.#stopListening();
+      this.#closed();
     }
   }
 
-  function firstDeadline(): number {
-    return Math.min(inFlight?.waiters[0]?.deadline ?? Infinity, queue.first?.deadline ?? Infinity);
-  }
-
-  /** One timer serves all deadlines. It may fire early, but never late. */
-  function scheduleAt(time: number): void {
-    if (time >= timerAt) return;
-    cancelTimer();
-    timerAt = time;
-    cancelTimer = clock.after(time - clock.now(), () => {
-      timerAt = Infinity;
-      advance();
-    });
+  #firstDeadline(): number {
+    return Math.min(
+      this.#inFlight?.waiters[0]?.deadline ?? Infinity,
+      this.#queue.first?.deadline ?? Infinity,
+    );
   }
 
   /** Rejects requests whose deadline has passed, and all that can no longer be logged. */
-  function rejectLate(now: number, routeId: string | undefined, rejection: QedError | undefined): void {
+  #rejectLate(now: number, routeId: string | undefined, rejection: QedError | undefined): void {
     const last = rejection ? Infinity : now;
+    const { limits } = this.#options;
+    const failure = this.#failure;
     const neverLogged = (): QedError => rejection ?? notSubmittedError(limits, routeId);
-    if (inFlight?.record)
-      rejectAll(takeLate(inFlight.waiters, failure ? Infinity : now), () =>
+    if (this.#inFlight?.record)
+      rejectAll(takeLate(this.#inFlight.waiters, failure ? Infinity : now), () =>
         unknownOutcome(failure?.message ?? `timed out after ${limits.waitMs / 1000} s`, failure),
       );
-    else if (inFlight) rejectAll(takeLate(inFlight.waiters, last), neverLogged);
+    else if (this.#inFlight) rejectAll(takeLate(this.#inFlight.waiters, last), neverLogged);
     rejectAll(
-      queue.takeWhile(({ deadline }) => deadline <= last),
+      this.#queue.takeWhile(({ deadline }) => deadline <= last),
       neverLogged,
     );
   }
 
-  function begin(): Proposal {
-    const waiters = queue.takeRecord((waiter) => (waiter.labels ??= countLabels(waiter.request)));
+  #begin(): Proposal {
+    const { admit, countLabels = labelCountOf } = this.#options;
+    const waiters = this.#queue.takeRecord((waiter) => (waiter.labels ??= countLabels(waiter.request)));
     // A request above the limit is taken alone.
     if (hasTooManyLabels(waiters[0]!)) rejectAll(waiters.splice(0), tooManyLabels);
     const requests = waiters.map(requestOf);
@@ -249,76 +272,78 @@ export function createProposer(options: ProposerOptions): Proposer {
       submittedAt: 0,
       retry: initialRetryState,
     };
-    if (!isAdmitted) void awaitAdmission(next, admit(requests));
+    if (!isAdmitted) void this.#awaitAdmission(next, admit(requests));
     return next;
   }
 
-  async function awaitAdmission(next: Proposal, admission: Promise<void>): Promise<void> {
+  async #awaitAdmission(next: Proposal, admission: Promise<void>): Promise<void> {
     try {
       await admission;
     } catch (error) {
       rejectAll(next.waiters.splice(0), () => error);
     }
     next.isAdmitted = true;
-    advance();
+    this.#advance();
   }
 
-  function submit(proposal: Proposal, routeId: string, now: number): void {
+  #submit(proposal: Proposal, routeId: string, now: number): void {
     let { record } = proposal;
     if (!record) {
       proposal.requests = proposal.waiters.map(requestOf);
       try {
-        record = makeRecord(proposal.requests);
+        record = this.#options.makeRecord(proposal.requests);
       } catch (error) {
         rejectAll(proposal.waiters.splice(0), () => error);
         return;
       }
     }
-    const isTaken = engine.submit(record.payload);
+    const isTaken = this.#options.engine.submit(record.payload);
     proposal.retry = (isTaken ? afterAccepted : afterRejected)(proposal.retry, routeId, now);
     if (proposal.record || !isTaken) return;
     proposal.record = record;
     proposal.submittedAt = now;
     const { payload } = record;
     // Overlap the computation with fsync and replication.
-    if (isNextLikely) clock.soon(() => state.prepare(payload));
+    if (this.#isNextLikely) this.#clock.soon(() => this.#options.state.prepare(payload));
   }
 
-  function resolveIfApplied({ record, requests, waiters, submittedAt }: Proposal): void {
+  #resolveIfApplied({ record, requests, waiters, submittedAt }: Proposal): void {
     if (!record) return;
-    const applied = state.find(record.id, requests);
+    const applied = this.#options.state.find(record.id, requests);
     if (applied) {
       const { outcomes, snapshot } = applied;
-      isNextLikely = state.count === record.since + 1;
+      this.#isNextLikely = this.#options.state.count === record.since + 1;
       let at = requests.length - waiters.length;
       for (const { resolve } of waiters.splice(0)) resolve(addedOf(outcomes[at++]!, snapshot.version));
-      onRecord?.({ events: eventsOf(requests), seconds: (clock.now() - submittedAt) / 1000 });
-    } else if (state.isLate(record.since))
+      this.#options.onRecord?.({
+        events: eventsOf(requests),
+        seconds: (this.#clock.now() - submittedAt) / 1000,
+      });
+    } else if (this.#options.state.isLate(record.since))
       rejectAll(waiters.splice(0), () => unknownOutcome('the proposal expired'));
   }
+}
 
+/** One timer that serves all deadlines. It may fire early, but never late. */
+interface DeadlineTimer {
+  readonly fireBy: (time: number) => void;
+  readonly cancel: () => void;
+}
+
+function createDeadlineTimer(clock: Clock, fire: () => void): DeadlineTimer {
+  let firesAt = Infinity;
+  let cancel = (): void => undefined;
   return {
-    add,
-    isIdle: () => !inFlight && queue.length === 0,
-    get waitingEvents() {
-      return queue.events;
+    fireBy(time) {
+      if (time >= firesAt) return;
+      cancel();
+      firesAt = time;
+      cancel = clock.after(time - clock.now(), () => {
+        firesAt = Infinity;
+        fire();
+      });
     },
-    get waitingBytes() {
-      return queue.bytes;
-    },
-    applied() {
-      if (inFlight) resolveIfApplied(inFlight);
-      advance();
-    },
-    fail(error: QedError) {
-      failure ??= error;
-      advance();
-    },
-    close: (): Promise<void> =>
-      (closing ??= new Promise((resolve) => {
-        closed = resolve;
-        advance();
-      })),
+    cancel: () => cancel(),
   };
 }
 

@@ -12,7 +12,7 @@ import { retentionEvent } from '../../protocol/system-events/retention.ts';
 import { isDefaultTenant, tenantIdOf } from '../../protocol/tenant.ts';
 import { loadScope, namedVersions } from '../../state/erasure-scope.ts';
 import { randomSeed, systemRequest } from '../../state/request.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateMachine, type StateReader } from '../../state/state-machine.ts';
 import { type SystemRow } from '../../state/system-rows.ts';
 import { applyRecord } from './wal-tail.ts';
 
@@ -22,7 +22,7 @@ const formatRanges = (ranges: readonly InclusiveRange[]): string =>
   ranges.map(([first, last]) => (first === last ? first : `${first}-${last}`)).join(',');
 
 /** The surviving versions whose payloads these events erase. */
-export async function erasedBy(state: StateMachine, dropped: readonly SystemRow[]): Promise<Set<number>> {
+export async function erasedBy(state: StateReader, dropped: readonly SystemRow[]): Promise<Set<number>> {
   const erased = new Set<number>();
   for (const { kind, payload, tenantId } of dropped) {
     const named = namedVersions(kind, payload).filter((version) => version < state.balloon.size);

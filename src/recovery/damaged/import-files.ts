@@ -15,7 +15,7 @@ import { eventDigestOf, isTenantName } from '../../protocol/tenant.ts';
 import { type NamedPayload } from '../../replay/log-source.ts';
 import { IMPORT_ENTRIES } from '../../replay/replica.ts';
 import { tenantIdIn } from '../../state/retention.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type ImportingState } from '../../state/state-machine.ts';
 import { SYSTEM_COPY, type SystemRow } from '../../state/system-rows.ts';
 import { type PackedRun } from '../../storage/segments/entry-block.ts';
 import { groupBy } from '../../storage/segments/layout.ts';
@@ -45,7 +45,7 @@ const indexDigestOf = (entry: Uint8Array): Uint8Array => entry.subarray(ENTRY_IN
 
 /** `storedPayload` asks the old database, which may not open. */
 export async function importEntries(
-  state: StateMachine,
+  state: ImportingState,
   folder: string,
   storedPayload: (version: number) => Uint8Array | undefined,
   onProgress: (events: number, of: number) => void,
@@ -89,7 +89,7 @@ export async function importEntries(
 }
 
 /** Takes ascending entries, and ignores all from the first missing or invalid one. */
-function createImporter(state: StateMachine) {
+function createImporter(state: ImportingState) {
   const batches: Batch[] = [];
   const systemPayloads = new Map<number, Uint8Array>();
   let [next, isEnded] = [0, false];
@@ -131,7 +131,7 @@ function createImporter(state: StateMachine) {
  * seen, because the log has only their ids.
  */
 export async function importPayloads(
-  state: StateMachine,
+  state: ImportingState,
   folder: string,
   isErasedLater: (version: number) => boolean,
 ): Promise<Set<string>> {
@@ -151,7 +151,7 @@ export async function importPayloads(
 }
 
 /** A block does not list its versions, so its rows are found by their digests. */
-function matchRows(state: StateMachine, first: number, rows: readonly NamedPayload[]): NewPayload[] {
+function matchRows(state: ImportingState, first: number, rows: readonly NamedPayload[]): NewPayload[] {
   const { entries, payloads, tenantOf, balloon } = state;
   const tenantIn = ({ tenant }: NamedPayload) => (isTenantName(tenant) ? tenantOf(tenant) : undefined);
   const byEvent = groupBy(rows, (row) => keyOf(eventDigestOf(hash, row.payload, tenantIn(row))));

@@ -12,7 +12,7 @@ import { decodeHeader } from '../../protocol/header.ts';
 import { requestSaltKey, saltsOf } from '../../protocol/salt.ts';
 import { decodeLogItem, encodeRecord, entryCountOf, type LogRecord } from '../../state/record.ts';
 import { randomSeed, type AppendRequest } from '../../state/request.ts';
-import { type StateMachine } from '../../state/state-machine.ts';
+import { type StateMachine, type StateReader } from '../../state/state-machine.ts';
 
 /** A retry within this time was certainly recognized by its idempotency key. */
 const KEY_LIFETIME_MS = 10 * 60_000;
@@ -45,7 +45,7 @@ function lastSaltOf(request: AppendRequest): string {
 }
 
 /** The index of the record that appended the last entry. Undefined if the WAL has lost it. */
-export function findLastApplied({ balloon, entries }: StateMachine, wal: StoppedWal): number | undefined {
+export function findLastApplied({ balloon, entries }: StateReader, wal: StoppedWal): number | undefined {
   if (balloon.size === 0) return wal.start === 0 ? 0 : undefined;
   const last = balloon.size - 1;
   const [time, salt] = [entries.time(last), encodeHex(decodeHeader(entries.header(last))!.salt)];

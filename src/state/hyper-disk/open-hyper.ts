@@ -26,9 +26,9 @@ export type BalloonEvent =
   | { readonly kind: 'image-failed'; readonly error: unknown };
 
 export interface OpenHyperOptions {
-  /** Null for a replica without headers, whose index stays empty. */
+  /** Supplies the label index with headers. Null if there are none: the index then stays empty. */
   readonly readHeaders: ReadHeaders | null;
-  /** Needed to rebuild a tree from evicted entries. */
+  /** The stored entries, for rebuilding a tree after some were evicted. */
   readonly entries?: Pick<Entries, 'isEvicted' | 'load' | 'eventDigests'>;
   /** Makes all entries and headers in the trees durable. */
   readonly persist: () => Promise<void>;

@@ -9,7 +9,7 @@ import { TILE_WIDTH } from '../../trees/history/position.ts';
 import { leafTileOf } from '../../trees/history/store-layout.ts';
 import { readState, STATE_KEY } from '../balloon-rows.ts';
 import { versionsFrom } from '../payloads.ts';
-import { type StateMachine } from '../state-machine.ts';
+import { type MaintainedState } from '../state-machine.ts';
 import { FRAME, type Frame } from './format.ts';
 import { DIVERGED_KEY, IMPORTING_KEY } from '../state-rows.ts';
 
@@ -31,7 +31,7 @@ const FRAME_HEADER_BYTES = 1 + 4 + 4;
 
 /** A part exceeds `partBytes` only if it is a single frame. It is valid until the next one. */
 export async function* exportSnapshot(
-  state: StateMachine,
+  state: MaintainedState,
   partBytes: number,
 ): AsyncGenerator<SnapshotPart, undefined> {
   await state.imageTrees();
@@ -64,7 +64,7 @@ export async function* exportSnapshot(
 }
 
 /** One iteration sees one flush, so all rows describe the same record. Returns the log's size. */
-async function* databaseFrames(state: StateMachine): AsyncGenerator<Frame, number> {
+async function* databaseFrames(state: MaintainedState): AsyncGenerator<Frame, number> {
   let [size, sealedEnd] = [0, 0];
   for await (const [key, value] of state.rows()) {
     if (equalBytes(key, IMPORTING_KEY) || equalBytes(key, DIVERGED_KEY))
@@ -83,7 +83,7 @@ async function* databaseFrames(state: StateMachine): AsyncGenerator<Frame, numbe
 }
 
 async function* entryFrames(
-  { sealed, entries }: StateMachine,
+  { sealed, entries }: MaintainedState,
   sealedEnd: number,
   size: number,
 ): AsyncGenerator<Frame> {

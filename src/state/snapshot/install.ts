@@ -35,7 +35,7 @@ import { FRAME, invalidSnapshot, InvalidSnapshot, snapshotReader, type Frame } f
 import { derivedKindOf } from './rows.ts';
 import { verifySnapshot } from './verify.ts';
 import { IMPORTING_KEY, INSTALLING_KEY, VERSION_KEY } from '../state-rows.ts';
-import { type Sealer } from '../../storage/segments/sealer.ts';
+import { type SealedMaintenance } from '../../storage/segments/sealer.ts';
 import { aroundGaps, checkGaps, gapsOf, gapsWithin, type Gaps } from '../../storage/sealed/gaps.ts';
 
 export interface SnapshotTarget extends Omit<StateMachineOptions, 'files'> {
@@ -48,13 +48,13 @@ export interface SnapshotTarget extends Omit<StateMachineOptions, 'files'> {
 export type SegmentSource = (first: number) => Promise<readonly ObjectSource[]>;
 
 export interface DownloadOptions {
-  /** Tried in order, for each segment. */
+  /** Where to download segments. They are tried in order, for each segment. */
   readonly sources: readonly SegmentSource[];
-  /** Earlier segments stay evicted, unless the trees need them. */
+  /** The first version to download. Earlier segments stay evicted, unless the trees need them. */
   readonly from: number;
   /** The gaps that the log's key vouches for. A source with any other gap is damaged. */
   readonly lost?: Gaps | undefined;
-  /** Only for a temporary copy that enforces nothing, and whose every response is verified. */
+  /** Installs the snapshot unverified. Only for `openUnverifiedCopy`, on which no node starts. */
   readonly skipsVerification?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly onProgress?: (progress: { readonly versions: number; readonly of: number }) => void;
@@ -190,7 +190,7 @@ export async function completeSnapshot(target: SnapshotTarget, options: Download
  * until it succeeds. A gap is accepted only if no source has the segment without one.
  */
 async function fromSources<Result>(
-  { codec }: Sealer,
+  { codec }: SealedMaintenance,
   segment: SealedSegment,
   { sources, lost = [] }: DownloadOptions,
   use: (
@@ -228,7 +228,7 @@ async function fromSources<Result>(
   throw failure;
 }
 
-function downloadSegment(sealed: Sealer, options: DownloadOptions): Promise<void> {
+function downloadSegment(sealed: SealedMaintenance, options: DownloadOptions): Promise<void> {
   const segment = sealed.at(sealed.evictedEnd - 1)!;
 
   async function* readAll(entries: EncodedObject, others: readonly ObjectSource[]) {
@@ -242,7 +242,7 @@ function downloadSegment(sealed: Sealer, options: DownloadOptions): Promise<void
 }
 
 /** An evicted segment is downloaded for this purpose, but not stored. */
-async function readEntries(sealed: Sealer, segment: SealedSegment, options: DownloadOptions) {
+async function readEntries(sealed: SealedMaintenance, segment: SealedSegment, options: DownloadOptions) {
   if (segment.isLocal) return readObject(sealed.codec, segment.entries);
   const object = await fromSources(sealed, segment, options, (entries) => entries);
   const [found, claimed] = [object.descriptor, segment.entries.descriptor];

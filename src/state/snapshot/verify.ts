@@ -53,7 +53,7 @@ import { ChainGrouper, LINK_WORDS } from '../chains/batch-chains.ts';
 import { headerRunOf, seekRowOf } from '../chains/label-index.ts';
 import { loadScope, namedVersions } from '../erasure-scope.ts';
 import { tenantIdIn } from '../retention.ts';
-import { type StateMachine, type StateMachineOptions } from '../state-machine.ts';
+import { type StateReader, type StateMachineOptions } from '../state-machine.ts';
 import { planSystemEvent, readSystemEvent, readSystemEvents, type SystemRow } from '../system-rows.ts';
 import { addRun, openTables, planTables, type SequencedBatch, type Table, type WriterRun } from '../table.ts';
 import { invalidSnapshot } from './format.ts';
@@ -69,7 +69,7 @@ export interface VerifyOptions extends Pick<StateMachineOptions, 'store' | 'hash
 }
 
 interface Scan extends VerifyOptions {
-  readonly state: StateMachine;
+  readonly state: StateReader;
   readonly rows: RowComparison;
   /** The gaps that the scan has reached. */
   readonly lost: VersionRange[];
@@ -87,7 +87,7 @@ type Events = Pick<Bundle, 'first' | 'entries' | 'headers'>;
 const STEP_EVENTS = 32 * TILE_WIDTH;
 
 /** Throws `invalidSnapshot` if the state contradicts its entries. */
-export async function verifySnapshot(state: StateMachine, options: VerifyOptions): Promise<VerifiedSnapshot> {
+export async function verifySnapshot(state: StateReader, options: VerifyOptions): Promise<VerifiedSnapshot> {
   // First, because the chains are looked up in the index.
   for (const tree of [state.balloon.hyper, state.balloon.index])
     for (const _ of tree.check()) await nextTurn();

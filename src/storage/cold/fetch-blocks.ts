@@ -10,7 +10,7 @@ export interface RangeReader {
   readonly concurrency: number;
   /** Adjacent blocks are merged up to this size. */
   readonly spanBytes?: number;
-  /** Undefined if the object is missing. `isScan` predicts reads of the surrounding bytes. */
+  /** Reads part of an object, unless it is missing. `isScan` predicts reads of nearby bytes. */
   readonly read: (
     name: string,
     offset: number,

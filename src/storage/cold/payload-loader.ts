@@ -23,7 +23,7 @@ import {
 import { type StoredPayload } from '../segments/types.ts';
 import { type LoaderParts } from './entry-loader.ts';
 import { BlockFetch, localReader, readBlockSync, relocating, type NamedObject } from './fetch-blocks.ts';
-import { type Entries } from '../segments/entries.ts';
+import { type EntryReader } from '../segments/entries.ts';
 import { type Hash } from '../../crypto/hash.ts';
 
 /** About the most that one takes. */
@@ -32,7 +32,7 @@ const FOOTER_BYTES = 80 * 1024;
 const THREAD_BLOCKS_MIN = 8;
 
 interface PayloadLoaderParts extends LoaderParts {
-  readonly entries: Entries;
+  readonly entries: EntryReader;
   readonly tenantOf: TenantOf;
 }
 

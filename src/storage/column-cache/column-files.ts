@@ -36,7 +36,7 @@ import type { ColumnJobs, JobInput } from './jobs.ts';
 export interface EvictedExpiry {
   /** A replicated cutoff. */
   readonly before: number;
-  /** Changes whenever `isDeletable` may change. */
+  /** The revision of the retention policies. It changes whenever `isDeletable` may change. */
   readonly revision: number;
   readonly isDeletable: (tenantId: Uint8Array, expiresAt: number) => boolean;
 }

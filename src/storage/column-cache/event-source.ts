@@ -16,7 +16,7 @@ import {
 } from '../sealed/object.ts';
 import { payloadsFooter, type PayloadsIndex } from '../sealed/payloads-object.ts';
 import { type Changes } from '../segments/changes.ts';
-import { type Entries } from '../segments/entries.ts';
+import { type EntryReader } from '../segments/entries.ts';
 import { type PackedRun } from '../segments/entry-block.ts';
 import { bundleOf, groupBy } from '../segments/layout.ts';
 import { decodePayloads, encodePayloads, type PayloadBlock, type RowOf } from '../segments/payload-block.ts';
@@ -29,7 +29,7 @@ export interface StoredLog {
   readonly files: SegmentFiles;
   readonly sealed: SealedFiles;
   readonly changes: Pick<Changes, 'isSettled'>;
-  readonly entries: Entries;
+  readonly entries: EntryReader;
   readonly payloads: Pick<
     Payloads,
     'read' | 'has' | 'lacking' | 'erasedBy' | 'absences' | 'absencesRevision' | 'mayLack'

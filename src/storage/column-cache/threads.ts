@@ -8,9 +8,9 @@ import { type SegmentFiles } from '../segments/types.ts';
 import { inlineJobs, type ColumnJobs, type JobInput, type JobName, type JobOutput } from './jobs.ts';
 
 export interface ThreadData {
-  /** Such a thread has a low priority, and rests longer under the brake. */
+  /** True for a thread that has a low priority, and rests longer under the brake. */
   readonly isBackground: boolean;
-  /** Shared. Above 0 while the brake is on. */
+  /** A number in shared memory that is above 0 while the brake is on. */
   readonly brake: Int32Array;
 }
 
@@ -18,7 +18,7 @@ export interface ThreadJob {
   readonly directory: string;
   readonly name: JobName;
   readonly input: JobInput<JobName>;
-  /** Shared. 1 once nobody waits for the result. */
+  /** A flag in shared memory that is 1 once nobody waits for the result. */
   readonly cancelled: Int32Array;
   /** The time from which the job ignores the brake. */
   readonly yieldsUntil: number;
@@ -111,7 +111,7 @@ export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
 export interface Load {
   readonly cores: number;
   readonly eventsPerSecond: number;
-  /** Many records mean small requests, which cost several times as much for each event. */
+  /** The rate of records. Many mean small requests, which cost several times as much per event. */
   readonly recordsPerSecond: number;
   /** The share of the time in which the main thread was busy. */
   readonly utilization: number;

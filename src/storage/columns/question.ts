@@ -25,7 +25,7 @@ export interface Match {
 }
 
 export interface PageRequest {
-  /** Matches of equal time are sorted by version. */
+  /** What orders the matches. Those of equal time are sorted by version. */
   readonly sort: 'version' | 'time';
   readonly order: 'asc' | 'desc';
   readonly limit: number;
@@ -36,7 +36,7 @@ export interface PageRequest {
 export interface Question {
   readonly query: Query;
   readonly scope: Scope;
-  /** Its kind of time also applies to sorting and to the histogram. */
+  /** The times to search. Its kind of time also applies to sorting and to the histogram. */
   readonly range: TimeRange;
   readonly histories: RuleHistories;
   /** Asks for the first matches, instead of their count, values and histogram. */
@@ -93,7 +93,7 @@ export interface Row {
   readonly version: number;
   /** Its log time. */
   readonly time: number;
-  /** Encoded. It decides the tenant, because the names beside a payload are not verified. */
+  /** The encoded header. It decides the tenant, because names beside a payload are not verified. */
   readonly header: Uint8Array;
   readonly payload: Uint8Array;
   /** The given labels, then the derived ones. */

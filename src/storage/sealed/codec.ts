@@ -7,9 +7,9 @@ export interface BlockCodec {
   readonly checksum: (bytes: Uint8Array, seed: number) => number;
   /** Raw DEFLATE. A platform without it returns its input. */
   readonly compress: (bytes: Uint8Array) => Uint8Array;
-  /** Throws if the result would exceed `bytesMax`. */
+  /** Reverses `compress`. Throws if the result would exceed `bytesMax`. */
   readonly decompress: (bytes: Uint8Array, bytesMax: number) => Uint8Array;
-  /** Call often during long computations. Yields to the event loop when that is due. */
+  /** Yields to the event loop when that is due. Call it often during long computations. */
   readonly pause: () => Promise<void>;
 }
 

@@ -37,16 +37,16 @@ import {
 /** Up to 256 events, starting at a multiple of 256. */
 export interface Bundle {
   readonly first: number;
-  /** Concatenated. */
+  /** The encoded entries, concatenated. */
   readonly entries: Uint8Array;
   readonly headers: readonly Uint8Array[];
-  /** By ascending version. */
+  /** The payloads of its system events, by ascending version. */
   readonly systemPayloads: ReadonlyMap<number, Uint8Array>;
 }
 
 export interface PackedBundle extends VersionRange, Pick<Bundle, 'systemPayloads'> {
   readonly time: number;
-  /** From `packBlock`, one for every 32 events. */
+  /** The entries and headers, as one block from `packBlock` for every 32 events. */
   readonly blocks: readonly Uint8Array[];
 }
 
@@ -69,7 +69,7 @@ export interface EncodedBundle extends BundleSummary {
 /** Each function takes any version of the object, and returns the part that covers it. */
 export interface EntriesIndex {
   readonly summary: (version: number) => BundleSummary;
-  /** Decoding verifies everything in it against the `root` of its summary. */
+  /** A whole bundle. Decoding verifies everything in it against the `root` of its summary. */
   readonly bundle: (
     version: number,
   ) => Block<Bundle & { readonly tile: Uint8Array; readonly runs: readonly PackedRun[] }>;

@@ -61,7 +61,7 @@ export interface EncodedObject<Described extends Descriptor = Descriptor> {
 export interface Absences {
   /** Tombstones: the version of the erasure, by erased version. */
   readonly erased: ReadonlyMap<number, number>;
-  /** Required but missing, ascending. */
+  /** The versions whose payloads are required but missing, ascending. */
   readonly missing: readonly number[];
 }
 
@@ -69,7 +69,7 @@ export interface Absences {
 export interface ObjectSource<Described extends Descriptor = Descriptor> {
   readonly name: string;
   readonly descriptor: Described;
-  /** Undefined if the object does not exist. Errors, such as an outage, reach the caller as is. */
+  /** Reads bytes, or undefined if the object does not exist. An outage reaches the caller as is. */
   readonly read: (offset: number, length: number) => Promise<Uint8Array | undefined>;
 }
 
@@ -77,7 +77,7 @@ export interface ObjectSource<Described extends Descriptor = Descriptor> {
 export interface Block<Value> extends Damage {
   readonly offset: number;
   readonly length: number;
-  /** Use `decodeBlock`, which reports failures as damage. */
+  /** Decodes the stored bytes. Call it through `decodeBlock`, which reports failures as damage. */
   readonly parse: (bytes: Uint8Array) => Value;
 }
 

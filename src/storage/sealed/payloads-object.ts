@@ -34,7 +34,7 @@ export const OBJECT_BYTES = 12 * 1024 * 1024;
 export const NO_ABSENCES: Absences = { erased: new Map(), missing: [] };
 
 export interface PayloadsIndex extends Absences {
-  /** Undefined if the object has no payload of this version. */
+  /** The block with this version's payload. Undefined if the object has none. */
   readonly block: (version: number) => PayloadBlock | undefined;
   /** The blocks that overlap [from, to), by offset. By default, all. */
   readonly blocks: (from?: number, to?: number) => PayloadBlock[];

@@ -41,6 +41,27 @@ import { bisect } from '../../base/bisect.ts';
 
 const CACHE_BUNDLES = 4096;
 
+/** Reads entries and headers, wherever they are stored. */
+export type EntryReader = Pick<
+  Entries,
+  | 'size'
+  | 'header'
+  | 'headers'
+  | 'headerBytes'
+  | 'entries'
+  | 'packed'
+  | 'eventDigest'
+  | 'eventDigests'
+  | 'time'
+  | 'kind'
+  | 'versionsAround'
+  | 'load'
+  | 'loadHeaders'
+  | 'isEvicted'
+  | 'readLocal'
+  | 'fileOf'
+>;
+
 /**
  * Entries and headers by version. Reads see appends immediately and throw `DamageError` for
  * corrupt data. Ranges are [from, to), below `size`. Do not modify arguments or results.
@@ -107,12 +128,12 @@ export class Entries {
     return out;
   }
 
-  /** Like `time` and `kind`, it needs no hashing. */
+  /** The digest of an event. Like `time` and `kind`, it needs no hashing. */
   eventDigest(version: number): Uint8Array {
     return this.#runOf(version).eventDigest(version);
   }
 
-  /** Concatenated. */
+  /** Concatenated event digests. */
   eventDigests(from: number, to: number): Uint8Array {
     const out = new Uint8Array((to - from) * DIGEST_BYTES);
     for (let version = from; version < to; version++)
@@ -164,7 +185,7 @@ export class Entries {
     }
   }
 
-  /** Packing is deterministic, so only a block that a flush has split must be packed again. */
+  /** A packed block. Packing is deterministic, so only one that a flush has split is repacked. */
   packed(from: number, to: number): Uint8Array {
     const stored = this.#runOf(from);
     if (stored instanceof PackedRun && stored.first === from && stored.end === to) return stored.bytes;

@@ -17,7 +17,7 @@ export const PLAIN_BYTES_MAX = 4 * EVENT_BYTES_MAX;
 const [SECOND_MS, DAY_MS] = [1000, 86_400_000];
 
 export interface CompressedRows extends BlockContent {
-  /** With the checksum. */
+  /** The stored block, with its checksum. */
   readonly bytes: Uint8Array;
 }
 
@@ -132,7 +132,7 @@ export function payloadBlock(
 
 export interface BlockRead {
   readonly block: PayloadBlock;
-  /** Versions of the block. */
+  /** The versions to take from the block. */
   readonly wanted: readonly number[];
 }
 

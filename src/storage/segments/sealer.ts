@@ -35,6 +35,30 @@ interface SealerParts extends RendererParts, PayloadFilesParts {
 type Objects = Iterable<EncodedObject> | AsyncIterable<EncodedObject>;
 type SealedPayloads = SealedSegment['payloads'];
 
+/** Describes and reads segments, and changes none of their files. */
+export type SealedReader = Pick<
+  Sealer,
+  | 'codec'
+  | 'segmentLength'
+  | 'end'
+  | 'evictedEnd'
+  | 'unsealedPayloadBytes'
+  | 'all'
+  | 'at'
+  | 'isSettled'
+  | 'render'
+  | 'checkUnsealed'
+  | 'revision'
+  | 'absences'
+  | 'lost'
+  | 'acceptedMissing'
+  | 'entriesIndex'
+>;
+
+/** Also seals, repairs and evicts segments. It cannot add versions to the log. */
+export type SealedMaintenance = SealedReader &
+  Pick<Sealer, 'seal' | 'install' | 'repairUnsealed' | 'acceptMissing' | 'evict'>;
+
 /** The log as sealed objects. Changes are durable and atomic, and run one at a time. */
 export class Sealer {
   readonly codec: Codec;
@@ -53,12 +77,12 @@ export class Sealer {
     return this.#parts.sealed.segmentLength;
   }
 
-  /** All earlier versions are sealed. */
+  /** The first version that is not sealed. */
   get end(): number {
     return this.#parts.sealed.end;
   }
 
-  /** Versions from here on are local. */
+  /** The first version that is not evicted. */
   get evictedEnd(): number {
     return this.#parts.sealed.evictedEnd;
   }
@@ -67,7 +91,7 @@ export class Sealer {
     return this.#parts.payloadFiles.all().reduce((sum, { length }) => sum + length, 0);
   }
 
-  /** Ascending from version 0, without gaps. */
+  /** The sealed segments, ascending from version 0 and without gaps. */
   readonly all = () => this.#parts.sealed.all();
   readonly at = (version: number) => this.#parts.sealed.at(version);
   /** False while the segment's files lag behind an erasure, or a late or missing payload. */
@@ -84,7 +108,7 @@ export class Sealer {
    * missing. Read it before `render`. It starts at 0 in each process.
    */
   readonly revision = (range: VersionRange) => this.#parts.changes.revision(range);
-  /** According to the database, so also for evicted versions. */
+  /** The erased and missing versions, from the database, and so also for evicted segments. */
   readonly absences = (range: VersionRange) => this.#parts.payloads.absences(range);
 
   /** The gaps in local files. */
@@ -97,7 +121,7 @@ export class Sealer {
     return buffer.flush({ durable: true });
   }
 
-  /** Only for reports: a copy of such a payload is still refilled. */
+  /** The versions given to `acceptMissing`. Only for reports: they are still refilled. */
   acceptedMissing(first: number): readonly number[] {
     const row = this.#parts.buffer.get(keyOf(ROW.accepted, first));
     return row ? readVersions(readerOf(row)) : [];
@@ -117,7 +141,7 @@ export class Sealer {
     );
   }
 
-  /** Only within a rewrite. */
+  /** Replaces the payloads files that the revision changes. Call it only within a rewrite. */
   async revise(first: number, revision: Omit<Revision, 'absences'>): Promise<void> {
     const { sealed, rewrites, changes } = this.#parts;
     const segment = sealed.at(first);

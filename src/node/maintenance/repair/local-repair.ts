@@ -7,7 +7,7 @@ import { type Copy } from '../../../archive/repair/copies.ts';
 import { lossAmong } from '../../../archive/repair/loss.ts';
 import { type Salvage } from '../../../archive/repair/salvage.ts';
 import { QedError } from '../../../base/errors.ts';
-import { type StateMachine } from '../../../state/state-machine.ts';
+import { type MaintainedState, type StateReader } from '../../../state/state-machine.ts';
 import { DamageError, type Damage } from '../../../storage/sealed/damage.ts';
 import { readObject, type EncodedObject, type VersionRange } from '../../../storage/sealed/object.ts';
 import { split } from '../../../storage/segments/layout.ts';
@@ -20,7 +20,7 @@ import { copiesOf, salvageOf, type RepairContext } from './sources.ts';
 import { checkGaps } from '../../../storage/sealed/gaps.ts';
 
 /** The segment of a version, as far as it exists. */
-export function segmentOf({ sealed, entries }: StateMachine, version: number): VersionRange {
+export function segmentOf({ sealed, entries }: StateReader, version: number): VersionRange {
   const first = version - (version % sealed.segmentLength);
   return { first, end: Math.min(first + sealed.segmentLength, entries.size) };
 }
@@ -30,7 +30,7 @@ function bundlesOf(range: VersionRange): VersionRange[] {
 }
 
 /** Reads the segment from disk, and returns the first damage. */
-export async function checkFiles(state: StateMachine, range: VersionRange): Promise<Damage | undefined> {
+export async function checkFiles(state: StateReader, range: VersionRange): Promise<Damage | undefined> {
   const { sealed } = state;
   const segment = sealed.at(range.first);
   const damage = await damageOf(async () => {
@@ -61,7 +61,7 @@ export async function repairFiles(context: RepairContext, damage: Damage): Promi
 }
 
 async function replaceSealed(
-  { sealed }: StateMachine,
+  { sealed }: MaintainedState,
   segment: SealedSegment,
   salvage: Salvage,
 ): Promise<void> {
@@ -117,7 +117,7 @@ export function refillFromAnywhere(context: RepairContext, range: VersionRange):
   return refillRequired(context, range, () => copiesOf(context, range), context.signal);
 }
 
-function payloadsOf({ entries }: StateMachine, { first, end }: VersionRange, salvage: Salvage) {
+function payloadsOf({ entries }: StateReader, { first, end }: VersionRange, salvage: Salvage) {
   return salvage.payloads({
     first,
     entries: entries.entries(first, end),

@@ -1,12 +1,12 @@
 // Tells the losses that still need an operator from those that one has accepted. The first make a
 // cluster degraded. The others cannot be cured, so `qed status` only keeps naming them.
-import { type StateMachine } from '../../../state/state-machine.ts';
+import { type StateReader } from '../../../state/state-machine.ts';
 import { type Gaps } from '../../../storage/sealed/gaps.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
 
 export interface AcceptedLoss {
   readonly entries: Gaps;
-  /** Each of these segments lacks some payloads. */
+  /** The segments that lack some payloads. */
   readonly payloads: readonly VersionRange[];
 }
 
@@ -19,7 +19,7 @@ export interface Losses {
 }
 
 /** The missing payloads of a local segment, by whether their loss is accepted. */
-export async function missingIn({ sealed }: StateMachine, segment: VersionRange) {
+export async function missingIn({ sealed }: StateReader, segment: VersionRange) {
   const given = new Set(sealed.acceptedMissing(segment.first));
   const { missing } = await sealed.absences(segment);
   const unaccepted = missing.filter((version) => !given.has(version));
@@ -27,7 +27,7 @@ export async function missingIn({ sealed }: StateMachine, segment: VersionRange)
 }
 
 /** Of the local segments. */
-export async function lossesOf(state: StateMachine): Promise<Losses> {
+export async function lossesOf(state: StateReader): Promise<Losses> {
   const { sealed, payloads, entries } = state;
   const incomplete: VersionRange[] = [];
   const accepted = { entries: sealed.lost(), payloads: incomplete };

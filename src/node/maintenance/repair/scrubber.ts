@@ -21,7 +21,7 @@ import { call } from '../../../consensus/peers/peer-call.ts';
 import { PEER_API } from '../../peer-api.ts';
 
 export interface ScrubberOptions extends RepairContext, Pick<NodeContext, 'health' | 'logger' | 'metrics'> {
-  /** Without it, every start begins a new pass. */
+  /** The file that saves the progress. Without it, every start begins a new pass. */
   readonly path: string | undefined;
   readonly archive: Pick<ArchiveContext, 'store' | 'writer'> | undefined;
   readonly onRepaired: () => void;
