@@ -25,6 +25,14 @@ const LAUNCHER = `#!/usr/bin/env sh
 import './qed.js';
 `;
 
+/**
+ * Jest replaces `require` with one that cannot load ES modules, so this takes Node's own, from the
+ * main context. Unlike a CommonJS bundle, it also keeps a test's fake timers away from the server.
+ */
+const COMMONJS_ENTRY = `const { getBuiltinModule } = require('node:vm').runInThisContext('process');
+module.exports = getBuiltinModule('node:module').createRequire(__filename)('./library.js');
+`;
+
 rmSync(PROGRAMS, { recursive: true, force: true });
 const sources = [
   'cmd/qed.ts',
@@ -36,6 +44,7 @@ const sources = [
 const { metafile } = await bundlePrograms(PROGRAMS, sources, { BUILD_ID: JSON.stringify(buildId(ROOT)) });
 writeFileSync(join(PROGRAMS, 'LICENSES'), bundledLicenses(metafile.inputs).join('\n\n'));
 writeFileSync(join(PROGRAMS, 'qed'), LAUNCHER, { mode: 0o755 });
+writeFileSync(join(PROGRAMS, 'library.cjs'), COMMONJS_ENTRY);
 
 mkdirSync(LINKS, { recursive: true });
 if (process.platform === 'win32') {

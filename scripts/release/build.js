@@ -51,7 +51,7 @@ function packForNpm(directory, name, folder, out) {
     edit(join(directory, page), (text) =>
       text
         .replaceAll("from 'qed-client'", `from '${names.client}'`)
-        .replace(/(?<=from '|node_modules\/)qed(?=['/])/g, names.server),
+        .replace(/(?<=from '|require\('|node_modules\/)qed(?=['/])/g, names.server),
     );
   linkToRepository(join(directory, 'README.md'), folder);
   run('npm', 'pack', directory, '--loglevel=warn', '--pack-destination', out);

@@ -100,3 +100,10 @@ export function stringEnd(bytes: Uint8Array, start: number): number {
   }
   return length;
 }
+
+/** Checks the prototype chain's depth, because each realm has its own Object.prototype. */
+export function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}

@@ -1,6 +1,7 @@
 // JavaScript callers are not type-checked. An ignored option, such as a misplaced `policy`, would
 // skip a check that the caller relies on, and the string "false" would enable a switch.
 import { QedError } from './errors.ts';
+import { isPlainObject } from './json.ts';
 
 /** The accepted values of an option, or `true` or `SCOPE` if its user checks them. */
 type Accepted = true | typeof SCOPE | readonly unknown[];
@@ -64,11 +65,11 @@ const COPY_DEPTH = 6;
 export function copyArgument<Value>(value: Value, depth = COPY_DEPTH): Value {
   if (typeof value !== 'object' || value === null || depth === 0) return value;
   if (value instanceof Uint8Array) return new Uint8Array(value) as Value;
-  if (value instanceof Date) return new Date(value) as Value;
+  if (Object.prototype.toString.call(value) === '[object Date]') return new Date(Number(value)) as Value;
   const copy = (item: unknown): unknown => copyArgument(item, depth - 1);
   if (Array.isArray(value)) return value.map(copy) as Value;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return value;
+  // A copy would hide inherited options from `rejectUnknownOptions`.
+  if (!isPlainObject(value) || Object.keys(Reflect.getPrototypeOf(value) ?? {}).length > 0) return value;
   return Object.fromEntries(
     Object.getOwnPropertyNames(value).map((name) => [name, copy(Reflect.get(value, name))]),
   ) as Value;

@@ -3,6 +3,7 @@
 //
 // Values that do not round-trip are rejected, not coerced.
 import { QedError } from '../base/errors.ts';
+import { isPlainObject } from '../base/json.ts';
 import { isUnicode } from './encoding.ts';
 
 /** Maximum nesting depth. Also stops circular references. */
@@ -65,13 +66,6 @@ function writeNumber(value: number, path: string): string {
     throw invalidValue(path, `is the integer ${value}, which is too large to be exact`, STRING_HINT);
   }
   return JSON.stringify(value);
-}
-
-/** Checks the prototype chain's depth, because each realm has its own Object.prototype. */
-function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  if (typeof value !== 'object' || value === null) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
 function nameOf(value: unknown): string {

@@ -1,5 +1,6 @@
 // testutils/e2e/package.extended.test.ts runs the guide's program, and kills it.
 import http from 'node:http';
+import { runInNewContext } from 'node:vm';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 import { openLog } from './open-log.ts';
 
@@ -40,6 +41,26 @@ it('runs the calls of an application, from an empty trail to an erasure', () =>
       expect((await log.createViewerToken({ tenant })).link).toContain('#token=');
       const preview = await log.previewErasure('u1', { tenant });
       expect(await preview.run({ reason: 'test' })).toMatchObject({ erased: 1, verified: true });
+    } finally {
+      await log.close();
+    }
+  }));
+
+it("copies the arguments from a test runner's sandbox, which the caller may reuse", () =>
+  withTempDir(async (path) => {
+    const log = await openLog({ path });
+    try {
+      await log.add('one', { tenant: 'acme' });
+      const options = runInNewContext('({ tenant: "acme", loggedSince: new Date(0) })') as {
+        tenant: string;
+        loggedSince: Date;
+      };
+      const events = log.findByLabel([], options);
+      options.tenant = 'globex';
+      options.loggedSince.setFullYear(3000);
+      const found = [];
+      for await (const { text } of events) found.push(text);
+      expect(found).toEqual(['one']);
     } finally {
       await log.close();
     }

@@ -40,11 +40,17 @@ const BACKLOG = `
     greatest(extract(epoch FROM now() - min(created_at) FILTER (WHERE version IS NULL)), 0)::float8 AS "oldestSeconds"
   FROM qed.outbox`;
 
-/** Remedies by SQLSTATE. */
+const TRUST_CA = "Add sslrootcert=FILE to DATABASE_URL, with the certificate of the database's CA.";
+
+/** Remedies by SQLSTATE, or by the code of a TLS error. */
 const HINTS: Readonly<Record<string, string>> = {
   '42P01': 'Create it: qed relay --print-schema | psql "$DATABASE_URL"',
   '42501': "Grant the relay's user USAGE on the schema qed, and SELECT, UPDATE and DELETE on qed.outbox.",
   '25006': 'Connect to the primary, not to a standby.',
+  DEPTH_ZERO_SELF_SIGNED_CERT: TRUST_CA,
+  SELF_SIGNED_CERT_IN_CHAIN: TRUST_CA,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: TRUST_CA,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: TRUST_CA,
 };
 
 type ClaimedRow = Omit<OutboxRow, 'position'> & { readonly position: LogPosition | null };

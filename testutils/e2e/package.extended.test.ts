@@ -64,6 +64,17 @@ it('runs the program of the embedding guide twice on one directory', () =>
     expect((await nodeIn(cwd, 'guide.mjs')).stdout).toContain('1 alice pays bob 10\n0 alice pays bob 10\n');
   }));
 
+it('runs the test of the embedding guide under the default configuration of Jest', () =>
+  withPackage(async (cwd) => {
+    const guide = readFileSync(join(ROOT, 'docs/guides/embedding.md'), 'utf8');
+    const test = /^## Test an application.*?^```js\n(.*?)^```$/ms.exec(guide)![1]!;
+    writeFileSync(join(cwd, 'package.json'), '{}');
+    writeFileSync(join(cwd, 'app.test.js'), `${test}require('qed/client'); jest.useFakeTimers();`);
+    const jest = join(ROOT, 'node_modules/jest/bin/jest.js');
+    const { stderr } = await nodeIn(cwd, jest, '--cacheDirectory', join(cwd, 'cache'), '--testTimeout=30000');
+    expect(stderr).toContain('1 passed');
+  }));
+
 it('keeps the acknowledged events of an embedded log through kill -9', () =>
   withPackage(async (cwd) => {
     const child = spawn(process.execPath, ['--input-type=module', '-e', APPENDER], {
