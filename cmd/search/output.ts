@@ -1,5 +1,5 @@
 // Formats matches, counts and the verdict of a search.
-import { formatCsvRow } from '../../src/search/csv.ts';
+import { CSV_TIMES, formatCsvRow } from '../../src/search/csv.ts';
 import {
   type FieldCounts,
   type Match,
@@ -36,8 +36,7 @@ export interface Answer {
 /** One JSON document is built in memory. The other formats stream. */
 const JSON_BYTES_MAX = 64 * 2 ** 20;
 
-const CSV_HEADER =
-  'version,time,kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest,eventTime\r';
+const CSV_HEADER = `version,${CSV_TIMES.log},kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest,${CSV_TIMES.event}\r`;
 
 /** Printing adds the LF of the row's CRLF. */
 const csvLine: typeof formatCsvRow = (cells) => formatCsvRow(cells).slice(0, -1);

@@ -4,6 +4,9 @@
 // semicolons or tabs and ignore our quotes, so a cell can also start in the middle of a value. An
 // apostrophe is inserted at every such position.
 
+/** The names, in every export, of the time that an event states and of when it was logged. */
+export const CSV_TIMES = { event: 'eventTime', log: 'logTime' } as const;
+
 const FORMULA_START = /^(?=[\t\r])|(?<=^|[;\t\r\n])(?='|[ "]*[=+\-@])/g;
 
 /**

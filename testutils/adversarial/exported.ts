@@ -21,7 +21,7 @@ export function exportedEvents(text: string): z.output<typeof eventJson>[] {
     : lines.slice(1).map((line) => {
         const cells = parseCsvRow(line) ?? [];
         const row = Object.fromEntries(lines[0]!.split(',').map((name, i) => [name, cells[i]]));
-        return { ...row, version: Number(row['version']), time: Date.parse(row['time'] ?? '') };
+        return { ...row, version: Number(row['version']), time: Date.parse(row['logTime'] ?? '') };
       });
   return rows.map((row) => eventJson.parse(row));
 }

@@ -1,7 +1,7 @@
 // The title, accent colour and theme that an application appends to a viewer link. Anyone can edit
 // a link, so only parsed numbers reach CSS, and an invalid value selects the default.
 import { decodeHex, encodeHex } from '../../crypto/encoding.ts';
-import { revealControls } from '../explorer/detail/payload-tokens.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 
 const TITLE_CHARS = 80;
 /** Bounds for a contrast of 4.5:1 (WCAG AA) with every background of base.css. */

@@ -7,7 +7,7 @@ import { sleep } from '../../base/sleep.ts';
 import type { Finding } from '../../server/status/diagnose-agents.ts';
 import type { Diagnosis } from '../../server/status/diagnose.ts';
 import { formatDisk, formatHealth, formatKind, formatState } from '../../server/status/format.ts';
-import { revealControls } from '../explorer/detail/payload-tokens.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 import { formatInstant } from '../explorer/time.ts';
 import { ErrorNotice, Facts, needsKey, Note } from './components.tsx';
 import { fetchClusterStatus } from './connect.tsx';

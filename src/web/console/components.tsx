@@ -6,7 +6,7 @@ import { describeVerdict, type ClientVerdict } from '../../verify/checks.ts';
 import { type QedError } from '../../base/errors.ts';
 import { sentence } from './format.ts';
 import { type Findings } from './connect.tsx';
-import { revealControls } from '../explorer/detail/payload-tokens.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 
 /** Receives the verification failures displayed below it, so that no success stays beside them. */
 export const FailureListener = createContext<(error: QedError) => void>(() => undefined);

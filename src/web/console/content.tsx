@@ -2,7 +2,7 @@
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { KIND, kindName } from '../../protocol/entry-kinds.ts';
-import { revealControls } from '../explorer/detail/payload-tokens.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 import { formatNumber } from './format.ts';
 
 export const MISSING: Partial<Record<LoggedEvent['payload'], string>> = {

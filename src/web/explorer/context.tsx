@@ -4,7 +4,7 @@ import { createContext } from 'preact';
 import { type View, type ExplorerQuery } from './query.ts';
 import { type Client } from '../../client/client.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
-import { type Highlighter } from './fields/message.ts';
+import { type Highlighter } from '../../client/display/message.ts';
 import { type QuickStats } from '../../client/search/api.ts';
 import { type StatsRequest } from './quick.ts';
 import { type Names } from './names/names.ts';

@@ -1,6 +1,6 @@
 // Replaces the table if the node's answer or the finished complete search has no rows.
 import { type VerdictStatus } from '../../base/verdict.ts';
-import { revealControls } from './detail/payload-tokens.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 import { hasRange } from './query.ts';
 import { type Results } from './results.ts';
 import { isUnused } from './summary.ts';

@@ -2,7 +2,7 @@
 import { type Remark } from './comparison.ts';
 import { type ShownNote } from './results.ts';
 import { useExplorer } from './context.tsx';
-import { revealControls } from './detail/payload-tokens.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 
 interface NotesProps {
   readonly notes: readonly ShownNote[];

@@ -2,8 +2,8 @@
 import { highlight } from '../../search/display.ts';
 import { parseQuery, QueryError } from '../../search/parse.ts';
 import { addFilter, fieldTerm } from '../../search/print.ts';
-import { labelField, type FieldSummary } from './columns.ts';
-import { type Field, type Highlighter } from './fields/message.ts';
+import { labelField, type FieldSummary } from '../../client/display/columns.ts';
+import { type Field, type Highlighter } from '../../client/display/message.ts';
 
 const COMPLETIONS = 8;
 const COMPLETION_CHARS = 150;

@@ -1,5 +1,5 @@
 // Everything below the verdict: progress, histogram, field list, table and detail panel.
-import { type FieldSummary } from './columns.ts';
+import { type FieldSummary } from '../../client/display/columns.ts';
 import { useExplorer } from './context.tsx';
 import { Histogram } from './histogram/histogram.tsx';
 import { Table } from './table.tsx';

@@ -2,8 +2,8 @@
 import { type ComponentChildren, type RefObject } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { omitUndefined } from '../../base/options.ts';
-import { type FieldSummary } from './columns.ts';
-import { revealControls } from './detail/payload-tokens.ts';
+import { type FieldSummary } from '../../client/display/columns.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 import { Named, useSuggestions } from './names/named.tsx';
 import { completions, lastWord } from './query-text.ts';
 import { type QueryError } from '../../search/parse.ts';

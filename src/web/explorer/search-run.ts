@@ -5,7 +5,7 @@ import { type QuickStats } from '../../client/search/api.ts';
 import { type Snapshot } from '../../protocol/proofs/proof.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { sentence } from '../console/format.ts';
-import { defaultColumns } from './columns.ts';
+import { defaultColumns } from '../../client/display/columns.ts';
 import {
   claimOf,
   compareCounts,

@@ -5,7 +5,7 @@ import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { notesOf } from '../../search/notes/note.ts';
 import { withIndexNote } from '../../verify/index-reliance.ts';
 import { formatCount, formatNumber, INCOMPLETE } from '../console/format.ts';
-import { revealControls } from './detail/payload-tokens.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 import { formatInstant } from './time.ts';
 import { describeScope, hasRange, type ExplorerQuery } from './query.ts';
 import { isGap, type Results, type ShownNote } from './results.ts';

@@ -1,7 +1,7 @@
 // The result table. All rows have one height, and only those near the viewport are in the DOM.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
-import { cellFields, isUnknown, titleOf, widthOf } from './columns.ts';
+import { cellFields, isUnknown, titleOf, widthOf } from '../../client/display/columns.ts';
 import { hasOlder, type Move, type Results } from './results.ts';
 import { formatTimestamp, zoneName } from './time.ts';
 import { type Match } from '../../client/search/api.ts';

@@ -4,9 +4,10 @@ import { erasureEvent } from '../../protocol/system-events/erasure.ts';
 import { SearchedEvent } from '../../search/event.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
 import { formatNumber } from '../console/format.ts';
-import { defaultColumns, payloadFields, textOf, titleOf } from '../explorer/columns.ts';
-import { formatJson, revealControls } from '../explorer/detail/payload-tokens.ts';
-import { messageOf } from '../explorer/fields/message.ts';
+import { defaultColumns, payloadFields, textOf, titleOf } from '../../client/display/columns.ts';
+import { formatJson } from '../explorer/detail/payload-tokens.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
+import { messageOf } from '../../client/display/message.ts';
 import { formatInstant } from '../explorer/time.ts';
 
 const [CELL_CHARS, PAYLOAD_CHARS] = [300, 2_000];

@@ -11,7 +11,7 @@ import { parseTrust, type TrustRoot } from '../../verify/trust.ts';
 import { Checks, fieldOf, Note, Facts, onSubmit } from '../console/components.tsx';
 import { sentence, formatNumber } from '../console/format.ts';
 import { asQedError, useQuery } from '../console/hooks.tsx';
-import { revealControls } from '../explorer/detail/payload-tokens.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 import { requestOf, type Expectation } from './inputs.ts';
 import { eventTable } from './event-table.ts';
 import { TOO_LARGE, verifySavedFile, type FileReport } from './verify-file.ts';

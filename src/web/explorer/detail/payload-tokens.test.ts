@@ -1,5 +1,6 @@
 // Payload formatting must not change what the payload says.
-import { formatJson, revealControls } from './payload-tokens.ts';
+import { formatJson } from './payload-tokens.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
 
 it('indents like JSON.stringify', () => {
   const value = { a: [1, { 'b":': null }, [], {}], c: 'x\\", {y}' };

@@ -3,7 +3,7 @@ import { tenantOrAll } from '../../../client/read-scope.ts';
 import { type Match } from '../../../client/search/api.ts';
 import { ErrorNotice } from '../../console/components.tsx';
 import { useQuery } from '../../console/hooks.tsx';
-import { textOf } from '../columns.ts';
+import { textOf } from '../../../client/display/columns.ts';
 import { MessageLine } from '../fields/message-line.tsx';
 import { describeScope } from '../query.ts';
 import { formatTimestamp } from '../time.ts';

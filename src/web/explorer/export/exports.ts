@@ -3,12 +3,12 @@
 import { QedError } from '../../../base/errors.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
-import { formatCsvRow } from '../../../search/csv.ts';
+import { CSV_TIMES, formatCsvRow } from '../../../search/csv.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
 import { type SearchOptions, type SearchStatus } from '../../../client/search/api.ts';
-import { textOf, titleOf } from '../columns.ts';
+import { textOf, titleOf } from '../../../client/display/columns.ts';
 
 export interface ExportRequest {
   readonly query: ExplorerQuery;
@@ -78,7 +78,7 @@ export async function exportCsv(
   control.signal?.throwIfAborted();
   const { verdict } = search.status;
   const header = [
-    ...['Version', 'Time (UTC)', 'Time logged (UTC)', ...columns.map(titleOf), 'Writer'],
+    ...['Version', CSV_TIMES.event, CSV_TIMES.log, ...columns.map(titleOf), 'Writer'],
     ...['Labels', 'Payload status', 'Payload', 'Payload (base64)', 'Digest'],
   ];
   const warning = header.map((_, i) => (i === 0 ? `INCOMPLETE EXPORT. ${gapsOf(verdict)}` : undefined));

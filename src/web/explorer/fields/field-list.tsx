@@ -1,9 +1,9 @@
 // The fields of the scope. Each can become a column, and expands to its top values.
 import { useState } from 'preact/hooks';
 import { formatNumber } from '../../console/format.ts';
-import { type FieldSummary } from '../columns.ts';
+import { type FieldSummary } from '../../../client/display/columns.ts';
 import { useExplorer } from '../context.tsx';
-import { revealControls } from '../detail/payload-tokens.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { COLUMNS_MAX } from '../query.ts';
 import { type Results } from '../results.ts';
 import { TopValues } from './top-values.tsx';

@@ -3,9 +3,9 @@ import { useMemo } from 'preact/hooks';
 import { KIND } from '../../../protocol/entry-kinds.ts';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { Content } from '../../console/content.tsx';
-import { payloadFields } from '../columns.ts';
-import { revealControls } from '../detail/payload-tokens.ts';
-import { isProse, messageOf, pairOf, type Field } from './message.ts';
+import { payloadFields } from '../../../client/display/columns.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { isProse, messageOf, pairOf, type Field } from '../../../client/display/message.ts';
 import { Marked } from './value.tsx';
 import { useExplorer } from '../context.tsx';
 

@@ -4,7 +4,7 @@ import { useMemo, useState } from 'preact/hooks';
 import { ErrorNotice } from '../../console/components.tsx';
 import { formatCount, formatNumber } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
-import { lacksField, SAMPLE_ROWS, TOP_VALUES, type FieldSummary } from '../columns.ts';
+import { lacksField, SAMPLE_ROWS, TOP_VALUES, type FieldSummary } from '../../../client/display/columns.ts';
 import { useExplorer } from '../context.tsx';
 import { searchOptionsOf } from '../query.ts';
 import { LIMITS, type Results } from '../results.ts';

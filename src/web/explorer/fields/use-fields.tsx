@@ -1,6 +1,11 @@
 // The fields that the explorer offers: those of the loaded rows, then the others of the scope.
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { SAMPLE_ROWS, summarizeFields, withNames, type FieldSummary } from '../columns.ts';
+import {
+  SAMPLE_ROWS,
+  summarizeFields,
+  withNames,
+  type FieldSummary,
+} from '../../../client/display/columns.ts';
 import { type ExplorerState } from '../context.tsx';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
 import { type Results } from '../results.ts';

@@ -1,6 +1,6 @@
 // Text with the query's matches marked, and the buttons that include or exclude a value.
-import { revealControls } from '../detail/payload-tokens.ts';
-import { excerpt, type Field } from './message.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { excerpt, type Field } from '../../../client/display/message.ts';
 import { useExplorer } from '../context.tsx';
 import { captionOf } from '../names/captions.ts';
 import { Named } from '../names/named.tsx';

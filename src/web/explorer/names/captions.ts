@@ -3,7 +3,7 @@ import { fieldOf } from '../../../base/json.ts';
 import { decodeJson } from '../../../crypto/encoding.ts';
 import { fieldTerm } from '../../../search/print.ts';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
-import { type Field } from '../fields/message.ts';
+import { type Field } from '../../../client/display/message.ts';
 import { type Names } from './names.ts';
 
 const [PEOPLE_MAX, ACTIONS_MAX] = [5, 3];

@@ -3,7 +3,7 @@ import { type ComponentChildren } from 'preact';
 import { sleep } from '../../../base/sleep.ts';
 import { useQuery } from '../../console/hooks.tsx';
 import { useExplorer } from '../context.tsx';
-import { revealControls } from '../detail/payload-tokens.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { suggestByName, type Suggestion } from './captions.ts';
 
 const DEBOUNCE_MS = 200;

@@ -7,7 +7,7 @@ import { portableHash } from '../../../crypto/hash.ts';
 import { labelDigest } from '../../../protocol/labels.ts';
 import { type TenantKey } from '../../../protocol/tenant.ts';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
-import { revealControls } from '../detail/payload-tokens.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
 
 const CAPTION_CHARS = 100;
 const PEOPLE_MAX = 20;

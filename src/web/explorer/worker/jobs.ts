@@ -2,7 +2,7 @@
 import { type Client } from '../../../client/client.ts';
 import { type SearchStatus } from '../../../client/search/api.ts';
 import { exportCsv, exportVerifiable } from '../export/exports.ts';
-import { TOP_VALUES } from '../columns.ts';
+import { TOP_VALUES } from '../../../client/display/columns.ts';
 import { readQuick, readStats } from '../quick.ts';
 import { readPage, type PageRequest } from '../results.ts';
 

@@ -3,10 +3,10 @@
 import { fieldOf } from '../../base/json.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
-import { type ValueCounts } from '../../client/search/api.ts';
+import { type ValueCounts } from '../search/api.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { revealControls } from './detail/payload-tokens.ts';
-import { type Field } from './fields/message.ts';
+import { revealControls } from './reveal-controls.ts';
+import { type Field } from './message.ts';
 import { fieldsOf } from '../../search/display.ts';
 
 export const SAMPLE_ROWS = 500;
@@ -15,7 +15,7 @@ const DEFAULT_COLUMNS = 3;
 const [WIDTH_MIN, WIDTH_MAX] = [8, 24];
 const CAPTION_WIDTH = 12;
 /** Titles of the columns that the log fills, in the table and in exports. */
-const BUILT_IN = /^\s*(version|time|writer|message|payload|digest)(\s|$)/i;
+const BUILT_IN = /^\s*(version|(event|log)?time|writer|message|payload|digest)(\s|$)/i;
 /** Who, what and the result, as common audit formats name them. */
 const ROLES = [
   ['actor', 'actor.name', 'actor.id', 'user', 'user.name', 'user.username', 'userIdentity.arn'],

@@ -1,11 +1,11 @@
-import { encodeUtf8 } from '../../../crypto/encoding.ts';
-import { evaluate } from '../../../search/evaluate.ts';
-import { SearchedEvent } from '../../../search/event.ts';
-import { parseQuery } from '../../../search/parse.ts';
-import { readQuery } from '../query-text.ts';
+import { encodeUtf8 } from '../../crypto/encoding.ts';
+import { evaluate } from '../../search/evaluate.ts';
+import { SearchedEvent } from '../../search/event.ts';
+import { parseQuery } from '../../search/parse.ts';
+import { highlight as locate } from '../../search/display.ts';
 import { excerpt, messageOf, pairOf } from './message.ts';
 
-const { highlight } = readQuery('*denied*');
+const highlight = (text: string, field?: string) => locate(parseQuery('*denied*'), text, field);
 
 it('shows matches first, then the message, and no column again', () => {
   const event = { time: '1', ip: '::1', user: 'ann', message: 'hello', code: 'AccessDenied' };
