@@ -1,11 +1,11 @@
 // The responses to appends.
-import { encodeBase64 } from '../../crypto/encoding.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
 import { formatIncremental } from '../../protocol/proofs/proof.ts';
-import { type Receipt } from '../../protocol/proofs/receipt.ts';
+import { formatReceipt, type Receipt } from '../../protocol/proofs/receipt.ts';
 import { versionsFrom } from '../../state/payloads.ts';
 import { type Added } from '../write/proposer.ts';
-import { asciiJson } from './ascii-json.ts';
 import { type Proven, type Reader } from './reader.ts';
+import { withSnapshot } from './snapshot-signer.ts';
 
 /** Loads what a receipt needs: the events of a retry may be old. */
 export function loadReceipt<Result>(
@@ -17,22 +17,19 @@ export function loadReceipt<Result>(
 }
 
 export function singleReceiptJson(reader: Reader, added: Added, eventDigest: Uint8Array): string {
-  const start = asciiJson`{"eventDigest":${eventDigest},"version":${added.versionFirst}`;
-  return withReceipt(start, reader.receipt(added));
+  return withReceipt(
+    { eventDigest: encodeHex(eventDigest), version: added.versionFirst },
+    reader.receipt(added),
+  );
 }
 
 export function bulkReceiptJson(reader: Reader, added: Omit<Added, 'kind'>): string {
-  const start = `{"versions":[${added.versionFirst},${added.versionFirst + added.count - 1}]`;
-  return withReceipt(start, reader.receipt(added));
+  const versions = [added.versionFirst, added.versionFirst + added.count - 1];
+  return withReceipt({ versions }, reader.receipt(added));
 }
 
-/** Completes a JSON object. The receipt has the form of `formatReceipt`. */
-function withReceipt(start: string, { proof, signed }: Proven<Receipt>): string {
-  const { version, seed, writer, time, hyperDigest, indexDigest, headers, history } = proof;
-  const fields = asciiJson`"version":${version},"seed":${seed},"writer":${writer},"time":${time},\
-"hyperDigest":${hyperDigest},"indexDigest":${indexDigest},"headers":${encodeBase64(headers)},\
-"history":${history}`;
-  return `${start},"receipt":{${fields}},"signedSnapshot":${signed.json}}`;
+function withReceipt(fields: object, { proof, signed }: Proven<Receipt>): string {
+  return withSnapshot({ ...fields, receipt: formatReceipt(proof) }, signed);
 }
 
 /**

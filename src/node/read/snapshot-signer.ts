@@ -1,10 +1,9 @@
 // Signs snapshots and caches the latest one with its JSON.
 import { type AuditedSnapshot, type Balloon } from '../../state/balloon.ts';
-import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { formatSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { signSnapshot } from '../../protocol/proofs/sign-snapshot.ts';
 import { withLines } from '../publish/cosigning.ts';
 import { type Identity } from '../startup/identity.ts';
-import { asciiJson } from './ascii-json.ts';
 
 /** A signed snapshot and its JSON, shared between responses. */
 export interface Signed {
@@ -12,14 +11,12 @@ export interface Signed {
   readonly json: string;
 }
 
-/** The JSON is that of `formatSignedSnapshot`. */
+/** Escapes signature dashes and key names: an ASCII response is a one-byte string, sent faster. */
 export function signedOf(signedSnapshot: SignedSnapshot): Signed {
-  const { snapshot, audit, checkpoint } = signedSnapshot;
-  const { version, eventDigest, historyDigest, hyperDigest, indexDigest, headerDigest, kind, time } =
-    snapshot;
-  const json = asciiJson`{"snapshot":{"version":${version},"eventDigest":${eventDigest},"historyDigest":${historyDigest},\
-"hyperDigest":${hyperDigest},"indexDigest":${indexDigest},"headerDigest":${headerDigest},"kind":${kind},\
-"time":${time}},"audit":${audit},"checkpoint":${checkpoint}}`;
+  const escape = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  const escaped = JSON.stringify(formatSignedSnapshot(signedSnapshot)).replace(/[\u0080-\uffff]/g, escape);
+  // V8 keeps two bytes per character in the result of a replacement, but not in this copy.
+  const json = Buffer.from(escaped, 'latin1').toString('latin1');
   return { signedSnapshot, json };
 }
 
