@@ -1,8 +1,8 @@
 // Options and output of the administrative commands, whose responses carry no proofs.
 import { type InferredOptionTypes } from 'yargs';
 import { type z } from 'zod';
-import { QedError } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
+import { unexpectedResponse } from '../../src/client/admin/submit.ts';
 import { urlOf } from '../../src/http/listen.ts';
 import { print } from './command.ts';
 import { listOption, splitList } from './flags.ts';
@@ -48,7 +48,7 @@ export function adminUrls<Flag extends string>(
 export function parseResponse<Schema extends z.ZodType>(schema: Schema, json: unknown): z.output<Schema> {
   const parsed = schema.safeParse(json);
   if (parsed.success) return parsed.data;
-  throw new QedError('server-failed', 'unexpected response: the server is not a qed node of this version');
+  throw unexpectedResponse();
 }
 
 export const UNVERIFIED = "This is the node's unverified report.";

@@ -1,13 +1,19 @@
-// qed key: manages logged API keys. The key of a tenant is derived here, from the proven secret.
+// qed key: manages logged API keys.
 import { z } from 'zod';
 import { parseDuration } from '../../src/base/duration.ts';
 import { QedError } from '../../src/base/errors.ts';
-import { formatBoundCredential } from '../../src/client/bound-credential.ts';
-import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
-import { get, postJson } from '../../src/client/session.ts';
+import {
+  keyConfirmation,
+  keyCreation,
+  keyRevocation,
+  keyRotation,
+  type IssuedKey,
+  type KeyChange,
+  type KeyRequest,
+} from '../../src/client/admin/api-keys.ts';
+import { type ChangeResponse } from '../../src/client/admin/submit.ts';
+import { get } from '../../src/client/session.ts';
 import { readCredential } from '../../src/client/tenants.ts';
-import { equalBytes } from '../../src/crypto/encoding.ts';
-import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import {
   credentialEvent,
   EXPIRES_AT_MAX,
@@ -45,9 +51,6 @@ const rotateOptions = {
 } as const;
 const confirmOptions = { name: nameOption, ...connectionOptions } as const;
 
-const changed = z.looseObject({ version: z.int() });
-/** A suffix from the server would choose the tenant key. */
-const issued = changed.extend({ key: z.string().regex(/^qed_[\w-]{43}$/) });
 const listed = z.object({
   keys: z.array(
     z.object({
@@ -70,20 +73,11 @@ const create: Command<typeof createOptions> = {
     ['$0 key create contractor --scope read --expires 90d', 'read for 90 days'],
   ],
   async run(flags, context) {
-    const { name, tenant } = flags;
-    const scopes = flags.scope.flatMap((list) => splitList(list));
-    if (!z.array(z.enum(SCOPES)).min(1).safeParse(scopes).success)
-      throw usage(`--scope: expected some of ${SCOPES.join(', ')}`);
-    const expiresAt = readExpiry(flags.expires);
-    await issue(
-      { ...flags, expiresAt },
-      context,
-      postJson('/keys', { name, scopes, tenant, expiresAt }),
-      (logged) =>
-        logged.action === 'create' &&
-        logged.tenant === (tenant ?? null) &&
-        SCOPES.every((scope) => logged.scopes.includes(scope) === scopes.includes(scope)),
-    );
+    const given = flags.scope.flatMap((list) => splitList(list));
+    const { data: scopes } = z.array(z.enum(SCOPES)).min(1).safeParse(given);
+    if (!scopes) throw usage(`--scope: expected some of ${SCOPES.join(', ')}`);
+    const wanted = { ...flags, expiresAt: readExpiry(flags.expires) };
+    await issue(wanted, context, keyCreation(wanted, scopes));
   },
 };
 
@@ -124,12 +118,8 @@ const rotate: Command<typeof rotateOptions> = {
     const found = await findCreation(flags, context);
     if (flags.tenant !== undefined && flags.tenant !== found.tenant)
       throw usage(`--tenant: ${flags.name} is not bound to ${flags.tenant}`);
-    await issue(
-      { ...flags, tenant: found.tenant ?? undefined, expiresAt },
-      context,
-      change(flags.name, 'rotate', { expiresAt }),
-      ({ action }) => action === 'rotate',
-    );
+    const wanted = { ...flags, tenant: found.tenant ?? undefined, expiresAt };
+    await issue(wanted, context, keyRotation(wanted));
   },
 };
 
@@ -139,7 +129,7 @@ const revoke: Command<typeof namedOptions> = {
   options: namedOptions,
   examples: [['$0 key revoke acme-app', 'the name cannot be used again']],
   async run(flags, context) {
-    await setStatus(flags, context, 'revoke', change(flags.name, 'revoke'), `Revoked ${flags.name}`);
+    await setStatus(flags, context, keyRevocation(flags.name), `Revoked ${flags.name}`);
   },
 };
 
@@ -151,12 +141,9 @@ const confirm: Command<typeof confirmOptions> = {
   async run(flags, context) {
     const { name } = flags;
     const summary = `Confirmed ${name ?? 'all suspended keys'}`;
-    await setStatus(flags, context, 'confirm', postJson('/keys/confirm', { name }), summary);
+    await setStatus(flags, context, keyConfirmation(name), summary);
   },
 };
-
-const change = (name: string, action: string, body = {}): ApiRequest =>
-  postJson(`/keys/${encodeURIComponent(name)}/${action}`, body);
 
 /** The time is computed here, so that it can be compared with the logged one. */
 function readExpiry(text: string | undefined): number | undefined {
@@ -181,49 +168,23 @@ async function findCreation(
 }
 
 async function setStatus(
-  flags: ConnectionFlags & { readonly name: string | undefined },
+  flags: ConnectionFlags,
   context: ProcessContext,
-  action: 'revoke' | 'confirm',
-  request: ApiRequest,
+  change: KeyChange<ChangeResponse>,
   summary: string,
 ): Promise<void> {
-  const { json, text, exitCode } = await submitChange(flags, context, {
-    type: credentialEvent,
-    send: async (submit) => parseResponse(changed, await submit(request)),
-    matches: (logged) => logged.action === action && logged.name === (flags.name ?? null),
-  });
+  const { json, text, exitCode } = await submitChange(flags, context, change);
   print(context, flags.json, json, `${summary}; logged as event ${json.version}.\n${text}`);
   context.exit(exitCode);
 }
 
 async function issue(
-  flags: ConnectionFlags & { readonly name: string; readonly expiresAt: number | undefined },
+  flags: ConnectionFlags & KeyRequest,
   context: ProcessContext,
-  request: ApiRequest,
-  isRequested: (logged: CredentialChange) => boolean,
+  change: KeyChange<IssuedKey>,
 ): Promise<void> {
   const { name, tenant, expiresAt } = flags;
-  const { json, text, exitCode } = await submitChange(flags, context, {
-    type: credentialEvent,
-    async send(submit, client) {
-      const { key: secret, version } = parseResponse(issued, await submit(request));
-      if (tenant === undefined) return { key: secret, secret, version };
-      const tenantKey = await client.tenantKey(tenant).catch((error: unknown) => {
-        context.err(
-          `The key is logged, but its tenant key is not verified. Retry with qed key rotate ${name}.`,
-        );
-        throw error;
-      });
-      return { key: formatBoundCredential(secret, tenantKey), secret, version };
-    },
-    matches: (logged, { secret }) =>
-      isRequested(logged) &&
-      logged.name === name &&
-      logged.expiresAt === expiresAt &&
-      equalBytes(logged.keyHash!, nativeDigest(secret)),
-    confirmed: ['key', 'secret'],
-    nextKey: ({ secret }) => secret,
-  });
+  const { json, text, exitCode } = await submitChange(flags, context, change);
   // Printed even if unverified: after a rotation, it may be the only admin key.
   const { secret: _, ...result } = json;
   print(context, flags.json, { name, tenant: tenant ?? null, expiresAt, ...result }, json.key);

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { postJson } from '../../src/client/session.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
-import { retentionEvent } from '../../src/protocol/system-events/retention.ts';
+import { retentionChange, type PolicySettings } from '../../src/client/admin/setting-changes.ts';
 import { readPolicies } from '../../src/client/admin/retention-policies.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { parseDuration, UNIT_MS } from '../../src/base/duration.ts';
@@ -35,14 +35,6 @@ const setOptions = {
 } as const;
 export const showOptions = { ...connectionOptions, tenant: tenantOption } as const;
 
-const policySchema = z.object({ lifetimeMs: z.int(), minimumAgeMs: z.int(), hold: z.boolean() });
-const NO_POLICY = { lifetimeMs: 0, minimumAgeMs: 0, hold: false };
-const setResponse = z.looseObject({
-  version: z.int(),
-  policy: policySchema,
-  unaffectedTenants: z.array(z.string()),
-});
-
 const set: Command<typeof setOptions> = {
   command: 'set',
   describe: 'Log a retention policy; omitted settings keep their values',
@@ -61,27 +53,11 @@ const set: Command<typeof setOptions> = {
     if (Object.values(change).every((value) => value === undefined))
       throw usage('specify --lifetime, --minimum-age, --hold or --no-hold');
     const connection = connectionFlagsOf(flags);
-    const { response, json, text, exitCode } = await submitChange(connection, context, {
-      type: retentionEvent,
-      tenant: flags.tenant,
-      send: async (submit) =>
-        parseResponse(setResponse, await submit(postJson('/retention', { ...change, tenant: flags.tenant }))),
-      confirmed: ['policy'],
-      async matches(logged, { policy, version }, client) {
-        // Omitted settings are compared too, because a proxy could add them to the request.
-        const { history, verdict } = await readPolicies(client, flags.tenant, context.now());
-        const last = history.findLast((one) => one.version < version);
-        const previous = { ...NO_POLICY, ...last, hold: last?.tenant === logged.tenant && last.hold };
-        return (
-          verdict.status === 'verified' &&
-          policySchema
-            .keyof()
-            .options.every(
-              (name) => logged[name] === policy[name] && logged[name] === (change[name] ?? previous[name]),
-            )
-        );
-      },
-    });
+    const { response, json, text, exitCode } = await submitChange(
+      connection,
+      context,
+      retentionChange(flags.tenant, change),
+    );
     const { version, policy, unaffectedTenants } = response;
     const lines = [`Logged as event ${version}: ${formatPolicy(policy)}.`];
     if (flags.lifetime !== undefined) lines.push('Earlier events keep their expiry.');
@@ -183,7 +159,7 @@ function formatDuration(ms: number, zero: string): string {
   return ms === 0 ? zero : `${ms / unitMs}${unit}`;
 }
 
-function formatPolicy({ lifetimeMs, minimumAgeMs, hold }: z.output<typeof policySchema>): string {
+function formatPolicy({ lifetimeMs, minimumAgeMs, hold }: PolicySettings): string {
   return `lifetime ${formatDuration(lifetimeMs, 'forever')}, minimum age ${formatDuration(minimumAgeMs, '0')}, ${hold ? 'on hold' : 'no hold'}`;
 }
 

@@ -1,13 +1,11 @@
 // qed rules set, show and test: manage the rules that derive labels from payloads.
-import { isDeepStrictEqual } from 'node:util';
 import { type InferredOptionTypes } from 'yargs';
-import { z } from 'zod';
 import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
-import { postJson } from '../../src/client/session.ts';
+import { rulesChange } from '../../src/client/admin/setting-changes.ts';
+import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { PRESET_NAMES, PRESETS } from '../../src/features/label-rules/presets.ts';
 import { previewRules } from '../../src/features/label-rules/preview.ts';
 import { isPointer, isRuleName, RULES_MAX, type LabelRule } from '../../src/protocol/label-rules/rule.ts';
-import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
 import { readRecords } from '../../src/import/read-records.ts';
 import { readRuleHistory, settingVerdictLines } from '../client/setting-history.ts';
 import { print, type Command, type CommandNode } from '../cli/command.ts';
@@ -15,7 +13,7 @@ import { usage, listOption } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
-import { parseResponse, EXIT_CODES_HELP } from '../cli/admin.ts';
+import { EXIT_CODES_HELP } from '../cli/admin.ts';
 import { showOptions } from '../retention/retention.ts';
 import { warnOfUndated } from './undated-warning.ts';
 
@@ -35,8 +33,6 @@ const testOptions = {
   ...showOptions,
 } as const;
 
-const setResponse = z.looseObject({ version: z.int(), unaffectedTenants: z.array(z.string()) });
-
 const set: Command<typeof setOptions> = {
   command: 'set [rule..]',
   describe: 'Replace the label rules for later events',
@@ -50,13 +46,8 @@ const set: Command<typeof setOptions> = {
     const rules = readRules(flags);
     if (flags.none !== (rules.length === 0))
       throw usage('specify either rules (NAME=POINTER, --date, --preset) or --none');
-    const body = { rules, tenant: flags.tenant };
-    const { response, json, text, exitCode } = await submitChange(flags, context, {
-      type: rulesEvent,
-      tenant: flags.tenant,
-      send: async (submit) => parseResponse(setResponse, await submit(postJson('/rules', body))),
-      matches: (logged) => isDeepStrictEqual(logged.rules, rules),
-    });
+    const change = rulesChange(flags.tenant, rules);
+    const { response, json, text, exitCode } = await submitChange(flags, context, change);
     const { version, unaffectedTenants } = response;
     const lines = [
       `Logged as event ${version}: ${formatRules(rules)}`,
@@ -106,7 +97,7 @@ const test: Command<typeof testOptions> = {
     const logged = given.length > 0 ? undefined : await fetchRules(flags, context);
     const rules = logged?.rules ?? given;
     if (rules.length === 0) throw usage('the log has no rules: specify NAME=POINTER, --date or --preset');
-    const preview = await previewRules(rules, readRecords(flags.file));
+    const preview = await previewRules(nativeHash, rules, readRecords(flags.file));
     const rows = preview.rules.map((rule) => [formatRules([rule]), `${rule.matched} of ${preview.records}`]);
     const lines = [
       ...preview.samples.map((labels, i) => `Record ${i + 1}: ${labels.map(quote).join(' ') || 'no labels'}`),

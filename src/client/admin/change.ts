@@ -1,13 +1,35 @@
 // Confirms an administrative change from the verified log. The response is unsigned, so a proxy
 // could drop or alter the request and report success.
+import { QedError } from '../../base/errors.ts';
 import { type CheckResult } from '../../base/verdict.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { originHeader } from '../../protocol/origin-header.ts';
 import { type Salted } from '../../protocol/system-events/codec.ts';
 import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
 import { type LabelReader } from '../find.ts';
-import { type TenantOption } from '../session.ts';
+import { deadline, type Session, type TenantOption } from '../session.ts';
 import { type ApiRequest } from '../transport/request-retry.ts';
+
+/** Returns the JSON of the response. Never repeats a POST that may have taken effect. */
+export type Send = (request: ApiRequest) => Promise<unknown>;
+
+/** `subject` and `hint` are for the error after a request whose outcome is unknown. */
+export function senderOf(session: Session, subject: string, hint: string): Send {
+  return async (request) => {
+    const isWrite = request.method === 'POST';
+    try {
+      return await session.caller.callJson({ ...request, isWrite, atMostOnce: isWrite }, deadline(session));
+    } catch (error) {
+      // Its message is about events and their idempotency key.
+      if (!(error instanceof QedError && error.code === 'outcome-unknown' && error.cause instanceof QedError))
+        throw error;
+      throw new QedError(error.code, `${error.cause.message}; ${subject} may or may not be logged`, {
+        cause: error.cause,
+        hint,
+      });
+    }
+  };
+}
 
 /** The log puts the nonce into the event's salt. A node of another origin rejects the request. */
 export function markChange(request: ApiRequest, nonce: string, origin: string | undefined): ApiRequest {

@@ -8,7 +8,7 @@ import { NONCE_BYTES } from '../../protocol/system-events/codec.ts';
 import { erasureEvent } from '../../protocol/system-events/erasure.ts';
 import { requireComplete } from '../../verify/checks.ts';
 import { keysOf } from '../../verify/trust.ts';
-import { confirmChange, markChange } from '../admin/change.ts';
+import { confirmChange, markChange, senderOf, type Send } from '../admin/change.ts';
 import { findByLabel } from '../find.ts';
 import { latest } from '../proof-requests.ts';
 import { checkScope, requireScope, type WideScope } from '../read-scope.ts';
@@ -25,13 +25,14 @@ import type {
 import { findNearMisses } from './near-misses.ts';
 import { planErasure, type Plan, type Selection } from './plan.ts';
 import { erasureProof } from './proof.ts';
-import { isSameErasure, requestArchiveStatus, requestErasure, senderOf, type Send } from './requests.ts';
+import { isSameErasure, requestArchiveStatus, requestErasure } from './requests.ts';
 import { erasePlanned, type Eraser } from './run.ts';
 import { checkReason, readSelection } from './selection.ts';
 
 const RUN: OptionNames<ErasureOptions> = { reason: true, waitSeconds: true, signal: true, onProgress: true };
 const WAIT_SECONDS = 30;
 const WAIT_SECONDS_MAX = 600;
+const REPEAT_HINT = 'Preview and run it again with the same reason, which erases what remains.';
 
 /** What a preview and its run have in common. */
 interface Target extends Pick<Selection, 'tenant' | 'query'> {
@@ -45,7 +46,7 @@ export async function previewErasure(
   session: Session,
   text: string,
   options: ErasurePreviewOptions = {},
-  send = senderOf(session),
+  send = senderOf(session, 'the erasure', REPEAT_HINT),
 ): Promise<ErasurePreview> {
   const origin = await currentOrigin(session);
   const tenant = await selectedTenant(session, options);

@@ -4,13 +4,10 @@ import { QedError } from '../../base/errors.ts';
 import { fieldsOf } from '../../base/json.ts';
 import { isSize } from '../../crypto/encoding.ts';
 import { type Erasure } from '../../protocol/system-events/erasure.ts';
-import { deadline, get, postJson, type Session } from '../session.ts';
-import { type ApiRequest } from '../transport/request-retry.ts';
+import { type Send } from '../admin/change.ts';
+import { get, postJson } from '../session.ts';
 
 const DATE_MS_MAX = 8.64e15;
-
-/** Returns the JSON of the response. Never repeats a POST that may have taken effect. */
-export type Send = (request: ApiRequest) => Promise<unknown>;
 
 /** Objects of the archive that may still have the payloads. `until` is null under a legal hold. */
 export interface Locked {
@@ -64,23 +61,6 @@ export async function requestArchiveStatus(
 
 export function isSameErasure(a: Erasure, b: Erasure): boolean {
   return a.reason === b.reason && JSON.stringify(a.ranges) === JSON.stringify(b.ranges);
-}
-
-export function senderOf(session: Session): Send {
-  return async (request) => {
-    const isWrite = request.method === 'POST';
-    try {
-      return await session.caller.callJson({ ...request, isWrite, atMostOnce: isWrite }, deadline(session));
-    } catch (error) {
-      // Its message is about events and their idempotency key.
-      if (!(error instanceof QedError && error.code === 'outcome-unknown' && error.cause instanceof QedError))
-        throw error;
-      throw new QedError(error.code, `${error.cause.message}; the erasure may or may not be logged`, {
-        cause: error.cause,
-        hint: 'Preview and run it again with the same reason, which erases what remains.',
-      });
-    }
-  };
 }
 
 function readArchiveStatus(json: unknown): ArchiveStatus {

@@ -1,0 +1,81 @@
+// Changes the settings that tenants inherit from the default tenant: retention and label rules.
+import { fieldOf, fieldsOf } from '../../base/json.ts';
+import { type LabelRule } from '../../protocol/label-rules/rule.ts';
+import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
+import { type RetentionPolicy, type RuleSet } from '../../protocol/system-events/log-view.ts';
+import { retentionEvent } from '../../protocol/system-events/retention.ts';
+import { postJson } from '../session.ts';
+import { readSettingHistory } from './setting-history.ts';
+import { readChangeResponse, unexpectedResponse, type Change, type ChangeResponse } from './submit.ts';
+
+export type PolicySettings = Omit<RetentionPolicy, 'tenant'>;
+
+/** What applies until the first policy is logged. */
+export const NO_POLICY: PolicySettings = { lifetimeMs: 0, minimumAgeMs: 0, hold: false };
+const POLICY_FIELDS = ['lifetimeMs', 'minimumAgeMs', 'hold'] as const;
+const RULE_FIELDS = ['name', 'pointer', 'type'] as const;
+
+export interface SettingResponse extends ChangeResponse {
+  /** After a change for the default tenant: those that keep their own setting. Not verified. */
+  readonly unaffectedTenants: readonly string[];
+}
+
+/** Omitted settings keep their values. */
+export function retentionChange(
+  tenant: string | undefined,
+  wanted: { readonly [Name in keyof PolicySettings]?: PolicySettings[Name] | undefined },
+): Change<RetentionPolicy, SettingResponse & { readonly policy: PolicySettings }> {
+  return {
+    type: retentionEvent,
+    tenant,
+    async send(submit) {
+      const json = await submit(postJson('/retention', { ...wanted, tenant }));
+      return { ...readSettingResponse(json), policy: readPolicy(fieldOf(json, 'policy')) };
+    },
+    confirmed: ['policy'],
+    async matches(logged, { policy, version }, client) {
+      // Omitted settings are compared too, because a proxy could add them to the request.
+      const { history, verdict } = await readSettingHistory(client, retentionEvent, tenant);
+      const last = history.findLast((one) => one.version < version);
+      const previous = { ...NO_POLICY, ...last, hold: last?.tenant === logged.tenant && last.hold };
+      return (
+        verdict.status === 'verified' &&
+        POLICY_FIELDS.every(
+          (name) => logged[name] === policy[name] && logged[name] === (wanted[name] ?? previous[name]),
+        )
+      );
+    },
+  };
+}
+
+/** Replaces all rules of the tenant. */
+export function rulesChange(
+  tenant: string | undefined,
+  rules: readonly LabelRule[],
+): Change<RuleSet, SettingResponse> {
+  return {
+    type: rulesEvent,
+    tenant,
+    send: async (submit) => readSettingResponse(await submit(postJson('/rules', { rules, tenant }))),
+    matches: (logged) => areSameRules(logged.rules, rules),
+  };
+}
+
+export function areSameRules(a: readonly LabelRule[], b: readonly LabelRule[]): boolean {
+  return (
+    a.length === b.length && a.every((rule, i) => RULE_FIELDS.every((name) => rule[name] === b[i]![name]))
+  );
+}
+
+function readSettingResponse(json: unknown): SettingResponse {
+  const names = fieldOf(json, 'unaffectedTenants');
+  if (!Array.isArray(names) || !names.every((name) => typeof name === 'string')) throw unexpectedResponse();
+  return { ...readChangeResponse(json), unaffectedTenants: names };
+}
+
+function readPolicy(json: unknown): PolicySettings {
+  const { lifetimeMs, minimumAgeMs, hold } = fieldsOf(json);
+  if (typeof lifetimeMs !== 'number' || typeof minimumAgeMs !== 'number' || typeof hold !== 'boolean')
+    throw unexpectedResponse();
+  return { lifetimeMs, minimumAgeMs, hold };
+}

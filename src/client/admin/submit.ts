@@ -1,0 +1,104 @@
+// Submits an administrative change, and checks that the verified log has it. The command line and
+// the console describe their changes with the same values, and differ only in their connection.
+import { hasCode, QedError } from '../../base/errors.ts';
+import { fieldsOf } from '../../base/json.ts';
+import { checkFromError, decideVerdict, type ScopedVerdict } from '../../base/verdict.ts';
+import { encodeHex, isSize } from '../../crypto/encoding.ts';
+import { NONCE_BYTES, type Salted } from '../../protocol/system-events/codec.ts';
+import { type SystemEvent } from '../../protocol/system-events/system-event.ts';
+import { liveKey } from '../../verify/saved-key.ts';
+import { keysOf } from '../../verify/trust.ts';
+import { type Client } from '../client.ts';
+import { type TenantOption } from '../session.ts';
+import { confirmChange, markChange, unconfirmed, type Send } from './change.ts';
+
+export interface AdminConnection {
+  /** Verifies the changes. It has no tenant of its own, because tenants inherit settings. */
+  readonly client: Client;
+  readonly send: Send;
+  /** Opens a client like `client` with another API key. */
+  readonly reconnect: (apiKey: string) => Client | Promise<Client>;
+}
+
+export interface ChangeResponse {
+  /** Where the node claims to have logged the change. */
+  readonly version: number;
+}
+
+export interface Change<Value, Response extends ChangeResponse> {
+  readonly type: SystemEvent<Salted<Value>>;
+  /** The tenant whose chain has the event. */
+  readonly tenant?: TenantOption | undefined;
+  /** `submit` adds the nonce and the origin to the request, and sends it once. */
+  readonly send: (submit: Send, client: Client) => Promise<Response>;
+  /** The origin that the request refers to. Default: the current one. */
+  readonly origin?: ((client: Client) => Promise<string>) | undefined;
+  /** Whether the logged value is what was requested and reported. */
+  readonly matches: (logged: Value, response: Response, client: Client) => boolean | Promise<boolean>;
+  /** The fields of the response that `matches` compares, besides `version`. */
+  readonly confirmed?: readonly string[];
+  /** The API key to read with if the change has invalidated the caller's. */
+  readonly nextKey?: (response: Response) => string;
+}
+
+export interface ChangeResult<Response extends ChangeResponse = ChangeResponse> {
+  readonly response: Response;
+  /** Whether the log has the change. `notChecked` names the fields that the node only reports. */
+  readonly verdict: ScopedVerdict;
+}
+
+/**
+ * Throws if the request fails, but returns any verdict, because the change may be in effect. A
+ * denied read is incomplete like any other failure to confirm, because a proxy can forge it.
+ */
+export async function applyChange<Value, Response extends ChangeResponse>(
+  { client, send, reconnect }: AdminConnection,
+  change: Change<Value, Response>,
+): Promise<ChangeResult<Response>> {
+  const nonce = encodeHex(crypto.getRandomValues(new Uint8Array(NONCE_BYTES)));
+  const current = await currentOrigin(client);
+  const origin = (await change.origin?.(client)) ?? current;
+  const response = await change.send((request) => send(markChange(request, nonce, origin)), client);
+  const confirm = (reader: Client) =>
+    confirmChange(reader, {
+      type: change.type,
+      tenant: change.tenant,
+      version: response.version,
+      nonce,
+      matches: (logged) => change.matches(logged, response, reader),
+    });
+  const checks = !client.trust
+    ? [unconfirmed('verification is disabled by --no-verify')]
+    : await confirm(client)
+        .catch(async (error: unknown) => {
+          if (!change.nextKey || !hasCode(error, 'unauthorized')) throw error;
+          return confirm(await reconnect(change.nextKey(response)));
+        })
+        .catch((error: unknown) => [checkFromError('change', error)]);
+  const confirmed = ['version', ...(change.confirmed ?? [])];
+  const notChecked = Object.keys(response).filter((name) => !confirmed.includes(name));
+  return { response, verdict: { ...decideVerdict(['change'], checks), notChecked } };
+}
+
+/** Verifies the log if it may have been recovered, so that a loss is reported before the change. */
+async function currentOrigin(client: Client): Promise<string | undefined> {
+  const { trust } = client;
+  if (!trust || keysOf(trust).length === 1) return trust?.log.name;
+  try {
+    return liveKey(trust, await client.snapshot()).name;
+  } catch (error) {
+    if (hasCode(error, 'log-empty')) return trust.log.name;
+    throw error;
+  }
+}
+
+/** Validates the version, and keeps the other fields. */
+export function readChangeResponse(json: unknown): ChangeResponse {
+  const fields = fieldsOf(json);
+  const { version } = fields;
+  if (typeof version !== 'number' || !isSize(version)) throw unexpectedResponse();
+  return { ...fields, version };
+}
+
+export const unexpectedResponse = (): QedError =>
+  new QedError('server-failed', 'unexpected response: the server is not a qed node of this version');
