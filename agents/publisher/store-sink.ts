@@ -2,8 +2,8 @@
 // a fork, and delivery continues. A conflict that the store does not show is a failed delivery.
 import { QedError } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
-import { httpRequest, requireSuccess } from '../../src/base/http-client.ts';
-import { type Transport } from '../../src/base/transport.ts';
+import { httpRequest, requireSuccess } from '../../src/base/http/http-client.ts';
+import { type Transport } from '../../src/base/http/transport.ts';
 import { contradict } from '../../src/protocol/snapshot-conflicts.ts';
 import { parseSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';

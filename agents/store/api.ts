@@ -4,7 +4,7 @@
 import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
 import { z } from 'zod';
-import { RESPONSE_BYTES_MAX } from '../../src/base/transport.ts';
+import { RESPONSE_BYTES_MAX } from '../../src/base/http/transport.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { formatLine, parseLine, SNAPSHOT_BYTES_MAX } from '../../src/gossip/snapshots.ts';

@@ -1,6 +1,6 @@
 // Tests the snapshot store through its API, in memory and on disk.
 import pino from 'pino';
-import { RESPONSE_BYTES_MAX } from '../../src/base/transport.ts';
+import { RESPONSE_BYTES_MAX } from '../../src/base/http/transport.ts';
 import { splitView } from '../../src/verify/evidence/evidence.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { addSignatures } from '../../src/crypto/note.ts';

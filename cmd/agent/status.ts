@@ -31,7 +31,7 @@ export const status: Command<typeof options> = {
   async run(flags, context) {
     const given = readUrls(flags['agent-endpoint'], '--agent-endpoint');
     const urls = given.length > 0 ? given : readUrls(DEFAULT_ENDPOINTS, '--agent-endpoint');
-    const { httpRequest } = await import('../../src/base/http-client.ts');
+    const { httpRequest } = await import('../../src/base/http/http-client.ts');
     const { proxyAwareTransport } = await import('../../src/client/transport/proxy-node.ts');
     const { transport, close } = proxyAwareTransport();
     context.defer(close);

@@ -2,7 +2,7 @@
 // process, so it survives node crashes.
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { httpRequest } from '../../src/base/http-client.ts';
+import { httpRequest } from '../../src/base/http/http-client.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { formatAddress, listen } from '../../src/http/listen.ts';
 import { formatUnreachable, formatTrace, parseTrace, type Trace } from '../../src/consensus/trace/format.ts';

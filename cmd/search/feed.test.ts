@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { type IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { readableText } from '../../testutils/reference/compact.ts';
-import { httpRequest } from '../../src/base/http-client.ts';
+import { httpRequest } from '../../src/base/http/http-client.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { createClient } from '../../src/client/index-node.ts';
 import { fetchTransport, type Transport } from '../../src/client/transport/transport.ts';

@@ -1,7 +1,7 @@
 // Read-only HTTP backend for nodes, mirrors and stores.
 import { setTimeout as wait } from 'node:timers/promises';
-import { httpRequest } from '../base/http-client.ts';
-import { type Transport } from '../base/transport.ts';
+import { httpRequest } from '../base/http/http-client.ts';
+import { type Transport } from '../base/http/transport.ts';
 import { backoffMs } from '../base/retry.ts';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { type File, type Files } from '../storage/archive-files.ts';

@@ -2,7 +2,7 @@
 // acknowledged all of it.
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { QedError, usage } from '../base/errors.ts';
-import { httpRequest, type HttpResponse } from '../base/http-client.ts';
+import { httpRequest, type HttpResponse } from '../base/http/http-client.ts';
 import { backoffMs, isTransientStatus } from '../base/retry.ts';
 import { sleep as defaultSleep } from '../base/sleep.ts';
 import { type Match } from '../client/search/api.ts';

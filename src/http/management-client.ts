@@ -1,6 +1,6 @@
 // Management API client for joining nodes. Rethrows the node's errors.
 import { z } from 'zod';
-import { directTransport, httpRequest, type HttpOptions } from '../base/http-client.ts';
+import { directTransport, httpRequest, type HttpOptions } from '../base/http/http-client.ts';
 import { decodeJson } from '../crypto/encoding.ts';
 import { isErrorCode, QedError } from '../base/errors.ts';
 

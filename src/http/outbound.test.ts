@@ -7,7 +7,7 @@ import { inspect } from 'node:util';
 import { startForwardProxy, type ForwardProxy } from '../../testutils/fakes/forward-proxy.ts';
 import { freePort } from '../../testutils/fixtures/temp.ts';
 import { boundPort } from '../base/address.ts';
-import { httpRequest } from '../base/http-client.ts';
+import { httpRequest } from '../base/http/http-client.ts';
 import { createCertificate } from '../consensus/peers/certificate.ts';
 import { createOutbound, type OutboundOptions } from './outbound.ts';
 

@@ -7,8 +7,8 @@ import { Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import type { buildConnector, Dispatcher } from 'undici';
 import { PROXY_FAILED, PROXY_REFUSED, reasonOf } from '../base/errors.ts';
-import { flatHeaders, RESPONSE_BYTES_MAX, responseTooLarge, type Transport } from '../base/transport.ts';
-import { readLimited } from '../base/read-limited.ts';
+import { flatHeaders, RESPONSE_BYTES_MAX, responseTooLarge, type Transport } from '../base/http/transport.ts';
+import { readLimited } from '../base/http/read-limited.ts';
 import { isTransientStatus } from '../base/retry.ts';
 import { createProxySelector, type Environment, type Proxy } from './proxy-settings.ts';
 

@@ -8,7 +8,7 @@ import { buildColumns, nodeSearch } from '../../testutils/fixtures/node-search.t
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { QedError } from '../base/errors.ts';
-import { RESPONSE_BYTES_MAX } from '../base/transport.ts';
+import { RESPONSE_BYTES_MAX } from '../base/http/transport.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { checkListedEntries } from '../protocol/proofs/listed-entry.ts';
 import { NOTHING_UNSEARCHED, parseProvenPage } from '../search/wire.ts';

@@ -8,7 +8,7 @@ import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { anyPort, serverOptions } from '../../testutils/fixtures/servers.ts';
 import { freePort, withTempDir } from '../../testutils/fixtures/temp.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { directTransport, httpRequest } from '../base/http-client.ts';
+import { directTransport, httpRequest } from '../base/http/http-client.ts';
 import { decodeJson } from '../crypto/encoding.ts';
 import { singleKey } from '../http/auth.ts';
 import { makeCertificates } from '../http/certificates.ts';

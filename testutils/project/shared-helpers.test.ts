@@ -17,7 +17,7 @@ const RULES = [
     ],
   },
   {
-    helper: 'src/base/http-client.ts',
+    helper: 'src/base/http/http-client.ts',
     pattern:
       /(?<![.\w]|async )fetch\(|globalThis\.fetch|'undici'|\bhttps?\.(request|get)\(|\b(request|get)\b[^;]*from 'node:https?'/m,
     sample: 'await fetch(url)',

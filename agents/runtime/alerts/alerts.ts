@@ -11,7 +11,7 @@
 // The request body is { alert, note }. `note` is a signed note containing "qed alert v1", a newline
 // and the alert as one line of JSON. `alert` is an unsigned copy for receivers that do not verify.
 import { type KeyObject } from 'node:crypto';
-import { httpRequest, requireSuccess } from '../../../src/base/http-client.ts';
+import { httpRequest, requireSuccess } from '../../../src/base/http/http-client.ts';
 import { Mutex } from '../../../src/base/mutex.ts';
 import { sign } from '../../../src/crypto/ed25519-node.ts';
 import { encodeUtf8 } from '../../../src/crypto/encoding.ts';

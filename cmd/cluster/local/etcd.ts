@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { z } from 'zod';
 import { usage } from '../../../src/base/errors.ts';
 import { decodeJson } from '../../../src/crypto/encoding.ts';
-import { httpRequest } from '../../../src/base/http-client.ts';
+import { httpRequest } from '../../../src/base/http/http-client.ts';
 import { dataPath, type Cluster, type EtcdMember } from './layout.ts';
 import { isResponding, clientUrl, launch, inspectProcess, type NodeProcess } from './processes.ts';
 

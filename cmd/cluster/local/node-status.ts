@@ -1,7 +1,7 @@
 // Collects node status from the API and the operating system, and polls for cluster conditions.
 import { setTimeout as pause } from 'node:timers/promises';
 import { z } from 'zod';
-import { httpRequest, requireSuccess } from '../../../src/base/http-client.ts';
+import { httpRequest, requireSuccess } from '../../../src/base/http/http-client.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { verifySignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
 import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import { httpRequest } from '../../../src/base/http-client.ts';
+import { httpRequest } from '../../../src/base/http/http-client.ts';
 import { QedError, reasonOf } from '../../../src/base/errors.ts';
 import {
   addressOf,

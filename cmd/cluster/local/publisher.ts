@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { z } from 'zod';
 import { makeDirectorySync } from '../../../src/base/make-directory.ts';
-import { httpRequest } from '../../../src/base/http-client.ts';
+import { httpRequest } from '../../../src/base/http/http-client.ts';
 import { decodeJson } from '../../../src/crypto/encoding.ts';
 import { addressOf, dataPath, urlOf, type Cluster } from './layout.ts';
 import { inspectProcess, launch } from './processes.ts';

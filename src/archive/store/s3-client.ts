@@ -3,7 +3,7 @@ import { AwsV4Signer } from 'aws4fetch';
 import { subtle } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 import { connectionHint, QedError, reasonOf } from '../../base/errors.ts';
-import { readLimited } from '../../base/read-limited.ts';
+import { readLimited } from '../../base/http/read-limited.ts';
 import { backoffMs, isTransientStatus } from '../../base/retry.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { createOutbound } from '../../http/outbound.ts';

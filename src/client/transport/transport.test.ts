@@ -10,7 +10,7 @@ import { createClient as createNodeClient } from '../index-node.ts';
 import { proxyAwareTransport } from './proxy-node.ts';
 import { startForwardProxy } from '../../../testutils/fakes/forward-proxy.ts';
 import { httpTransport, nodeTransport } from './transport-node.ts';
-import { RESPONSE_BYTES_MAX } from '../../base/transport.ts';
+import { RESPONSE_BYTES_MAX } from '../../base/http/transport.ts';
 import { fetchTransport, responseBytesMax, type Transport } from './transport.ts';
 import { CHUNK_BYTES, chunkPath, encodeChunk, PAYLOADS } from '../../archive/chunks.ts';
 import { createCertificate } from '../../consensus/peers/certificate.ts';

@@ -1,8 +1,8 @@
 // The SDK's response limits, and its portable transport. transport-node.ts has a faster one.
 import { concatAll } from '../../crypto/encoding.ts';
-import { RESPONSE_BYTES_MAX, responseTooLarge, type Transport } from '../../base/transport.ts';
+import { RESPONSE_BYTES_MAX, responseTooLarge, type Transport } from '../../base/http/transport.ts';
 
-export type { Transport, TransportResponse } from '../../base/transport.ts';
+export type { Transport, TransportResponse } from '../../base/http/transport.ts';
 
 /** Covers the receipt of 10,000 events with the most labels that rules can derive. */
 const BULK_RECEIPT_BYTES_MAX = 128 * 1024 * 1024;

@@ -8,7 +8,7 @@
 import { Agent, request, type Dispatcher } from 'undici';
 import { z } from 'zod';
 import { type Clock } from '../../base/clock.ts';
-import { readLimited } from '../../base/read-limited.ts';
+import { readLimited } from '../../base/http/read-limited.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 import { QedError, reasonOf, hasCode } from '../../base/errors.ts';
 

@@ -16,7 +16,7 @@ import { type Socket } from 'node:net';
 import { type Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { sleep } from '../../base/sleep.ts';
-import { readLimited } from '../../base/read-limited.ts';
+import { readLimited } from '../../base/http/read-limited.ts';
 import { decodeDecimal, decodeJson } from '../../crypto/encoding.ts';
 import { errorTable, QedError, reasonOf } from '../../base/errors.ts';
 import {

@@ -4,7 +4,7 @@ import { setMaxListeners } from 'node:events';
 import { request as httpRequest, Agent, type IncomingMessage } from 'node:http';
 import { sleep } from '../../base/sleep.ts';
 import { withAnySignal, withTimeout } from '../../base/clock.ts';
-import { readLimited } from '../../base/read-limited.ts';
+import { readLimited } from '../../base/http/read-limited.ts';
 import { QedError } from '../../base/errors.ts';
 import { type Fault } from './fault-injection.ts';
 import { connectTo, type Credentials } from './mutual-tls.ts';

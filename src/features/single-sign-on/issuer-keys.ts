@@ -7,8 +7,8 @@ import { createLocalJWKSet } from 'jose/jwks/local';
 import { z } from 'zod';
 import { isLoopbackUrl } from '../../base/address.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
-import { httpRequest } from '../../base/http-client.ts';
-import { type Transport } from '../../base/transport.ts';
+import { httpRequest } from '../../base/http/http-client.ts';
+import { type Transport } from '../../base/http/transport.ts';
 import { decodeJson } from '../../crypto/encoding.ts';
 
 export const PAUSE_MS = 10_000;

@@ -1,6 +1,6 @@
 // A transport sends one HTTP request and returns the response as bytes. The layers above it are
 // platform-independent.
-import { QedError } from './errors.ts';
+import { QedError } from '../errors.ts';
 
 export interface TransportResponse {
   readonly status: number;

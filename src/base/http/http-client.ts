@@ -2,8 +2,8 @@
 // could leak the API key. Node.js only.
 import http from 'node:http';
 import https from 'node:https';
-import { withTimeout } from './clock.ts';
-import { QedError, reasonOf, connectionHint } from './errors.ts';
+import { withTimeout } from '../clock.ts';
+import { QedError, reasonOf, connectionHint } from '../errors.ts';
 import {
   flatHeaders,
   RESPONSE_BYTES_MAX,
