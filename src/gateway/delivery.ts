@@ -81,95 +81,98 @@ const BYTES_MAX = 3.9 * 1024 * 1024;
 export const POLL_MS = 1_000;
 
 export function createDelivery(options: DeliveryOptions): Delivery {
-  const { spool, log, hash, now, onEvent } = options;
+  const { spool } = options;
+  const sender = new Sender(options);
+  const locator = new Locator(options, sender);
   /** True while the log is expected to be at the first pending event. */
   let isLocated = false;
-  let mayAbandon = options.abandonRange === true && isDisputed();
-  const alertedAt = new Map<string, number>();
-  let eventsMax = BATCH_EVENTS_MAX;
-  let hasArchive = true;
-  let locatedAt = -Infinity;
-
-  const secret = (): Uint8Array => decodeHex(spool.state.secret)!;
-
-  function positionIn(range: number): RangePosition {
-    const { offset } = spool.proven;
-    const { nonce } = spool.state.starts.findLast((start) => start.offset <= offset)!;
-    return { range, secret: secret(), saltSecret: saltSecretOf(hash, secret(), nonce), offset };
-  }
-
-  function isDisputed(): boolean {
-    return spool.proven.offset < (spool.state.disputedEnd ?? 0);
-  }
 
   /** Runs one step. Returns false if idle. After an error, retry with backoff. */
   async function step(): Promise<boolean> {
-    const needsLocate = !isLocated || isPollDue();
+    const needsLocate = !isLocated || locator.isPollDue();
     if (!needsLocate && spool.proven.offset === spool.next.offset) return false;
     // Remains false after an error.
     isLocated = false;
-    isLocated = await (needsLocate ? locate() : send(spool.state.range!));
+    isLocated = await (needsLocate ? locator.locate() : sender.send(spool.state.range!));
     return true;
   }
 
-  function isPollDue(): boolean {
+  return { step };
+}
+
+/** Compares the log with the spool, and decides in which range and where delivery continues. */
+class Locator {
+  readonly #options: DeliveryOptions;
+  readonly #sender: Sender;
+  /** The operator's consent to leave a disputed range. It ends with the dispute. */
+  #mayAbandon: boolean;
+  #locatedAt = -Infinity;
+
+  constructor(options: DeliveryOptions, sender: Sender) {
+    this.#options = options;
+    this.#sender = sender;
+    this.#mayAbandon = options.abandonRange === true && isDisputed(options.spool);
+  }
+
+  isPollDue(): boolean {
+    const { spool, now } = this.#options;
     const { released, proven } = spool.state;
-    if (released.offset < proven.offset && isOverLimit(released.offset)) return true;
+    if (released.offset < proven.offset && isOverLimit(spool, released.offset)) return true;
     // The clock may have been set back.
-    return released.offset < spool.next.offset && Math.abs(now() - locatedAt) >= POLL_MS;
+    return released.offset < spool.next.offset && Math.abs(now() - this.#locatedAt) >= POLL_MS;
   }
 
-  /** Events are retained only in half of the spool, so a stalled archive never blocks new ones. */
-  function isOverLimit(offset: number): boolean {
-    return spool.cursorAt(spool.next.offset).bytes - spool.cursorAt(offset).bytes > spool.bytesMax / 2;
-  }
-
-  async function locate(): Promise<boolean> {
+  async locate(): Promise<boolean> {
+    const { spool, log, hash, onEvent } = this.#options;
     const { range, isOurs, wanted, follows } = spool.state;
-    const owner = ownerOf(hash, secret());
+    const owner = ownerOf(hash, secretOf(spool));
     if (range === undefined) {
       await spool.save({ range: (follows ? undefined : wanted) ?? (await log.rangeFor(owner)) });
       return false;
     }
     // In this order, so that the archived size refers to a history that has the retained events.
     const position = await log.position(range);
-    if (await rewind()) return false;
-    hasArchive = position.archivedSize !== undefined;
-    await release(position.archivedSize ?? Infinity);
+    if (await this.#rewind()) return false;
+    this.#sender.hasArchive = position.archivedSize !== undefined;
+    await this.#release(position.archivedSize ?? Infinity);
     if (!position.owner) {
-      if (isOurs) return leave(range, 'log-put-back');
-      await log.claim(positionIn(range), follows).catch(async (error: unknown) => {
+      if (isOurs) return this.#leave(range, 'log-put-back');
+      await log.claim(positionIn(this.#options, range), follows).catch(async (error: unknown) => {
         // The range may stay unclaimed, if it is not the one that a bound key can claim.
         if (hasCode(error, 'range-taken')) await spool.save({ range: undefined });
         throw error;
       });
       return false;
     }
-    if (!equalBytes(position.owner, owner)) return leave(range, 'taken');
+    if (!equalBytes(position.owner, owner)) return this.#leave(range, 'taken');
     if (!isOurs) {
       await spool.save({ isOurs: true });
       onEvent({ kind: 'claimed', range });
     }
-    return resumeAt(range, position.next);
+    return this.#resumeAt(range, position.next);
   }
 
   /** The offset that the log reports is unsigned, so only receipts advance the spool. */
-  async function resumeAt(range: number, offset: number): Promise<boolean> {
-    if (offset < spool.proven.offset) return leave(range, 'log-put-back');
+  async #resumeAt(range: number, offset: number): Promise<boolean> {
+    const { spool, now } = this.#options;
+    if (offset < spool.proven.offset) return this.#leave(range, 'log-put-back');
     const end = Math.min(offset, spool.next.offset);
-    await recover(range, end);
-    locatedAt = now();
+    await this.#sender.recover(range, end);
+    this.#locatedAt = now();
     const { proven, rangeStart, follows } = spool.state;
     // A range that replaced a shared one has a new secret, so no copy explains another mismatch.
     const isRepeated = proven.offset === rangeStart && follows?.why === leaveReasons['spool-copied'];
     if (proven.offset < end && isRepeated) await spool.save({ disputedEnd: end });
-    if (isDisputed()) return leave(range, 'abandoned');
-    mayAbandon = false;
-    return proven.offset === offset || leave(range, proven.offset < end ? 'spool-copied' : 'spool-put-back');
+    if (isDisputed(spool)) return this.#leave(range, 'abandoned');
+    this.#mayAbandon = false;
+    return (
+      proven.offset === offset || this.#leave(range, proven.offset < end ? 'spool-copied' : 'spool-put-back')
+    );
   }
 
-  function checkUndisputed(): void {
-    if (!isDisputed() || mayAbandon) return;
+  #checkUndisputed(): void {
+    const { spool } = this.#options;
+    if (!isDisputed(spool) || this.#mayAbandon) return;
     throw new QedError(
       'receipt-mismatch',
       `delivery is stopped: no receipt matches the event at offset ${spool.proven.offset} and its payload`,
@@ -183,7 +186,8 @@ export function createDelivery(options: DeliveryOptions): Delivery {
    * Makes proven events pending again if the log no longer has them, and returns whether it did. A
    * restore truncates the log, so the events that survive are a prefix.
    */
-  async function rewind(): Promise<boolean> {
+  async #rewind(): Promise<boolean> {
+    const { spool, log, now, onEvent } = this.#options;
     const { released, proven, logStart, rangeStart } = spool.state;
     const end = await endOfPrefix(Math.max(released.offset - 1, logStart), proven.offset, (offset) =>
       log.has(spool.locationOf(offset)),
@@ -197,7 +201,7 @@ export function createDelivery(options: DeliveryOptions): Delivery {
     await spool.save({
       proven: spool.cursorAt(offset),
       disputedEnd: undefined,
-      ...(isLeft ? newRange(range, 'log-put-back', offset) : {}),
+      ...(isLeft ? this.#newRange(range, 'log-put-back', offset) : {}),
       ...(isLost ? { logStart: offset, lostAt: now() } : {}),
     });
     if (isLost) onEvent({ kind: 'lost', offset });
@@ -207,17 +211,19 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   }
 
   /** Only after `rewind`: nothing is released while the log is unreachable, as it may be lost. */
-  async function release(archivedSize: number): Promise<void> {
+  async #release(archivedSize: number): Promise<void> {
+    const { spool } = this.#options;
     const { released, proven } = spool.state;
     const end = await endOfPrefix(
       released.offset,
       proven.offset,
-      (offset) => spool.locationOf(offset).version < archivedSize || isOverLimit(offset),
+      (offset) => spool.locationOf(offset).version < archivedSize || isOverLimit(spool, offset),
     );
     if (end > released.offset) await spool.save({ released: spool.cursorAt(end) });
   }
 
-  async function leave(range: number, why: LeaveReason): Promise<false> {
+  async #leave(range: number, why: LeaveReason): Promise<false> {
+    const { spool, onEvent } = this.#options;
     const { isOurs, wanted, follows } = spool.state;
     if (!isOurs && why === 'taken') {
       if (range === wanted && !follows) {
@@ -228,62 +234,64 @@ export function createDelivery(options: DeliveryOptions): Delivery {
       await spool.save({ range: undefined });
       return false;
     }
-    checkUndisputed();
-    await spool.save(newRange(range, why, spool.proven.offset));
+    this.#checkUndisputed();
+    await spool.save(this.#newRange(range, why, spool.proven.offset));
     onEvent({ kind: 'left', range, why });
     return false;
   }
 
-  function newRange(old: number, why: LeaveReason, rangeStart: number): Partial<SpoolState> {
+  #newRange(old: number, why: LeaveReason, rangeStart: number): Partial<SpoolState> {
     return {
       range: undefined,
       isOurs: false,
       // A copy of this spool must not take part in the new range.
-      secret: encodeHex(options.random(SECRET_BYTES)),
+      secret: encodeHex(this.#options.random(SECRET_BYTES)),
       disputedEnd: undefined,
       follows: { range: old, why: leaveReasons[why] },
       rangeStart,
     };
   }
+}
 
-  async function send(range: number): Promise<boolean> {
-    const at = positionIn(range);
-    const events = await readBatch(eventsMax);
+/** Turns pending events into proven ones, by sending them or by recovering their receipts. */
+class Sender {
+  /** Whether the log had an archive when last located. If not, proven events are released. */
+  hasArchive = true;
+  readonly #options: DeliveryOptions;
+  /** When each code of alert was last reported. */
+  readonly #alertedAt = new Map<string, number>();
+  /** The batch size, which halves after an error and doubles after a success. */
+  #eventsMax = BATCH_EVENTS_MAX;
+
+  constructor(options: DeliveryOptions) {
+    this.#options = options;
+  }
+
+  async send(range: number): Promise<boolean> {
+    const { spool, log } = this.#options;
+    const at = positionIn(this.#options, range);
+    const events = await readBatch(spool, this.#eventsMax);
     try {
-      await confirm(requireStored(await log.send(events, at)));
-      eventsMax = Math.min(2 * eventsMax, BATCH_EVENTS_MAX);
+      await this.#confirm(this.#requireStored(await log.send(events, at)));
+      this.#eventsMax = Math.min(2 * this.#eventsMax, BATCH_EVENTS_MAX);
       return true;
     } catch (error) {
       if (hasCode(error, 'receipt-mismatch', 'proof-malformed'))
         await spool.save({ disputedEnd: at.offset + events.length });
       // After any error: a proxy may also drop the connection of a request that is too large.
-      eventsMax = Math.ceil(events.length / 2);
+      this.#eventsMax = Math.ceil(events.length / 2);
       if (!isRejection(error)) throw error;
-      if (events.length === 1) await setAside(events[0]!, at.offset, error);
+      if (events.length === 1) await this.#setAside(events[0]!, at.offset, error);
       return false;
     }
   }
 
-  /** The first pending events that fit one request. They share a nonce. */
-  async function readBatch(limit: number): Promise<readonly AcceptedEvent[]> {
-    const events: AcceptedEvent[] = [];
-    let [labels, bytes] = [0, 0];
-    const { offset } = spool.proven;
-    const end = spool.state.starts.find((start) => start.offset > offset)?.offset ?? Infinity;
-    for await (const event of spool.read(offset, Math.min(limit, end - offset))) {
-      labels += event.labels.length;
-      bytes += bytesInJson(event);
-      if (events.length > 0 && (labels > REQUEST_LABELS_MAX || bytes > BYTES_MAX)) break;
-      events.push(event);
-    }
-    return events;
-  }
-
   /** Replaces a rejected event with a notice, so that it does not block later events. */
-  async function setAside(event: AcceptedEvent, offset: number, error: QedError): Promise<void> {
+  async #setAside(event: AcceptedEvent, offset: number, error: QedError): Promise<void> {
+    const { spool, hash, onEvent } = this.#options;
     // If the notice is rejected too, the event was not the cause.
     if (event.replaces) throw error;
-    await options.storeRejected(event, offset, error.message);
+    await this.#options.storeRejected(event, offset, error.message);
     const notice = rejectionNotice(event.eventDigest, offset, error.message);
     await spool.replace(offset, {
       eventDigest: hash.digest(notice),
@@ -295,51 +303,83 @@ export function createDelivery(options: DeliveryOptions): Delivery {
   }
 
   /** Confirms pending events before `end`, up to the first one that the log does not prove. */
-  async function recover(range: number, end: number): Promise<void> {
+  async recover(range: number, end: number): Promise<void> {
+    const { spool } = this.#options;
     while (spool.proven.offset < end) {
-      const events = await readBatch(Math.min(end - spool.proven.offset, BATCH_EVENTS_MAX));
-      const inclusion = await provePrefix(events, positionIn(range));
+      const events = await readBatch(spool, Math.min(end - spool.proven.offset, BATCH_EVENTS_MAX));
+      const inclusion = await this.#provePrefix(events, positionIn(this.#options, range));
       if (inclusion.locations.length === 0) return;
-      await confirm(inclusion);
+      await this.#confirm(inclusion);
     }
   }
 
   /** A receipt fails as a whole, so shorter ones are tried: copies of a spool share a prefix. */
-  async function provePrefix(events: readonly AcceptedEvent[], at: RangePosition): Promise<Inclusion> {
+  async #provePrefix(events: readonly AcceptedEvent[], at: RangePosition): Promise<Inclusion> {
     try {
-      return requireStored(await log.recover(events, at));
+      return this.#requireStored(await this.#options.log.recover(events, at));
     } catch (error) {
       // Also a receipt that exceeds the response size limit.
       if (events.length > 1 && hasCode(error, 'receipt-mismatch', 'server-failed'))
-        return provePrefix(events.slice(0, events.length >> 1), at);
+        return this.#provePrefix(events.slice(0, events.length >> 1), at);
       if (!hasCode(error, 'receipt-mismatch')) throw error;
       const { replaces, acceptedAt } = events[0]!;
-      return replaces ? provePrefix([{ ...replaces, acceptedAt }], at) : NOT_INCLUDED;
+      return replaces ? this.#provePrefix([{ ...replaces, acceptedAt }], at) : NOT_INCLUDED;
     }
   }
 
   /** The spool has the only copy of a payload that a proxy has replaced with its digest. */
-  function requireStored({ locations, alerts }: Inclusion): Inclusion {
+  #requireStored({ locations, alerts }: Inclusion): Inclusion {
     const notStored = alerts.find(({ code }) => code === 'payload-not-stored');
-    if (notStored && !options.allowNotStored) throw new QedError('receipt-mismatch', notStored.message);
+    if (notStored && !this.#options.allowNotStored) throw new QedError('receipt-mismatch', notStored.message);
     return { locations, alerts: alerts.filter((alert) => alert !== notStored) };
   }
 
-  async function confirm({ locations, alerts }: Inclusion): Promise<void> {
+  async #confirm({ locations, alerts }: Inclusion): Promise<void> {
+    const { spool, now, onEvent } = this.#options;
     const { proven, released } = spool.state;
-    const isReleased = !hasArchive && released.offset === proven.offset;
+    const isReleased = !this.hasArchive && released.offset === proven.offset;
     await spool.confirm(locations, {
       alerts: spool.state.alerts + Math.min(alerts.length, 1),
       ...(isReleased ? { released: spool.cursorAt(proven.offset + locations.length) } : {}),
     });
     for (const error of alerts) {
-      if (Math.abs(now() - (alertedAt.get(error.code) ?? Infinity)) < ALERT_MS) continue;
-      alertedAt.set(error.code, now());
+      if (Math.abs(now() - (this.#alertedAt.get(error.code) ?? Infinity)) < ALERT_MS) continue;
+      this.#alertedAt.set(error.code, now());
       onEvent({ kind: 'alert', error });
     }
   }
+}
 
-  return { step };
+const secretOf = (spool: Spool): Uint8Array => decodeHex(spool.state.secret)!;
+
+function positionIn({ spool, hash }: DeliveryOptions, range: number): RangePosition {
+  const { offset } = spool.proven;
+  const { nonce } = spool.state.starts.findLast((start) => start.offset <= offset)!;
+  return { range, secret: secretOf(spool), saltSecret: saltSecretOf(hash, secretOf(spool), nonce), offset };
+}
+
+function isDisputed(spool: Spool): boolean {
+  return spool.proven.offset < (spool.state.disputedEnd ?? 0);
+}
+
+/** Events are retained only in half of the spool, so a stalled archive never blocks new ones. */
+function isOverLimit(spool: Spool, offset: number): boolean {
+  return spool.cursorAt(spool.next.offset).bytes - spool.cursorAt(offset).bytes > spool.bytesMax / 2;
+}
+
+/** The first pending events that fit one request. They share a nonce. */
+async function readBatch(spool: Spool, limit: number): Promise<readonly AcceptedEvent[]> {
+  const events: AcceptedEvent[] = [];
+  let [labels, bytes] = [0, 0];
+  const { offset } = spool.proven;
+  const end = spool.state.starts.find((start) => start.offset > offset)?.offset ?? Infinity;
+  for await (const event of spool.read(offset, Math.min(limit, end - offset))) {
+    labels += event.labels.length;
+    bytes += bytesInJson(event);
+    if (events.length > 0 && (labels > REQUEST_LABELS_MAX || bytes > BYTES_MAX)) break;
+    events.push(event);
+  }
+  return events;
 }
 
 /** An upper bound: text is sent as base64 if escaping would make it longer. */

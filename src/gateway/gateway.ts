@@ -33,6 +33,7 @@ import { openSpool, type Receipt, type Spool, type SpoolRequest } from './spool.
 import { rejectLinks } from './reject-links.ts';
 import { storeRejected } from './store-rejected.ts';
 import { createTrustSource } from './trust-source.ts';
+import { type CallerOptions } from '../client/transport/request-retry.ts';
 
 export interface GatewayOptions {
   /** URLs of nodes of the log. */
@@ -177,6 +178,99 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     requireApiKey(options);
   }
   const readTrust = trustReader(options);
+  const disk = await openSpoolDirectory(directory, bytesMax, onEvent);
+  const { spool } = disk;
+  try {
+    await chooseRange(spool, range, selectTenant(undefined) !== undefined);
+  } catch (error) {
+    await spool.close();
+    throw error;
+  }
+  const connection = options.transport ? undefined : proxyAwareTransport({ ca: options.ca });
+  const send = options.transport ?? connection!.transport;
+  const closing = new AbortController();
+  const transport: Transport = (method, url, headers, body, signal) =>
+    send(method, url, headers, body, AbortSignal.any([signal, closing.signal]));
+  // Expires all request deadlines on close.
+  const now = (): number => (closing.signal.aborted ? Infinity : Date.now());
+  const nodes = { endpoints: to, apiKey: options.apiKey, transport, now, sleep };
+  const loop: DeliveryLoop = new DeliveryLoop({
+    ...options,
+    spool,
+    disk,
+    nodes,
+    signal: closing.signal,
+    currentTrust: createTrustSource(readTrust, spool, nodes),
+    onEvent,
+    onStep: () => intake.checkDrained(),
+  });
+  const intake = createIntake(options, disk, (tenant) => selectTenant(tenant ?? defaultTenant), loop);
+  const { take, drain, drained } = intake;
+  const running = loop.run();
+  const maintaining = disk.maintain(closing.signal, running);
+
+  return {
+    async add(event, given = {}) {
+      const { labels, tenant, idempotencyKey } = rejectUnknownOptions('add', given, ADD_OPTIONS);
+      return take(
+        toSpoolRequest(idempotencyKey === undefined ? undefined : keyOf(encodeUtf8(idempotencyKey)), (read) =>
+          readAll(1, read, () => ({ event: bytesOf(event), labels, tenant })),
+        ),
+      );
+    },
+    take,
+    readinessError: () => intake.stopped() ?? spool.readinessError(),
+    isKeyWrong: () =>
+      !spool.state.isOurs &&
+      !spool.state.follows &&
+      hasCode(loop.currentFailure()?.error, 'unauthorized', 'forbidden'),
+    status: () => statusOf(spool, loop.currentFailure(), intake.isDraining()),
+    drain,
+    drained,
+    async close() {
+      closing.abort();
+      loop.wake();
+      await Promise.all([running, maintaining]);
+      await connection?.close();
+      await spool.close();
+    },
+  };
+}
+
+function statusOf(spool: Spool, failing: Failure | undefined, isDraining: boolean): GatewayStatus {
+  const own = ownRange(spool);
+  return {
+    range: own ?? null,
+    label: own === undefined ? null : gatewayLabel(own),
+    next: spool.next.offset,
+    acknowledged: spool.proven.offset,
+    waiting: spool.next.offset - spool.proven.offset,
+    retained: retained(spool),
+    lostAt: spool.state.lostAt ?? null,
+    bytes: spool.bytes,
+    bytesMax: spool.bytesMax,
+    failingSince: failing?.since ?? null,
+    trouble: failing ? reasonOf(failing.error) : null,
+    refused: spool.state.refused,
+    alerts: spool.state.alerts,
+    isDraining,
+  };
+}
+
+/** The spool on its disk. After the first failure of the disk, the gateway stops. */
+interface SpoolDirectory {
+  readonly directory: string;
+  readonly spool: Spool;
+  readonly failure: () => QedError | undefined;
+  /** Keeps the files small, until the signal is aborted and the delivery loop has ended. */
+  readonly maintain: (signal: AbortSignal, running: Promise<void>) => Promise<void>;
+}
+
+async function openSpoolDirectory(
+  directory: string,
+  bytesMax: number,
+  onEvent: (event: GatewayEvent) => void,
+): Promise<SpoolDirectory> {
   let failure: QedError | undefined;
   function fail(error: unknown): void {
     if (failure) return;
@@ -203,119 +297,13 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     await store.close();
     throw error;
   });
-  try {
-    await chooseRange(spool, range, selectTenant(undefined) !== undefined);
-  } catch (error) {
-    await spool.close();
-    throw error;
-  }
-  const connection = options.transport ? undefined : proxyAwareTransport({ ca: options.ca });
-  const send = options.transport ?? connection!.transport;
-  const closing = new AbortController();
-  const isClosing = (): boolean => closing.signal.aborted;
-  const transport: Transport = (method, url, headers, body, signal) =>
-    send(method, url, headers, body, AbortSignal.any([signal, closing.signal]));
-  // Expires all request deadlines on close.
-  const now = (): number => (isClosing() ? Infinity : Date.now());
-  const nodes = { endpoints: to, apiKey: options.apiKey, transport, now, sleep };
-  const currentTrust = createTrustSource(readTrust, spool, nodes);
-  let active: { readonly trust: TrustRoot; readonly delivery: Delivery } | undefined;
-  let deliveryFailure: { readonly since: number; readonly error: unknown } | undefined;
-  /** The start of the current work, or its latest progress. Undefined while idle. */
-  let busySince: number | undefined;
-  let isDraining = false;
-  /** Requests waiting for a spool write. */
-  let pendingWrites = 0;
-  let wake = (): void => undefined;
-  let resolveDrained = (): void => undefined;
-  const drained = new Promise<void>((resolve) => (resolveDrained = resolve));
-  const retained = (): number => spool.state.proven.offset - spool.state.released.offset;
-  const isEmpty = (): boolean => pendingWrites === 0 && spool.next.offset === spool.state.released.offset;
-  const running = run();
-  const maintaining = maintain().catch(fail);
-
-  /** A new delivery has no head, and starts by comparing the log with the spool. */
-  function deliveryUnder(trust: TrustRoot): Delivery {
-    if (active?.trust === trust) return active.delivery;
-    if (active) onEvent({ kind: 'trust-changed', origin: trust.log.name });
-    const delivery = createDelivery({
-      spool,
-      hash: nativeHash,
-      random: (length) => randomBytes(length),
-      now: Date.now,
-      log: createLogClient({
-        ...nodes,
-        jitter: Math.random,
-        signal: closing.signal,
-        trust,
-        onRollback: (error) => onEvent({ kind: 'rollback', error }),
-      }),
-      onEvent,
-      // The consent covers only a dispute from before this start.
-      abandonRange: options.abandonRange === true && !active,
-      allowNotStored: options.sendEvents === false,
-      storeRejected: (event, offset, reason) => storeRejected(directory, event, offset, reason),
-    });
-    active = { trust, delivery };
-    return delivery;
-  }
-
-  async function run(): Promise<void> {
-    let failures = 0;
-    let lastError: unknown;
-    while (!isClosing() && !failure) {
-      const since = (busySince ??= Date.now());
-      try {
-        const before = spool.proven.offset;
-        const isBusy = await deliveryUnder(await currentTrust(lastError)).step();
-        lastError = undefined;
-        // A successful read is not progress: the log may still reject every write.
-        if (!isBusy || spool.proven.offset > before) {
-          if (deliveryFailure) onEvent({ kind: 'recovered' });
-          deliveryFailure = undefined;
-          busySince = undefined;
-          failures = 0;
-        }
-        if (isDraining && isEmpty()) resolveDrained();
-        if (!isBusy) await waitForWork();
-      } catch (error) {
-        if (isClosing()) return;
-        lastError = error;
-        // A single lost response is not reported, because the next step queries the outcome.
-        if (deliveryFailure || failures > 0 || !isLostResponse(error)) {
-          const isNew = !deliveryFailure || reasonOf(deliveryFailure.error) !== reasonOf(error);
-          deliveryFailure = { since: deliveryFailure?.since ?? since, error };
-          if (isNew) onEvent({ kind: 'delivery-failed', error });
-        }
-        await sleep(backoffMs(failures++, BACKOFF, Math.random), closing.signal);
-      }
-    }
-  }
-
-  /** A request to a node that does not respond may not have timed out yet. */
-  function currentFailure(): typeof deliveryFailure {
-    if (deliveryFailure || busySince === undefined || Date.now() - busySince < DELIVERY_GRACE_MS)
-      return deliveryFailure;
-    return { since: busySince, error: new QedError('unreachable', 'the log has not responded in time') };
-  }
-
-  /** Resolves on a new event, when an archive poll is due, or on close. */
-  async function waitForWork(): Promise<void> {
-    let timer: NodeJS.Timeout | undefined;
-    await new Promise<void>((resolve) => {
-      wake = resolve;
-      if (spool.next.offset > spool.proven.offset || isClosing()) resolve();
-      else if (retained() > 0) timer = setTimeout(resolve, POLL_MS);
-    });
-    clearTimeout(timer);
-  }
 
   /** Purges released events periodically, after a restart, and before closing. */
-  async function maintain(): Promise<void> {
+  async function maintain(signal: AbortSignal, running: Promise<void>): Promise<void> {
     let [purgedBytes, nextPurgeAt] = [0, 0];
     for (let isLast = false; !isLast;) {
-      await sleep(MAINTENANCE_MS, closing.signal);
-      isLast = isClosing();
+      await sleep(MAINTENANCE_MS, signal);
+      isLast = signal.aborted;
       await (isLast ? running : reserve.adjust());
       if (failure) return;
       // The spool has no other record of what it acknowledged.
@@ -330,8 +318,25 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     }
   }
 
+  return { directory, spool, failure: () => failure, maintain: (...args) => maintain(...args).catch(fail) };
+}
+
+/** Accepts events into the spool, until the gateway drains or its disk fails. */
+function createIntake(
+  options: GatewayOptions,
+  { spool, failure }: SpoolDirectory,
+  tenantOf: (named: string | undefined) => string | undefined,
+  loop: DeliveryLoop,
+) {
+  let isDraining = false;
+  /** Requests waiting for a spool write. */
+  let pendingWrites = 0;
+  let resolveDrained = (): void => undefined;
+  const drained = new Promise<void>((resolve) => (resolveDrained = resolve));
+  const isEmpty = (): boolean => pendingWrites === 0 && spool.next.offset === spool.state.released.offset;
+
   function stopped(): QedError | undefined {
-    if (!isDraining) return failure;
+    if (!isDraining) return failure();
     return new QedError('store-closed', 'cannot accept events: the gateway is draining', {
       hint: 'Send them to the log itself, or to another gateway.',
     });
@@ -346,7 +351,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       eventDigest: new Uint8Array(event.eventDigest),
       labels: [...event.labels],
       event: options.sendEvents === false ? undefined : event.event && new Uint8Array(event.event),
-      tenant: selectTenant(event.tenant ?? defaultTenant),
+      tenant: tenantOf(event.tenant),
     }));
     if (events.some(({ tenant }) => tenant !== undefined)) requireApiKey(options);
     pendingWrites += 1;
@@ -355,60 +360,142 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
       return { ...receipt, range: ownRange(spool) };
     } finally {
       pendingWrites -= 1;
-      wake();
+      loop.wake();
     }
   }
 
-  return {
-    async add(event, given = {}) {
-      const { labels, tenant, idempotencyKey } = rejectUnknownOptions('add', given, ADD_OPTIONS);
-      return take(
-        toSpoolRequest(idempotencyKey === undefined ? undefined : keyOf(encodeUtf8(idempotencyKey)), (read) =>
-          readAll(1, read, () => ({ event: bytesOf(event), labels, tenant })),
-        ),
-      );
-    },
-    take,
-    readinessError: () => stopped() ?? spool.readinessError(),
-    isKeyWrong: () =>
-      !spool.state.isOurs &&
-      !spool.state.follows &&
-      hasCode(deliveryFailure?.error, 'unauthorized', 'forbidden'),
-    status() {
-      const own = ownRange(spool);
-      const failing = currentFailure();
-      return {
-        range: own ?? null,
-        label: own === undefined ? null : gatewayLabel(own),
-        next: spool.next.offset,
-        acknowledged: spool.proven.offset,
-        waiting: spool.next.offset - spool.proven.offset,
-        retained: retained(),
-        lostAt: spool.state.lostAt ?? null,
-        bytes: spool.bytes,
-        bytesMax,
-        failingSince: failing?.since ?? null,
-        trouble: failing ? reasonOf(failing.error) : null,
-        refused: spool.state.refused,
-        alerts: spool.state.alerts,
-        isDraining,
-      };
-    },
-    drain() {
-      isDraining = true;
-      wake();
-      return drained;
-    },
-    drained,
-    async close() {
-      closing.abort();
-      wake();
-      await Promise.all([running, maintaining]);
-      await connection?.close();
-      await spool.close();
-    },
-  };
+  function drain(): Promise<void> {
+    isDraining = true;
+    loop.wake();
+    return drained;
+  }
+
+  function checkDrained(): void {
+    if (isDraining && isEmpty()) resolveDrained();
+  }
+
+  return { take, stopped, drain, drained, checkDrained, isDraining: () => isDraining };
 }
+
+interface Failure {
+  readonly since: number;
+  readonly error: unknown;
+}
+
+interface LoopOptions extends Pick<GatewayOptions, 'abandonRange' | 'sendEvents'> {
+  readonly spool: Spool;
+  readonly disk: SpoolDirectory;
+  readonly nodes: Pick<CallerOptions, 'endpoints' | 'apiKey' | 'transport' | 'now' | 'sleep'>;
+  readonly signal: AbortSignal;
+  readonly currentTrust: (lastError: unknown) => Promise<TrustRoot>;
+  readonly onEvent: (event: GatewayEvent) => void;
+  /** Called after each successful step. */
+  readonly onStep: () => void;
+}
+
+/** Runs the steps of delivery with backoff, and tracks since when and why they fail. */
+class DeliveryLoop {
+  /** Ends the wait for work, if any. */
+  wake = (): void => undefined;
+  readonly #options: LoopOptions;
+  #active: { readonly trust: TrustRoot; readonly delivery: Delivery } | undefined;
+  #deliveryFailure: Failure | undefined;
+  /** The start of the current work, or its latest progress. Undefined while idle. */
+  #busySince: number | undefined;
+
+  constructor(options: LoopOptions) {
+    this.#options = options;
+  }
+
+  async run(): Promise<void> {
+    const { spool, disk, signal, currentTrust, onEvent, onStep } = this.#options;
+    let failures = 0;
+    let lastError: unknown;
+    const isClosing = (): boolean => signal.aborted;
+    while (!isClosing() && !disk.failure()) {
+      const since = (this.#busySince ??= Date.now());
+      try {
+        const before = spool.proven.offset;
+        const isBusy = await this.#deliveryUnder(await currentTrust(lastError)).step();
+        lastError = undefined;
+        // A successful read is not progress: the log may still reject every write.
+        if (!isBusy || spool.proven.offset > before) {
+          if (this.#deliveryFailure) onEvent({ kind: 'recovered' });
+          this.#deliveryFailure = undefined;
+          this.#busySince = undefined;
+          failures = 0;
+        }
+        onStep();
+        if (!isBusy) await this.#waitForWork();
+      } catch (error) {
+        if (isClosing()) return;
+        lastError = error;
+        // A single lost response is not reported, because the next step queries the outcome.
+        if (this.#deliveryFailure || failures > 0 || !hasCode(error, 'outcome-unknown', 'offset-mismatch')) {
+          const isNew = !this.#deliveryFailure || reasonOf(this.#deliveryFailure.error) !== reasonOf(error);
+          this.#deliveryFailure = { since: this.#deliveryFailure?.since ?? since, error };
+          if (isNew) onEvent({ kind: 'delivery-failed', error });
+        }
+        await sleep(backoffMs(failures++, BACKOFF, Math.random), signal);
+      }
+    }
+  }
+
+  /** A request to a node that does not respond may not have timed out yet. */
+  currentFailure(): Failure | undefined {
+    if (
+      this.#deliveryFailure ||
+      this.#busySince === undefined ||
+      Date.now() - this.#busySince < DELIVERY_GRACE_MS
+    )
+      return this.#deliveryFailure;
+    return {
+      since: this.#busySince,
+      error: new QedError('unreachable', 'the log has not responded in time'),
+    };
+  }
+
+  /** A new delivery has no head, and starts by comparing the log with the spool. */
+  #deliveryUnder(trust: TrustRoot): Delivery {
+    const { spool, disk, nodes, signal, onEvent } = this.#options;
+    if (this.#active?.trust === trust) return this.#active.delivery;
+    if (this.#active) onEvent({ kind: 'trust-changed', origin: trust.log.name });
+    const delivery = createDelivery({
+      spool,
+      hash: nativeHash,
+      random: (length) => randomBytes(length),
+      now: Date.now,
+      log: createLogClient({
+        ...nodes,
+        jitter: Math.random,
+        signal,
+        trust,
+        onRollback: (error) => onEvent({ kind: 'rollback', error }),
+      }),
+      onEvent,
+      // The consent covers only a dispute from before this start.
+      abandonRange: this.#options.abandonRange === true && !this.#active,
+      allowNotStored: this.#options.sendEvents === false,
+      storeRejected: (event, offset, reason) => storeRejected(disk.directory, event, offset, reason),
+    });
+    this.#active = { trust, delivery };
+    return delivery;
+  }
+
+  /** Resolves on a new event, when an archive poll is due, or on close. */
+  async #waitForWork(): Promise<void> {
+    const { spool, signal } = this.#options;
+    let timer: NodeJS.Timeout | undefined;
+    await new Promise<void>((resolve) => {
+      this.wake = resolve;
+      if (spool.next.offset > spool.proven.offset || signal.aborted) resolve();
+      else if (retained(spool) > 0) timer = setTimeout(resolve, POLL_MS);
+    });
+    clearTimeout(timer);
+  }
+}
+
+const retained = ({ state }: Spool): number => state.proven.offset - state.released.offset;
 
 /** The store's own hint describes the recovery of a node. */
 function withSpoolHint(error: unknown): unknown {
@@ -439,19 +526,12 @@ function trustReader({ trust, to }: GatewayOptions): (() => string) | undefined 
   return read;
 }
 
-function isLostResponse(error: unknown): boolean {
-  return error instanceof QedError && (error.code === 'outcome-unknown' || error.code === 'offset-mismatch');
-}
-
 function ownRange({ state }: Spool): number | undefined {
   return state.isOurs ? state.range : undefined;
 }
 
-async function chooseRange(
-  { state, save }: Spool,
-  wanted: number | undefined,
-  isBound: boolean,
-): Promise<void> {
+async function chooseRange(spool: Spool, wanted: number | undefined, isBound: boolean): Promise<void> {
+  const { state } = spool;
   // The log would reject the claim, after the gateway has accepted events.
   if (isBound && wanted !== undefined && !state.isOurs && !state.follows)
     throw new QedError(
@@ -463,7 +543,7 @@ async function chooseRange(
     );
   // Forgets a number that an earlier start could not claim.
   if (wanted === undefined && state.wanted !== undefined && !state.isOurs && !state.follows)
-    return save({ wanted });
+    return spool.save({ wanted });
   if (wanted === undefined || wanted === state.wanted || wanted === state.range) return;
   if (state.isOurs || state.follows) {
     throw new QedError(
@@ -474,5 +554,5 @@ async function chooseRange(
       },
     );
   }
-  await save({ wanted, range: undefined });
+  await spool.save({ wanted, range: undefined });
 }

@@ -114,8 +114,6 @@ const stateSchema = z.strictObject({
 
 export type SpoolState = z.output<typeof stateSchema>;
 
-export type Spool = Awaited<ReturnType<typeof openSpool>>;
-
 export interface SpoolOptions {
   readonly store: Store;
   readonly hash: Hash;
@@ -146,93 +144,247 @@ const EVENT_HEAD_BYTES = 160;
 const HEADROOM_BYTES = 1024 * 1024;
 const WRITE_STALL_MS = 10_000;
 
-export async function openSpool(options: SpoolOptions) {
-  const { store, hash, now, bytesMax } = options;
-  let state = readState(store) ?? newState(options.random(16));
+export async function openSpool(options: SpoolOptions): Promise<Spool> {
+  const { store, hash } = options;
+  const state = readState(store) ?? newState(options.random(16));
   const requests = new IdempotencyTable(hash, store, options.random(8));
   for await (const [key, value] of store.range({ from: requestsFrom, to: requestsTo }))
     requests.load(key, value);
   let next = state.released;
   for await (const { number, value } of rowsOf(store, EVENT, { from: next.offset, reverse: true, limit: 1 }))
     next = { offset: number + 1, bytes: readU64(value)! };
-  let waiting: PendingAppend[] = [];
-  /** Bytes queued for writing. */
-  let waitingBytes = 0;
-  let isWriting = false;
-  let lastAppend: Promise<unknown> = Promise.resolve();
-  const pendingWrites = new Set<{ readonly since: number }>();
-  const stateLock = new Mutex();
+  const spool = new Spool(options, state, requests, next);
+  const starts = state.starts.filter(
+    ({ offset }, i, all) => Math.max(offset, state.released.offset) < (all[i + 1] ?? next).offset,
+  );
+  // The secret and the nonce must not change once they were used.
+  await spool.save({ starts: [...starts, { offset: next.offset, nonce: encodeHex(options.random(16)) }] });
+  return spool;
+}
 
-  function append(request: SpoolRequest): Promise<Receipt> {
+/** The stored events and the state of their delivery. Create it with `openSpool`. */
+export class Spool {
+  #state: SpoolState;
+  readonly bytesMax: number;
+  readonly #options: SpoolOptions;
+  readonly #appends: AppendQueue;
+  readonly #pendingWrites = new Set<{ readonly since: number }>();
+  readonly #stateLock = new Mutex();
+
+  constructor(options: SpoolOptions, state: SpoolState, requests: IdempotencyTable, next: Cursor) {
+    this.#options = options;
+    this.#state = state;
+    this.bytesMax = options.bytesMax;
+    this.#appends = new AppendQueue(
+      { ...options, requests, storedBytes: () => this.bytes, write: (writes) => this.#write(writes) },
+      next,
+    );
+  }
+
+  /** The last durable state. */
+  get state(): SpoolState {
+    return this.#state;
+  }
+
+  /** Resolves when the events are durable. */
+  append(request: SpoolRequest): Promise<Receipt> {
+    return this.#appends.append(request);
+  }
+
+  /** Changes become visible only when they are durable, because `purge` relies on them. */
+  save(changes: Partial<SpoolState>, writes: readonly Write[] = []): Promise<void> {
+    return this.#stateLock.run(async () => {
+      const changed = { ...this.state, ...changes };
+      await this.#write([
+        ...writes,
+        { type: 'put', key: STATE_KEY, value: encodeUtf8(JSON.stringify(changed)) },
+      ]);
+      this.#state = changed;
+    });
+  }
+
+  /** All events before this position are proven to be in the log. */
+  get proven() {
+    return this.state.proven;
+  }
+
+  /** The position of the next event. */
+  get next() {
+    return this.#appends.next;
+  }
+
+  /** The size of all pending and retained events. */
+  get bytes() {
+    return this.next.bytes - this.state.released.bytes;
+  }
+
+  /** Why events cannot be accepted now; undefined if they can. */
+  readinessError() {
+    const [oldest] = this.#pendingWrites;
+    if (oldest && this.#options.now() - oldest.since > WRITE_STALL_MS)
+      return new QedError('busy', 'cannot accept events: a write to the spool has stalled');
+    return this.#appends.capacityError(Math.min(HEADROOM_BYTES, this.bytesMax / 4));
+  }
+
+  /** For offsets from `released` to `next`. */
+  cursorAt(offset: number): Cursor {
+    if (offset === this.state.released.offset) return this.state.released;
+    const row = this.#rowAt(EVENT, offset - 1);
+    return { offset, bytes: readU64(row)! };
+  }
+
+  /** For retained events and the last released one. */
+  locationOf(offset: number) {
+    const row = this.#rowAt(LOCATION, offset);
+    return {
+      version: readU64(row)!,
+      range: readU64(row, U64_BYTES)!,
+      batchId: row.subarray(2 * U64_BYTES),
+    };
+  }
+
+  /** Reads events in order, starting at offset `from`. */
+  async *read(from: number, limit: number) {
+    for await (const { value } of rowsOf(this.#options.store, EVENT, { from, to: this.next.offset, limit }))
+      yield decodeRow(value);
+  }
+
+  /** Marks the first pending events as proven, and atomically applies `changes`. */
+  async confirm(locations: readonly Location[], changes: Partial<SpoolState>) {
+    const { offset } = this.state.proven;
+    const writes = locations.map(({ version, range, batchId }, i): Write => ({
+      type: 'put',
+      key: rowKey(LOCATION, offset + i),
+      value: concat(encodeU64(version), encodeU64(range), batchId),
+    }));
+    await this.save({ ...changes, proven: this.cursorAt(offset + locations.length) }, writes);
+  }
+
+  /** Removes released events from all files. Slow; other calls may run concurrently. */
+  async purge() {
+    const { offset } = this.state.released;
+    if (offset === 0) return;
+    await this.#options.store.erase([
+      [rowKey(EVENT, 0), rowKey(EVENT, offset)],
+      [rowKey(LOCATION, 0), rowKey(LOCATION, offset - 1)],
+    ]);
+  }
+
+  /** Replaces an event that the log rejects. */
+  async replace(offset: number, event: SpoolEvent) {
+    const key = rowKey(EVENT, offset);
+    const row = this.#rowAt(EVENT, offset);
+    const old = decodeRow(row);
+    const value = encodeRow(readU64(row)!, old.acceptedAt, [event, { ...old, event: undefined }]);
+    await this.save({ refused: this.state.refused + 1 }, [{ type: 'put', key, value }]);
+  }
+
+  close(): Promise<void> {
+    return this.#options.store.close();
+  }
+
+  async #write(writes: readonly Write[]): Promise<void> {
+    const { store, now } = this.#options;
+    const pending = { since: now() };
+    this.#pendingWrites.add(pending);
+    try {
+      await store.write(writes);
+    } catch (error) {
+      this.#options.onFailure(error);
+      throw error;
+    } finally {
+      this.#pendingWrites.delete(pending);
+    }
+  }
+
+  #rowAt(kind: number, offset: number): Uint8Array {
+    const row = this.#options.store.get(rowKey(kind, offset));
+    if (row) return row;
+    throw new QedError('store-corrupt', `cannot read the spool: the event at offset ${offset} is missing`);
+  }
+}
+
+interface AppendQueueOptions extends Pick<SpoolOptions, 'now' | 'bytesMax' | 'diskAvailable'> {
+  readonly requests: IdempotencyTable;
+  readonly storedBytes: () => number;
+  readonly write: (writes: readonly Write[]) => Promise<void>;
+}
+
+/** Admits, deduplicates and group-commits new events. Only it advances `next`. */
+class AppendQueue {
+  next: Cursor;
+  readonly #options: AppendQueueOptions;
+  #waiting: PendingAppend[] = [];
+  /** Bytes queued for writing. */
+  #waitingBytes = 0;
+  #isWriting = false;
+  #lastAppend: Promise<unknown> = Promise.resolve();
+
+  constructor(options: AppendQueueOptions, next: Cursor) {
+    this.#options = options;
+    this.next = next;
+  }
+
+  append(request: SpoolRequest): Promise<Receipt> {
     const bytes = request.events.reduce((sum, event) => sum + bytesOf(event), 0);
-    const error = capacityError(bytes);
-    if (error) return request.key ? repeatOrReject(request, error) : Promise.reject(error);
-    waitingBytes += bytes;
+    const error = this.capacityError(bytes);
+    if (error) return request.key ? this.#repeatOrReject(request, error) : Promise.reject(error);
+    this.#waitingBytes += bytes;
     const receipt = new Promise<Receipt>((resolve, reject) => {
-      waiting.push({ request, resolve, reject });
-      if (!isWriting) void writeWaiting();
-    }).finally(() => (waitingBytes -= bytes));
-    lastAppend = receipt;
+      this.#waiting.push({ request, resolve, reject });
+      if (!this.#isWriting) void this.#writeWaiting();
+    }).finally(() => (this.#waitingBytes -= bytes));
+    this.#lastAppend = receipt;
     return receipt;
   }
 
   /** The retry of an accepted request needs no space. The original may still be in flight. */
-  async function repeatOrReject(request: SpoolRequest, error: QedError): Promise<Receipt> {
-    await lastAppend.catch(() => undefined);
-    const { outcomes } = requests.deduplicate([asAppendRequest(request)], next.offset, now());
+  async #repeatOrReject(request: SpoolRequest, error: QedError): Promise<Receipt> {
+    const { requests, now } = this.#options;
+    await this.#lastAppend.catch(() => undefined);
+    const { outcomes } = requests.deduplicate([asAppendRequest(request)], this.next.offset, now());
     const outcome = outcomes[0]!;
     if (outcome.kind === 'logged') throw error;
     return new Promise((resolve, reject) => settleDuplicate(outcome, { resolve, reject }));
   }
 
-  function capacityError(bytes: number): QedError | undefined {
-    const used = next.bytes - state.released.bytes + waitingBytes;
+  capacityError(bytes: number): QedError | undefined {
+    const { bytesMax, storedBytes, diskAvailable } = this.#options;
+    const used = storedBytes() + this.#waitingBytes;
     if (used + bytes > bytesMax) return full(used, bytesMax);
-    if (waitingBytes + bytes <= options.diskAvailable()) return undefined;
+    if (this.#waitingBytes + bytes <= diskAvailable()) return undefined;
     return new QedError('spool-full', 'cannot accept events: the disk of the spool is nearly full', {
       hint: 'Free disk space. Events that were already accepted are still delivered.',
     });
   }
 
-  async function write(writes: readonly Write[]): Promise<void> {
-    const pending = { since: now() };
-    pendingWrites.add(pending);
-    try {
-      await store.write(writes);
-    } catch (error) {
-      options.onFailure(error);
-      throw error;
-    } finally {
-      pendingWrites.delete(pending);
-    }
-  }
-
-  async function writeWaiting(): Promise<void> {
-    isWriting = true;
+  async #writeWaiting(): Promise<void> {
+    this.#isWriting = true;
     // Clients acknowledged together send their next requests together, so yield to batch them.
     await new Promise((resolve) => setImmediate(resolve));
-    while (waiting.length > 0) {
-      const group = waiting;
-      waiting = [];
+    while (this.#waiting.length > 0) {
+      const group = this.#waiting;
+      this.#waiting = [];
       try {
-        await writeGroup(group);
+        await this.#writeGroup(group);
       } catch (error) {
         for (const { reject } of group) reject(error);
       }
     }
-    isWriting = false;
+    this.#isWriting = false;
   }
 
-  async function writeGroup(group: readonly PendingAppend[]): Promise<void> {
+  async #writeGroup(group: readonly PendingAppend[]): Promise<void> {
+    const { requests, now, write } = this.#options;
     const time = now();
     const sorted = requests.deduplicate(
       group.map(({ request }) => asAppendRequest(request)),
-      next.offset,
+      this.next.offset,
       time,
     );
     const writes: Write[] = [...sorted.writes];
     const callbacks: (() => void)[] = [];
-    let end = next;
+    let end = this.next;
     for (const [i, { request, resolve, reject }] of group.entries()) {
       const outcome = sorted.outcomes[i]!;
       if (outcome.kind === 'logged') {
@@ -250,118 +402,18 @@ export async function openSpool(options: SpoolOptions) {
     }
     if (writes.length > 0) await write(writes);
     requests.commit(sorted);
-    next = end;
+    this.next = end;
     for (const callback of callbacks) callback();
   }
+}
 
-  function settleDuplicate(
-    { kind, versionFirst: offset, count }: Outcome,
-    { resolve, reject }: Pick<PendingAppend, 'resolve' | 'reject'>,
-  ): void {
-    if (kind === 'conflict')
-      reject(new QedError('key-reused', 'the idempotency key was already used for different events'));
-    else resolve({ offset, count });
-  }
-
-  function rowAt(kind: number, offset: number): Uint8Array {
-    const row = store.get(rowKey(kind, offset));
-    if (row) return row;
-    throw new QedError('store-corrupt', `cannot read the spool: the event at offset ${offset} is missing`);
-  }
-
-  /** For offsets from `released` to `next`. */
-  function cursorAt(offset: number): Cursor {
-    if (offset === state.released.offset) return state.released;
-    const row = rowAt(EVENT, offset - 1);
-    return { offset, bytes: readU64(row)! };
-  }
-
-  /** Changes become visible only when they are durable, because `purge` relies on them. */
-  function save(changes: Partial<SpoolState>, writes: readonly Write[] = []): Promise<void> {
-    return stateLock.run(async () => {
-      const changed = { ...state, ...changes };
-      await write([...writes, { type: 'put', key: STATE_KEY, value: encodeUtf8(JSON.stringify(changed)) }]);
-      state = changed;
-    });
-  }
-
-  const starts = state.starts.filter(
-    ({ offset }, i, all) => Math.max(offset, state.released.offset) < (all[i + 1] ?? next).offset,
-  );
-  // The secret and the nonce must not change once they were used.
-  await save({ starts: [...starts, { offset: next.offset, nonce: encodeHex(options.random(16)) }] });
-
-  return {
-    get state() {
-      return state;
-    },
-    /** Durable when it resolves. */
-    save: (changes: Partial<SpoolState>) => save(changes),
-    append,
-    /** All events before this position are proven to be in the log. */
-    get proven() {
-      return state.proven;
-    },
-    /** The position of the next event. */
-    get next() {
-      return next;
-    },
-    /** The size of all pending and retained events. */
-    get bytes() {
-      return next.bytes - state.released.bytes;
-    },
-    bytesMax,
-    /** Why events cannot be accepted now; undefined if they can. */
-    readinessError: () => {
-      const [oldest] = pendingWrites;
-      if (oldest && now() - oldest.since > WRITE_STALL_MS)
-        return new QedError('busy', 'cannot accept events: a write to the spool has stalled');
-      return capacityError(Math.min(HEADROOM_BYTES, bytesMax / 4));
-    },
-    cursorAt,
-    /** For retained events and the last released one. */
-    locationOf: (offset: number) => {
-      const row = rowAt(LOCATION, offset);
-      return {
-        version: readU64(row)!,
-        range: readU64(row, U64_BYTES)!,
-        batchId: row.subarray(2 * U64_BYTES),
-      };
-    },
-    /** Reads events in order, starting at offset `from`. */
-    async *read(from: number, limit: number) {
-      for await (const { value } of rowsOf(store, EVENT, { from, to: next.offset, limit }))
-        yield decodeRow(value);
-    },
-    /** Marks the first pending events as proven, and atomically applies `changes`. */
-    confirm: async (locations: readonly Location[], changes: Partial<SpoolState>) => {
-      const { offset } = state.proven;
-      const writes = locations.map(({ version, range, batchId }, i): Write => ({
-        type: 'put',
-        key: rowKey(LOCATION, offset + i),
-        value: concat(encodeU64(version), encodeU64(range), batchId),
-      }));
-      await save({ ...changes, proven: cursorAt(offset + locations.length) }, writes);
-    },
-    /** Removes released events from all files. Slow; other calls may run concurrently. */
-    purge: async () => {
-      const { offset } = state.released;
-      if (offset === 0) return;
-      await store.erase([
-        [rowKey(EVENT, 0), rowKey(EVENT, offset)],
-        [rowKey(LOCATION, 0), rowKey(LOCATION, offset - 1)],
-      ]);
-    },
-    /** Replaces an event that the log rejects. */
-    replace: async (offset: number, event: SpoolEvent) => {
-      const key = rowKey(EVENT, offset);
-      const row = rowAt(EVENT, offset);
-      const old = decodeRow(row);
-      const value = encodeRow(readU64(row)!, old.acceptedAt, [event, { ...old, event: undefined }]);
-      await save({ refused: state.refused + 1 }, [{ type: 'put', key, value }]);
-    },
-    close: () => store.close(),
-  };
+function settleDuplicate(
+  { kind, versionFirst: offset, count }: Outcome,
+  { resolve, reject }: Pick<PendingAppend, 'resolve' | 'reject'>,
+): void {
+  if (kind === 'conflict')
+    reject(new QedError('key-reused', 'the idempotency key was already used for different events'));
+  else resolve({ offset, count });
 }
 
 function newState(secret: Uint8Array): SpoolState {

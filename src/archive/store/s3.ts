@@ -13,7 +13,7 @@ import {
   type OldVersion,
   type StoredObject,
 } from './object-store.ts';
-import { createS3Client, type S3Request, type S3Response } from './s3-client.ts';
+import { createS3Client, type S3Request, type S3Response, type S3Client } from './s3-client.ts';
 import { type Bucket } from './s3-credentials.ts';
 import { listKeys, listVersions } from './s3-list.ts';
 import { childrenOf, parseRoot, textOf } from './s3-xml.ts';
@@ -25,9 +25,33 @@ const ENCRYPTION = 'x-amz-server-side-encryption';
 const KMS_KEY_ID = 'x-amz-server-side-encryption-aws-kms-key-id';
 
 export function openBucket(bucket: Bucket): ObjectStore {
+  const objects = currentObjects(bucket);
+  const { client, get, getRange, create, put, list } = objects;
+  const versions = objectVersions(objects);
+  return {
+    name: client.name,
+    locksCheckpoints: bucket.lockMs.entries !== undefined,
+    get,
+    getRange,
+    create,
+    swap: put,
+    list,
+    listOldVersions: versions.listOld,
+    listVersions: versions.listAll,
+    remove: versions.remove,
+    lockedUntil: versions.lockedUntil,
+    checkWritable: () =>
+      checkObjectLock(client, bucket).then(() => checkConditionalWrites(objects, versions)),
+    close: client.close,
+  };
+}
+
+type Objects = ReturnType<typeof currentObjects>;
+
+/** The requests that are the same with and without versioning. */
+function currentObjects(bucket: Bucket) {
   const client = createS3Client(bucket);
   const root = bucket.prefix === '' ? '' : `${bucket.prefix}/`;
-  let isVersioned: boolean | undefined;
 
   function send(
     method: S3Request['method'],
@@ -78,20 +102,34 @@ export function openBucket(bucket: Bucket): ObjectStore {
       return tagOf(response);
     }
     if (response.status === 412 || isAbsent(response)) return undefined;
-    throw response.status === 501 ? noConditionalWrites() : response.toError();
+    throw response.status === 501 ? noConditionalWrites(client) : response.toError();
   }
 
   async function create(name: string, bytes: Uint8Array, lock?: LockClass): Promise<boolean> {
     if ((await put(name, bytes, undefined, lock)) !== undefined) return true;
     const found = await get(name);
-    if (!found) throw noConditionalWrites();
+    if (!found) throw noConditionalWrites(client);
     return Buffer.compare(found.bytes, bytes) === 0;
   }
 
+  async function* list(prefix: string): AsyncGenerator<string> {
+    for await (const key of listKeys(client, root + prefix)) {
+      const name = key.slice(root.length);
+      if (isObjectName(name)) yield name;
+    }
+  }
+
+  return { client, root, send, get, getRange, put, create, list };
+}
+
+/** The requests that depend on versioning, which can be enabled at any time but never undone. */
+function objectVersions({ client, root, send, list }: Objects) {
+  let isVersioned: boolean | undefined;
+  const loadVersioning = async () => (isVersioned ??= await readVersioning(client));
+
   async function remove(name: string): Promise<boolean> {
     // A delete marker would hide a locked object from the sweeps that must try again.
-    isVersioned ??= await readVersioning();
-    if (!isVersioned) {
+    if (!(await loadVersioning())) {
       const response = await send('DELETE', name);
       if (!isDeleted(response)) throw response.toError();
       if (response.headers['x-amz-delete-marker'] !== 'true') return true;
@@ -116,7 +154,7 @@ export function openBucket(bucket: Bucket): ObjectStore {
 
   async function lockedUntil(name: string): Promise<number | undefined> {
     // Object Lock requires versioning.
-    isVersioned ||= await readVersioning();
+    isVersioned ||= await readVersioning(client);
     if (!isVersioned) return undefined;
     const ends: (number | undefined)[] = [];
     for await (const { key, versionId, isDeleteMarker } of listVersions(client, root + name)) {
@@ -128,15 +166,8 @@ export function openBucket(bucket: Bucket): ObjectStore {
     return summarizeLocks(ends)?.until;
   }
 
-  async function* list(prefix: string): AsyncGenerator<string> {
-    for await (const key of listKeys(client, root + prefix)) {
-      const name = key.slice(root.length);
-      if (isObjectName(name)) yield name;
-    }
-  }
-
-  async function* listOldVersions(prefix: string): AsyncGenerator<OldVersion> {
-    isVersioned ||= await readVersioning();
+  async function* listOld(prefix: string): AsyncGenerator<OldVersion> {
+    isVersioned ||= await readVersioning(client);
     if (!isVersioned) return;
     for await (const { key, versionId, isLatest, isDeleteMarker } of listVersions(client, root + prefix)) {
       const name = key.slice(root.length);
@@ -144,7 +175,7 @@ export function openBucket(bucket: Bucket): ObjectStore {
     }
   }
 
-  async function* listAllVersions(prefix: string): AsyncGenerator<ObjectVersion> {
+  async function* listAll(prefix: string): AsyncGenerator<ObjectVersion> {
     const query = { versions: '', prefix: root + prefix, 'max-keys': '1' };
     const probe = await client.send({ action: 'list object versions', method: 'GET', query });
     if (probe.status === 403)
@@ -164,82 +195,71 @@ export function openBucket(bucket: Bucket): ObjectStore {
     }
   }
 
-  /** A bucket keeps its old versions when the status is Suspended. */
-  async function readVersioning(): Promise<boolean> {
-    return textOf(await readConfiguration('versioning'), 'Status') !== undefined;
-  }
+  return { loadVersioning, remove, lockedUntil, listOld, listAll };
+}
 
-  /** Undefined if the feature is not configured or not implemented. */
-  async function readConfiguration(feature: string): Promise<XmlElement | undefined> {
-    const action = `read the ${feature} configuration`;
-    const response = await client.send({ action, method: 'GET', query: { [feature]: '' } });
-    if (response.status === 501 || (response.status === 404 && response.code !== 'NoSuchBucket'))
-      return undefined;
-    if (response.status !== 200) throw response.toError();
-    const xml = parseRoot(response.bytes);
-    if (xml || response.bytes.length === 0) return xml;
-    throw new QedError('store-failed', `cannot ${action} in ${client.name}: the response is not XML`, {
-      hint: 'Check AWS_ENDPOINT_URL.',
+/** A bucket keeps its old versions when the status is Suspended. */
+async function readVersioning(client: S3Client): Promise<boolean> {
+  return textOf(await readConfiguration(client, 'versioning'), 'Status') !== undefined;
+}
+
+/** Undefined if the feature is not configured or not implemented. */
+async function readConfiguration(client: S3Client, feature: string): Promise<XmlElement | undefined> {
+  const action = `read the ${feature} configuration`;
+  const response = await client.send({ action, method: 'GET', query: { [feature]: '' } });
+  if (response.status === 501 || (response.status === 404 && response.code !== 'NoSuchBucket'))
+    return undefined;
+  if (response.status !== 200) throw response.toError();
+  const xml = parseRoot(response.bytes);
+  if (xml || response.bytes.length === 0) return xml;
+  throw new QedError('store-failed', `cannot ${action} in ${client.name}: the response is not XML`, {
+    hint: 'Check AWS_ENDPOINT_URL.',
+  });
+}
+
+async function checkObjectLock(client: S3Client, bucket: Bucket): Promise<void> {
+  const xml = await readConfiguration(client, 'object-lock');
+  if (childrenOf(xml, 'Rule').some((rule) => childrenOf(rule, 'DefaultRetention').length > 0))
+    throw new QedError(
+      'store-failed',
+      `${client.name} has a default retention, which would lock temporary objects`,
+      {
+        hint: `Remove it from the bucket, and lock only sealed objects: ${client.name}?lock=365d`,
+      },
+    );
+  if (Object.keys(bucket.lockMs).length > 0 && textOf(xml, 'ObjectLockEnabled') !== 'Enabled')
+    throw new QedError('store-failed', `cannot lock objects in ${client.name}: Object Lock is disabled`, {
+      hint: 'Enable it on the bucket, without a default retention.',
     });
-  }
+}
 
-  async function checkObjectLock(): Promise<void> {
-    const xml = await readConfiguration('object-lock');
-    if (childrenOf(xml, 'Rule').some((rule) => childrenOf(rule, 'DefaultRetention').length > 0))
-      throw new QedError(
-        'store-failed',
-        `${client.name} has a default retention, which would lock temporary objects`,
-        {
-          hint: `Remove it from the bucket, and lock only sealed objects: ${client.name}?lock=365d`,
-        },
-      );
-    if (Object.keys(bucket.lockMs).length > 0 && textOf(xml, 'ObjectLockEnabled') !== 'Enabled')
-      throw new QedError('store-failed', `cannot lock objects in ${client.name}: Object Lock is disabled`, {
-        hint: 'Enable it on the bucket, without a default retention.',
-      });
+/** Some stores accept the conditional headers and ignore them. */
+async function checkConditionalWrites(
+  { client, get, put, create }: Objects,
+  { loadVersioning, remove }: ReturnType<typeof objectVersions>,
+): Promise<void> {
+  const name = PROBE_PREFIX + randomUUID();
+  const accepts = async (tag?: string) => (await put(name, Uint8Array.of(1), tag)) !== undefined;
+  // Before the write, because `remove` fails without this permission.
+  await loadVersioning();
+  await create(name, Uint8Array.of(0));
+  try {
+    const tag = (await get(name))?.tag;
+    if ((await accepts()) || (await accepts(`"${'0'.repeat(32)}"`))) throw noConditionalWrites(client);
+    // The content decides, because a retransmitted write conflicts with itself.
+    await accepts(tag);
+    if ((await get(name))?.bytes[0] !== 1) throw noConditionalWrites(client);
+    await remove(name);
+    if (await accepts(tag)) throw noConditionalWrites(client);
+  } finally {
+    await remove(name);
   }
+}
 
-  /** Some stores accept the conditional headers and ignore them. */
-  async function checkConditionalWrites(): Promise<void> {
-    const name = PROBE_PREFIX + randomUUID();
-    const accepts = async (tag?: string) => (await put(name, Uint8Array.of(1), tag)) !== undefined;
-    // Before the write, because `remove` fails without this permission.
-    isVersioned ??= await readVersioning();
-    await create(name, Uint8Array.of(0));
-    try {
-      const tag = (await get(name))?.tag;
-      if ((await accepts()) || (await accepts(`"${'0'.repeat(32)}"`))) throw noConditionalWrites();
-      // The content decides, because a retransmitted write conflicts with itself.
-      await accepts(tag);
-      if ((await get(name))?.bytes[0] !== 1) throw noConditionalWrites();
-      await remove(name);
-      if (await accepts(tag)) throw noConditionalWrites();
-    } finally {
-      await remove(name);
-    }
-  }
-
-  function noConditionalWrites(): QedError {
-    return new QedError('store-failed', `${client.name} does not support conditional writes`, {
-      hint: 'Use a store that enforces If-Match and If-None-Match on PUT, or a shared directory.',
-    });
-  }
-
-  return {
-    name: client.name,
-    locksCheckpoints: bucket.lockMs.entries !== undefined,
-    get,
-    getRange,
-    create,
-    swap: put,
-    list,
-    listOldVersions,
-    listVersions: listAllVersions,
-    remove,
-    lockedUntil,
-    checkWritable: () => checkObjectLock().then(checkConditionalWrites),
-    close: client.close,
-  };
+function noConditionalWrites(client: S3Client): QedError {
+  return new QedError('store-failed', `${client.name} does not support conditional writes`, {
+    hint: 'Use a store that enforces If-Match and If-None-Match on PUT, or a shared directory.',
+  });
 }
 
 function encryptionHeaders({ kmsKey }: Bucket): Record<string, string> {

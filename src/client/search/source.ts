@@ -33,7 +33,7 @@ export interface SearchRequest
 export interface Owner {
   readonly tenant: Tenant | undefined;
   readonly history: RuleHistory;
-  /** True if neither is known. */
+  /** True if the client has neither this tenant's key nor its rules. */
   readonly isUnknown?: boolean;
 }
 

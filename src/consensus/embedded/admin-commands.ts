@@ -63,41 +63,25 @@ const PROMOTION_LAG = 100;
 const TIMEOUT_ELECTIONS = 4;
 
 export function createAdminCommands(options: AdminCommandsOptions): AdminCommands {
-  const { driver, memberState, electionTicks, isConnected } = options;
-  const timeoutTicks = TIMEOUT_ELECTIONS * electionTicks;
-  /** The last proposed promotion. It blocks others until it is applied or times out. */
-  let promotion = { id: 0, timesOutAt: 0 };
-
-  // --- forwarding
+  const { driver, memberState, electionTicks } = options;
+  const asLeader = new LeaderCommands({ ...options, run });
 
   /** Executes the command as leader or forwards it. Waits for an election in progress. */
   async function run(command: AdminCommand, signal?: AbortSignal): Promise<unknown> {
     const leader = await waitForLeader(signal);
     const json = toJson(command);
     if (leader === memberState().id) return execute(leader, json, signal);
-    return options.forward(recordOf(leader), json, signal);
+    return options.forward(recordOf(memberState(), leader), json, signal);
   }
 
   function waitForLeader(signal?: AbortSignal): Promise<number> {
     const check = (): number | undefined =>
-      driver.leader === NONE || !findRecord(driver.leader) ? undefined : driver.leader;
-    return driver.until(check, timeoutTicks, signal).catch((error: unknown) => {
+      driver.leader === NONE || !findRecord(memberState(), driver.leader) ? undefined : driver.leader;
+    return driver.until(check, TIMEOUT_ELECTIONS * electionTicks, signal).catch((error: unknown) => {
       if (hasCode(error, 'busy'))
         throw new QedError('no-leader', 'the cluster has no leader', { hint: 'Try again soon.' });
       throw error;
     });
-  }
-
-  const memberNamed = (name: string) => memberState().table.members.find(({ nodeId }) => nodeId === name);
-
-  function findRecord(id: number): MemberRecord | undefined {
-    return memberState().table.members.find((member) => member.id === id);
-  }
-
-  function recordOf(id: number): MemberRecord {
-    const record = findRecord(id);
-    if (!record) throw new QedError('no-leader', 'the leader is no longer a member');
-    return record;
   }
 
   async function execute(from: number, given: unknown, signal?: AbortSignal): Promise<unknown> {
@@ -107,57 +91,71 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     if (!driver.isLeader)
       throw new QedError('no-leader', 'cannot run the command: the leader changed', { hint: 'Try again.' });
     const command = parsed.data;
-    if (command.kind === 'join') return toJson(await joinAsLeader(checkNode(command.record), signal));
-    if (command.kind === 'remove') return removeAsLeader(command.nodeId, signal);
-    if (command.kind === 'transfer') return transferAsLeader(command.nodeId, signal);
-    return updateAsLeader(from, checkNode(command.record));
+    if (command.kind === 'join') return toJson(await asLeader.join(checkNode(command.record), signal));
+    if (command.kind === 'remove') return asLeader.remove(command.nodeId, signal);
+    if (command.kind === 'transfer') return asLeader.transfer(command.nodeId, signal);
+    return asLeader.update(from, checkNode(command.record));
   }
 
-  // --- as leader
+  return {
+    join: async (record: NodeRecord, signal?: AbortSignal) =>
+      checkJoinResponse(await run({ kind: 'join', record }, signal)),
+    checkRemoval: async (nodeId: string) => {
+      await waitForLeader();
+      const member = memberNamed(memberState(), nodeId);
+      if (member) asLeader.checkRemoval(member);
+    },
+    remove: async (nodeId: string, signal?: AbortSignal) => {
+      await run({ kind: 'remove', nodeId }, signal);
+    },
+    transfer: async (nodeId?: string, signal?: AbortSignal) => {
+      await run({ kind: 'transfer', nodeId }, signal);
+    },
+    update: async (record: NodeRecord, members: readonly MemberRecord[]) => {
+      if (driver.isLeader) {
+        await asLeader.update(memberState().id, record);
+        return;
+      }
+      const command = toJson({ kind: 'update', record });
+      const others = members.filter(({ id }) => id !== memberState().id);
+      await Promise.any(others.map((member) => options.forward(member, command, undefined)));
+    },
+    execute: async (from: number, command: unknown, signal: AbortSignal) =>
+      (await execute(from, command, signal)) ?? null,
+    promote: () => asLeader.promote(),
+  };
+}
 
-  /**
-   * Retries a proposal until `check` returns a value. Retries are safe: the core replaces a change
-   * with an empty entry while another is pending.
-   */
-  function change<Found>(
-    check: () => Found | undefined,
-    propose: () => ConfChange,
-    signal?: AbortSignal,
-  ): Promise<Found> {
-    let due = 0;
-    return driver.until(
-      () => {
-        const found = check();
-        if (found !== undefined) return found;
-        if (!driver.isLeader)
-          throw new QedError('no-leader', 'cannot change membership: leadership was lost', {
-            hint: 'Try again.',
-          });
-        if (driver.ticks >= due) {
-          due = driver.ticks + electionTicks;
-          driver.proposeChange(propose());
-        }
-        return undefined;
-      },
-      timeoutTicks,
-      signal,
-    );
+interface LeaderOptions extends AdminCommandsOptions {
+  /** Runs a command on whichever member leads by then. */
+  readonly run: (command: AdminCommand, signal?: AbortSignal) => Promise<unknown>;
+}
+
+/** The leader's side of the commands: it checks each change of membership, and proposes it. */
+class LeaderCommands {
+  readonly #options: LeaderOptions;
+  /** The last proposed promotion. It blocks others until it is applied or times out. */
+  #promotion = { id: 0, timesOutAt: 0 };
+
+  constructor(options: LeaderOptions) {
+    this.#options = options;
   }
 
-  async function joinAsLeader(record: NodeRecord, signal?: AbortSignal): Promise<JoinResponse> {
+  async join(record: NodeRecord, signal?: AbortSignal): Promise<JoinResponse> {
+    const { memberState } = this.#options;
     const before = memberByKey(memberState().table, record.nodeKey);
     const oldId = before?.id ?? 0;
-    if (before) checkRemoval(before);
+    if (before) this.checkRemoval(before);
     const joined = (): MemberRecord | undefined => {
       const member = memberByKey(memberState().table, record.nodeKey);
       return member && member.id !== oldId ? member : undefined;
     };
-    const { id } = await change(joined, () => additionOf(record, before), signal);
+    const { id } = await this.#change(joined, () => this.#additionOf(record, before), signal);
     return { id, members: memberState().table.members };
   }
 
-  function additionOf(record: NodeRecord, before: MemberRecord | undefined): ConfChange {
-    const { table } = memberState();
+  #additionOf(record: NodeRecord, before: MemberRecord | undefined): ConfChange {
+    const { table } = this.#options.memberState();
     checkMemberConflict(table, record);
     if (table.members.length >= MEMBERS_MAX)
       throw new QedError('bad-request', `a cluster has at most ${MEMBERS_MAX} members`);
@@ -170,12 +168,14 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     };
   }
 
-  async function updateAsLeader(id: number, record: NodeRecord): Promise<void> {
-    const known = recordOf(id);
+  async update(id: number, record: NodeRecord): Promise<void> {
+    const { memberState } = this.#options;
+    const known = recordOf(memberState(), id);
     if (!equalBytes(known.nodeKey, record.nodeKey) || known.nodeId !== record.nodeId)
       throw new QedError('node-mismatch', `cannot update member ${known.nodeId}: key or id mismatch`);
-    const isKnown = (): true | undefined => (sameRecord(recordOf(id), record) ? true : undefined);
-    await change(isKnown, () => {
+    const isKnown = (): true | undefined =>
+      sameRecord(recordOf(memberState(), id), record) ? true : undefined;
+    await this.#change(isKnown, () => {
       checkMemberConflict(memberState().table, record);
       return {
         transition: 'auto',
@@ -185,18 +185,19 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     });
   }
 
-  async function removeAsLeader(nodeId: string, signal?: AbortSignal): Promise<void> {
-    const member = memberNamed(nodeId);
+  async remove(nodeId: string, signal?: AbortSignal): Promise<void> {
+    const { memberState, run } = this.#options;
+    const member = memberNamed(memberState(), nodeId);
     if (!member) return;
-    checkRemoval(member);
+    this.checkRemoval(member);
     if (member.id === memberState().id) {
       // A leader cannot complete its own removal, so its successor executes it.
-      await transferAsLeader(undefined, signal);
+      await this.transfer(undefined, signal);
       await run({ kind: 'remove', nodeId }, signal);
       return;
     }
-    const isGone = (): true | undefined => (findRecord(member.id) ? undefined : true);
-    await change(
+    const isGone = (): true | undefined => (findRecord(memberState(), member.id) ? undefined : true);
+    await this.#change(
       isGone,
       () => ({ transition: 'auto', changes: [{ type: 'remove', id: member.id }], context: noBytes }),
       signal,
@@ -207,7 +208,8 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
    * Requires a connected quorum of the remaining voters: without one, a committed removal cannot be
    * undone.
    */
-  function checkRemoval({ id, nodeId }: MemberRecord): void {
+  checkRemoval({ id, nodeId }: MemberRecord): void {
+    const { memberState, isConnected } = this.#options;
     const { voters } = memberState().membership;
     if (!voters.includes(id)) return;
     const rest = voters.filter((voter) => voter !== id);
@@ -226,9 +228,10 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
     );
   }
 
-  async function transferAsLeader(nodeId: string | undefined, signal?: AbortSignal): Promise<void> {
+  async transfer(nodeId: string | undefined, signal?: AbortSignal): Promise<void> {
+    const { driver, memberState, electionTicks } = this.#options;
     const own = memberState().id;
-    const to = nodeId === undefined ? bestTransferee() : memberNamed(nodeId)?.id;
+    const to = nodeId === undefined ? this.#bestTransferee() : memberNamed(memberState(), nodeId)?.id;
     if (to === own) return;
     if (to === undefined || !memberState().membership.voters.includes(to))
       throw new QedError(
@@ -240,7 +243,8 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   }
 
   /** The voter with the longest log, among the connected ones if there are any. */
-  function bestTransferee(): number | undefined {
+  #bestTransferee(): number | undefined {
+    const { driver, isConnected } = this.#options;
     const { id: own, progress, membership } = driver.status;
     const rank = (id: number): number => (isConnected(id) ? 2 ** 52 : 0) + (progress.get(id)?.match ?? 0);
     const others = membership.voters.filter((id) => id !== own);
@@ -248,10 +252,11 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
   }
 
   /** Promotes learners that have caught up. Call after every tick. */
-  function promote(): void {
+  promote(): void {
+    const { driver, electionTicks } = this.#options;
     if (!driver.isLeader) return;
     const { membership, progress, hardState } = driver.status;
-    if (membership.learners.includes(promotion.id) && driver.ticks < promotion.timesOutAt) return;
+    if (membership.learners.includes(this.#promotion.id) && driver.ticks < this.#promotion.timesOutAt) return;
     const ready = membership.learners.find((id) => {
       const member = progress.get(id);
       return (
@@ -261,37 +266,50 @@ export function createAdminCommands(options: AdminCommandsOptions): AdminCommand
       );
     });
     if (ready === undefined) return;
-    promotion = { id: ready, timesOutAt: driver.ticks + electionTicks };
+    this.#promotion = { id: ready, timesOutAt: driver.ticks + electionTicks };
     driver.proposeChange({ transition: 'auto', changes: [{ type: 'voter', id: ready }], context: noBytes });
   }
 
-  return {
-    join: async (record: NodeRecord, signal?: AbortSignal) =>
-      checkJoinResponse(await run({ kind: 'join', record }, signal)),
-    checkRemoval: async (nodeId: string) => {
-      await waitForLeader();
-      const member = memberNamed(nodeId);
-      if (member) checkRemoval(member);
-    },
-    remove: async (nodeId: string, signal?: AbortSignal) => {
-      await run({ kind: 'remove', nodeId }, signal);
-    },
-    transfer: async (nodeId?: string, signal?: AbortSignal) => {
-      await run({ kind: 'transfer', nodeId }, signal);
-    },
-    update: async (record: NodeRecord, members: readonly MemberRecord[]) => {
-      if (driver.isLeader) {
-        await updateAsLeader(memberState().id, record);
-        return;
-      }
-      const command = toJson({ kind: 'update', record });
-      const others = members.filter(({ id }) => id !== memberState().id);
-      await Promise.any(others.map((member) => options.forward(member, command, undefined)));
-    },
-    execute: async (from: number, command: unknown, signal: AbortSignal) =>
-      (await execute(from, command, signal)) ?? null,
-    promote,
-  };
+  /**
+   * Retries a proposal until `check` returns a value. Retries are safe: the core replaces a change
+   * with an empty entry while another is pending.
+   */
+  #change<Found>(
+    check: () => Found | undefined,
+    propose: () => ConfChange,
+    signal?: AbortSignal,
+  ): Promise<Found> {
+    const { driver, electionTicks } = this.#options;
+    let due = 0;
+    return driver.until(
+      () => {
+        const found = check();
+        if (found !== undefined) return found;
+        if (!driver.isLeader)
+          throw new QedError('no-leader', 'cannot change membership: leadership was lost', {
+            hint: 'Try again.',
+          });
+        if (driver.ticks >= due) {
+          due = driver.ticks + electionTicks;
+          driver.proposeChange(propose());
+        }
+        return undefined;
+      },
+      TIMEOUT_ELECTIONS * electionTicks,
+      signal,
+    );
+  }
 }
 
 const toJson = (value: unknown): unknown => JSON.parse(formatJson(value));
+
+const memberNamed = ({ table }: MembershipSnapshot, name: string) =>
+  table.members.find(({ nodeId }) => nodeId === name);
+
+const findRecord = ({ table }: MembershipSnapshot, id: number) => table.members.find((one) => one.id === id);
+
+function recordOf(state: MembershipSnapshot, id: number): MemberRecord {
+  const record = findRecord(state, id);
+  if (!record) throw new QedError('no-leader', 'the leader is no longer a member');
+  return record;
+}

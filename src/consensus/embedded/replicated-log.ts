@@ -1,24 +1,22 @@
 // The replicated log of a node: the Raft core, its log on disk, and the committed records for the
 // node to apply. Disk, network, clock and random bytes are arguments, so that the simulator can run
 // the same code.
-//
-// Raft snapshots contain no application state. An incoming snapshot is therefore withheld from the
-// core until the caller has fetched that state. To the core, this looks like network delay.
 import { RECORD_BYTES_MAX } from '../../state/record.ts';
 import type { Clock } from '../../base/clock.ts';
 import { assert, QedError } from '../../base/errors.ts';
-import { parseTable, type NodeRecord, type MembershipSnapshot } from '../peers/members.ts';
+import { type NodeRecord, type MembershipSnapshot } from '../peers/members.ts';
 import { NONE, type Message } from '../raft/message.ts';
 import { type Status } from '../raft/node.ts';
 import { type RaftListener } from '../raft/events.ts';
 import type { WriteAheadLog } from '../wal/wal.ts';
 import { type ClusterStatus } from '../cluster-engine.ts';
-import { type Committed, type CommittedRecord, type Engine } from '../engine.ts';
+import { type Engine } from '../engine.ts';
 import { CommitNotices } from './commit-notices.ts';
 import { RaftDriver } from './raft-driver.ts';
 import { RaftStorage, type Retention } from './raft-storage.ts';
 import { ReadRequests } from './linearizable-reads.ts';
 import { loadMemberState, type BootstrapOptions } from './bootstrap.ts';
+import { CommittedRecords } from './committed-records.ts';
 
 export interface Network {
   /** Sends a message. False if it was dropped. */
@@ -88,8 +86,6 @@ const DEFAULT_RETENTION: Retention = { records: 100_000, bytes: 64 * 1024 * 1024
 const SNAPSHOT_TIMEOUT_ELECTIONS = 10;
 /** A WAL write that takes longer raises an alarm. It is half the timeout of an append. */
 const STALL_MS = 5_000;
-/** Size limit for one result of `committed`. A single record may exceed it. */
-const GROUP_BYTES = 8 * 1024 * 1024;
 
 export async function openLog(options: LogOptions): Promise<ReplicatedLog> {
   const wal = await options.openWal();
@@ -112,47 +108,29 @@ function walStalled(): QedError {
 }
 
 function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options: LogOptions): ReplicatedLog {
-  const { network, clock, random, watcher, accepts = () => true } = options;
+  const { clock, random } = options;
   const { tickMs = TICK_MS, electionTicks = ELECTION_TICKS, tail = DEFAULT_RETENTION } = options;
   const storage = new RaftStorage(wal, memberState, options.appliedIndex);
-  const listeners = new Set<() => void>();
-  /** Deadline tick of each in-flight Raft snapshot, by member id. */
-  const snapshotsDue = new Map<number, number>();
-  /** The tick at which each member last forwarded a record. */
-  const forwardedAt = new Map<number, number>();
-  let pendingSnapshot: Message | undefined;
-  /** The Raft snapshot whose state the caller is fetching. `pendingSnapshot` may be newer. */
-  let target: Message | undefined;
-  /** The applied index last reported by the caller. */
-  let applied = 0;
   let stopTicking = (): void => undefined;
 
-  const notices = new CommitNotices({
-    clock,
-    send,
-    // Probes need their response, and a member that forwards records waits for their commit.
-    mayHold: (member) =>
-      driver.status.progress.get(member)?.state === 'replicate' &&
-      driver.ticks - (forwardedAt.get(member) ?? -Infinity) > electionTicks,
-  });
   const driver: RaftDriver = new RaftDriver({
     storage,
     electionTicks,
     random: (limit) => random(4).reduce((sum, byte) => 256 * sum + byte, 0) % limit,
     onRaftEvent: options.onRaftEvent,
-    send: (m) => notices.send(m),
+    send: (m) => messages.notices.send(m),
     onReads: (reads) => readRequests.complete(reads),
-    onStep: refreshStatus,
+    onStep: () => status.refresh(),
     onMembers(members) {
       // The change may close connections, or remove this leader.
-      notices.flush();
+      messages.notices.flush();
       options.onMembers(members);
     },
     onEnd(error) {
-      notices.flush();
+      messages.notices.flush();
       stopTicking();
       readRequests.end(error);
-      refreshStatus();
+      status.refresh();
     },
   });
   const readRequests = new ReadRequests({
@@ -162,12 +140,87 @@ function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options:
     retryTicks: Math.ceil(electionTicks / 2),
     hasLeader: () => driver.leader !== NONE,
   });
+  const records = new CommittedRecords(driver, storage);
+  const parts = { ...options, tickMs, electionTicks, driver, storage, records };
+  const messages = new Messages(parts);
+  const status = trackStatus(parts, memberState.id);
+
+  function tick(): void {
+    stopTicking = clock.after(tickMs, tick);
+    driver.tick();
+    readRequests.tick();
+    messages.expireSnapshots();
+    options.onTick();
+  }
+
+  /** A write failure is fatal, because the disk state is then unknown. */
+  function fail(error: unknown): never {
+    throw driver.fail(error);
+  }
+
+  return {
+    driver,
+    memberState: () => storage.memberState,
+    repair:
+      wal.cut &&
+      `truncated ${wal.cut.bytes} bytes of a torn write from ${wal.cut.path} at byte ${wal.cut.offset}`,
+    receive: (m) => messages.receive(m),
+    refreshStatus: status.refresh,
+    announceCommit: () => messages.notices.flush(),
+    async start() {
+      if (driver.end) return;
+      stopTicking = clock.after(tickMs, tick);
+      // Apply the entries already committed, including the bootstrap membership change.
+      driver.withNode(() => undefined);
+      await driver.until(() => campaignIfSoleVoter(parts, memberState.id), Infinity);
+    },
+    status: status.current,
+    onChange: status.onChange,
+    submit(record) {
+      assert(record.length > 0 && record.length <= RECORD_BYTES_MAX, `a record of ${record.length} bytes`);
+      return status.current().routeId !== undefined && driver.propose(record);
+    },
+    committed: (from) => records.next(from),
+    async readIndex(signal) {
+      if (driver.end) throw driver.end;
+      return readRequests.read(signal);
+    },
+    compact: (upTo, isErased = false) => storage.compact(upTo, isErased ? undefined : tail).catch(fail),
+    rollSegment: () => storage.rollSegment().catch(fail),
+    async close() {
+      driver.stop();
+      await storage.close();
+    },
+  };
+}
+
+/** The options with their defaults, and the components of one log. */
+interface LogParts extends LogOptions {
+  readonly tickMs: number;
+  readonly electionTicks: number;
+  readonly driver: RaftDriver;
+  readonly storage: RaftStorage;
+  readonly records: CommittedRecords;
+}
+
+/** Returns true once the whole log is committed, or immediately if there are other voters. */
+function campaignIfSoleVoter({ driver, storage }: LogParts, ownId: number): true | undefined {
+  const { voters, votersOutgoing } = storage.memberState.membership;
+  if (voters.length !== 1 || voters[0] !== ownId || votersOutgoing.length > 0) return true;
+  const { term, commit } = driver.status.hardState;
+  if (driver.role === 'follower') driver.withNode((node) => node.campaign());
+  const isConfirmed = driver.isLeader && storage.term(commit) === term;
+  return isConfirmed && driver.applied === commit ? true : undefined;
+}
+
+/** Derives the engine's status from the Raft core, and tells listeners when it changes. */
+function trackStatus({ driver, storage, records, network, watcher, tickMs }: LogParts, ownId: number) {
+  const listeners = new Set<() => void>();
   let status = currentStatus();
 
   function currentRoute(): string | undefined {
     const { leader, isTransferring } = driver;
-    const isOpen =
-      leader === memberState.id ? !isTransferring : leader !== NONE && network.isConnected(leader);
+    const isOpen = leader === ownId ? !isTransferring : leader !== NONE && network.isConnected(leader);
     return isOpen ? `${driver.status.hardState.term}/${leader}` : undefined;
   }
 
@@ -186,7 +239,7 @@ function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options:
         return driver.status.hardState.commit;
       },
       get behind() {
-        return Math.max(0, driver.status.hardState.commit - applied);
+        return Math.max(0, driver.status.hardState.commit - records.applied);
       },
       get alarm() {
         return driver.stalledTicks * tickMs >= STALL_MS ? walStalled() : undefined;
@@ -196,8 +249,8 @@ function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options:
   }
 
   /** Called after every step. */
-  function refreshStatus(): void {
-    watcher?.state(driver.status, { last: storage.lastIndex(), applied });
+  function refresh(): void {
+    watcher?.state(driver.status, { last: storage.lastIndex(), applied: records.applied });
     const { routeId, role, term, failure } = status;
     const isSameTerm = driver.status.hardState.term === term && currentRole() === role;
     if (isSameTerm && currentRoute() === routeId && driver.failure === failure) return;
@@ -205,151 +258,73 @@ function createLog(wal: WriteAheadLog, memberState: MembershipSnapshot, options:
     for (const listener of listeners) listener();
   }
 
-  function tick(): void {
-    stopTicking = clock.after(tickMs, tick);
-    driver.tick();
-    readRequests.tick();
-    for (const [member, due] of snapshotsDue) {
+  function onChange(listener: () => void): () => void {
+    listeners.add(listener);
+    return () => listeners.delete(listener);
+  }
+
+  return { current: () => status, refresh, onChange };
+}
+
+/** Passes messages between the network and the Raft core, and reports to the core what is lost. */
+class Messages {
+  /** Outgoing messages pass through here. */
+  readonly notices: CommitNotices;
+  readonly #options: LogParts;
+  /** Deadline tick of each in-flight Raft snapshot, by member id. */
+  readonly #snapshotsDue = new Map<number, number>();
+  /** The tick at which each member last forwarded a record. */
+  readonly #forwardedAt = new Map<number, number>();
+
+  constructor(options: LogParts) {
+    const { clock, driver, electionTicks } = options;
+    this.#options = options;
+    this.notices = new CommitNotices({
+      clock,
+      send: (m) => this.#send(m),
+      // Probes need their response, and a member that forwards records waits for their commit.
+      mayHold: (member) =>
+        driver.status.progress.get(member)?.state === 'replicate' &&
+        driver.ticks - (this.#forwardedAt.get(member) ?? -Infinity) > electionTicks,
+    });
+  }
+
+  /** Call after every tick. */
+  expireSnapshots(): void {
+    const { driver } = this.#options;
+    for (const [member, due] of this.#snapshotsDue) {
       if (driver.ticks < due) continue;
-      snapshotsDue.delete(member);
+      this.#snapshotsDue.delete(member);
       driver.withNode((node) => node.reportSnapshot(member, false));
     }
-    options.onTick();
   }
 
-  /** Returns true once the whole log is committed, or immediately if there are other voters. */
-  function campaignIfSoleVoter(): true | undefined {
-    const { voters, votersOutgoing } = storage.memberState.membership;
-    if (voters.length !== 1 || voters[0] !== memberState.id || votersOutgoing.length > 0) return true;
-    const { term, commit } = driver.status.hardState;
-    if (driver.role === 'follower') driver.withNode((node) => node.campaign());
-    const isConfirmed = driver.isLeader && storage.term(commit) === term;
-    return isConfirmed && driver.applied === commit ? true : undefined;
-  }
-
-  // --- messages
-
-  function send(m: Message): void {
+  #send(m: Message): void {
+    const { driver, network, watcher, electionTicks } = this.#options;
     const isSent = network.send(m);
     watcher?.message(isSent ? 'sent' : 'lost', m);
     if (m.type === 'MsgSnap')
-      snapshotsDue.set(m.to, isSent ? driver.ticks + SNAPSHOT_TIMEOUT_ELECTIONS * electionTicks : 0);
+      this.#snapshotsDue.set(m.to, isSent ? driver.ticks + SNAPSHOT_TIMEOUT_ELECTIONS * electionTicks : 0);
     else if (!isSent) queueMicrotask(() => driver.withNode((node) => node.reportUnreachable(m.to)));
   }
 
-  function receive(m: Message): boolean {
+  receive(m: Message): boolean {
+    const { driver, records, watcher } = this.#options;
     watcher?.message('received', m);
-    if (m.type === 'MsgSnap') return receiveSnapshot(m);
+    if (m.type === 'MsgSnap') return records.receiveSnapshot(m);
     if (m.type === 'MsgProp') {
-      if (!isAcceptable(m)) return true;
-      forwardedAt.set(m.from, driver.ticks);
+      if (!this.#isAcceptable(m)) return true;
+      this.#forwardedAt.set(m.from, driver.ticks);
     }
     driver.step(m);
     return true;
   }
 
   /** Records are forwarded at most one hop. A former leader drops them, and the sender retries. */
-  function isAcceptable({ entries }: Message): boolean {
+  #isAcceptable({ entries }: Message): boolean {
+    const { driver, accepts } = this.#options;
     const [entry] = entries;
     if (!driver.isLeader || !entry || entries.length > 1 || entry.type !== 'EntryNormal') return false;
-    return entry.data.length > 0 && entry.data.length <= RECORD_BYTES_MAX && accepts(entry.data);
+    return entry.data.length > 0 && entry.data.length <= RECORD_BYTES_MAX && (accepts?.(entry.data) ?? true);
   }
-
-  /** Keeps only the newest Raft snapshot. */
-  function receiveSnapshot(m: Message): boolean {
-    if (!m.snapshot || !parseTable(m.snapshot.data)) return false;
-    if (m.snapshot.index < (pendingSnapshot?.snapshot?.index ?? 0)) return true;
-    pendingSnapshot = m;
-    maybeInstallSnapshot();
-    // Wakes the caller that waits for records, because it must catch up first.
-    driver.withNode(() => undefined);
-    return true;
-  }
-
-  /**
-   * Passes a Raft snapshot to the core when the caller, or this log, has everything up to it. Under
-   * continuous writes a slow fetch never reaches the newest one, so its target is used instead. The
-   * leader then sends the remaining entries, or another snapshot if it has compacted them.
-   */
-  function maybeInstallSnapshot(): void {
-    if (!pendingSnapshot) return;
-    const reached = Math.max(applied, driver.status.hardState.commit);
-    const candidates = target?.term === pendingSnapshot.term ? [pendingSnapshot, target] : [pendingSnapshot];
-    const m = candidates.find(({ snapshot }) => snapshot !== undefined && snapshot.index <= reached);
-    if (!m) return;
-    pendingSnapshot = undefined;
-    target = undefined;
-    storage.expectSnapshot(applied);
-    driver.step(m);
-  }
-
-  // --- records
-
-  /** A write failure is fatal, because the disk state is then unknown. */
-  function fail(error: unknown): never {
-    throw driver.fail(error);
-  }
-
-  function committedAfter(from: number): Committed {
-    const { index: end, floor } = storage.memberState;
-    const first = storage.firstIndex();
-    if (pendingSnapshot?.snapshot) return { missing: pendingSnapshot.snapshot.index };
-    // A database may store the index of its last record, excluding later Raft-internal entries.
-    const at = from >= floor.database ? Math.max(from, floor.log) : from;
-    if (at + 1 < first) return { missing: first - 1 };
-    const records: CommittedRecord[] = [];
-    let upTo = at;
-    for (const { index, type, data } of at < end ? storage.read(at + 1, end + 1, GROUP_BYTES) : []) {
-      if (type === 'EntryNormal' && data.length > 0) records.push({ index, payload: data });
-      upTo = index;
-    }
-    return { records, upTo };
-  }
-
-  return {
-    driver,
-    memberState: () => storage.memberState,
-    repair:
-      wal.cut &&
-      `truncated ${wal.cut.bytes} bytes of a torn write from ${wal.cut.path} at byte ${wal.cut.offset}`,
-    receive,
-    refreshStatus,
-    announceCommit: () => notices.flush(),
-    async start() {
-      if (driver.end) return;
-      stopTicking = clock.after(tickMs, tick);
-      // Apply the entries already committed, including the bootstrap membership change.
-      driver.withNode(() => undefined);
-      await driver.until(campaignIfSoleVoter, Infinity);
-    },
-    status: () => status,
-    onChange(listener) {
-      listeners.add(listener);
-      return () => listeners.delete(listener);
-    },
-    submit(record) {
-      assert(record.length > 0 && record.length <= RECORD_BYTES_MAX, `a record of ${record.length} bytes`);
-      return status.routeId !== undefined && driver.propose(record);
-    },
-    async committed(from) {
-      applied = from;
-      maybeInstallSnapshot();
-      await driver.until(() => pendingSnapshot !== undefined || driver.applied > from || undefined, Infinity);
-      // Read only after waiting, because several records may have been committed together.
-      const next = committedAfter(from);
-      target = pendingSnapshot;
-      if ('missing' in next) await storage.beginCatchUp().catch(fail);
-      return next;
-    },
-    async readIndex(signal) {
-      if (driver.end) throw driver.end;
-      return readRequests.read(signal);
-    },
-    compact: (upTo, isErased = false) => storage.compact(upTo, isErased ? undefined : tail).catch(fail),
-    rollSegment: () => storage.rollSegment().catch(fail),
-    async close() {
-      driver.stop();
-      await storage.close();
-    },
-  };
 }

@@ -60,3 +60,18 @@ export async function compact(
   }
   return !isCancelled();
 }
+
+/** The leader calls the result with each view. It runs one compaction at a time, if due. */
+export function createCompactor(
+  run: (view: ClusterView) => Promise<boolean>,
+): (view: ClusterView) => Promise<void> {
+  let isCompacting = false;
+  /** This node has deleted all records up to this revision from etcd. */
+  let deletedUpTo = 0;
+  return async (view) => {
+    const upTo = Math.max(view.compacted, quorumDurableRevision(view));
+    if (isCompacting || upTo <= deletedUpTo) return;
+    isCompacting = true;
+    if (await run(view).finally(() => (isCompacting = false))) deletedUpTo = upTo;
+  };
+}

@@ -11,29 +11,26 @@ import { publicKeyOf } from '../../crypto/ed25519-node.ts';
 import { encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { assert, QedError } from '../../base/errors.ts';
 import { createCredentials } from '../peers/mutual-tls.ts';
-import { checkNode, sameRecord, type MemberRecord } from '../peers/members.ts';
+import { checkNode, sameRecord } from '../peers/members.ts';
 import { openTransport, type Transport } from '../peers/transport.ts';
-import {
-  type ClusterEngine,
-  type ClusterStatus,
-  type MemberStatus,
-  type EngineOptions,
-  logMembers,
-} from '../cluster-engine.ts';
+import { type ClusterEngine, type ClusterStatus, type EngineOptions, logMembers } from '../cluster-engine.ts';
 import { createRevisionGuard } from './revision-guard.ts';
 import { openEtcdClient, type EtcdAccess, rangeResponse } from './client.ts';
 import { formatNode, isCreatedAt, LogKeys, one, put, type Epoch, type MacFunction } from './key-layout.ts';
 import { createAdminCommands } from './admin-commands.ts';
-import { createLeaderLease, leaderName } from './leader-lease.ts';
+import { createLeaderLease } from './leader-lease.ts';
 import { retryReads } from './linearizable-reads.ts';
 import { dataLossError, readRecords } from './record-reader.ts';
-import { readClusterView, votersOf, type ClusterView } from './cluster-view.ts';
-import { quorumDurableRevision, compact } from './compaction.ts';
+import { readClusterView, type ClusterView } from './cluster-view.ts';
+import { compact, createCompactor } from './compaction.ts';
 import { createWriter } from './record-writer.ts';
 import { fetchPosition } from './removal.ts';
 import { logThrottled } from '../../base/logger.ts';
-import { call, createRouter, route } from '../peers/peer-call.ts';
+import { createRouter, route } from '../peers/peer-call.ts';
 import { ENGINE_API } from '../peers/engine-api.ts';
+import { EtcdHealth } from './health.ts';
+import { createMembers } from './members.ts';
+import { type Committed } from '../engine.ts';
 
 export interface EtcdConfig extends EtcdAccess {
   /** The prefix of all keys. */
@@ -58,214 +55,15 @@ export interface EtcdEngineOptions extends EngineOptions {
 const POLL_MS = 500;
 /** Records are not submitted after this long without a response from etcd. */
 const CONTACT_TIMEOUT_MS = 3_000;
-/** Number of polls without read progress that triggers a failover. */
-const STALLED_POLLS = 6;
 const PING_TICKS = 2;
 const ALARM_TICKS = 4;
 const TIMEOUT_MS = 10_000;
 
 export async function openEtcdEngine(options: EtcdEngineOptions): Promise<ClusterEngine> {
-  const { etcd, origin, entered, mac, nodeKey, logger } = options;
-  const { life: epoch, id: ownId } = entered;
-  const self = checkNode({ ...options.self, nodeKey: encodeHex(publicKeyOf(nodeKey)) });
-  const client = openEtcdClient(etcd, clock);
-  const logKeys = new LogKeys(etcd.prefix, origin);
-  const keys = logKeys.of(epoch);
-  const listeners = new Set<() => void>();
-  /** Applied index of each peer, by numeric id. */
-  const positions = new Map<number, number>();
-  let view: ClusterView | undefined;
-  let failure: QedError | undefined;
-  let alarm: QedError | undefined;
-  let isProbing = false;
-  let isClosed = false;
-  let isCompacting = false;
-  /** This node has deleted all records up to this revision from etcd. */
-  let deletedUpTo = 0;
-  /** The highest revision that this node has stored durably. */
-  let durable: number | undefined;
-  let ticks = 0;
-  let polling: Promise<void> | undefined;
-  let stopPolling = (): void => undefined;
-  let [stalledAt, stalledPolls] = [0, 0];
-  let lastNotified: readonly unknown[] = [undefined, false, 0, undefined];
-
-  const reportError = (error: unknown): void => {
-    if (!isClosed) logThrottled(logger, 'warn', 'a request to etcd failed; retrying', error);
-  };
-  const { lastRecord, appliedIndex } = options;
-  const session = { client, keys, epoch, mac, clock, onError: reportError };
-  const records = readRecords({
-    ...session,
-    from: appliedIndex,
-    last: lastRecord && lastRecord.index > epoch.base ? lastRecord : undefined,
-    onLoss: fail,
-  });
-  const leaderLease = createLeaderLease({
-    ...session,
-    nodeId: self.nodeId,
-    mayLead: () => !failure && (options.canParticipate?.() ?? true) && !options.isCatchingUp?.(),
-    hasApplied: (revision) => records.applied >= epoch.base + revision,
-  });
-  const send = createWriter({
-    ...session,
-    log: () => ({ key: logKeys.log, revision: view?.lifeRevision ?? 0 }),
-    seen: () => view?.last ?? 0,
-    onConflict: () => void poll(),
-  });
-
-  const peers = () =>
-    known()
-      .filter(({ id }) => id !== ownId)
-      .map((member) => transport.peer(member));
-  const voters = () => (view ? votersOf(view) : []);
-  const revisionGuard = createRevisionGuard({
-    now: clock.now,
-    peers,
-    voters: () => voters().map(({ nodeId }) => nodeId),
-    readRevision: async () => (await readIndex(timeoutSignal(TIMEOUT_MS))) - epoch.base,
-  });
-
-  // --- polling
-
-  function poll(): Promise<void> {
-    return (polling ??= pollOnce()
-      .catch(reportError)
-      .finally(() => {
-        polling = undefined;
-        notify();
-      }));
-  }
-
-  async function pollOnce(): Promise<void> {
-    const next = await readClusterView(client, logKeys.log, epoch, keys, mac);
-    if (isClosed) return;
-    const reason = validateView(next);
-    if (reason) {
-      fail(reason);
-      return;
-    }
-    const hasChanged = JSON.stringify(next.members) !== JSON.stringify(view?.members);
-    view = next;
-    if (hasChanged) {
-      transport.setPeers(next.members);
-      logMembers(logger, members());
-    }
-    revisionGuard.observe(next.last);
-    // The data may have been replaced by an older copy since the last report.
-    durable ??= Math.min(next.durable.get(self.nodeId) ?? 0, Math.max(0, appliedIndex - epoch.base));
-    revisionGuard.confirm().then(
-      () => {
-        notify();
-        return reportDurable();
-      },
-      (error: unknown) => {
-        if (error instanceof QedError && error.code === 'etcd-lost') fail(error);
-        else reportError(error);
-      },
-    );
-    notify();
-    watchProgress(next);
-    await announce(next);
-    await leaderLease.maintain(next);
-    const upTo = Math.max(next.compacted, quorumDurableRevision(next));
-    if (leaderLease.leads(next) && !isCompacting && upTo > deletedUpTo) void runCompaction(next, upTo);
-  }
-
-  async function runCompaction(next: ClusterView, upTo: number): Promise<void> {
-    isCompacting = true;
-    const isCancelled = (): boolean => isClosed || failure !== undefined;
-    if (await compact(client, keys, next, isCancelled).catch(reportError)) deletedUpTo = upTo;
-    isCompacting = false;
-  }
-
-  /** Has no effect once this node is removed or has registered again. */
-  function putAsMember(key: string, value: string): Promise<unknown> {
-    const compare = [isCreatedAt(keys.members + self.nodeId, ownId)];
-    return client.txn({ compare, success: [put(key, value)] });
-  }
-
-  /** The first report makes this node a voter. Each poll retries a report that has failed. */
-  async function reportDurable(): Promise<void> {
-    if (failure || isClosed || !revisionGuard.isConfirmed() || view?.durable.get(self.nodeId) === durable)
-      return;
-    await putAsMember(keys.durable + self.nodeId, String(durable)).catch(reportError);
-  }
-
-  /** Returns a fatal error if this node must stop using this etcd. */
-  function validateView(next: ClusterView): QedError | undefined {
-    if (next.lifeRevision === 0) return dataLossError('the metadata key is missing');
-    if (!next.life)
-      return new QedError('node-mismatch', `cannot authenticate etcd key ${logKeys.log} with the log key`, {
-        hint: 'Check --private-key and --etcd-prefix, and review write access to this prefix.',
-      });
-    if (next.life.id !== epoch.id)
-      return new QedError('engine-mismatch', 'etcd holds another cluster with the same log key', {
-        hint: 'Check --etcd-prefix. If etcd lost its data, see docs/guides/recovery.md.',
-      });
-    const seen = Math.max(view?.last ?? 0, appliedIndex - epoch.base);
-    if (next.last < seen)
-      return dataLossError(`it ends at revision ${next.last}, and this node has seen ${seen}`);
-    if (next.members.some(({ id }) => id === ownId)) return undefined;
-    return new QedError('node-removed', 'this node was removed from its cluster', {
-      hint: 'Stop the node. To rejoin, run qed rebuild.',
-    });
-  }
-
-  /** Fails over if the current endpoint has stopped delivering records. */
-  function watchProgress({ last }: ClusterView): void {
-    const { position, isBlocked } = records;
-    stalledPolls = position >= last || position !== stalledAt || isBlocked ? 0 : stalledPolls + 1;
-    stalledAt = position;
-    if (stalledPolls < STALLED_POLLS) return;
-    stalledPolls = 0;
-    client.failOver(client.generation);
-  }
-
-  /** Registers the addresses of this node if they have changed. */
-  async function announce(next: ClusterView): Promise<void> {
-    const known = next.members.find(({ id }) => id === ownId);
-    if (!known || sameRecord(known, self)) return;
-    await putAsMember(keys.members + self.nodeId, formatNode(epoch, self, mac));
-  }
-
-  function tick(): void {
-    if (isClosed || failure) return;
-    stopPolling = clock.after(POLL_MS, tick);
-    if (ticks % ALARM_TICKS === 0 && status().routeId !== undefined) void probeWrites();
-    ticks += 1;
-    if (ticks % PING_TICKS === 0) transport.ping();
-    if (ticks % PING_TICKS === 0 && status().isLeader) fetchPositions();
-    void poll();
-    notify();
-  }
-
-  /**
-   * Detects an exceeded quota or a missing write permission. etcd checks a put even in the branch
-   * that is not taken, which creates no revision and, unlike the maintenance API, needs no root.
-   */
-  async function probeWrites(): Promise<void> {
-    if (isProbing) return;
-    isProbing = true;
-    try {
-      await client.txn({ failure: [put(keys.heir, '')] });
-      alarm = undefined;
-    } catch (error) {
-      if (error instanceof QedError && ['store-full', 'etcd-refused'].includes(error.code)) alarm = error;
-    }
-    isProbing = false;
-  }
-
-  /** Fetches each peer's applied index for status output. Runs only on the leader. */
-  function fetchPositions(): void {
-    for (const member of known()) {
-      if (member.id === ownId || !transport.isConnected(member.id)) continue;
-      call(transport.peer(member), ENGINE_API.position, {}).then(
-        (position) => void positions.set(member.id, position ?? 0),
-        () => positions.delete(member.id),
-      );
-    }
-  }
+  const ownId = options.entered.id;
+  const session = new EtcdSession(options, () => transport);
+  const { records, revisionGuard, members, readIndex } = session;
+  const { known } = members;
 
   /** Returns the applied index once it is durable: there is no WAL to apply it again. */
   async function flush(): Promise<number> {
@@ -274,91 +72,22 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     return applied;
   }
 
-  // --- status
-
-  function status(): ClusterStatus {
-    const isLeader = view !== undefined && !failure && leaderLease.leads(view);
-    const isReachable =
-      view !== undefined && !failure && !isClosed && clock.now() - client.lastContactAt < CONTACT_TIMEOUT_MS;
-    return {
-      routeId: revisionGuard.isConfirmed() && isReachable ? `${epoch.id}/${client.generation}` : undefined,
-      isLeader,
-      role: isLeader ? 'leader' : 'follower',
-      term: view?.term ?? 0,
-      committed: Math.max(appliedIndex, epoch.base + (view?.last ?? 0)),
-      behind: records.behind,
-      alarm,
-      failure,
-    };
-  }
-
-  function notify(): void {
-    const { routeId, isLeader, term } = status();
-    const current = [routeId, isLeader, term, view?.leader];
-    const isSame = current.every((value, i) => value === lastNotified[i]);
-    lastNotified = current;
-    if (!isSame) for (const listener of listeners) listener();
-  }
-
-  function fail(reason: QedError): void {
-    if (failure || isClosed) return;
-    failure = reason;
-    stopPolling();
-    records.close(reason);
-    void leaderLease.release().catch(() => undefined);
-    if (reason.code === 'node-removed') void transport.disconnect();
-    for (const listener of listeners) listener();
-  }
-
-  // --- members
-
-  const known = (): readonly MemberRecord[] => view?.members ?? [];
-
-  function members(): readonly MemberStatus[] {
-    const leader = leaderName(view?.leader);
-    return known().map((member) => ({
-      ...member,
-      isVoter: true,
-      isLeader: member.nodeId === leader,
-      roundTripMs: member.id === ownId ? undefined : transport.roundTripMs(member.id),
-      isIncompatible: transport.isIncompatible(member.id),
-      matchIndex: member.id === ownId ? records.applied : positions.get(member.id),
-    }));
-  }
-
   const commands = createAdminCommands({
-    ...session,
-    leaderLease,
+    client: session.client,
+    keys: session.keys,
+    clock,
+    leaderLease: session.leaderLease,
     ownId,
     members: known,
     isConnected: (id) => transport.isConnected(id),
     positionOf: (member) => (member.id === ownId ? flush() : fetchPosition(transport.peer(member))),
-    confirmedView: () => (!failure && revisionGuard.isConfirmed() ? view : undefined),
-    leader: () => leaderName(view?.leader),
-    failure: () => failure,
-    poll,
+    confirmedView: () => (!session.failure && revisionGuard.isConfirmed() ? session.view : undefined),
+    leader: members.leaderName,
+    failure: () => session.failure,
+    poll: () => session.poll(),
   });
-
-  const readIndex = retryReads(clock, async () => {
-    if (failure) throw failure;
-    if (isClosed) throw new QedError('store-closed', 'the log is closed');
-    const { kvs } = await client.call('kv/range', { ...one(keys.last), keys_only: true }, rangeResponse);
-    return epoch.base + (kvs[0]?.mod_revision ?? 0);
-  });
-
-  async function disconnect(): Promise<void> {
-    stopPolling();
-    await leaderLease.release().catch(() => undefined);
-    isClosed = true;
-    records.close(new QedError('store-closed', 'the log is closed'));
-    await client.close();
-  }
-
-  const close = (): Promise<void> => disconnect().finally(transport.close);
-
-  let closing: Promise<void> | undefined;
   const transport: Transport = await openTransport({
-    credentials: createCredentials(nodeKey),
+    credentials: createCredentials(options.nodeKey),
     ownId,
     address: options.listen,
     beforeListening: options.beforeListening,
@@ -379,56 +108,33 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
       ],
       options.serve,
     ),
-    logger,
+    logger: options.logger,
   }).catch(async (error: unknown) => {
-    await disconnect();
+    await session.disconnect();
     throw error;
   });
-  try {
-    // If etcd is unreachable, the node still starts and serves its local data.
-    for (let tries = 0; !view && !failure && tries < etcd.endpoints.length; tries++) await poll();
-    if (failure) {
-      // The reader also reports lost records when a recovery has replaced them. Report the cause.
-      const cause = await readClusterView(client, logKeys.log, epoch, keys, mac).then(
-        validateView,
-        () => undefined,
-      );
-      throw cause ?? failure;
-    }
-    tick();
-  } catch (error) {
+  let closing: Promise<void> | undefined;
+  const close = (): Promise<void> => (closing ??= session.disconnect().finally(transport.close));
+  await session.start().catch(async (error: unknown) => {
     await close();
     throw error;
-  }
+  });
 
   return {
     ownId,
-    status,
-    onChange(listener) {
-      listeners.add(listener);
-      return () => listeners.delete(listener);
-    },
-    submit(record) {
-      assert(record.length > 0 && record.length <= RECORD_BYTES_MAX, `a record of ${record.length} bytes`);
-      return status().routeId !== undefined && send(record);
-    },
-    async committed(from) {
-      const next = await records.committed(from);
-      if ('records' in next) revisionGuard.observe((next.records.at(-1)?.index ?? 0) - epoch.base);
-      return next;
-    },
+    status: () => session.status(),
+    onChange: (listener) => session.onChange(listener),
+    submit: (record) => session.submit(record),
+    committed: (from) => session.committed(from),
     readIndex,
-    async compact(upTo) {
-      durable = Math.max(0, upTo - epoch.base);
-      await reportDurable();
-    },
+    compact: (upTo) => session.markDurable(upTo),
     async resign(signal) {
-      if (status().isLeader) await commands.transferLeadership(undefined, signal);
+      if (session.status().isLeader) await commands.transferLeadership(undefined, signal);
     },
-    peers,
-    leader: () => known().find(({ nodeId }) => nodeId === leaderName(view?.leader)),
-    members,
-    voters,
+    peers: members.peers,
+    leader: () => known().find(({ nodeId }) => nodeId === members.leaderName()),
+    members: () => members.statuses(records.applied),
+    voters: members.voters,
     quorumPeers: () =>
       Math.min(known().length >> 1, known().filter(({ id }) => transport.isConnected(id)).length),
     isStandalone: () => false,
@@ -441,8 +147,301 @@ export async function openEtcdEngine(options: EtcdEngineOptions): Promise<Cluste
     // There is no local WAL. Physical erasure of records is up to etcd.
     rollSegment: () => readIndex(timeoutSignal(TIMEOUT_MS)),
     ...commands,
-    checkEtcd: client.checkEndpoints,
+    checkEtcd: session.client.checkEndpoints,
     setFault: transport.setFault,
-    close: () => (closing ??= close()),
+    close,
+  };
+}
+
+/** This node's use of etcd: it acts on each polled view, until it fails or disconnects. */
+class EtcdSession {
+  readonly client;
+  readonly keys;
+  readonly records;
+  readonly leaderLease;
+  readonly revisionGuard;
+  readonly members;
+  /** The result of the last successful poll. */
+  view: ClusterView | undefined;
+  /** Why this node must no longer use this etcd. */
+  failure: QedError | undefined;
+  readonly #options: EtcdEngineOptions;
+  readonly #transport: () => Transport;
+  readonly #epoch: Epoch;
+  readonly #self;
+  readonly #logKeys;
+  readonly #health;
+  readonly #send;
+  readonly #listeners = new Set<() => void>();
+  #lastNotified: readonly unknown[] = [undefined, false, 0, undefined];
+  /** The highest revision that this node has stored durably. */
+  #durable: number | undefined;
+  #isClosed = false;
+  #ticks = 0;
+  #polling: Promise<void> | undefined;
+  #stopPolling = (): void => undefined;
+
+  /** The transport serves this session's state, so it opens later, but before `start`. */
+  constructor(options: EtcdEngineOptions, transport: () => Transport) {
+    const { etcd, entered, mac, lastRecord, appliedIndex } = options;
+    const epoch = entered.life;
+    this.#options = options;
+    this.#transport = transport;
+    this.#epoch = epoch;
+    this.#self = checkNode({ ...options.self, nodeKey: encodeHex(publicKeyOf(options.nodeKey)) });
+    this.client = openEtcdClient(etcd, clock);
+    this.#logKeys = new LogKeys(etcd.prefix, options.origin);
+    this.keys = this.#logKeys.of(epoch);
+    this.#health = new EtcdHealth(this.client, this.keys);
+    this.members = createMembers(entered.id, () => this.view, transport);
+    const common = { client: this.client, keys: this.keys, epoch, mac, clock, onError: this.#reportError };
+    this.records = readRecords({
+      ...common,
+      from: appliedIndex,
+      last: lastRecord && lastRecord.index > epoch.base ? lastRecord : undefined,
+      onLoss: (error) => this.#fail(error),
+    });
+    this.leaderLease = createLeaderLease({
+      ...common,
+      nodeId: this.#self.nodeId,
+      mayLead: () => !this.failure && (options.canParticipate?.() ?? true) && !options.isCatchingUp?.(),
+      hasApplied: (revision): boolean => this.records.applied >= epoch.base + revision,
+    });
+    this.#send = createWriter({
+      ...common,
+      log: () => ({ key: this.#logKeys.log, revision: this.view?.lifeRevision ?? 0 }),
+      seen: () => this.view?.last ?? 0,
+      onConflict: () => void this.poll(),
+    });
+    this.revisionGuard = createRevisionGuard({
+      now: clock.now,
+      peers: this.members.peers,
+      voters: () => this.members.voters().map(({ nodeId }) => nodeId),
+      readRevision: async () => (await this.readIndex(timeoutSignal(TIMEOUT_MS))) - epoch.base,
+    });
+  }
+
+  async start(): Promise<void> {
+    const { etcd, mac } = this.#options;
+    // If etcd is unreachable, the node still starts and serves its local data.
+    for (let tries = 0; !this.view && !this.failure && tries < etcd.endpoints.length; tries++)
+      await this.poll();
+    if (this.failure) {
+      // The reader also reports lost records when a recovery has replaced them. Report the cause.
+      const cause = await readClusterView(this.client, this.#logKeys.log, this.#epoch, this.keys, mac).then(
+        (next) => this.#validateView(next),
+        () => undefined,
+      );
+      throw cause ?? this.failure;
+    }
+    this.#tick();
+  }
+
+  async disconnect(): Promise<void> {
+    this.#stopPolling();
+    await this.leaderLease.release().catch(() => undefined);
+    this.#isClosed = true;
+    this.records.close(new QedError('store-closed', 'the log is closed'));
+    await this.client.close();
+  }
+
+  // --- records
+
+  submit(record: Uint8Array): boolean {
+    assert(record.length > 0 && record.length <= RECORD_BYTES_MAX, `a record of ${record.length} bytes`);
+    return this.status().routeId !== undefined && this.#send(record);
+  }
+
+  async committed(from: number): Promise<Committed> {
+    const next = await this.records.committed(from);
+    if ('records' in next) this.revisionGuard.observe((next.records.at(-1)?.index ?? 0) - this.#epoch.base);
+    return next;
+  }
+
+  readonly readIndex = retryReads(clock, async () => {
+    if (this.failure) throw this.failure;
+    if (this.#isClosed) throw new QedError('store-closed', 'the log is closed');
+    const { kvs } = await this.client.call(
+      'kv/range',
+      { ...one(this.keys.last), keys_only: true },
+      rangeResponse,
+    );
+    return this.#epoch.base + (kvs[0]?.mod_revision ?? 0);
+  });
+
+  /** Tells the leader that this node no longer needs the records up to this index. */
+  async markDurable(upTo: number): Promise<void> {
+    this.#durable = Math.max(0, upTo - this.#epoch.base);
+    await this.#reportDurable();
+  }
+
+  readonly #compactIfDue = createCompactor((next) =>
+    compact(this.client, this.keys, next, () => this.#isClosed || this.failure !== undefined),
+  );
+
+  // --- polling
+
+  #tick(): void {
+    if (this.#isClosed || this.failure) return;
+    this.#stopPolling = clock.after(POLL_MS, () => this.#tick());
+    if (this.#ticks % ALARM_TICKS === 0 && this.status().routeId !== undefined)
+      void this.#health.probeWrites();
+    this.#ticks += 1;
+    if (this.#ticks % PING_TICKS === 0) this.#transport().ping();
+    if (this.#ticks % PING_TICKS === 0 && this.status().isLeader) this.members.fetchPositions();
+    void this.poll();
+    this.#notify();
+  }
+
+  poll(): Promise<void> {
+    return (this.#polling ??= this.#pollOnce()
+      .catch(this.#reportError)
+      .finally(() => {
+        this.#polling = undefined;
+        this.#notify();
+      }));
+  }
+
+  async #pollOnce(): Promise<void> {
+    const { mac, appliedIndex, logger } = this.#options;
+    const next = await readClusterView(this.client, this.#logKeys.log, this.#epoch, this.keys, mac);
+    if (this.#isClosed) return;
+    const reason = this.#validateView(next);
+    if (reason) {
+      this.#fail(reason);
+      return;
+    }
+    const hasChanged = JSON.stringify(next.members) !== JSON.stringify(this.view?.members);
+    this.view = next;
+    if (hasChanged) {
+      this.#transport().setPeers(next.members);
+      logMembers(logger, this.members.statuses(this.records.applied));
+    }
+    this.revisionGuard.observe(next.last);
+    // The data may have been replaced by an older copy since the last report.
+    this.#durable ??= Math.min(
+      next.durable.get(this.#self.nodeId) ?? 0,
+      Math.max(0, appliedIndex - this.#epoch.base),
+    );
+    this.revisionGuard.confirm().then(
+      () => {
+        this.#notify();
+        return this.#reportDurable();
+      },
+      (error: unknown) => {
+        if (error instanceof QedError && error.code === 'etcd-lost') this.#fail(error);
+        else this.#reportError(error);
+      },
+    );
+    this.#notify();
+    this.#health.watchProgress(next.last, this.records);
+    await this.#announce(next);
+    await this.leaderLease.maintain(next);
+    if (this.leaderLease.leads(next)) this.#compactIfDue(next).catch(this.#reportError);
+  }
+
+  /** Returns a fatal error if this node must stop using this etcd. */
+  #validateView(next: ClusterView): QedError | undefined {
+    const { entered, appliedIndex } = this.#options;
+    if (next.lifeRevision === 0) return dataLossError('the metadata key is missing');
+    if (!next.life)
+      return new QedError(
+        'node-mismatch',
+        `cannot authenticate etcd key ${this.#logKeys.log} with the log key`,
+        {
+          hint: 'Check --private-key and --etcd-prefix, and review write access to this prefix.',
+        },
+      );
+    if (next.life.id !== this.#epoch.id)
+      return new QedError('engine-mismatch', 'etcd holds another cluster with the same log key', {
+        hint: 'Check --etcd-prefix. If etcd lost its data, see docs/guides/recovery.md.',
+      });
+    const seen = Math.max(this.view?.last ?? 0, appliedIndex - this.#epoch.base);
+    if (next.last < seen)
+      return dataLossError(`it ends at revision ${next.last}, and this node has seen ${seen}`);
+    if (next.members.some(({ id }) => id === entered.id)) return undefined;
+    return new QedError('node-removed', 'this node was removed from its cluster', {
+      hint: 'Stop the node. To rejoin, run qed rebuild.',
+    });
+  }
+
+  /** Has no effect once this node is removed or has registered again. */
+  #putAsMember(key: string, value: string): Promise<unknown> {
+    const compare = [isCreatedAt(this.keys.members + this.#self.nodeId, this.#options.entered.id)];
+    return this.client.txn({ compare, success: [put(key, value)] });
+  }
+
+  /** The first report makes this node a voter. Each poll retries a report that has failed. */
+  async #reportDurable(): Promise<void> {
+    if (
+      this.failure ||
+      this.#isClosed ||
+      !this.revisionGuard.isConfirmed() ||
+      this.view?.durable.get(this.#self.nodeId) === this.#durable
+    )
+      return;
+    await this.#putAsMember(this.keys.durable + this.#self.nodeId, String(this.#durable)).catch(
+      this.#reportError,
+    );
+  }
+
+  /** Registers the addresses of this node if they have changed. */
+  async #announce(next: ClusterView): Promise<void> {
+    const { entered, mac } = this.#options;
+    const known = next.members.find(({ id }) => id === entered.id);
+    if (!known || sameRecord(known, this.#self)) return;
+    await this.#putAsMember(this.keys.members + this.#self.nodeId, formatNode(this.#epoch, this.#self, mac));
+  }
+
+  // --- status
+
+  status(): ClusterStatus {
+    const isLeader = this.view !== undefined && !this.failure && this.leaderLease.leads(this.view);
+    const isReachable =
+      this.view !== undefined &&
+      !this.failure &&
+      !this.#isClosed &&
+      clock.now() - this.client.lastContactAt < CONTACT_TIMEOUT_MS;
+    return {
+      routeId:
+        this.revisionGuard.isConfirmed() && isReachable
+          ? `${this.#epoch.id}/${this.client.generation}`
+          : undefined,
+      isLeader,
+      role: isLeader ? 'leader' : 'follower',
+      term: this.view?.term ?? 0,
+      committed: Math.max(this.#options.appliedIndex, this.#epoch.base + (this.view?.last ?? 0)),
+      behind: this.records.behind,
+      alarm: this.#health.alarm,
+      failure: this.failure,
+    };
+  }
+
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  #notify(): void {
+    const { routeId, isLeader, term } = this.status();
+    const current = [routeId, isLeader, term, this.view?.leader];
+    const isSame = current.every((value, i) => value === this.#lastNotified[i]);
+    this.#lastNotified = current;
+    if (!isSame) for (const listener of this.#listeners) listener();
+  }
+
+  #fail(reason: QedError): void {
+    if (this.failure || this.#isClosed) return;
+    this.failure = reason;
+    this.#stopPolling();
+    this.records.close(reason);
+    void this.leaderLease.release().catch(() => undefined);
+    if (reason.code === 'node-removed') void this.#transport().disconnect();
+    for (const listener of this.#listeners) listener();
+  }
+
+  readonly #reportError = (error: unknown): void => {
+    if (!this.#isClosed)
+      logThrottled(this.#options.logger, 'warn', 'a request to etcd failed; retrying', error);
   };
 }

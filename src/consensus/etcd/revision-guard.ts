@@ -58,7 +58,7 @@ export function createRevisionGuard({ now, peers, voters, readRevision }: Revisi
     /** The highest observed revision, which peers ask for. */
     observed: () => observed,
     /**
-     * * Call this after each successful poll of etcd. Rejects with `etcd-lost` if a peer has seen
+     * Call this after each successful poll of etcd. Rejects with `etcd-lost` if a peer has seen
      * more than etcd has, and with `no-leader` while too few peers respond.
      */
     confirm: async () => {

@@ -1,0 +1,90 @@
+// Hands the committed records to the node, or tells it to catch up first.
+//
+// Raft snapshots contain no application state. An incoming snapshot is therefore withheld from the
+// core until the caller has fetched that state. To the core, this looks like network delay.
+import { parseTable } from '../peers/members.ts';
+import { type Message } from '../raft/message.ts';
+import { type Committed, type CommittedRecord } from '../engine.ts';
+import { RaftDriver } from './raft-driver.ts';
+import { RaftStorage } from './raft-storage.ts';
+
+/** Size limit for one result of `committed`. A single record may exceed it. */
+const GROUP_BYTES = 8 * 1024 * 1024;
+
+export class CommittedRecords {
+  /** The applied index last reported by the caller. */
+  applied = 0;
+  readonly #driver: RaftDriver;
+  readonly #storage: RaftStorage;
+  #pendingSnapshot: Message | undefined;
+  /** The Raft snapshot whose state the caller is fetching. `pendingSnapshot` may be newer. */
+  #target: Message | undefined;
+
+  constructor(driver: RaftDriver, storage: RaftStorage) {
+    this.#driver = driver;
+    this.#storage = storage;
+  }
+
+  /** Implements `Engine.committed`. */
+  async next(from: number): Promise<Committed> {
+    this.applied = from;
+    this.#maybeInstallSnapshot();
+    await this.#driver.until(
+      () => this.#pendingSnapshot !== undefined || this.#driver.applied > from || undefined,
+      Infinity,
+    );
+    // Read only after waiting, because several records may have been committed together.
+    const next = this.#committedAfter(from);
+    this.#target = this.#pendingSnapshot;
+    if ('missing' in next)
+      await this.#storage.beginCatchUp().catch((error: unknown) => Promise.reject(this.#driver.fail(error)));
+    return next;
+  }
+
+  /** Keeps only the newest Raft snapshot. */
+  receiveSnapshot(m: Message): boolean {
+    if (!m.snapshot || !parseTable(m.snapshot.data)) return false;
+    if (m.snapshot.index < (this.#pendingSnapshot?.snapshot?.index ?? 0)) return true;
+    this.#pendingSnapshot = m;
+    this.#maybeInstallSnapshot();
+    // Wakes the caller that waits for records, because it must catch up first.
+    this.#driver.withNode(() => undefined);
+    return true;
+  }
+
+  /**
+   * Passes a Raft snapshot to the core when the caller, or this log, has everything up to it. Under
+   * continuous writes a slow fetch never reaches the newest one, so its target is used instead. The
+   * leader then sends the remaining entries, or another snapshot if it has compacted them.
+   */
+  #maybeInstallSnapshot(): void {
+    if (!this.#pendingSnapshot) return;
+    const reached = Math.max(this.applied, this.#driver.status.hardState.commit);
+    const candidates =
+      this.#target?.term === this.#pendingSnapshot.term
+        ? [this.#pendingSnapshot, this.#target]
+        : [this.#pendingSnapshot];
+    const m = candidates.find(({ snapshot }) => snapshot !== undefined && snapshot.index <= reached);
+    if (!m) return;
+    this.#pendingSnapshot = undefined;
+    this.#target = undefined;
+    this.#storage.expectSnapshot(this.applied);
+    this.#driver.step(m);
+  }
+
+  #committedAfter(from: number): Committed {
+    const { index: end, floor } = this.#storage.memberState;
+    const first = this.#storage.firstIndex();
+    if (this.#pendingSnapshot?.snapshot) return { missing: this.#pendingSnapshot.snapshot.index };
+    // A database may store the index of its last record, excluding later Raft-internal entries.
+    const at = from >= floor.database ? Math.max(from, floor.log) : from;
+    if (at + 1 < first) return { missing: first - 1 };
+    const records: CommittedRecord[] = [];
+    let upTo = at;
+    for (const { index, type, data } of at < end ? this.#storage.read(at + 1, end + 1, GROUP_BYTES) : []) {
+      if (type === 'EntryNormal' && data.length > 0) records.push({ index, payload: data });
+      upTo = index;
+    }
+    return { records, upTo };
+  }
+}
