@@ -86,22 +86,6 @@ export async function verifyLoad(
   };
 }
 
-/** Throws unless the entries and digests of `node` match the snapshot signed by `other`. */
-export async function checkServed(cluster: Cluster, node: ClusterNode, other: ClusterNode): Promise<void> {
-  const own = await fetchSnapshot(cluster, node, 'latest');
-  const expected = await fetchSnapshot(cluster, other, own.version);
-  try {
-    await readLog(cluster, node, own, 0);
-    if (equalBytes(own.historyDigest, expected.historyDigest)) return;
-  } catch (error) {
-    if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
-  }
-  throw new QedError(
-    'diverged',
-    `${node.nodeId} serves a different log from ${other.nodeId} up to version ${own.version}`,
-  );
-}
-
 async function verifyProofs(
   cluster: Cluster,
   node: ClusterNode,
@@ -133,7 +117,7 @@ async function verifyProofs(
 }
 
 /** Finds the versions of each event digest, from the bundle of version `since` on. */
-async function readLog(
+export async function readLog(
   { apiKey }: Cluster,
   node: ClusterNode,
   head: SignedSnapshot['snapshot'],

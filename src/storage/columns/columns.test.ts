@@ -6,7 +6,7 @@ import { answerFromColumns } from './answer-columns.ts';
 import { answerFromRows } from './answer-rows.ts';
 import { buildColumns, type BuildLimits } from './build.ts';
 import { Counter, topValues } from './counts.ts';
-import { decodeColumns, mayHaveWord } from './decode.ts';
+import { decodeColumns, mayHaveWord } from '../../../testutils/fixtures/decode-columns.ts';
 import { filterColumns } from './filter.ts';
 import { checkColumns, DamagedColumns, readGroups, sourceOf } from './format.ts';
 import { type ColumnsSource, type Question, type Row } from './question.ts';

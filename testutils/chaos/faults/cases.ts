@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { requestRebuild } from '../../../src/node/startup/rebuild.ts';
-import { checkServed } from '../../../cmd/cluster/local/verify-load.ts';
+import { readLog } from '../../../cmd/cluster/local/verify-load.ts';
 import { dataPath, urlOf, type Cluster, type ClusterNode } from '../../../cmd/cluster/local/layout.ts';
 import {
   killNode,
@@ -14,7 +14,12 @@ import {
   stopNode,
 } from '../../../cmd/cluster/local/processes.ts';
 import { seconds } from '../../../cmd/cluster/print-status.ts';
-import { sendAdminCommand, until, fetchStatus } from '../../../cmd/cluster/local/node-status.ts';
+import {
+  sendAdminCommand,
+  until,
+  fetchStatus,
+  fetchSnapshot,
+} from '../../../cmd/cluster/local/node-status.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { jumpClock } from './clock.ts';
 import { ETCD_CASES } from './etcd-cases.ts';
@@ -23,6 +28,7 @@ import { replaceWhileDown } from './replace-node.ts';
 import { request, tryRequest } from './requests.ts';
 import { between, bothWays, namesOf, type Cut, type Round } from './context.ts';
 import { type Random } from '../../fixtures/random.ts';
+import { equalBytes } from '../../../src/crypto/encoding.ts';
 
 export type CaseName = keyof typeof CASES;
 const FULL_MS = 30_000;
@@ -201,4 +207,20 @@ function describeStartFailure(error: unknown): string {
 function firstLine(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
   return text.split('\n')[0]?.slice(0, 160) ?? '';
+}
+
+/** Throws unless the entries and digests of `node` match the snapshot signed by `other`. */
+async function checkServed(cluster: Cluster, node: ClusterNode, other: ClusterNode): Promise<void> {
+  const own = await fetchSnapshot(cluster, node, 'latest');
+  const expected = await fetchSnapshot(cluster, other, own.version);
+  try {
+    await readLog(cluster, node, own, 0);
+    if (equalBytes(own.historyDigest, expected.historyDigest)) return;
+  } catch (error) {
+    if (!(error instanceof QedError) || error.kind !== 'verification') throw error;
+  }
+  throw new QedError(
+    'diverged',
+    `${node.nodeId} serves a different log from ${other.nodeId} up to version ${own.version}`,
+  );
 }
