@@ -12,14 +12,13 @@ export interface HttpFilesOptions {
   readonly apiKey?: string | undefined;
   readonly fetch: Transport;
   readonly sleep?: ((ms: number) => Promise<void>) | undefined;
-  readonly close?: (() => Promise<void>) | undefined;
 }
 
 const ROUNDS = 5;
 const BACKOFF = { initialMs: 200, maxMs: 10_000 };
 const REQUEST_TIMEOUT_MS = 30_000;
 
-export function openHttpFiles({ urls, apiKey, fetch, sleep = wait, close }: HttpFilesOptions): Files {
+export function openHttpFiles({ urls, apiKey, fetch, sleep = wait }: HttpFilesOptions): Files {
   const request = { apiKey, transport: fetch, timeoutMs: REQUEST_TIMEOUT_MS };
   let first = 0;
 
@@ -56,6 +55,6 @@ export function openHttpFiles({ urls, apiKey, fetch, sleep = wait, close }: Http
       }
       throw last ?? new QedError('unreachable', 'no URL of the log is known');
     },
-    close: close ?? (() => Promise.resolve()),
+    close: () => Promise.resolve(),
   };
 }

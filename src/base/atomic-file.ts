@@ -26,10 +26,10 @@ const LOCK_RETRY_MS = 20;
 /** A lock covers one write, so its owner was killed or is suspended. */
 const LOCK_STALE_MS = 10_000;
 
-export async function writeFileAtomic(path: string, content: Content, mode = 0o600): Promise<void> {
+export async function writeFileAtomic(path: string, content: Content): Promise<void> {
   const temporary = temporaryPath(path);
   try {
-    await writeFile(temporary, content, { mode, flush: true });
+    await writeFile(temporary, content, { mode: 0o600, flush: true });
     await renameDurably(temporary, path);
   } catch (error) {
     await rm(temporary, { force: true });
@@ -44,9 +44,13 @@ export async function renameDurably(from: string, to: string): Promise<void> {
 }
 
 export function writeFileAtomicSync(path: string, content: Content, mode = 0o600): void {
+  replaceSync(path, (temporary) => writeFileSync(temporary, content, { mode, flush: true }));
+}
+
+function replaceSync(path: string, write: (temporary: string) => void): void {
   const temporary = temporaryPath(path);
   try {
-    writeFileSync(temporary, content, { mode, flush: true });
+    write(temporary);
     renameSync(temporary, path);
   } catch (error) {
     rmSync(temporary, { force: true });
@@ -62,17 +66,11 @@ export function writeFileAtomicSync(path: string, content: Content, mode = 0o600
 export function editFileAtomicSync(given: string, edit: () => Content): void {
   // Renaming over a symbolic link would detach this process from the others.
   const path = existsSync(given) ? realpathSync(given) : given;
-  const temporary = temporaryPath(path);
-  try {
+  replaceSync(path, (temporary) => {
     while (!tryLock(path, temporary))
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, randomInt(1, LOCK_RETRY_MS));
     writeFileSync(temporary, edit(), { flag: 'r+', flush: true });
-    renameSync(temporary, path);
-  } catch (error) {
-    rmSync(temporary, { force: true });
-    throw error;
-  }
-  syncDirectorySync(dirname(path));
+  });
 }
 
 function tryLock(path: string, temporary: string): boolean {

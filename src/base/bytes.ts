@@ -303,3 +303,9 @@ export class ByteWriter {
     return this.#offset - length;
   }
 }
+
+/** True if `part` occurs in `bytes` at this offset. */
+export function hasAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
+  for (let i = 0; i < part.length; i++) if (bytes[at + i] !== part[i]) return false;
+  return true;
+}

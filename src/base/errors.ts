@@ -194,6 +194,16 @@ export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean
   return error instanceof QedError && codes.includes(error.code);
 }
 
+/** The result of `run`, or undefined if it throws this code. */
+export function unless<Result>(code: ErrorCode, run: () => Result): Result | undefined {
+  try {
+    return run();
+  } catch (error) {
+    if (hasCode(error, code)) return undefined;
+    throw error;
+  }
+}
+
 /** Throws `bug` if an invariant is violated. Also runs in production. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new QedError('bug', message);

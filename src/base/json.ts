@@ -24,6 +24,10 @@ export function itemsOf(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }
 
+export function isStrings(value: unknown): value is string[] {
+  return Array.isArray(value) && value.every((item) => typeof item === 'string');
+}
+
 /** Strict readers that throw `malformed(what, reason)`, where `what` names the value. */
 export function createJsonReader(malformed: (what: string, reason: string) => Error) {
   /** Copies an object, so that a getter cannot change a field after validation. */

@@ -9,7 +9,7 @@
 import { SKEW_MS } from '../protocol/limits.ts';
 import { parseSignedSnapshot, type SignedSnapshot } from '../protocol/proofs/proof.ts';
 import { checkCosignatures, type Primitives } from '../protocol/proofs/verify.ts';
-import { hasCode, QedError } from '../base/errors.ts';
+import { QedError, unless } from '../base/errors.ts';
 import { openSnapshot } from '../verify/snapshot-head.ts';
 import { type TrustRoot } from '../verify/trust.ts';
 
@@ -76,12 +76,8 @@ export function createQuorumTracker({ trust, primitives, sleep, now }: QuorumTra
   /** Undefined if the snapshot has no quorum yet. */
   function quorumTimeOf(signed: SignedSnapshot): number | null | undefined {
     const { note, key } = openSnapshot(trust, signed, 'live', primitives);
-    try {
-      return checkCosignatures(note, { log: key, policy: trust.policy }, primitives.verify).quorumTime;
-    } catch (error) {
-      if (hasCode(error, 'cosignatures-missing')) return undefined;
-      throw error;
-    }
+    const check = () => checkCosignatures(note, { log: key, policy: trust.policy }, primitives.verify);
+    return unless('cosignatures-missing', check)?.quorumTime;
   }
 
   async function pollQuorum(version: number, source: QuorumSource): Promise<Quorum | null> {

@@ -4,7 +4,7 @@
 // Labels depend on the rules, so the proposer counts them (state/chains/request-labels.ts).
 import { QedError } from '../base/errors.ts';
 
-export const REQUEST_BUDGET = {
+const REQUEST_BUDGET = {
   /** Decoded in one step, or kept until the response. Fits 8,192 resources of 25 attributes. */
   values: 1_000_000,
   /** Copied into the events from parts of the body that they share. */

@@ -12,6 +12,7 @@ import {
   writeU64,
   type ByteReader,
   type ByteWriter,
+  hasAt,
 } from '../base/bytes.ts';
 import { assert } from '../base/errors.ts';
 import { encodeUtf8, equalBytes } from '../crypto/encoding.ts';
@@ -204,11 +205,6 @@ export function findLink(header: Uint8Array, { tenantId, labelDigest }: ChainId)
     for (let left = header[at++] ?? 0; left > 0; left--, at += LABEL_LINK_BYTES)
       if (hasAt(header, at, labelDigest)) return linkAt(header, at + LABEL_DIGEST_BYTES);
   return undefined;
-}
-
-function hasAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
-  for (let i = 0; i < part.length; i++) if (bytes[at + i] !== part[i]) return false;
-  return true;
 }
 
 function linkAt(header: Uint8Array, at: number): Link | undefined {

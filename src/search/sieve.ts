@@ -1,6 +1,6 @@
 // A sieve shows from raw bytes that a query is false for an event. It never shows that an event
-// matches: whatever passes is verified and evaluated. It is plain data, so a node can run it
-// without knowing the query language.
+// matches: whatever passes is verified and evaluated. It is plain data, so a thread can run it
+// without the parsed query.
 //
 // It rests on one fact. Unless a text is doubtful, each run of needle characters in any of its
 // readings is also in its bytes: parsing, unescaping and normalizing can only cut such runs.
@@ -92,8 +92,7 @@ export function isDoubtful(text: string): boolean {
  * or as JSON. False means that the query is false. The bytes may be decoded as Latin-1 or as UTF-8.
  * A text passes if any part of it does, so one call can exclude a whole block.
  *
- * The needles may be hostile, yet the time is linear in the text. Passing large texts would
- * not do: signatures skip blocks by needles, so the result would depend on an event's neighbours.
+ * The needles may be hostile, yet the time is linear in the text.
  *
  * The caller must let system events pass, and events whose payload or label names it lacks.
  */

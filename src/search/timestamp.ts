@@ -4,7 +4,7 @@ import { parseTimestamp } from '../protocol/label-rules/derive.ts';
 import { selectPointer, type JsonDocument } from './document.ts';
 
 /** The members that usually hold an event's time, as reference tokens, in order of preference. */
-export const TIME_POINTERS: readonly (readonly string[])[] = [
+const TIME_POINTERS: readonly (readonly string[])[] = [
   '@timestamp',
   'timestamp',
   'time',

@@ -67,16 +67,18 @@ export interface PageParameters extends SearchParameters {
   readonly encoding?: PageEncoding | undefined;
 }
 
-export interface StatsParameters extends SearchParameters {
+export interface StatsOptions {
   /** The fields whose most frequent values to count. */
   readonly by?: readonly string[] | undefined;
-  /** How many values of each. */
+  /** How many values of each. Default: 10. */
   readonly top?: number | undefined;
   /** Adds a histogram with at most this many buckets. */
   readonly buckets?: number | undefined;
-  /** Adds the field names of the scope. */
+  /** Adds the field names of the scope. They stay null for an empty scope or a complete search. */
   readonly fields?: boolean | undefined;
 }
+
+export interface StatsParameters extends SearchParameters, StatsOptions {}
 
 /** The events of the scope that may match but could not be searched, by cause. */
 export interface Unsearched {

@@ -22,7 +22,7 @@ import { type Effect } from './applied-records.ts';
 import { SEED_BYTES } from '../protocol/salt.ts';
 import { encodeContent, entryCountOf } from './request-codec.ts';
 import { REQUEST_KEY_BYTES, type AppendRequest, type Outcome } from './request.ts';
-import { ByteReader, ByteWriter } from '../base/bytes.ts';
+import { ByteReader, ByteWriter, hasAt } from '../base/bytes.ts';
 import { corrupt, del, put } from '../storage/store.ts';
 
 export type { Outcome };
@@ -215,7 +215,7 @@ export class IdempotencyTable {
       if (row < this.#table.first) return undefined;
       const value = this.#read(row);
       for (let at = HEAD_BYTES; at < value.length; at += REQUEST_BYTES) {
-        if (!isAt(value, at + KEY_AT, key)) continue;
+        if (!hasAt(value, at + KEY_AT, key)) continue;
         const known = readRequest(value, at);
         if (known.versionFirst < versionNext) return known;
       }
@@ -266,11 +266,6 @@ export class IdempotencyTable {
 
 function scopedKey(hash: Hash, key: Uint8Array, writer: string): Uint8Array {
   return hash.digest(concat(KEY_TAG, key, encodeUtf8(writer))).slice(0, REQUEST_KEY_BYTES);
-}
-
-function isAt(bytes: Uint8Array, at: number, key: Uint8Array): boolean {
-  for (let i = 0; i < REQUEST_KEY_BYTES; i++) if (bytes[at + i] !== key[i]) return false;
-  return true;
 }
 
 function encodeRow(clock: number, time: number, requests: readonly KeyEntry[]): Uint8Array {

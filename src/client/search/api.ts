@@ -8,6 +8,7 @@ import {
   type SearchStats,
   type TopValues,
   type Unsearched,
+  type StatsOptions,
 } from '../../search/wire.ts';
 import { type Checked } from '../../verify/checks.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
@@ -189,17 +190,6 @@ export interface QuickStatus extends Checked, Pick<SearchStatus, 'summary' | 'ru
   readonly notes: readonly NodeNote[];
   /** The progress of the complete search, if one runs instead. */
   readonly scan?: ScanProgress;
-}
-
-export interface StatsOptions {
-  /** The fields whose most frequent values to count. */
-  readonly by?: readonly string[] | undefined;
-  /** How many values of each. Default: 10. */
-  readonly top?: number | undefined;
-  /** Adds a histogram with at most this many buckets. */
-  readonly buckets?: number | undefined;
-  /** Adds the field names of the scope. They stay null for an empty scope or a complete search. */
-  readonly fields?: boolean | undefined;
 }
 
 export type Statistics = Pick<SearchStats, 'count' | 'by' | 'histogram' | 'fields'>;

@@ -20,6 +20,7 @@
 import { crc32 } from 'node:zlib';
 import { concat, encodeU64, encodeUtf8, equalBytes, readU64, writeU64 } from '../../crypto/encoding.ts';
 import { ByteWriter, tryDecode } from '../../base/bytes.ts';
+import { type HardState } from '../raft/message.ts';
 
 export const LOG_ID_BYTES = 16;
 export const HEADER_BYTES = 128;
@@ -30,13 +31,6 @@ const ITEM_BYTES = 32;
 export interface Position {
   readonly index: number;
   readonly term: number;
-}
-
-/** Raft's persistent state. A vote of 0 means none. */
-export interface HardState {
-  readonly term: number;
-  readonly vote: number;
-  readonly commit: number;
 }
 
 export interface Item {

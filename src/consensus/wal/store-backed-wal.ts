@@ -13,8 +13,9 @@ import { concat, concatAll, encodeU64, readU64, U64_BYTES } from '../../crypto/e
 import { assert, QedError } from '../../base/errors.ts';
 import { rowKey, rowsOf } from '../../storage/numbered-rows.ts';
 import type { Store, Write } from '../../storage/store.ts';
-import type { HardState, Position } from './segment.ts';
+import type { Position } from './segment.ts';
 import type { WriteAheadLog, WalRecord } from './wal.ts';
+import { type HardState } from '../raft/message.ts';
 
 const RECORD = 0x65;
 const STATE_KEY = Uint8Array.of(0x73);

@@ -14,7 +14,7 @@ import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-c
 import { erasedSegments, findLocked } from '../maintenance/unreferenced-objects.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { gauge } from '../../base/metrics.ts';
-import { hasCode } from '../../base/errors.ts';
+import { hasCode, unless } from '../../base/errors.ts';
 import { type Warning } from '../health.ts';
 import { type Mirror } from '../publish/publishing.ts';
 import { type AcceptedLoss } from '../maintenance/repair/losses.ts';
@@ -63,7 +63,8 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   const { store, everyMs, node, context } = options;
   const key = node.identity.signer.verifier;
   let newest = (): string | undefined => undefined;
-  const log = publishedLog(node, context.state, store, () => unlessBusy(newest));
+  // The first checkpoint may be waiting for witnesses, which is not a failure of the archive.
+  const log = publishedLog(node, context.state, store, () => unless('busy', newest));
   const writer = new ArchiveWriter(store, log);
   const polled = pollManifest(options);
   const progress = (): Progress => writer.contents ?? polled();
@@ -139,14 +140,4 @@ function pollManifest({ store, everyMs, node, context: { logger } }: NodeArchive
     if (performance.now() >= nextPollAt) void poll();
     return progress;
   };
-}
-
-/** The first checkpoint may be waiting for witnesses, which is not a failure of the archive. */
-function unlessBusy(checkpoint: () => string | undefined): string | undefined {
-  try {
-    return checkpoint();
-  } catch (error) {
-    if (hasCode(error, 'busy')) return undefined;
-    throw error;
-  }
 }

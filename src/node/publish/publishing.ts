@@ -8,7 +8,6 @@ import { parseCheckpoint } from '../../crypto/checkpoint.ts';
 import { equalBytes } from '../../crypto/encoding.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { formatNote, parseNote } from '../../crypto/note.ts';
-import { type Policy } from '../../crypto/policy.ts';
 import { type Verifier } from '../../crypto/vkey.ts';
 import { withTimeout } from '../../base/clock.ts';
 import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
@@ -27,21 +26,12 @@ import { openOutbox, type Publication, type Outbox } from './outbox.ts';
 import {
   checkWitnessPolicy,
   createWitnessClient,
-  type Post,
   type SizedCheckpoint,
   type WitnessClientOptions,
+  type WitnessConfig,
 } from './witness-client.ts';
 import { logThrottled } from '../../base/logger.ts';
 import { gauge } from '../../base/metrics.ts';
-
-export interface WitnessConfig {
-  readonly policy: Policy;
-  /** True if snapshots are also published without a quorum. */
-  readonly isOpen: boolean;
-  /** The minimum interval between requests for cosignatures, and so between new publications. */
-  readonly everyMs: number;
-  readonly post: Post;
-}
 
 export interface PublishingOptions {
   readonly node: Node;

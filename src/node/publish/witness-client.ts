@@ -33,14 +33,17 @@ export type Post = (
   signal: AbortSignal,
 ) => Promise<{ readonly status: number; readonly bytes: Uint8Array }>;
 
-export interface WitnessClientOptions {
+export interface WitnessConfig {
   readonly policy: Policy;
-  readonly post: Post;
-  readonly incremental: (start: number, end: number) => Promise<IncrementalProof>;
   /** True if snapshots are also published without a quorum. */
   readonly isOpen: boolean;
-  /** The interval that `untilDue` counts down. */
+  /** The minimum interval between requests for cosignatures, and so between new publications. */
   readonly everyMs: number;
+  readonly post: Post;
+}
+
+export interface WitnessClientOptions extends WitnessConfig {
+  readonly incremental: (start: number, end: number) => Promise<IncrementalProof>;
   readonly onResponse: (name: string, outcome: WitnessOutcome) => void;
   readonly onQuorum: (outcome: 'reached' | 'missed') => void;
   /** Called on a witness's first consecutive failure and on every rejection. */

@@ -43,7 +43,7 @@ interface Selection extends Pick<FoundPage, 'next'> {
  * A page that times out ends at its last match, or at a multiple of this. Where its steps end
  * depends on the events of other tenants, which a cursor must not reveal.
  */
-export const CURSOR_WINDOW = 256;
+const CURSOR_WINDOW = 256;
 
 export async function searchPage(
   source: SearchSource,

@@ -74,7 +74,7 @@ const SYNC_RECORDS = 16_384;
 const WRITE_MS = 500;
 const RETRY_MS = 1_000;
 /** The pause of a follower between groups, by which its stale reads may lag. */
-export const GROUP_DELAY_MS = 40;
+const GROUP_DELAY_MS = 40;
 /** How long a backlog is applied before other work runs. */
 const YIELD_AFTER_MS = 50;
 /** A larger group gains nothing from waiting for more. */

@@ -26,7 +26,7 @@ export const RECORD_LIMITS: QueueLimits = {
 };
 
 /** A request with more events is a bulk request. */
-export const SMALL_EVENTS_MAX = 16;
+const SMALL_EVENTS_MAX = 16;
 /** A full queue still accepts requests for a lane that holds less than this part of the limits. */
 const RESERVED_SHARE = 1 / 100;
 

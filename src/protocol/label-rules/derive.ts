@@ -130,7 +130,7 @@ function withLabels(
 }
 
 /** The labels for one value of a rule. Undefined for an unreadable date. */
-export function labelsOfValue({ name, type }: LabelRule, text: string): readonly string[] | undefined {
+function labelsOfValue({ name, type }: LabelRule, text: string): readonly string[] | undefined {
   if (type === 'value') return [`${name}:${text}`];
   const day = utcDay(text);
   return day === undefined ? undefined : [`${name}:${day.slice(0, 7)}`, `${name}:${day}`];

@@ -12,7 +12,7 @@ import { type LoggedSystemEvent, type SystemEvent } from './system-event.ts';
 import { tenantSecretEvent, tenantViolation } from './tenant-secret.ts';
 import { type LogView } from './log-view.ts';
 
-export { SYSTEM_SALT_BYTES, type Salted } from './codec.ts';
+export { type Salted } from './codec.ts';
 export type { EventContext, LoggedSystemEvent, SystemEvent } from './system-event.ts';
 export { EMPTY_VIEW, type LogView } from './log-view.ts';
 

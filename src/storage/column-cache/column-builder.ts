@@ -9,6 +9,7 @@ import { type ColumnFile, type Content } from './column-file.ts';
 import { type ColumnFiles } from './column-files.ts';
 import { packEvents, sealedSourceOf, versionsIn, type PackedEvents, type StoredLog } from './event-source.ts';
 import type { ColumnJobs } from './jobs.ts';
+import { uncovered } from '../sealed/gaps.ts';
 
 export interface BuildOptions {
   /** Stops the build, which then rejects with its reason. */
@@ -18,18 +19,11 @@ export interface BuildOptions {
 }
 
 /** So many new events are worth a file of their own. Fewer are merged with earlier files. */
-export const RUN_EVENTS = 2048;
+const RUN_EVENTS = 2048;
 /** Bounds the events that the main thread holds for one build. */
 const PACKED_BYTES_MAX = 8 * MIB;
 /** Evicted segments get new columns only up to this share of the limit, so that they last. */
 const REBUILD_SHARE = 0.75;
-
-/** The parts of a range that none of its ascending files covers. */
-export function uncovered(range: VersionRange, files: readonly VersionRange[]): VersionRange[] {
-  return [range.first, ...files.map(({ end }) => end)]
-    .map((first, i) => ({ first, end: files[i]?.first ?? range.end }))
-    .filter(({ first, end }) => first < end);
-}
 
 export class ColumnBuilder {
   readonly #log: StoredLog;

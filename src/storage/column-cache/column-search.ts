@@ -10,12 +10,13 @@ import type { Answer, Question } from '../columns/question.ts';
 import { type VersionRange } from '../sealed/object.ts';
 import { NO_ABSENCES } from '../sealed/payloads-object.ts';
 import { groupBy, split } from '../segments/layout.ts';
-import { uncovered, type ColumnBuilder } from './column-builder.ts';
+import { type ColumnBuilder } from './column-builder.ts';
 import { columnsIn, STATE, tenantIdAt, type ColumnFile, type RowTable } from './column-file.ts';
 import { type ColumnFiles } from './column-files.ts';
 import { PACK_EVENTS, packEvents, sealedSourceOf, versionsIn, type StoredLog } from './event-source.ts';
 import type { ColumnJobs } from './jobs.ts';
 import { type Searcher, type SearchScope, type UnreadableCounts } from './searcher.ts';
+import { uncovered } from '../sealed/gaps.ts';
 
 /** A thread evaluates so many events of a kilobyte in about 40 ms. */
 const SCAN_EVENTS = 2048;

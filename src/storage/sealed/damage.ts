@@ -15,10 +15,9 @@ export interface Damage {
 export class DamageError extends QedError {
   readonly damage: Damage;
 
-  constructor({ name, kind, first, end }: Damage, reason: string, cause?: unknown) {
+  constructor({ name, kind, first, end }: Damage, reason: string) {
     super('block-damaged', `cannot read versions ${first} to ${end - 1} from ${name}: ${reason}`, {
       hint: 'Retry, or use another node or copy. Nodes repair their files from a peer or the archive.',
-      cause,
     });
     this.damage = { name, kind, first, end };
   }

@@ -72,9 +72,13 @@ export function gapsWithin(gaps: Gaps, range: VersionRange): Gaps {
 
 /** The parts of the range that are outside the gaps. */
 export function aroundGaps(gaps: Gaps, range: VersionRange): VersionRange[] {
-  const inside = gapsWithin(gaps, range);
-  return [range.first, ...inside.map(({ end }) => end)]
-    .map((first, i) => ({ first, end: inside[i]?.first ?? range.end }))
+  return uncovered(range, gapsWithin(gaps, range));
+}
+
+/** The parts of a range that none of these ascending ranges covers. */
+export function uncovered(range: VersionRange, covers: readonly VersionRange[]): VersionRange[] {
+  return [range.first, ...covers.map(({ end }) => end)]
+    .map((first, i) => ({ first, end: covers[i]?.first ?? range.end }))
     .filter(({ first, end }) => first < end);
 }
 

@@ -10,6 +10,7 @@ import { decoding } from '../sealed/damage.ts';
 import { decodeBlock, parserOf, type Block } from '../sealed/object.ts';
 import { bundleOf, type BlockLocation } from './layout.ts';
 import { type NewPayload, type PayloadReads, type PlainBlock, type StoredPayload } from './types.ts';
+import { isStrings } from '../../base/json.ts';
 
 export const BLOCK_BYTES = 8 * 1024;
 /** Above the largest event with its names. Bounds the memory that a forged block can claim. */
@@ -82,7 +83,7 @@ export function compressRows(codec: BlockCodec, rows: readonly StoredPayload[]):
 }
 
 /** Checks the checksum, and returns the block before compression. */
-export function plainOf(codec: BlockCodec, { bytes, plainBytes, versions }: CompressedRows): Uint8Array {
+function plainOf(codec: BlockCodec, { bytes, plainBytes, versions }: CompressedRows): Uint8Array {
   const body = parserOf(unframe(codec, bytes, versions[0]!));
   if (plainBytes > PLAIN_BYTES_MAX) throw new Error('a block is too large');
   return body.flag() ? codec.decompress(body.rest(), plainBytes) : body.rest();
@@ -229,8 +230,4 @@ function parseNames(json: string, count: number): (index: number) => unknown {
     all ??= JSON.parse(json);
     return Array.isArray(all) ? all[i] : undefined;
   };
-}
-
-function isStrings(value: unknown): value is string[] {
-  return Array.isArray(value) && value.every((item) => typeof item === 'string');
 }

@@ -24,6 +24,7 @@ import {
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
 import { describeInterval, passed, type Check } from '../checks.ts';
+import { isStrings } from '../../base/json.ts';
 
 /** An event matches if it has a label of every clause. */
 export type Clauses = readonly (readonly string[])[];
@@ -56,8 +57,7 @@ function checkLabel(label: string): string {
 export function clausesOf(query: LabelQuery): Clauses {
   if (typeof query === 'string') return [[checkLabel(query)]];
   // JavaScript callers are not type-checked.
-  const isClause = (clause: unknown) =>
-    Array.isArray(clause) && clause.length > 0 && clause.every((label) => typeof label === 'string');
+  const isClause = (clause: unknown) => isStrings(clause) && clause.length > 0;
   const isList: boolean = Array.isArray(query);
   const clauses = isList && query.map((item) => (typeof item === 'string' ? [item] : item));
   if (clauses && clauses.every(isClause)) return clauses.map((clause) => clause.map(checkLabel));

@@ -1,6 +1,6 @@
 // The signed heads of one file. All that the result uses are prefixes of the largest, so one head
 // of at least that size, with an unrevoked key and a quorum, authenticates the whole file.
-import { hasCode, type ErrorCode } from '../../base/errors.ts';
+import { unless } from '../../base/errors.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { checkCosignatures, notExtended, type Primitives } from '../../protocol/proofs/verify.ts';
 import { checkConsistency } from '../../trees/history/verify.ts';
@@ -83,13 +83,4 @@ export function checkLinked(one: TreeHead, other: TreeHead, consistency: Hashes,
   const [start, end] = one.size <= other.size ? [one, other] : [other, one];
   if (!checkConsistency(hash, start.size, start.root, end.size, end.root, consistency))
     throw notExtended(start.size - 1, end.size - 1);
-}
-
-function unless<Result>(code: ErrorCode, run: () => Result): Result | undefined {
-  try {
-    return run();
-  } catch (error) {
-    if (hasCode(error, code)) return undefined;
-    throw error;
-  }
 }

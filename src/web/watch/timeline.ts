@@ -4,6 +4,7 @@ import { MessageSpans, type MessageSpan } from '../../consensus/trace/message-sp
 import { isMessage, type Trace, type TraceEvent } from '../../consensus/trace/format.ts';
 import { emptyView, fold, type ClusterView } from './cluster-view.ts';
 import { describeEvent } from './describe-events.ts';
+import { bisect } from '../../base/bisect.ts';
 
 /** An in-flight message at a point in time. */
 export interface FlightView {
@@ -61,13 +62,7 @@ export class Timeline {
 
   /** The index of the first moment later than `time`. */
   #after(time: number): number {
-    let [from, to] = [0, this.#moments.length];
-    while (from < to) {
-      const middle = (from + to) >>> 1;
-      if (this.#moments[middle]!.at <= time) from = middle + 1;
-      else to = middle;
-    }
-    return from;
+    return bisect(0, this.#moments.length, (i) => this.#moments[i]!.at > time);
   }
 
   #recent(time: number, ms: number): readonly Moment[] {

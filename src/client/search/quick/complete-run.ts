@@ -2,13 +2,14 @@
 import { type Timed } from '../../../search/time-order.ts';
 import { isCharted } from '../../../search/time.ts';
 import { type Session } from '../../session.ts';
-import { type Match, type QuickStatus, type Statistics, type StatsOptions } from '../api.ts';
+import { type Match, type QuickStatus, type Statistics } from '../api.ts';
 import { forEachHit, timeOfHit } from '../folds.ts';
 import { Progress } from '../progress.ts';
 import { fold, sortMatches, streamMatches } from '../search.ts';
 import { follows, formatCursor, remainingVersions } from './cursor.ts';
 import { type QuickRequest, type Run } from './run.ts';
 import { StatsCounter } from './stats-counter.ts';
+import { type StatsOptions } from '../../../search/wire.ts';
 
 export class CompleteRun implements Run {
   readonly #request: QuickRequest;

@@ -16,9 +16,10 @@ import {
   type PageParameters,
   type ProvenPage,
   type StatsParameters,
+  type StatsOptions,
 } from '../../../search/wire.ts';
 import { acceptSnapshot, checkPinned, deadline, postJson, type Session } from '../../session.ts';
-import { type Match, type QuickStatus, type Statistics, type StatsOptions } from '../api.ts';
+import { type Match, type QuickStatus, type Statistics } from '../api.ts';
 import { createOpener } from '../evaluate-pages.ts';
 import { matchOf } from '../search.ts';
 import { follows } from './cursor.ts';

@@ -3,9 +3,9 @@
 import { hasCode, QedError, reasonOf } from '../../../base/errors.ts';
 import { isSize } from '../../../crypto/encoding.ts';
 import { rejectUnknownOptions, SWITCH, type OptionNames } from '../../../base/options.ts';
-import { BUCKETS_MAX, BY_FIELDS_MAX, TOP_MAX } from '../../../search/wire.ts';
+import { BUCKETS_MAX, BY_FIELDS_MAX, TOP_MAX, type StatsOptions } from '../../../search/wire.ts';
 import { selectTenant, type Session } from '../../session.ts';
-import { type QuickSearch, type QuickSearchOptions, type StatsOptions } from '../api.ts';
+import { type QuickSearch, type QuickSearchOptions } from '../api.ts';
 import { namedKinds, readRequest } from '../request.ts';
 import { CompleteRun } from './complete-run.ts';
 import { parseCursor } from './cursor.ts';

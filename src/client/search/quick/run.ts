@@ -1,7 +1,8 @@
 // The contract between a quick search and its two ways to get an answer.
-import { type Match, type QuickStatus, type Statistics, type StatsOptions } from '../api.ts';
+import { type Match, type QuickStatus, type Statistics } from '../api.ts';
 import { type SearchRequest } from '../source.ts';
 import { type Cursor } from './cursor.ts';
+import { type StatsOptions } from '../../../search/wire.ts';
 
 /** Validated options. */
 export interface QuickRequest extends SearchRequest {

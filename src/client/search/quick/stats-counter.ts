@@ -1,8 +1,8 @@
 // Computes on the client the statistics that a node would return.
 import { type SearchedEvent } from '../../../search/event.ts';
 import { Histogram, ValueCounter } from '../../../search/folds.ts';
-import { TOP_DEFAULT, type TopValues } from '../../../search/wire.ts';
-import { type Statistics, type StatsOptions } from '../api.ts';
+import { TOP_DEFAULT, type TopValues, type StatsOptions } from '../../../search/wire.ts';
+import { type Statistics } from '../api.ts';
 
 export class StatsCounter {
   readonly #options: StatsOptions;

@@ -24,6 +24,7 @@ import { readStoredRange, type StoredRange } from '../../../storage/stored-range
 import { ENTRY_BYTES, ENTRY_KIND_AT } from '../../../trees/history/entry.ts';
 import { leafHashesTo } from '../../../trees/history/merkle.ts';
 import { checkInclusions } from '../../../trees/history/verify.ts';
+import { isStrings } from '../../../base/json.ts';
 
 /** Plain data, so that a thread can take it. */
 export interface ScanJob {
@@ -183,7 +184,7 @@ export class BlockScan {
 type Names = readonly [string, ...string[]];
 
 function isNames(value: unknown): value is Names {
-  return Array.isArray(value) && value.length > 0 && value.every((name) => typeof name === 'string');
+  return isStrings(value) && value.length > 0;
 }
 
 function splitBlock(plain: Uint8Array, count: number) {
