@@ -5,8 +5,8 @@
 import { parseTable } from '../peers/members.ts';
 import { type Message } from '../raft/message.ts';
 import { type Committed, type CommittedRecord } from '../engine.ts';
-import { RaftDriver } from './raft-driver.ts';
-import { RaftStorage } from './raft-storage.ts';
+import { type RaftDriver } from './raft-driver.ts';
+import { type RaftStorage } from './raft-storage.ts';
 
 /** Size limit for one result of `committed`. A single record may exceed it. */
 const GROUP_BYTES = 8 * 1024 * 1024;
