@@ -22,7 +22,7 @@ const LISTENERS: readonly [name: string, build: () => Promise<App>, open: string
     'gateway',
     () => buildGatewayApi(unused, options),
     PROBES,
-    '+/events +/events/bulk +/events/bulk/digests +/v1/logs +/ingest +/drain',
+    '+/audit-events +/events +/events/bulk +/events/bulk/digests +/v1/logs +/ingest +/drain',
   ],
   [
     'mirror',

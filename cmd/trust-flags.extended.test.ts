@@ -65,15 +65,16 @@ async function qed(log: MemoryServer, line: string, options: RunOptions = {}) {
   return runQed([...args, '-e', log.url, '-k', API_KEY], { stdin, ...options });
 }
 
-const commands = flatten(await describeCommands())
-  .map(({ path, flags }) => ({
-    name: path.join(' '),
-    flags: flags.map(({ name }) => name),
-  }))
-  .filter(({ name, flags }) => flags.some((flag) => TRUST_FLAGS.includes(flag)) && !OTHERS.test(name));
+const listCommands = async () =>
+  flatten(await describeCommands())
+    .map(({ path, flags }) => ({
+      name: path.join(' '),
+      flags: flags.map(({ name }) => name),
+    }))
+    .filter(({ name, flags }) => flags.some((flag) => TRUST_FLAGS.includes(flag)) && !OTHERS.test(name));
 
-it('lists every command that accepts a trust flag', () => {
-  expect(commands.map(({ name }) => name).sort()).toEqual(Object.keys(ARGUMENTS).sort());
+it('lists every command that accepts a trust flag', async () => {
+  expect((await listCommands()).map(({ name }) => name).sort()).toEqual(Object.keys(ARGUMENTS).sort());
 });
 
 const seeded = new Set<string>();
@@ -82,8 +83,9 @@ const withSharedLog = useMemoryServer();
 const logFor = (name: string): typeof withSharedLog =>
   /^(?:client|search|console|token|key list|retention show)/.test(name) ? withSharedLog : withMemoryServer;
 
-it.each(commands)('qed $name applies its trust flags', ({ name, flags }) =>
+it.each(Object.keys(ARGUMENTS))('qed %s applies its trust flags', (name) =>
   logFor(name)(async (log) => {
+    const { flags } = (await listCommands()).find((command) => command.name === name)!;
     const { url, vkey, directory } = log;
     const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
     if (!seeded.has(url)) await client.add('a', { labels: ['x'] });

@@ -21,17 +21,15 @@ function logOf(events: string, seed: number) {
 
 const current = logOf('abcde', 2);
 const old = logOf('abc', 1);
-const cut = treeOf(await old.client.snapshot());
-const [honest, forged] = [
-  await logOf('ab', 1).client.membership('b'),
-  await logOf('xb', 1).client.membership('b'),
-];
+const memberships = () =>
+  Promise.all([logOf('ab', 1).client.membership('b'), logOf('xb', 1).client.membership('b')]);
 
 /** Returns the exit code, and the text of the file afterwards. */
 const verify = (text: string, flags: readonly string[], isRevoked = true) =>
   withTempDir(async (directory) => {
     const [file, trust] = [join(directory, 'file'), join(directory, 'trust')];
     writeFileSync(file, text);
+    const cut = treeOf(await old.client.snapshot());
     writeFileSync(trust, continueTrust(old.vkey, current.trust.log, cut, isRevoked));
     const options = { configHome: directory, network: { transport: current.transport } };
     const { exitCode } = await runCommand(
@@ -43,6 +41,7 @@ const verify = (text: string, flags: readonly string[], isRevoked = true) =>
   });
 
 it.each(['save', 'saveTlogProof'] as const)('refreshes only an honest result of %s', async (save) => {
+  const [honest, forged] = await memberships();
   const [text, forgery] = [await honest[save](), await forged[save]()];
   expect(await verify(text, ['--event=b'], false)).toEqual({ exitCode: 0, text });
   expect(await verify(text, ['--event=b'])).toEqual({ exitCode: 2, text });
@@ -53,6 +52,7 @@ it.each(['save', 'saveTlogProof'] as const)('refreshes only an honest result of 
 });
 
 it('accepts evidence under an unrevoked past key, but never as the proof of an event', async () => {
+  const [honest, forged] = await memberships();
   const text = JSON.stringify(
     splitView(old.trust.log, honest.signedSnapshot.checkpoint, forged.signedSnapshot.checkpoint),
   );

@@ -2,10 +2,8 @@
 import { completionScript, SHELLS } from '../cli/completion-script.ts';
 import { describeCommands } from '../main.ts';
 
-const commands = await describeCommands();
-
-it.each(SHELLS)('offers subcommands and flags in %s', (shell) => {
-  const script = completionScript(shell, commands);
+it.each(SHELLS)('offers subcommands and flags in %s', async (shell) => {
+  const script = completionScript(shell, await describeCommands());
   expect(script).toContain("' key') commands='create list ");
   expect(script).toMatch(/' client add'\) .*flags='[^']*--no-verify/);
   expect(script).toMatch(/ _qed qed$/);

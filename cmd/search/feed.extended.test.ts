@@ -1,11 +1,13 @@
 import { spawn } from 'node:child_process';
-import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createClient } from '../../src/client/client.ts';
 import { programArgs } from '../../testutils/e2e/harness/programs.ts';
 import { withReceiver, type FeedLine } from '../../testutils/fixtures/feed-receiver.ts';
 import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
+import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
+
+const random = seededRandom(testSeed());
 
 const KILLS = 8;
 const EVENTS_PER_RUN = 600;
@@ -24,7 +26,7 @@ it(
         let failures = 0;
         function respond(batch: FeedLine[]): number | undefined {
           overlaps.push(received.length - batch[0]!.version);
-          const outcome = failures < 4 ? randomInt(8) : 7;
+          const outcome = failures < 4 ? random.below(8) : 7;
           failures = outcome < 4 ? failures + 1 : 0;
           // Outcome 3 stores the batch and loses the response.
           if (outcome >= 3)
@@ -44,11 +46,11 @@ it(
             const events = Array.from({ length: EVENTS_PER_RUN }, (_, i) => `${run}-${i}`);
             logged.push(...events);
             const child = start('-f');
-            let requestsLeft = randomInt(1, 5);
+            let requestsLeft = 1 + random.below(4);
             onBatch = () => {
               if (--requestsLeft > 0 && received.length < logged.length) return;
               if (run % 2 === 0) child.kill('SIGKILL');
-              else setTimeout(() => child.kill('SIGKILL'), randomInt(20));
+              else setTimeout(() => child.kill('SIGKILL'), random.below(20));
             };
             const [exit] = await Promise.all([once(child, 'exit'), client.addBulk(events)]);
             expect(exit).toEqual([null, 'SIGKILL']);

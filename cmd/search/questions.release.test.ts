@@ -1,13 +1,15 @@
 // Searches give the counts of jq and grep, whenever the label rules were set.
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { readFileSync } from 'node:fs';
 import { findProgram } from '../../testutils/e2e/harness/find-program.ts';
 import { API_KEY, withMemoryServer } from '../../testutils/fixtures/memory-server.ts';
-import { describeUnless, optional } from '../../testutils/fixtures/prerequisites.ts';
+import {
+  describeUnless,
+  CLOUDTRAIL_SAMPLE,
+  missingCloudTrail,
+  optional,
+} from '../../testutils/fixtures/prerequisites.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
-
-const SAMPLE = fileURLToPath(new URL('../../../shared/data/cloudtrail.ndjson', import.meta.url));
 
 /** Rules named after their paths. They make `name:text` exact, which changes no count here. */
 const RULES =
@@ -114,15 +116,15 @@ describe('a system log', () => {
   });
 });
 
-describeUnless(
-  !(existsSync(SAMPLE) && findProgram('jq')) && optional('there is no CloudTrail sample or no jq'),
-)('CloudTrail', () => {
+describeUnless(missingCloudTrail || (!findProgram('jq') && optional('there is no jq')))('CloudTrail', () => {
   agreesWith(Object.keys(CLOUDTRAIL), () => {
     const counts = Object.values(CLOUDTRAIL).map((condition) => `(map(select(${condition})) | length)`);
     const program = `def text($part): [.. | strings, (objects | keys[])] | join("\\n") | test($part; "i"); [${counts.join()}]`;
     return {
-      lines: readFileSync(SAMPLE, 'utf8').trimEnd().split('\n'),
-      counts: JSON.parse(execFileSync('jq', ['-s', program, SAMPLE], { encoding: 'utf8' })) as number[],
+      lines: readFileSync(CLOUDTRAIL_SAMPLE, 'utf8').trimEnd().split('\n'),
+      counts: JSON.parse(
+        execFileSync('jq', ['-s', program, CLOUDTRAIL_SAMPLE], { encoding: 'utf8' }),
+      ) as number[],
     };
   });
 });

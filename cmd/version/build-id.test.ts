@@ -1,4 +1,5 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { withTempDir } from '../../testutils/fixtures/temp.ts';
 
@@ -6,13 +7,13 @@ const SCRIPT = join(import.meta.dirname, '../../scripts/build-id.js');
 const SOURCES = ['agents/a.ts', 'cmd/a.ts', 'scripts/a.js', 'src/web/a.css', 'package-lock.json'];
 
 const idAfterWriting = (changed: string) =>
-  withTempDir(async (root) => {
+  withTempDir((root) => {
     for (const path of [...SOURCES, changed]) {
       mkdirSync(dirname(join(root, path)), { recursive: true });
       writeFileSync(join(root, path), String(path === changed));
     }
-    const { buildId } = (await import(SCRIPT)) as { buildId: (root: string) => string };
-    return buildId(root);
+    const { buildId } = createRequire(import.meta.url)(SCRIPT) as { buildId: (root: string) => string };
+    return Promise.resolve(buildId(root));
   });
 
 it('names a build by its sources alone, without Git', async () => {

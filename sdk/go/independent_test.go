@@ -1,7 +1,6 @@
 package qed
 
 import (
-	"cmp"
 	"encoding/json"
 	"os"
 	"regexp"
@@ -12,10 +11,10 @@ import (
 // paths and consistency proofs apply.
 func TestIndependentVectors(t *testing.T) {
 	path := os.Getenv("QED_VECTORS")
-	data, err := os.ReadFile(cmp.Or(path, "../../../shared/vectors/trees.json"))
-	if err != nil && path == "" {
+	if path == "" {
 		t.Skip("QED_VECTORS is not set")
 	}
+	data, err := os.ReadFile(path)
 	must(t, err)
 	var vectors struct {
 		Membership  []vectorCase

@@ -1,5 +1,5 @@
 // Checkpoint and cosignature formats, and rejection of forged or malformed input.
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { QedError } from '../base/errors.ts';
@@ -11,6 +11,9 @@ import { addSignatures, cosignedMessage, formatNote, formatSignature, openNote }
 import { createCosigner, createLogSigner } from './signer.ts';
 import { COSIGNER_KEY, createVerifier, LOG_KEY, parseVkey, type Verifier } from './vkey.ts';
 import { seedCount } from '../../testutils/fixtures/seeds.ts';
+import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
+
+const random = seededRandom(testSeed());
 
 const seededKey = (seed: number) => privateKeyFromSeed(new Uint8Array(32).fill(seed));
 
@@ -286,7 +289,15 @@ describe('mutations', () => {
   });
 
   it('at random positions are rejected or yield the same checkpoint', () => {
-    const pieces = [...note.split('\n'), '\n', '\n\n', '0', '=', '— ', randomBytes(6).toString('base64')];
+    const pieces = [
+      ...note.split('\n'),
+      '\n',
+      '\n\n',
+      '0',
+      '=',
+      '— ',
+      Buffer.from(random.bytes(6)).toString('base64'),
+    ];
     const splice = fc.tuple(
       fc.nat(note.length),
       fc.nat(12),

@@ -1,9 +1,12 @@
 // The native and the portable SHA-256 give the published digests, and the same bytes for any input.
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { concat, encodeHex, encodeUtf8 } from './encoding.ts';
 import { BLOCK_BYTES, DIGEST_BYTES, digestEach, digestMany, portableHash, type AddMessage } from './hash.ts';
 import { nativeHash } from './hash-node.ts';
+import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
+
+const random = seededRandom(testSeed());
 
 // FIPS 180-4 examples, and NIST's vector of a million times "a".
 const published: readonly (readonly [string, string])[] = [
@@ -25,7 +28,7 @@ describe.each([
   });
 
   it.each([0, 1, 2, 63, 64, 65, 1000])('hashes %d blocks as OpenSSL hashes each', (count) => {
-    const blocks = new Uint8Array(randomBytes(count * BLOCK_BYTES));
+    const blocks = random.bytes(count * BLOCK_BYTES);
     const out = new Uint8Array(count * DIGEST_BYTES).fill(0xaa);
     hash.blocks(blocks, out);
     const expected = Array.from({ length: count }, (_, at) =>
@@ -37,7 +40,7 @@ describe.each([
   });
 
   it('stays within the bounds of buffer views', () => {
-    const blocks = new Uint8Array(randomBytes(3 * BLOCK_BYTES + 7)).subarray(7);
+    const blocks = random.bytes(3 * BLOCK_BYTES + 7).subarray(7);
     const whole = new Uint8Array(3 * DIGEST_BYTES + 10).fill(0xaa);
     hash.blocks(blocks, whole.subarray(5, 5 + 3 * DIGEST_BYTES));
     expect(encodeHex(whole.subarray(5, 37))).toBe(encodeHex(hash.digest(blocks.subarray(0, 64))));
@@ -45,7 +48,7 @@ describe.each([
   });
 
   it('writes a digest only at the given offset', () => {
-    const data = new Uint8Array(randomBytes(73));
+    const data = random.bytes(73);
     const whole = new Uint8Array(DIGEST_BYTES + 10).fill(0xaa);
     hash.digestTo(data, whole, 5);
     expect(encodeHex(whole)).toBe(`${'aa'.repeat(5)}${encodeHex(hash.digest(data))}${'aa'.repeat(5)}`);
@@ -69,7 +72,7 @@ describe.each([
 });
 
 it('gives the same digest natively and portably for every length around the block boundaries', () => {
-  const bytes = new Uint8Array(randomBytes(300));
+  const bytes = random.bytes(300);
   for (let length = 0; length <= bytes.length; length++) {
     const data = bytes.subarray(0, length);
     expect(encodeHex(nativeHash.digest(data))).toBe(encodeHex(portableHash.digest(data)));
@@ -93,7 +96,7 @@ it.each([
   [undefined, 121],
 ])('batch-hashes messages with prefix %s and %d data bytes', (prefix, runBytes) => {
   for (const count of [1, 4, 5, 256, 257, 600]) {
-    const runs = new Uint8Array(randomBytes(count * runBytes));
+    const runs = random.bytes(count * runBytes);
     const out = new Uint8Array(count * DIGEST_BYTES + 10).fill(0xaa);
     nativeHash.runs!(prefix, runBytes, runs, out, 5);
     const expected = Array.from({ length: count }, (_, i) =>
@@ -114,7 +117,7 @@ describe.each([
   ['portable', portableHash],
   ['native', nativeHash],
 ])('a %s batch of messages', (_name, hash) => {
-  const source = new Uint8Array(randomBytes(1_200));
+  const source = random.bytes(1_200);
 
   it.each([1, 3, 1_100])('has the digests of %d lengths, and leaves other slots', (count) => {
     // The stride mixes the numbers of blocks, and the offsets are unaligned.

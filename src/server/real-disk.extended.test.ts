@@ -1,6 +1,5 @@
 // Runs a whole server on a real disk that is small or read-only. Errors are clear, no acknowledged
 // event is lost, and the server works again once the cause is gone.
-import { randomBytes } from 'node:crypto';
 import { rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
@@ -22,6 +21,9 @@ import {
 } from '../../testutils/fixtures/servers.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
 import { eraseEvents } from '../features/erasure/service.ts';
+import { seededRandom, testSeed } from '../../testutils/fixtures/random.ts';
+
+const random = seededRandom(testSeed());
 
 const MIB = 1024 * 1024;
 const BULK = 2_000;
@@ -65,8 +67,8 @@ interface Bulk {
 }
 
 function makeBulk(): Bulk {
-  const events = Array.from({ length: BULK }, () => randomBytes(32));
-  return { key: randomBytes(16), events, digests: events.map(nativeDigest) };
+  const events = Array.from({ length: BULK }, () => Buffer.from(random.bytes(32)));
+  return { key: Buffer.from(random.bytes(16)), events, digests: events.map(nativeDigest) };
 }
 
 /**

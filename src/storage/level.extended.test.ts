@@ -76,10 +76,10 @@ it('reports an unwritable directory with a hint', async () => {
     await chmod(path, 0o755);
     const location = join(path, 'db');
     // Root may write everywhere, so the child runs as the user nobody.
-    const nobody = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
-    if (!('uid' in nobody)) await chmod(path, 0o555);
-    const options = { encoding: 'utf8', ...nobody } as const;
-    const { stdout } = spawnSync(process.execPath, [CHILD, 'open', location], options);
+    const isRoot = process.getuid?.() === 0;
+    if (!isRoot) await chmod(path, 0o555);
+    const args = [CHILD, isRoot ? 'nobody' : 'open', location];
+    const { stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' });
     const rejected = JSON.parse(stdout) as Rejection;
     expect(rejected.code).toBe('store-failed');
     expect(rejected.message).toContain(`no permission to write the database at ${location}`);

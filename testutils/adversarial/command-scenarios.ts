@@ -1,7 +1,6 @@
 // Scenarios for commands. Exit code 0 is a success, whatever the output says.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
@@ -22,6 +21,7 @@ import {
   type Context,
   type Scenario,
 } from './scenario.ts';
+import { isSame } from './is-same.ts';
 
 /** Returns standard output. Throws a QedError unless the exit code is 0. */
 export async function qed(context: Context, args: readonly string[]): Promise<string> {
@@ -173,7 +173,7 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
       const forged = found.filter(
         (event, i) =>
           found.findIndex(({ version }) => version === event.version) < i ||
-          !truths.some((one) => isDeepStrictEqual(one, event)),
+          !truths.some((one) => isSame(one, event)),
       );
       // After a forged 404 it runs the complete search, whose own scenarios cover that verdict.
       return found.length > 0 ? { forged, verified: verified && strategy === 'node' } : undefined;

@@ -1,9 +1,9 @@
 // Scenarios for the Go and Python SDKs.
-import { isDeepStrictEqual } from 'node:util';
 import { fieldOf } from '../../src/base/json.ts';
 import { type Call } from './drivers.ts';
 import { HOUR_MS, LABEL, NOW } from './logs.ts';
 import { appended, eventsOf, headOf, labelledOf, membershipOf, type Scenario } from './scenario.ts';
+import { isSame } from './is-same.ts';
 
 const SINCE = NOW - HOUR_MS;
 const QUERY = { labels: [[LABEL]], order: 'desc', since: null, to: null };
@@ -47,7 +47,7 @@ export function driverScenarios(call: Call): Scenario[] {
       const found: unknown[] = [];
       await call({ ...c, streamed: found }, 'search', { query: '', to });
       const truths = c.log.states.flatMap((state) => eventsOf(state, ({ version }) => version <= to));
-      const has = (events: unknown[], event: unknown) => events.some((one) => isDeepStrictEqual(one, event));
+      const has = (events: unknown[], event: unknown) => events.some((one) => isSame(one, event));
       const forged = found.filter((event, i) => !has(truths, event) || has(found.slice(0, i), event));
       return found.length > 0 ? { forged } : undefined;
     },

@@ -1,10 +1,10 @@
 // A scenario runs one operation and reduces its result to a claim about the log: plain data that
 // can be compared with the truth.
-import { isDeepStrictEqual } from 'node:util';
 import { encodeHex, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { type Log, type LogName, type State, type TrueEvent } from './logs.ts';
 import { type Network } from './proxy.ts';
+import { isSame } from './is-same.ts';
 
 /**
  * - `key`: only the log key is trusted.
@@ -49,7 +49,7 @@ export type Finding = 'false success' | 'false evidence' | 'crash';
 
 /** Returns undefined if the claim equals one of the true claims. */
 export function judgeClaim(claim: unknown, truths: readonly unknown[]): Finding | undefined {
-  return truths.some((truth) => isDeepStrictEqual(claim, truth)) ? undefined : 'false success';
+  return truths.some((truth) => isSame(claim, truth)) ? undefined : 'false success';
 }
 
 export const digestOf = (payload: string): Uint8Array => nativeHash.digest(encodeUtf8(payload));
@@ -92,7 +92,7 @@ export const covers = (
   { log }: Pick<Context, 'log'>,
   head: { size: number; root: string },
   version: number,
-): boolean => head.size > version && log.states.some((state) => isDeepStrictEqual(headOf(state), head));
+): boolean => head.size > version && log.states.some((state) => isSame(headOf(state), head));
 
 /** The versions of the first `count` payloads of the run, if they were appended as requested. */
 export const appended =

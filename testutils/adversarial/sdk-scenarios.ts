@@ -1,5 +1,4 @@
 // Scenarios for the methods of Client.
-import { isDeepStrictEqual } from 'node:util';
 import {
   createClient,
   parsePolicy,
@@ -31,6 +30,7 @@ import {
   type Context,
   type Scenario,
 } from './scenario.ts';
+import { isSame } from './is-same.ts';
 
 /** Thousands of runs check the same few signatures. */
 const signatures = new Map<string, boolean>();
@@ -134,8 +134,7 @@ const quickSearch = (query: string, isMatch: (event: TrueEvent) => boolean, scop
     try {
       for await (const match of found) {
         const claim = eventClaim(match);
-        if (seen.has(match.version) || !truths.some((one) => isDeepStrictEqual(one, claim)))
-          forged.push(claim);
+        if (seen.has(match.version) || !truths.some((one) => isSame(one, claim))) forged.push(claim);
         seen.add(match.version);
       }
     } catch (error) {

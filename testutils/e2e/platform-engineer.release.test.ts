@@ -1,18 +1,13 @@
 // Runs docs/tutorials/platform-engineer.md as written, apart from the ports.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { freePort, withTempDir } from '../fixtures/temp.ts';
 import { findProgram } from './harness/find-program.ts';
 import { runWalkThrough } from './harness/walk-through.ts';
-import { itUnless, optional } from '../fixtures/prerequisites.ts';
+import { itUnless, CLOUDTRAIL_SAMPLE, missingCloudTrail } from '../fixtures/prerequisites.ts';
 
-const SAMPLE = fileURLToPath(new URL('../../../shared/data/cloudtrail.ndjson', import.meta.url));
-
-const itWithSample = itUnless(
-  existsSync(SAMPLE) ? !findProgram('curl') && 'there is no curl' : optional('there is no CloudTrail sample'),
-);
+const itWithSample = itUnless(missingCloudTrail || (!findProgram('curl') && 'there is no curl'));
 
 itWithSample('runs the walk-through for platform engineers as written', () =>
   withTempDir(async (cwd) => {
@@ -33,7 +28,7 @@ itWithSample('runs the walk-through for platform engineers as written', () =>
         curl -fs http://127.0.0.1:8800/ingest --data-binary @- -H 'Content-Encoding: gzip'
       qed search errorCode:AccessDenied --cursor siem.cursor --follow --post http://127.0.0.1:${port} &
       until [ -e '${cwd}/delivered' ]; do kill -0 $!; sleep 0.2; done`;
-    const before = `ln -s '${SAMPLE}' cloudtrail.ndjson`;
+    const before = `ln -s '${CLOUDTRAIL_SAMPLE}' cloudtrail.ndjson`;
     await runWalkThrough('platform-engineer.md', { before, after }).finally(() => siem.close());
 
     expect(

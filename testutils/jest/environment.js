@@ -5,10 +5,14 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import process from 'node:process';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import fc from 'fast-check';
 import { measureCpuTime } from './cpu-time.js';
 import { watchHandles } from './leaks.js';
 
 const REPORTER_FLUSH_MS = 110;
+
+// The same as `testSeed()`.
+fc.configureGlobal({ seed: Number(process.env['QED_SEED'] ?? 1) });
 
 /**
  * Accepts equal byte arrays without Jest's per-element comparison. Defers all other cases.

@@ -1,5 +1,6 @@
-// Bundles the programs that tests start as child processes (see programs.ts), once per test run.
-import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+// Once per test run: draws the seed, and bundles the programs that tests start (see programs.ts).
+import { randomInt } from 'node:crypto';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
 import { bundlePrograms } from '../../scripts/bundle-programs.js';
@@ -9,11 +10,13 @@ const CACHE = join(import.meta.dirname, '..', '..', 'node_modules', '.cache');
 
 const children = ['log-child', 'store-child', 'balloon-child'];
 
-export default async function bundleForTests() {
+export default async function setUp() {
+  if (process.env['QED_SEED'] === 'random') {
+    process.env['QED_SEED'] = String(randomInt(2 ** 31));
+    process.stderr.write(`\nTo repeat this run, set QED_SEED=${process.env['QED_SEED']}\n`);
+  }
   mkdirSync(CACHE, { recursive: true });
   const directory = mkdtempSync(join(CACHE, 'qed-programs-'));
-  // Some programs run as an unprivileged user.
-  chmodSync(directory, 0o755);
   process.on('exit', () => rmSync(directory, { recursive: true, force: true }));
   await bundlePrograms(directory, [
     'cmd/qed.ts',

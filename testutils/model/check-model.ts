@@ -15,6 +15,7 @@ import { checkKeys, createKey } from './key-operations.ts';
 import { DAY_MS, Model } from './model.ts';
 import { append, erase, evict, OPERATIONS, type Operation } from './operations.ts';
 import { list, QUERIES } from './queries.ts';
+import { assertSame } from './assert-same.ts';
 
 export interface ModelRun {
   readonly seed: number;
@@ -127,8 +128,5 @@ async function audit({ model, deployment, trace }: Context, target: string): Pro
   assert.equal(exitCode, 0, out + err);
   const report: unknown = JSON.parse(out);
   const { events, erased } = countsOf(model);
-  assert.deepEqual(
-    [fieldOf(report, 'size'), fieldOf(fieldOf(report, 'payloads'), 'erased')],
-    [events, erased],
-  );
+  assertSame([fieldOf(report, 'size'), fieldOf(fieldOf(report, 'payloads'), 'erased')], [events, erased]);
 }

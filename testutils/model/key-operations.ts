@@ -5,6 +5,7 @@ import { formatBoundCredential } from '../../src/client/bound-credential.ts';
 import { anyNode, TENANTS, WRITER, type Context } from './context.ts';
 import { post, send, type NodeName } from './deployment.ts';
 import { httpStatusOf, type Key, type Scope } from './keys.ts';
+import { assertSame } from './assert-same.ts';
 
 const SCOPES: readonly (readonly Scope[])[] = [
   ['append'],
@@ -77,7 +78,7 @@ export async function checkKeys({ random, model, deployment }: Context, node: No
       const { status, json } = await send(`${deployment.url(node)}/whoami`, one.text);
       assert.equal(status, httpStatusOf(one), JSON.stringify({ node, ...one, json }));
       if (status === 200)
-        assert.deepEqual(json, { name, scopes: one.isToken ? ['read'] : scopes, tenant, label: null });
+        assertSame(json, { name, scopes: one.isToken ? ['read'] : scopes, tenant, label: null });
     }),
   );
 }

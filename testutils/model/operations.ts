@@ -11,6 +11,7 @@ import { EVICTING, NODES, SEGMENT_LENGTH, TIMEOUT_MS } from './deployment.ts';
 import { changeKeys, checkKeys } from './key-operations.ts';
 import { type ClientEvent, type Policy, type Tenant } from './model.ts';
 import { type CommandNode } from '../../cmd/cli/command.ts';
+import { assertSame } from './assert-same.ts';
 
 export interface Operation {
   readonly run: (context: Context) => Promise<void> | void;
@@ -75,7 +76,7 @@ export async function append(context: Context, count?: number): Promise<void> {
   for (let attempts = random.pick([1, 2]); attempts > 0; attempts--) {
     const client = deployment.client(anyNode(context), key?.secret, isStored);
     const { versions, verified } = await client.addBulk(texts, options);
-    assert.deepEqual({ versions, verified }, expected);
+    assertSame({ versions, verified }, expected);
   }
 }
 

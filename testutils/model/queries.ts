@@ -12,6 +12,7 @@ import { type NodeName } from './deployment.ts';
 import { httpStatusOf } from './keys.ts';
 import { DAY_MS, type ModelEvent, type Tenant } from './model.ts';
 import { verifyFile } from '../../src/client/verify-file.ts';
+import { assertSame } from './assert-same.ts';
 
 type Query = (context: Context, client: Client, node: NodeName) => Promise<void>;
 
@@ -44,7 +45,7 @@ function compareEvent(context: Context, actual: LoggedEvent, expected: ModelEven
     ...rest,
     day: Math.floor((time - context.epoch) / DAY_MS),
   });
-  assert.deepEqual(
+  assertSame(
     {
       version: actual.version,
       kind: kindName(actual.kind),
@@ -59,7 +60,7 @@ function compareEvent(context: Context, actual: LoggedEvent, expected: ModelEven
   );
   if (kind !== 'client') return;
   // Without a payload, only a search that names the tenant can tell it.
-  assert.deepEqual(
+  assertSame(
     [version, actual.text, actual.labels ?? [], actual.tenant],
     payload === 'present' ? [version, text, labels, tenant] : [version, undefined, [], searched],
   );
@@ -157,7 +158,7 @@ async function search(context: Context, client: Client): Promise<void> {
     .filter(({ labels }) => query.test(labels.includes(wanted), !labels.includes(excluded)));
   const found = client.search(query.text, { from, to, tenant: tenant ?? null });
   await compareEvents(context, found, expected.toReversed(), tenant);
-  assert.deepEqual([found.status.verified, found.status.unknown], [true, 0]);
+  assertSame([found.status.verified, found.status.unknown], [true, 0]);
   const all = model.events.slice(from, to + 1).filter(({ kind }) => kind === 'client');
   await compareEvents(context, client.search('', { from, to, order: 'asc', allTenants: true }), all);
 }
@@ -185,7 +186,7 @@ async function searchOnNode(context: Context, _operator: Client, node: NodeName)
   const expected = possible.filter(
     (one) => !one.mayBeDeleted || found.some(({ version }) => version === one.version),
   );
-  assert.deepEqual(
+  assertSame(
     found,
     expected.map(({ version, text }) => ({ version, text })),
   );
@@ -193,7 +194,7 @@ async function searchOnNode(context: Context, _operator: Client, node: NodeName)
     count >= possible.filter((one) => !one.mayBeDeleted).length && count <= possible.length,
     `count ${count}`,
   );
-  assert.deepEqual(
+  assertSame(
     [unsearched.erased, unsearched.notStored, unsearched.withheld],
     [scope.filter((one) => one.erasure).length, scope.filter((one) => !one.isStored).length, 0],
   );
@@ -219,7 +220,7 @@ async function memberships({ random, model }: Context, client: Client): Promise<
     (text) => logged.find((one) => one.text === text && one.tenant === tenant)?.version ?? null,
   );
   const { events } = await client.memberships(texts, { tenant: tenant ?? null });
-  assert.deepEqual(
+  assertSame(
     events.map((one) => one?.version ?? null),
     expected,
   );
@@ -236,7 +237,7 @@ async function exportRange(context: Context, client: Client): Promise<void> {
     NATIVE,
   );
   assert.ok(content.kind === 'range');
-  assert.deepEqual(
+  assertSame(
     [content.eventCount, content.payloads.erased],
     [expected.length, expected.filter(({ erasure }) => erasure).length],
   );
@@ -247,7 +248,7 @@ async function policy({ random, model }: Context, client: Client): Promise<void>
   const proven = await readPolicies(client, tenant, Date.now());
   const { lifetimeMs = 0, minimumAgeMs = 0, hold = false } = proven.policy ?? {};
   const expected = model.policy(tenant);
-  assert.deepEqual(
+  assertSame(
     [lifetimeMs / DAY_MS, minimumAgeMs / DAY_MS, hold],
     [expected.lifetime, expected.minimumAge, expected.hold],
   );

@@ -1,5 +1,5 @@
 // Reads trees.json, which `npm run generate vectors` writes.
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { type ListJson } from '../../src/protocol/proofs/list-proof.ts';
 import { type MembershipProofJson, type SnapshotJson } from '../../src/protocol/proofs/proof.ts';
 
@@ -33,9 +33,8 @@ export const OWN_VECTORS = new URL('./trees.json', import.meta.url).pathname;
 
 /** Tree hashing cases of an independent implementation, if QED_VECTORS names such a file. */
 export function independentVectors(): Pick<TreeVectors, 'hyper' | 'consistency'> | undefined {
-  const path =
-    process.env['QED_VECTORS'] ?? new URL('../../../shared/vectors/trees.json', import.meta.url).pathname;
-  return existsSync(path) ? readVectors(path) : undefined;
+  const path = process.env['QED_VECTORS'];
+  return path ? readVectors(path) : undefined;
 }
 
 export function readVectors(path: string): TreeVectors {

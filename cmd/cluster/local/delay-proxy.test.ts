@@ -1,10 +1,12 @@
-import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { Cleanup } from '../../../src/base/cleanup.ts';
 import { freePort } from '../../../testutils/fixtures/temp.ts';
 import { openDelayProxy } from './delay-proxy.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
+
+const random = seededRandom(testSeed());
 
 const host = '127.0.0.1';
 const { defer, close } = new Cleanup();
@@ -38,7 +40,7 @@ it('delays both directions', async () => {
 it('delivers more than its buffer in order while the delay changes, and then the end', async () => {
   let calls = 0;
   const socket = await connectThrough(await echoPort(), () => [30, 0, 3][calls++ % 3]!);
-  const sent = randomBytes(6 * 1024 * 1024);
+  const sent = Buffer.from(random.bytes(6 * 1024 * 1024));
   expect((await buffer(socket.end(sent))).equals(sent)).toBe(true);
 });
 

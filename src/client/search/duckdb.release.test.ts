@@ -1,14 +1,12 @@
 // Compares searches with DuckDB on the CloudTrail sample, whenever the rules are set.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { fieldOf } from '../../base/json.ts';
-import { itUnless, optional } from '../../../testutils/fixtures/prerequisites.ts';
+import { itUnless, CLOUDTRAIL_SAMPLE, missingCloudTrail } from '../../../testutils/fixtures/prerequisites.ts';
 
-const SAMPLE = resolve('../shared/data/cloudtrail.ndjson');
 const hasDuckDb = spawnSync('python3', ['-c', 'import duckdb']).status === 0;
 const RUN_SQL = `import duckdb, json, sys
 print(json.dumps([[row[0] for row in duckdb.execute(sql).fetchall()] for sql in json.load(sys.stdin)]))`;
@@ -62,9 +60,7 @@ function randomQuery(random: ReturnType<typeof seededRandom>, lines: readonly st
   return { query, options: { from: since, to: until, order, ...days }, sql };
 }
 
-itUnless(
-  existsSync(SAMPLE) ? !hasDuckDb && 'Python has no duckdb' : optional('there is no CloudTrail sample'),
-)('agrees with DuckDB', async () => {
+itUnless(missingCloudTrail || (!hasDuckDb && 'Python has no duckdb'))('agrees with DuckDB', async () => {
   for (const share of [0, 0.5, 1])
     await withApi({ now: Date.now, api: { access: administrators('key') } }, (api) => compare(api, share));
 });
@@ -72,7 +68,7 @@ itUnless(
 /** `share` of the events precede the rules. */
 async function compare(api: TestApi, share: number): Promise<void> {
   const client = clientOf(api, { apiKey: 'key' });
-  const lines = readFileSync(SAMPLE, 'utf8').trimEnd().split('\n');
+  const lines = readFileSync(CLOUDTRAIL_SAMPLE, 'utf8').trimEnd().split('\n');
   const rules = Object.entries(FIELDS).map(([name, pointer]) => ({ name, pointer, type: 'value' }));
   const split = Math.floor(share * lines.length);
   async function append(part: readonly string[]): Promise<void> {
@@ -86,7 +82,7 @@ async function compare(api: TestApi, share: number): Promise<void> {
   const columns = Object.entries(FIELDS).map(([name, pointer]) => `json->>'${pointer}' as "${name}"`);
   const statements = [
     `create table trail as select row_number() over () - (row_number() over () <= ${split})::int as n, ${columns.join(', ')},
-     (json->>'/eventTime')::timestamp::date as created from read_ndjson_objects('${SAMPLE}')`,
+     (json->>'/eventTime')::timestamp::date as created from read_ndjson_objects('${CLOUDTRAIL_SAMPLE}')`,
   ];
   const results = [[lines.length]];
   const random = seededRandom(31);

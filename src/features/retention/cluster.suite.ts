@@ -1,5 +1,4 @@
 // What the retention tests of both engines share.
-import { randomBytes } from 'node:crypto';
 import { relative } from 'node:path';
 import { filesContaining } from '../../../testutils/fixtures/files-containing.ts';
 import { add, isReady, joining, type TestCluster } from '../../../testutils/fixtures/servers.ts';
@@ -9,10 +8,13 @@ import { SKEW_MS } from '../../protocol/limits.ts';
 import { type Server } from '../../server/server.ts';
 import { eraseEvents } from '../erasure/service.ts';
 import { setRetention } from './service.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
+
+const random = seededRandom(testSeed());
 
 /** Appends an incompressible payload, and returns a part that files contain verbatim. */
 export async function addRandom({ node }: Server): Promise<Uint8Array> {
-  const payload = randomBytes(20_000);
+  const payload = Buffer.from(random.bytes(20_000));
   await node.writer.add({ key: undefined, eventDigests: nativeDigest(payload), events: [payload] });
   return payload.subarray(1_000, 1_032);
 }

@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
 import { filesContaining } from '../../../testutils/fixtures/files-containing.ts';
@@ -9,6 +8,9 @@ import { encodeUtf8 } from '../../crypto/encoding.ts';
 import { eraseEvents } from '../../features/erasure/service.ts';
 import { setRetention } from '../../features/retention/service.ts';
 import { versionsFrom } from '../../state/payloads.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
+
+const random = seededRandom(testSeed());
 
 const HOUR_MS = 3_600_000;
 
@@ -23,7 +25,7 @@ it("purges and expires a follower's columns of an evicted segment while the arch
     await until('the nodes are ready', () => [leader, follower].every(isReady));
     await setRetention(leader.node, { lifetimeMs: HOUR_MS });
     // Every block of payloads repeats it, whereas the columns have it once.
-    const padding = randomBytes(1000).toString('hex');
+    const padding = Buffer.from(random.bytes(1000)).toString('hex');
     const first = leader.node.reader.version! + 1;
     const events = versionsFrom(first, 257 - first).map((n) =>
       JSON.stringify({ padding, [n === 100 ? 'diagnosis' : 'user']: `<${n}>` }),

@@ -1,5 +1,4 @@
 // The conditions for an eviction, step by step: one state publishes, and a replica evicts.
-import { randomBytes } from 'node:crypto';
 import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
 import { countOf } from '../../../testutils/fixtures/column-files.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
@@ -26,6 +25,9 @@ import { type NewPayload } from '../../storage/segments/types.ts';
 import { findPayloads } from './missing-payloads.ts';
 import { evictExcess } from './eviction.ts';
 import { PayloadRewriter } from './payload-rewriter.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
+
+const random = seededRandom(testSeed());
 
 const { signer } = signedLog([payloadRequest(['a'])]);
 const { signal } = new AbortController();
@@ -169,7 +171,10 @@ it('counts the unreadable events of evicted segments that have no columns', () =
 it('counts the payloads of the open segment', () =>
   withPair(async ({ state, evict }) => {
     expect(await evict(200_000)).toBe(0);
-    await append(state, payloadRequest(versionsFrom(0, 10).map(() => randomBytes(20_000).toString('hex'))));
+    await append(
+      state,
+      payloadRequest(versionsFrom(0, 10).map(() => Buffer.from(random.bytes(20_000)).toString('hex'))),
+    );
     await state.flush();
     expect(await evict(200_000)).toBe(768);
   }));

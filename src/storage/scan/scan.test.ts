@@ -1,12 +1,14 @@
-import { randomBytes } from 'node:crypto';
 import { concatAll, encodeUtf8 } from '../../crypto/encoding.ts';
 import { nodeCodec } from '../sealed/codec-node.ts';
 import { frame } from '../sealed/codec.ts';
 import { compressBlock } from '../segments/payload-block.ts';
 import { seedOf, versionOf, withBitCorrected } from './checksums.ts';
 import { scanPayloads } from './scan.ts';
+import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
 
-const block = frame(nodeCodec, new Uint8Array(randomBytes(40)), 2 ** 32 + 77);
+const random = seededRandom(testSeed());
+
+const block = frame(nodeCodec, random.bytes(40), 2 ** 32 + 77);
 
 it('reads the first version of a block from its checksum', () => {
   expect(versionOf(seedOf(block), 2 ** 32 - 5)).toBe(2 ** 32 + 77);

@@ -83,7 +83,8 @@ if (process.argv[1] === new URL(import.meta.url).pathname) {
   const { values } = parseArgs({
     options: { rounds: { type: 'string', default: '60' }, seed: { type: 'string', default: '1' } },
   });
-  const report = await crashRounds(Number(values.rounds), Number(values.seed), 20, 250);
-  console.log(JSON.stringify(report, null, 2));
-  process.exitCode = report.problems.length === 0 ? 0 : 1;
+  void crashRounds(Number(values.rounds), Number(values.seed), 20, 250).then((report) => {
+    console.log(JSON.stringify(report, null, 2));
+    process.exitCode = report.problems.length === 0 ? 0 : 1;
+  });
 }

@@ -209,7 +209,7 @@ async function serve(attack: string, port: number): Promise<void> {
   console.log(`from now on: ${attack}`);
 }
 
-if (process.argv[1] === import.meta.filename) {
+async function main(): Promise<void> {
   const [first, ...rest] = process.argv.slice(2);
   if (first === 'serve') await serve(rest[0] ?? 'nothing', Number(rest[1] ?? 8800));
   else if (first === 'failover') await runFailover();
@@ -219,3 +219,5 @@ if (process.argv[1] === import.meta.filename) {
     process.exitCode = (await runLab(attacks)) ? 0 : 1;
   }
 }
+
+if (process.argv[1] === import.meta.filename) void main();

@@ -58,5 +58,5 @@ async function fill(directory: string): Promise<void> {
 }
 
 const [command, directory] = process.argv.slice(2);
-if (command === 'write' && directory !== undefined) await write(directory);
-if (command === 'fill' && directory !== undefined) await fill(directory);
+if (command === 'write' && directory !== undefined) void write(directory);
+if (command === 'fill' && directory !== undefined) void fill(directory);

@@ -4,6 +4,7 @@
 // - write PATH: writes batches for ever, and prints the number of each when it is acknowledged
 // - open PATH: opens, checks and closes the store, and prints { last } or { code, message, hint }
 // - guarded PATH: the same, inside `openGuarded` of the parent directory
+// - nobody PATH: the same as open, after root has become the user nobody
 // - fill PATH: writes until the disk is full, and prints what happened as JSON. To make room, it
 //   may delete the file `ballast` beside PATH
 import { rmSync } from 'node:fs';
@@ -15,6 +16,7 @@ import { openLevelStore } from '../../../src/storage/level.ts';
 import { type Store, type Write } from '../../../src/storage/store.ts';
 import { seededRandom } from '../../fixtures/random.ts';
 
+const NOBODY = 65_534;
 const COUNTER = Uint8Array.of(255);
 /** The buffer is small, so that tables are written and merged within seconds. */
 const WRITE_BUFFER_BYTES = 256 * 1024;
@@ -105,6 +107,14 @@ async function open(path: string, openStore = openSmall): Promise<unknown> {
   }
 }
 
+async function nobody(path: string): Promise<unknown> {
+  // Loads LevelDB first, because the project may be in a directory that only root can read.
+  await open(`${path}-of-root`);
+  process.setgid?.(NOBODY);
+  process.setuid?.(NOBODY);
+  return open(path);
+}
+
 async function fill(path: string): Promise<unknown> {
   const store = await openSmall(path);
   let acknowledged = 0;
@@ -127,7 +137,7 @@ function described(error: unknown): unknown {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [mode, path = ''] = process.argv.slice(2);
-  const work = { write, open, guarded, fill }[mode ?? ''];
-  if (!work) throw new Error('usage: store-child write|open|guarded|fill PATH');
-  console.log(JSON.stringify(await work(path)));
+  const work = { write, open, guarded, nobody, fill }[mode ?? ''];
+  if (!work) throw new Error('usage: store-child write|open|guarded|nobody|fill PATH');
+  void work(path).then((result) => console.log(JSON.stringify(result)));
 }
