@@ -1,11 +1,13 @@
-// Tests run directly from the TypeScript sources, as ES modules.
+// Tests run directly from the TypeScript sources.
 import { availableParallelism } from 'node:os';
 
 const shared = {
   roots: ['<rootDir>/cmd', '<rootDir>/src', '<rootDir>/agents', '<rootDir>/testutils'],
   testEnvironment: '<rootDir>/testutils/jest/environment.js',
-  runtime: '<rootDir>/testutils/jest/runtime.js',
-  transform: {},
+  // The environment shares `process` between test files, so Jest must not clear it.
+  testEnvironmentOptions: { globalsCleanup: 'off' },
+  transform: { '\\.ts$': '<rootDir>/testutils/jest/transform.js' },
+  cacheDirectory: '<rootDir>/node_modules/.cache/jest',
 };
 
 export default {
@@ -23,8 +25,8 @@ export default {
   coverageReporters: ['text-summary', 'lcov'],
   // More than there are cores, because many tests wait for timers and child processes.
   maxWorkers: availableParallelism() + 2,
-  // Workers never unload test files.
-  workerIdleMemoryLimit: '1GB',
+  // Packages and idle timers can keep the modules of a finished test file in memory.
+  workerIdleMemoryLimit: '500MB',
   // Freeing a heap of that size can exceed the default of 500 ms on a busy machine.
   workerGracefulExitTimeout: 5000,
   // Generous, so that only a hung test times out on a busy machine.

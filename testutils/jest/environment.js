@@ -1,18 +1,82 @@
-// Runs tests in the process's own global object, so that test files can share loaded modules, and
-// fails each test file that leaks a handle.
+// Jest's Node environment, with a sandbox that behaves and performs more like a plain process.
+// It fails each test file that leaks a handle.
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
+import { createRequire, isBuiltin } from 'node:module';
 import { join } from 'node:path';
 import process from 'node:process';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { types } from 'node:util';
+import { setFlagsFromString } from 'node:v8';
+import { runInContext } from 'node:vm';
 import fc from 'fast-check';
+import { TestEnvironment } from 'jest-environment-node';
 import { measureCpuTime } from './cpu-time.js';
 import { watchHandles } from './leaks.js';
 
 const REPORTER_FLUSH_MS = 110;
 
+// Optimized code ends with its test file, so optimize later. This saves an eighth of the CPU time.
+if (process.version.startsWith('v20.')) setFlagsFromString('--interrupt-budget=600000');
+
 // The same as `testSeed()`.
 fc.configureGlobal({ seed: Number(process.env['QED_SEED'] ?? 1) });
+
+// libp2p needs this on Node 20, and the product's polyfill reaches only the sandbox.
+Promise.withResolvers ??= () => {
+  const resolvers = {};
+  const promise = new Promise((resolve, reject) => Object.assign(resolvers, { resolve, reject }));
+  return { promise, ...resolvers };
+};
+
+const require = createRequire(import.meta.url);
+
+/**
+ * transform.js leaves packages to Node, which loads them once per worker. Many are ES modules,
+ * which Jest cannot require, and loading them for each test file would take longer than most tests.
+ */
+const packages = {
+  resolve: (name) => import.meta.resolve(name),
+  require: (name) => require(isBuiltin(name) ? name : fileURLToPath(import.meta.resolve(name))),
+};
+
+function acceptAnyRealm(type, isInstance) {
+  function hasInstance(value) {
+    return this === type ? isInstance(value) : Function.prototype[Symbol.hasInstance].call(this, value);
+  }
+  Object.defineProperty(type, Symbol.hasInstance, { value: hasInstance, configurable: true });
+}
+
+/** A sandbox has its own built-in classes, so `instanceof` would fail across its boundary. */
+function shareClasses(sandbox) {
+  for (const { name, prototype } of [Error, AggregateError, RangeError, SyntaxError, TypeError, URIError]) {
+    // The engine still throws errors of the sandbox's class.
+    Object.setPrototypeOf(sandbox[name].prototype, prototype);
+    sandbox[name] = globalThis[name];
+  }
+  for (const name of ['Date', 'Map', 'Promise', 'RegExp', 'Set'])
+    for (const type of [sandbox[name], globalThis[name]]) acceptAnyRealm(type, types[`is${name}`]);
+}
+
+/** Each use of a sandbox's global, such as `Math`, calls into C++. That of a constant is free. */
+function declareBuiltIns(context) {
+  const names = `Array, ArrayBuffer, BigInt, Boolean, Buffer, DataView, Error, Float64Array, Int32Array, JSON,
+    Map, Math, Number, Object, Promise, Reflect, Set, String, Symbol, Uint8Array, Uint16Array, Uint32Array`;
+  runInContext(`const { ${names} } = globalThis;`, context);
+}
+
+/**
+ * Jest enables an AsyncLocalStorage for each test file, and never disables it. Before Node 24, each
+ * of them slows down every later promise of the worker.
+ */
+const storages = new Set();
+const { run } = AsyncLocalStorage.prototype;
+AsyncLocalStorage.prototype.run = function recorded(...args) {
+  storages.add(this);
+  return run.apply(this, args);
+};
 
 /**
  * Accepts equal byte arrays without Jest's per-element comparison. Defers all other cases.
@@ -27,24 +91,26 @@ function isolatePins() {
   process.env['XDG_CONFIG_HOME'] = join(process.env['TEST_PROGRAMS'], `config-${randomUUID()}`);
 }
 
-/** Jest's list of equality testers outlives a test file. */
-let hasTester = false;
-
-export default class ProcessEnvironment {
-  global = globalThis;
-  /** Jest replaces these two for each test file. */
-  #console = globalThis.console;
+export default class Environment extends TestEnvironment {
+  /** Jest wraps it for each test file. */
   #exit = process.exit;
+  #console = globalThis.console;
   #findLeaks;
-  #testPath;
   #recordCpuTime;
 
-  constructor(_config, { testPath }) {
-    this.#testPath = testPath;
+  constructor(config, context) {
+    super(config, context);
+    this.#recordCpuTime = measureCpuTime(context.testPath);
+    // Jest's copy of `process` gets no events, and child processes do not inherit its variables.
+    Object.assign(this.global, { process, packages });
+    shareClasses(this.global);
+    declareBuiltIns(this.context);
   }
 
   async setup() {
-    this.#recordCpuTime = measureCpuTime(this.#testPath);
+    await super.setup();
+    // Packages print where the test does.
+    globalThis.console = this.global.console;
     // A test file can copy the environment while it loads.
     isolatePins();
     // Node's default. With Jest's 100, tests of invalid input mostly collect stack frames.
@@ -56,12 +122,10 @@ export default class ProcessEnvironment {
     this.#findLeaks = watchHandles();
   }
 
-  handleTestEvent({ name }, state) {
-    if (name === 'run_finish') return this.#failOnLeak(state);
+  async handleTestEvent({ name }, state) {
+    if (name === 'run_start') this.global.expect.addEqualityTesters([equalBytes]);
     if (name === 'test_start') isolatePins();
-    if (name !== 'run_start' || hasTester) return;
-    globalThis.expect.addEqualityTesters([equalBytes]);
-    hasTester = true;
+    if (name === 'run_finish') await this.#failOnLeak(state);
   }
 
   /** Runs after the last `afterAll`. */
@@ -70,18 +134,12 @@ export default class ProcessEnvironment {
     if (report) unhandledErrors.push(Object.assign(new Error(report), { stack: report }));
   }
 
-  teardown() {
-    process.emit('testFileEnd');
-    this.#recordCpuTime();
-    globalThis.console = this.#console;
+  async teardown() {
+    for (const storage of storages) storage.disable();
+    storages.clear();
     process.exit = this.#exit;
-  }
-
-  getVmContext() {
-    return null;
-  }
-
-  exportConditions() {
-    return ['node'];
+    globalThis.console = this.#console;
+    this.#recordCpuTime();
+    await super.teardown();
   }
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { withTempDir } from '../fixtures/temp.ts';
 import { ROOT } from '../project/sources.ts';
 
-const LEAKING = `import { createServer } from 'node:net';
+const LEAKING = `const { createServer } = require('node:net');
 it('passes', () => {
   setTimeout(() => undefined, 100);
   setInterval(() => undefined, 77_000).unref();
@@ -18,21 +18,20 @@ it('passes', () => {
 
 it('fails a file that leaks, and says where each handle was created', () =>
   withTempDir((directory) => {
-    writeFileSync(join(directory, 'leaking.test.mjs'), LEAKING);
+    writeFileSync(join(directory, 'leaking.test.cjs'), LEAKING);
     const config = JSON.stringify({
       rootDir: directory,
-      testMatch: ['**/*.mjs'],
+      testMatch: ['**/*.cjs'],
       testEnvironment: join(import.meta.dirname, 'environment.js'),
-      runtime: join(import.meta.dirname, 'runtime.js'),
       transform: {},
     });
     const args = [join(ROOT, 'node_modules/jest/bin/jest.js'), '-i', '--forceExit', '--config', config];
     // Its own directory for the measurements, which the report of this run must not include.
     const env = { ...process.env, TEST_PROGRAMS: directory, FORCE_COLOR: '0' };
     const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', env });
-    expect(stderr).toMatch(/interval of 88000 ms\n.*leaking\.test\.mjs:5:/);
-    expect(stderr).toMatch(/server at .*"port":\d+\}\n.*leaking\.test\.mjs:6:/);
-    expect(stderr).toMatch(/timer of 55 ms\n.*leaking\.test\.mjs:7:/);
+    expect(stderr).toMatch(/interval of 88000 ms\n.*leaking\.test\.cjs:5:/);
+    expect(stderr).toMatch(/server at .*"port":\d+\}\n.*leaking\.test\.cjs:6:/);
+    expect(stderr).toMatch(/timer of 55 ms\n.*leaking\.test\.cjs:7:/);
     expect(stderr).not.toMatch(/of (100|77000) ms/);
     expect(status).toBe(1);
     return Promise.resolve();
