@@ -191,7 +191,7 @@ describe('a recovered log', () => {
       );
       expect(await run(directory, recovered, trustOf(), ...state)).toMatch(expected);
       expect(await run(directory, recovered, trustOf(), ...state)).toMatch(
-        /^0.*Verify: OK[^\n]*first 3 entries, because of --state-dir/s,
+        /^0.*Verify: OK[^\n]*\n[^\n]*first 3 entries, because of\s+--state-dir/s,
       );
     }),
   );

@@ -188,7 +188,7 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
   const isReported =
     flags.report !== undefined &&
     (await write(flags.report, formatReport(audit, { by, software, command, evidencePaths }), '--report'));
-  const { note: checkpoint, status, checks, notChecked, verdictLimits: _verdictLimits, ...details } = audit;
+  const { note: checkpoint, status, checks, notChecked, verdictLimits = [], ...details } = audit;
   printVerdict(
     context,
     flags.json,
@@ -196,10 +196,14 @@ async function reportAudit(audit: Audit, flags: ReportFlags, context: ProcessCon
     {
       json: { ...details, checkpoint, evidence: evidencePaths },
       heading: `${audit.origin}: ${summary(audit)}`,
-      conclusion: verdictOf(audit),
+      conclusion: verdictOf({ status, checks }),
+      uncompared: status === 'verified' ? verdictLimits : [],
       footer: [
         ...(audit.changes ? summarizeChanges(audit.changes) : []),
-        ...evidencePaths.map((path) => `Evidence is in ${path}. To check it: qed verify ${path} --trust …`),
+        ...evidencePaths.map(
+          (path) =>
+            `Evidence is in ${path}. To check it: qed verify ${shellQuote(path)} --trust ${shellQuote(flags.trust)}`,
+        ),
       ],
     },
   );

@@ -6,6 +6,7 @@ import { isAbsolute, join } from 'node:path';
 import type { ClientOptions } from '../../src/client/client.ts';
 import { reasonOf } from '../../src/base/errors.ts';
 import { EXIT_CLOSED_PIPE, EXIT_INCOMPLETE } from './exit-codes.ts';
+import { LINE_WIDTH } from './text-width.ts';
 
 /** What one run of a command can use. */
 export interface ProcessContext extends Host {
@@ -20,6 +21,8 @@ export interface Host {
   readonly isStdinTerminal: boolean;
   /** True if standard error goes to a terminal. */
   readonly isTerminal: boolean;
+  /** The width of the terminal. Undefined if standard output is a pipe or a file. */
+  readonly columns?: number | undefined;
   /** Prints one or more lines, and adds a newline. */
   readonly out: (text: string) => void;
   readonly err: (text: string) => void;
@@ -44,6 +47,8 @@ export function createProcessContext(): Host {
     stdin: process.stdin,
     isStdinTerminal: process.stdin.isTTY,
     isTerminal: process.stderr.isTTY,
+    // A pseudo-terminal without a size reports 0.
+    columns: process.stdout.isTTY ? process.stdout.columns || LINE_WIDTH : undefined,
     out: (text) => print(process.stdout, text),
     err: (text) => print(process.stderr, text),
     flush: () =>

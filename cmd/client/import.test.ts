@@ -75,7 +75,7 @@ it('imports a directory, and resumes after an invalid record without duplicates'
     const resumed = await client(log, `import ${input} --resume`);
     expect(resumed.exitCode).toBe(0);
     expect(resumed.err).toContain(
-      'OK: receipts for the last 2 events; not checked: the receipts for 4 events of an earlier run',
+      'OK: receipts for the last 2 events\n  not checked: the receipts for 4 events of an earlier run',
     );
     expect((await client(log, `import ${input} --resume`)).exitCode).toBe(64);
     const invalid = join(log.directory, 'invalid.json');

@@ -27,6 +27,8 @@ import { openEventReader, untilStopped, type InputEvent } from '../../src/import
 import { digestFields, exitWith, printFields, reportVerdict, verboseOption, verdictJson } from './print.ts';
 import { counted } from './print-events.ts';
 import { waitOutOutages } from '../../src/import/wait-out.ts';
+import { dateRuleCommand } from '../rules/date-advice.ts';
+import { type Brief } from '../../src/base/verdict.ts';
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 const { default: TIMEOUT_S, ...timeoutOption } = connectionOptions.timeout;
@@ -223,12 +225,15 @@ function report(
 }
 
 /** An earlier run may have had --no-verify, or another trust file. */
-function describeReceipts(events: number, resumedAt: number): string {
-  if (resumedAt === 0) return `receipts for ${counted(events, 'event')}`;
-  const earlier = `not checked: the receipts for ${counted(resumedAt, 'event')} of an earlier run`;
-  return resumedAt === events
-    ? `the history that the earlier run saw; ${earlier}`
-    : `receipts for the last ${counted(events - resumedAt, 'event')}; ${earlier}`;
+function describeReceipts(events: number, resumedAt: number): Brief {
+  if (resumedAt === 0) return { headline: `receipts for ${counted(events, 'event')}` };
+  return {
+    headline:
+      resumedAt === events
+        ? 'the history that the earlier run saw'
+        : `receipts for the last ${counted(events - resumedAt, 'event')}`,
+    caveats: [`not checked: the receipts for ${counted(resumedAt, 'event')} of an earlier run`],
+  };
 }
 
 function withAdvice(error: unknown, progressPath: string | undefined, flags: Flags, logged: number): unknown {
@@ -254,17 +259,18 @@ type KnownRules = readonly { readonly rules: readonly LabelRule[] }[] | undefine
 function reportUndated(
   { count, total, isExact, pointer }: Undated,
   history: KnownRules,
-  { tenant }: Flags,
+  flags: Flags,
   context: ProcessContext,
 ): void {
   if (count === 0) return;
   const finding = `Note: no event time was found in ${isExact ? '' : 'about '}${count} of ${counted(total, 'event')}`;
   const effect = `so searches use the time of this import${history ? '' : ', unless a date rule applies'}.`;
-  const rule = `--date date=${pointer}${tenant === undefined ? '' : ' --tenant NAME'}`;
-  const remedy =
-    history?.length === 0 ? `run qed rules set ${rule}` : `set the existing rules again, and add ${rule}`;
+  context.err(`${finding}, ${effect}`);
+  if (pointer === undefined) return;
   context.err(
-    `${finding}, ${effect}${pointer === undefined ? '' : ` To read it from ${pointer}, ${remedy}`}`,
+    history
+      ? `To read it from ${pointer}:\n${dateRuleCommand(history.at(-1)?.rules ?? [], pointer, flags)}`
+      : `To read it from ${pointer}, set the existing rules again, and add --date date=${pointer}`,
   );
 }
 

@@ -3,7 +3,7 @@ import { formatMembership } from '../../src/protocol/proofs/proof.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { type Membership } from '../../src/client/membership.ts';
 import { tenantName } from '../../src/client/session.ts';
-import { withIndexNote } from '../../src/verify/index-reliance.ts';
+import { byIndex } from '../../src/verify/index-reliance.ts';
 import { type Command } from '../cli/command.ts';
 import { connect, connectionOptions, readOptions, tenantOptions } from './connect.ts';
 import { verboseOption, printResult } from './print.ts';
@@ -45,8 +45,10 @@ export const membership: Command<typeof options> = {
     // Each tenant logs a payload under another digest, so absence says nothing about the others.
     const tenant = tenantName(client.tenant);
     const scope = tenant === undefined ? 'the default tenant' : `tenant ${JSON.stringify(tenant)}`;
-    const subject = found.exists ? 'membership' : `absence from ${scope}`;
-    const summary = withIndexNote(`proof of ${subject} as of version ${found.queryVersion}`, found.verdict);
+    const asOf = `as of version ${found.queryVersion}`;
+    const summary = found.exists
+      ? `proof of membership ${asOf}`
+      : byIndex(`absence from ${scope} ${asOf}`, found.verdict);
     printResult(membershipJson(found), membershipFields(found, flags.verbose), summary, flags, context);
     await saveMembership(flags, found, context);
   },

@@ -24,7 +24,8 @@ function attributesOf(event: LoggedEvent): string {
 
 const quoted = (text: string): string => (/^[\w.:/@-]+$/.test(text) ? text : JSON.stringify(text));
 
-function contentOf({ text, event, payload, erasure, eventDigest }: LoggedEvent): string {
+/** The payload on one line, or why it is absent. */
+export function contentOf({ text, event, payload, erasure, eventDigest }: LoggedEvent): string {
   if (text !== undefined) return visible(text);
   if (event !== undefined) return `base64 ${encodeBase64(event)}`;
   const digest = `digest ${encodeHex(eventDigest)}`;

@@ -2,8 +2,16 @@
 import { formatSnapshot, type Snapshot } from '../../src/protocol/proofs/proof.ts';
 import { describeVerdict, type Checked, type ClientVerdict } from '../../src/verify/checks.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { type ScopedVerdict, type VerdictStatus, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import {
+  hasPassed,
+  type Brief,
+  type ScopedVerdict,
+  type VerdictStatus,
+  VERDICT_EXIT_CODES,
+} from '../../src/base/verdict.ts';
 import { formatJson, STATUS_WORDS } from '../cli/command.ts';
+import { LINE_WIDTH, widthOf, wrap } from '../cli/text-width.ts';
+import { visible } from './print-events.ts';
 
 const FIELD_MEANINGS: ReadonlyMap<string, string> = new Map([
   ['CurrentVersion', "the log's latest version when the proof was made"],
@@ -14,7 +22,7 @@ const FIELD_MEANINGS: ReadonlyMap<string, string> = new Map([
 export function printFields(fields: object, context: ProcessContext): void {
   for (const [name, value] of Object.entries(fields)) {
     const meaning = FIELD_MEANINGS.get(name);
-    if (meaning === undefined) context.out(`${name}: ${String(value)}`);
+    if (meaning === undefined) context.out(`${name}: ${visible(String(value))}`);
     else if (value !== null) context.out(`${name}: ${String(value)} (${meaning})`);
   }
 }
@@ -24,11 +32,26 @@ export function digestFields(snapshot: Snapshot) {
   return { EventDigest: eventDigest, HyperDigest: hyperDigest, HistoryDigest: historyDigest };
 }
 
-export function formatVerdict(verdict: ScopedVerdict): string {
-  return [
-    ...describeVerdict(verdict).map(({ text }) => text),
-    `Verify: ${STATUS_WORDS[verdict.status]}`,
-  ].join('\n');
+/** The file in the command that is advised for a complete export. */
+export const COMPLETE_EXPORT = 'complete.ndjson';
+
+export function notCheckedCaveats(limits: readonly string[]): readonly string[] {
+  return limits.map((what) => `not checked: ${what}`);
+}
+
+/** One line if that fits in 80 columns. Otherwise each clause has its own, below the answer. */
+function formatBrief(status: VerdictStatus, { headline, caveats = [] }: Brief): string {
+  const first = visible(`Verify: ${STATUS_WORDS[status]}${headline && `: ${headline}`}`);
+  const line = [first, ...caveats.map(visible)].join('; ');
+  if (widthOf(line) <= LINE_WIDTH) return line;
+  const clauses = [...(widthOf(first) <= LINE_WIDTH ? [first] : first.split('; ')), ...caveats.map(visible)];
+  return clauses.map((clause, i) => wrap(i === 0 ? clause : `  ${clause}`)).join('\n');
+}
+
+/** The checks, wrapped at `columns` if that is given, and then the verdict. */
+export function formatVerdict(verdict: ScopedVerdict, brief: Brief, columns?: number): string {
+  const checks = describeVerdict(verdict).map(({ text }) => (columns ? wrap(text, columns) : text));
+  return [...checks, formatBrief(verdict.status, brief)].join('\n');
 }
 
 export const verboseOption = {
@@ -40,22 +63,19 @@ export interface VerdictFlags {
   readonly trust?: string | undefined;
 }
 
-export const OWN_KEY_NOTE = " (no --trust: used the node's own key)";
+const OWN_KEY_CAVEAT = "no --trust: used the node's own public key";
 
-const hasPassed = (status: VerdictStatus) => status === 'verified' || status === 'partial';
-
-/** One line on standard error, after the checks that did not pass. */
+/** Prints the verdict on standard error, after the checks that did not pass. */
 export function reportVerdict(
   verdict: ScopedVerdict,
-  summary: string,
+  { headline, caveats = [] }: Brief,
   { verbose, trust }: VerdictFlags,
   context: ProcessContext,
 ): void {
   const checks = verdict.checks.filter(({ status }) => !hasPassed(status));
-  for (const { text } of describeVerdict(verbose ? verdict : { ...verdict, checks, notChecked: [] }))
-    context.err(text);
-  const key = trust === undefined && hasPassed(verdict.status) ? OWN_KEY_NOTE : '';
-  context.err(`Verify: ${STATUS_WORDS[verdict.status]}: ${summary}${key}`);
+  const shown = verbose ? verdict : { ...verdict, checks, notChecked: [] };
+  const ownKey = trust === undefined && hasPassed(verdict.status) ? [OWN_KEY_CAVEAT] : [];
+  context.err(formatVerdict(shown, { headline, caveats: [...caveats, ...ownKey] }, context.columns));
 }
 
 /** The fields that the JSON output of every verifying command has. */
@@ -76,14 +96,14 @@ export function exitWith(
 export function printResult(
   json: Checked,
   fields: object,
-  summary: string,
+  headline: string,
   flags: VerdictFlags & { readonly json: boolean; readonly verify: boolean },
   context: ProcessContext,
 ): void {
   if (flags.json) context.out(formatJson(json));
   else {
     printFields(fields, context);
-    reportVerdict(json.verdict, summary, flags, context);
+    reportVerdict(json.verdict, { headline }, flags, context);
   }
   exitWith(json.verdict, flags, context);
 }

@@ -3,7 +3,7 @@ import { type Verdict } from '../../src/base/verdict.ts';
 import { readSettingHistory } from '../../src/client/admin/setting-history.ts';
 import { readWholeCredential } from '../../src/client/tenants.ts';
 import { rulesEvent } from '../../src/protocol/system-events/label-rules.ts';
-import { withIndexNote, type IndexReliance } from '../../src/verify/index-reliance.ts';
+import { byIndex, type IndexReliance } from '../../src/verify/index-reliance.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, readScope, type ConnectionFlags } from './connect.ts';
 import { formatVerdict } from './print.ts';
@@ -18,6 +18,6 @@ export async function readRuleHistory(flags: ConnectionFlags, context: ProcessCo
 
 export function settingVerdictLines(verdict: Verdict & IndexReliance, subject: string): string[] {
   const checks = verdict.checks.filter(({ status }) => status !== 'verified');
-  const text = formatVerdict({ status: verdict.status, checks, notChecked: [] });
-  return ['', `${text}: ${withIndexNote(subject, verdict)}`];
+  const headline = byIndex(subject, verdict);
+  return ['', formatVerdict({ status: verdict.status, checks, notChecked: [] }, { headline })];
 }

@@ -20,7 +20,7 @@ async function report(log: MemoryServer, flags = '') {
 beforeAll(() => withLog(async (log) => expect((await qed(log, 'add <b>paid --label a:1')).exitCode).toBe(0)));
 
 it.each([
-  ['search paid', /completeness is not proven[^]*&lt;b&gt;paid/],
+  ['search paid', /Partial: 1 event is authentic; others may be missing[^]*Query[^]*&lt;b&gt;paid/],
   ['search label:a:1', /1 event of a query[^]*&lt;b&gt;paid/],
   ['search --system', /complete and unchanged[^]*&lt;b&gt;paid/],
   ['add personal', /Logged at version[^]*Event digest/],

@@ -15,7 +15,7 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { formatVkey } from '../../src/crypto/vkey.ts';
 import { type CheckedFile } from '../../src/verify/saved/file.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';
-import { describeFile, TOO_LARGE, type FileReport } from '../../src/web/verifier/verify-file.ts';
+import { describeFile, headingOf, TOO_LARGE, type FileReport } from '../../src/web/verifier/verify-file.ts';
 import { eventTable } from '../../src/web/verifier/event-table.ts';
 import { usage } from '../cli/flags.ts';
 import { writeOutputFile } from '../cli/output-file.ts';
@@ -55,7 +55,7 @@ export function openReport(path: string, { proof, trust, request }: Subject, con
       const digest =
         'eventDigest' in content ? [['Event digest', encodeHex(content.eventDigest)] as const] : [];
       save(
-        headline(CLASSES[tone], tone === 'good' ? `Verified: ${title}` : title, detail),
+        headline(CLASSES[tone], headingOf({ title, tone, verdict }), detail),
         factsSection(
           'What the file covers',
           [...scope, ...digest].map(([name, value]) => [name, visible(value)]),

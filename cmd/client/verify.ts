@@ -2,7 +2,7 @@
 import { createReadStream, existsSync, statSync } from 'node:fs';
 import { type InferredOptionTypes } from 'yargs';
 import { hasCode, reasonOf } from '../../src/base/errors.ts';
-import { VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
+import { hasPassed, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { readCredential } from '../../src/client/tenants.ts';
 import { verifyFile, type FileRequest } from '../../src/client/verify-file.ts';
 import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
@@ -10,10 +10,7 @@ import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { fieldTerm } from '../../src/search/print.ts';
 import { describeUncovered, type SavedLabel } from '../../src/verify/queries/label.ts';
-import { COMPLETENESS_HINT } from '../../src/verify/queries/matches.ts';
 import { TOO_LARGE } from '../../src/web/verifier/verify-file.ts';
-import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
-import { INDEX_NOT_CHECKED, indexNotes } from '../../src/verify/index-reliance.ts';
 import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
 import { declaredVkey } from '../../src/verify/saved/format.ts';
 import { formatJson, type Command } from '../cli/command.ts';
@@ -37,6 +34,7 @@ import { eventLine } from './print-events.ts';
 import { printFields, reportVerdict, verboseOption, type VerdictFlags } from './print.ts';
 import { queryOptions, readEventDigest, readVersion } from './event-flags.ts';
 import { describeQuery, hasTenant } from '../../src/verify/queries/label-run.ts';
+import { briefOf, completenessAdvice } from './verify-summary.ts';
 
 // These would suggest checks that do not apply to a file.
 const { verify: _verify, forget: _forget, 'max-age': _maxAge, ...refreshOptions } = connectionOptions;
@@ -60,7 +58,7 @@ const options = {
   },
   query: {
     type: 'string',
-    describe: 'Search for whose labels the file must have all events; unlabelled matches are not covered',
+    describe: 'Require all events with the labels of this search; exit with 2 if the file cannot prove that',
   },
   since: { type: 'string', describe: 'First UTC day of that search, such as 2026-03-01' },
   until: { type: 'string', describe: 'Last UTC day of that search' },
@@ -78,18 +76,6 @@ const options = {
 } as const;
 
 const PRIMITIVES = { hash: nativeHash, verify: nativeVerify };
-const SUBJECTS: Readonly<Record<FileContent['kind'], string>> = {
-  membership: 'proof of membership',
-  'tlog-proof': 'proof of membership',
-  incremental: 'proof of consistency',
-  snapshot: 'signed snapshot',
-  label: 'result of a label query',
-  matches: 'proof of inclusion only: matches of the search may be missing',
-  erasure: 'proof that these erasures are logged',
-  receipt: 'receipt',
-  evidence: 'evidence',
-  range: 'range of the log',
-};
 
 export const verify: Command<typeof options> = {
   command: 'verify <proof>',
@@ -199,18 +185,19 @@ interface PrintOptions extends VerdictFlags {
 
 function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContext): void {
   const { content, verified, verdict } = checked;
+  const isUsable = hasPassed(verdict.status);
   // The content of a file that does not cover the request could be mistaken for the result.
-  const fields = verified || content.kind === 'evidence' ? fieldsOf(content) : {};
+  const fields = isUsable || content.kind === 'evidence' ? fieldsOf(content) : {};
   const hasEvents =
     content.kind === 'matches' ||
     content.kind === 'erasure' ||
     (content.kind === 'label' && content.bounds.limit > 0);
-  const events = verified && hasEvents ? content.events : undefined;
+  const events = isUsable && hasEvents ? content.events : undefined;
   if (flags.json) {
     context.out(formatJson({ verified, verdict, events: events?.map(eventJson), ...fields }));
     return;
   }
-  const rows = verified && flags['show-events'] && 'eventCount' in content ? content.events : [];
+  const rows = isUsable && flags['show-events'] && 'eventCount' in content ? content.events : [];
   if (!rows) context.err(TOO_LARGE);
   for (const event of rows ?? []) context.out(eventLine(event));
   if (content.kind === 'evidence') {
@@ -223,28 +210,16 @@ function print(checked: CheckedFile, flags: PrintOptions, context: ProcessContex
     if (verified) return;
   } else {
     const { KeyDigest: _, ...brief } = fields;
-    printFields(flags.isNamed && !flags.verbose ? brief : fields, context);
+    const claim = isUsable &&
+      content.kind === 'matches' && { Query: `${content.query || 'all events'} (according to the file)` };
+    printFields({ ...(flags.isNamed && !flags.verbose ? brief : fields), ...claim }, context);
   }
   // Event time depends on the label rules, which no file proves.
   const time =
-    content.kind !== 'erasure' && (rows ?? []).length > 0 ? '; rows show log time, not event time' : '';
-  reportVerdict(verdict, summaryOf(checked) + time, flags, context);
-  if (content.kind === 'matches') context.err(`  ${COMPLETENESS_HINT}`);
-}
-
-/** The file chooses its own subject, so its scope and limits are stated even without --verbose. */
-function summaryOf({ content, verdict }: CheckedFile): string {
-  const scope = verdict.checks.filter(
-    ({ name, status }) => status === 'verified' && ['tenant', 'payloads'].includes(name),
-  );
-  const omitted = [...Object.values<string>(OPTIONAL_CHECKS), INDEX_NOT_CHECKED];
-  const limits = verdict.notChecked.filter((what) => !omitted.includes(what));
-  return [
-    'exists' in content && !content.exists ? 'proof of absence' : SUBJECTS[content.kind],
-    ...scope.map(({ name, message }) => `${name}: ${message}`),
-    ...indexNotes(verdict),
-    ...(limits.length > 0 ? [`not checked: ${limits.join(', ')}`] : []),
-  ].join('; ');
+    content.kind !== 'erasure' && (rows ?? []).length > 0 ? ['rows show log time, not event time'] : [];
+  const { headline, caveats } = briefOf(checked);
+  reportVerdict(verdict, { headline, caveats: [...caveats, ...time] }, flags, context);
+  if (content.kind === 'matches') context.err(completenessAdvice(content));
 }
 
 function fieldsOf(proven: FileContent): Readonly<Record<string, string | number | boolean | null>> {
@@ -280,7 +255,7 @@ function fieldsOf(proven: FileContent): Readonly<Record<string, string | number 
     case 'erasure':
       return { Erasures: proven.eventCount, 'Versions named': proven.versionCount };
     case 'matches':
-      return { Events: proven.eventCount };
+      return { Query: proven.query, Events: proven.eventCount };
     case 'receipt':
       return {
         from: proven.from,

@@ -20,7 +20,7 @@ it('runs lines in order and reports failures in the exit code', () =>
       'Not checked: witness quorum; freshness',
       'Verify: OK',
       expect.stringContaining('{"key":"super","value":"test one"}'),
-      "1 event, verified; completeness relies on the log's index",
+      '1 event, verified, by the index',
       '',
     ]);
     const bad = await run(log, ['add_log', 'get_log x', 'nonsense', 'get_log 99', 'add_log a b']);
@@ -47,9 +47,7 @@ it('keeps the events of a tenant apart', () =>
   withMemoryServer(async (log) => {
     const { out, exitCode } = await run(log, ['add_log a b', 'find a'], '--tenant', 'acme');
     expect([exitCode, out]).toEqual([0, expect.stringContaining('[a tenant=acme writer=local:default]')]);
-    expect((await run(log, ['find a'])).out).toBe(
-      "0 events, verified; completeness relies on the log's index\n",
-    );
+    expect((await run(log, ['find a'])).out).toBe('0 events, verified, by the index\n');
   }));
 
 it('is incomplete on a digest-only log unless it sends only digests', () =>

@@ -7,7 +7,7 @@ import { type Client } from '../../src/client/client.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
-import { withIndexNote } from '../../src/verify/index-reliance.ts';
+import { byIndex } from '../../src/verify/index-reliance.ts';
 import { connect, connectionOptions, readEndpoints, sendOptions, tenantOptions } from '../client/connect.ts';
 import { visible, counted, eventLine } from '../client/print-events.ts';
 import { formatVerdict } from '../client/print.ts';
@@ -61,7 +61,7 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
         count += 1;
       }
       const status = found.verdict.status === 'verified' ? 'verified' : 'not verified';
-      context.out(withIndexNote(`${counted(count, 'event')}, ${status}`, found.verdict));
+      context.out(byIndex(`${counted(count, 'event')}, ${status}`, found.verdict));
       reportIncomplete(client, found.verdict, context);
     },
   },
@@ -70,7 +70,7 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
     what: 'prove that the event at version N is in the log',
     async run(client, words, context) {
       const { verdict } = await client.event(versionOf('verify', words));
-      context.out(formatVerdict(verdict));
+      context.out(formatVerdict(verdict, { headline: '' }, context.columns));
       reportIncomplete(client, verdict, context);
     },
   },

@@ -245,7 +245,7 @@ it('accepts only unchanged erasures as a proof of erasure, and proves no query w
     for await (const line of client.search('alice', { allTenants: true, order: 'asc' }).save())
       matches += line;
     await erase();
-    expect((await verify()).err).toMatch(/OK: proof that these erasures are logged.*that no copy remains/);
+    expect((await verify()).err).toMatch(/OK: proof that these erasures are logged.*that no copy remains/s);
     expect((await verify(' --query alice')).exitCode).toBe(2);
     const proof = readFileSync(file, 'utf8');
     for (const forged of [

@@ -1,6 +1,6 @@
 // qed erase: removes payloads from every node and the archive. Their digests and proofs remain.
 import { type InferredOptionTypes } from 'yargs';
-import { withIndexNote } from '../../src/verify/index-reliance.ts';
+import { byIndex } from '../../src/verify/index-reliance.ts';
 import { print, type Command } from '../cli/command.ts';
 import { apiOptions, EXIT_CODES_HELP } from '../cli/admin.ts';
 import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
@@ -30,6 +30,7 @@ import { apiRequest } from '../client/admin-request.ts';
 import { connect, givenTrust } from '../client/connect.ts';
 import { counted } from '../client/print-events.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
+import { wrap } from '../cli/text-width.ts';
 
 const options = {
   version: { ...listOption, describe: 'Versions and ranges, repeated or comma-separated, such as 17,20-25' },
@@ -270,7 +271,9 @@ function printResult(
     if (status !== 'verified') lines.push(`${status === 'failed' ? 'Failed' : 'Incomplete'}: ${message}.`);
   if (verified)
     lines.push(
-      `${withIndexNote(`Verified: the log serves no payload that matches the query${nearMisses.spared.count > 0 ? ' strictly' : ''}`, verdict)}.`,
+      wrap(
+        `${byIndex(`Verified: the log serves no payload that matches the query${nearMisses.spared.count > 0 ? ' strictly' : ''}`, verdict)}.`,
+      ),
     );
   if (archived !== null)
     lines.push(archiveLine(archived, flags, erasures.length > 0 ? undefined : 'the latest earlier erasure'));

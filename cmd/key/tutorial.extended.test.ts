@@ -16,7 +16,7 @@ it('runs the tenant guide as written', async () => {
     );
     expect(stdout).toMatch(/^key=qed_[\w-]{43}~YWNtZQ~[0-9a-f]{32}$/m);
     expect(stdout).toContain('revoked=2');
-    expect(stderr).toMatch(/Verify: OK: 0 matches.*2 erased events/);
+    expect(stderr).toMatch(/Verify: OK: 0 matches.*\s+2 erased events/);
     expect(stderr).toContain('(unauthorized)');
   });
 });

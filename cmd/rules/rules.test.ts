@@ -31,7 +31,7 @@ it('logs, applies and verifies rules, with inheritance', () =>
     };
     expect(await show()).toMatchObject(defaults);
     expect((await rules(`show ${admin}`)).out).toContain(
-      "Verify: OK: the label rules and their history; completeness relies on the log's index",
+      'Verify: OK: the label rules and their history, by the index',
     );
     expect(await show(' --tenant globex')).toMatchObject(defaults);
     expect((await rules(`set --preset cloudtrail ${admin}`)).out).toMatch(

@@ -9,6 +9,7 @@ import { UndatedCounter } from '../../src/search/undated.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect, type ConnectionFlags } from '../client/connect.ts';
 import { counted } from '../client/print-events.ts';
+import { dateRuleCommand } from './date-advice.ts';
 
 const RECENT_EVENTS = 1_000;
 
@@ -36,8 +37,7 @@ export async function warnOfUndated(
   }
   const { count, total, pointer } = counter.result(rules);
   if (count === 0) return;
-  const remedy =
-    pointer === undefined ? '' : ` To date them, repeat this command and add --date date=${pointer}`;
+  const remedy = pointer === undefined ? '' : ` To date them:\n${dateRuleCommand(rules, pointer, flags)}`;
   context.err(
     `qed: warning: the date rule finds no time in ${count} of ${counted(total, 'recent JSON event')}. ` +
       `Searches will place new events like them at the time when they are logged.${remedy}`,

@@ -16,7 +16,7 @@ it('is PARTIAL under an unconfirmed tenant key, and moves no cursor', () =>
         const { exitCode, err } = await search(flags);
         expect([exitCode, err]).toEqual([
           0,
-          expect.stringMatching(/PARTIAL: .*0 matches.*no event confirms/),
+          expect.stringMatching(/PARTIAL: .*0 matches.*no event confirms/s),
         ]);
       }
       expect(JSON.parse(readFileSync(cursor, 'utf8'))).toMatchObject({ next: 0 });

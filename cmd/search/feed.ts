@@ -1,6 +1,6 @@
 // --follow, --cursor and --post: runs a feed, and prints its status.
 import { type QedError } from '../../src/base/errors.ts';
-import { type Match, type SearchStatus } from '../../src/client/search/api.ts';
+import { type SearchStatus } from '../../src/client/search/api.ts';
 import { indexNotes } from '../../src/verify/index-reliance.ts';
 import { readSeconds, readText } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
@@ -9,7 +9,7 @@ import { exitWith } from '../client/print.ts';
 import { type Cursor } from '../../src/feed/cursor.ts';
 import { deliverMatches, type Destination } from '../../src/feed/feed.ts';
 import { checkVersions, type Flags, type SearchRequest } from './flags.ts';
-import { matchHeader, matchLine, printer, printStatus } from './output.ts';
+import { matchFormat, printer, printStatus } from './output.ts';
 import { createPoster, NDJSON } from '../../src/feed/post.ts';
 
 interface Feed extends Connection, SearchRequest {
@@ -17,10 +17,9 @@ interface Feed extends Connection, SearchRequest {
 }
 
 export async function runFeed(feed: Feed, flags: Flags, context: ProcessContext): Promise<void> {
-  const { post, format = 'text' } = flags;
+  const { post } = flags;
   if (post !== undefined) return feedTo(await posterOf(post, flags, context), feed, flags, context);
-  const encode = (match: Match): string => matchLine(match, format);
-  return feedTo({ ...printer(context), header: matchHeader(format), encode }, feed, flags, context);
+  return feedTo({ ...printer(context), ...matchFormat(flags) }, feed, flags, context);
 }
 
 async function feedTo<Item>(

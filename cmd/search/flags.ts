@@ -68,10 +68,15 @@ export const options = {
     format: {
       choices: ['text', 'ndjson', 'csv', 'otlp'] as const,
       describe: 'Format of the results; otlp requires --post',
-      defaultDescription: 'text; ndjson with --post',
+      defaultDescription: 'a table in a terminal, otherwise text; ndjson with --post',
+    },
+    fields: {
+      ...listOption,
+      describe: 'Columns, comma-separated: any fields, or version, eventTime, logTime, tenant, writer',
     },
     count: { type: 'boolean', describe: 'Print only the number of matches' },
     'count-by': { type: 'string', describe: 'Count the matches by the values of this field' },
+    histogram: { type: 'boolean', describe: 'Draw the number of matches over time' },
     save: { type: 'string', describe: 'Write the matches with proofs, for qed verify' },
   }),
   ...inGroup('Feed:', {
@@ -106,6 +111,8 @@ const CONFLICTS: readonly (readonly [readonly Name[], readonly Name[]])[] = [
   [['count'], ['count-by', 'save']],
   [['count-by'], ['save']],
   [['format'], ['count', 'save', 'json']],
+  [['histogram'], [...FEED_FLAGS, 'count', 'count-by', 'save', 'sort', 'order', 'limit']],
+  [['fields'], ['count', 'count-by', 'histogram', 'save', 'json', 'post']],
   [['tenant'], ['default-tenant']],
 ];
 
@@ -113,6 +120,8 @@ const givenOf = (flags: Flags, names: readonly Name[]): Name | undefined =>
   names.find((name) => flags[name] !== undefined && flags[name] !== false);
 
 export const isFeed = (flags: Flags): boolean => givenOf(flags, FEED_FLAGS) !== undefined;
+
+export const queryOf = ({ query }: Flags): string => query.map((word) => word.trim()).join(' ');
 
 export interface SearchRequest {
   readonly query: string;
@@ -127,6 +136,8 @@ export function readRequest(flags: Flags, now: number): SearchRequest {
   if (flags.post === undefined && flags.format === 'otlp') throw usage('--format otlp requires --post');
   if (flags.post !== undefined && (flags.format === 'text' || flags.format === 'csv'))
     throw usage(`--post cannot send --format ${flags.format}`, { hint: 'Use ndjson or otlp.' });
+  if (flags.fields && flags.format === 'ndjson')
+    throw usage('--fields cannot be combined with --format ndjson', { hint: 'Use --format csv.' });
   if (flags.limit !== undefined && !isSize(flags.limit)) throw usage('--limit: not a non-negative integer');
   const first = readBound(flags.since, 'since', now);
   const last = readBound(flags.until, 'until', now);
@@ -138,7 +149,7 @@ export function readRequest(flags: Flags, now: number): SearchRequest {
   if (isFeed(flags) && first.time && first.time.getTime() > now)
     throw usage('--since is in the future, where a feed cannot start', { hint: 'To start now, use -n 0.' });
   return {
-    query: readQuery(flags.query.map((word) => word.trim()).join(' ')),
+    query: readQuery(queryOf(flags)),
     scope: {
       from: first.version,
       to: last.version,

@@ -14,13 +14,15 @@ it('reports undated events, and dates them once the advice is followed', () =>
     const records = [{ published: '2022-11-02T12:00:00Z' }, { happened: '2022-11-02T08:59:26' }];
     const count = async () =>
       Number((await qed(log, 'search --since 2022-11-02 --until 2022-11-02 --count')).out);
-    expect((await qed(log, 'import', records)).err).toMatch(/1 of 2 events.* --date date=\/happened/);
+    expect((await qed(log, 'import', records)).err).toMatch(/1 of 2 events.* --date date=\/happened/s);
     expect(await count()).toBe(1);
     expect((await qed(log, 'rules set --date date=/happened')).err).toMatch(
-      /1 of 2 recent.* --date date=\/published/,
+      /1 of 2 recent.*\n {2}qed rules set --date date=\/happened --date date=\/published --endpoint/,
     );
     expect(await count()).toBe(2);
-    expect((await qed(log, 'import', records)).err).toMatch(/1 of 2 events.* --date date=\/published/);
+    expect((await qed(log, 'import', records)).err).toMatch(
+      /1 of 2 events.* --date date=\/happened --date date=\/published/s,
+    );
     expect(await count()).toBe(3);
     expect((await qed(log, 'rules set --date date=/happened --date date=/published')).err).not.toContain(
       'warning',

@@ -101,14 +101,14 @@ it.each([
 );
 
 it.each([
-  ['--default-tenant --since 2001-01-01', /by event time since/, 0],
-  ['--until 2001-01-01', /by event time until/, 0],
+  ['--default-tenant --since 2001-01-01 --verbose', /by event time since/, 0],
+  ['--until 2001-01-01 --verbose', /by event time until/, 0],
   [
     'vreb:delete --count',
-    /^Note: no event has the field "vreb"; 3 have "verb", which adds 3: verb:delete$/m,
+    /^Note: no event has the field "vreb"; 3 have "verb", which adds 3:\n {2}qed search verb:delete --count /m,
     0,
   ],
-  ['NOT\tvreb:delete --json', /^Note: .* which excludes 3: NOT verb:delete$/m, 0],
+  ['NOT\tvreb:delete --json', /^Note: .* which excludes 3:\n {2}qed search 'NOT verb:delete' /m, 0],
   ['tenant:acme', /--tenant/, 0],
   ['writer:local:default', /no event has the field "writer"; filter a CSV export/, 0],
   ['--since 900', /The log ends at version/, 0],
@@ -139,7 +139,7 @@ it('reads a term with several colons as text only if it is quoted or cannot be a
     for (const query of ['user:system:node:y', '.system:node:x', 'label:system:node:x', '.ip=2001:db8'])
       expect([query, await count(query)]).toEqual([query, 0]);
     expect((await qed(log, 'search system:node:x')).err).toMatch(
-      /1 more event contains .* OR "system:node:x"/,
+      /1 more event contains .* OR "system:node:x"/s,
     );
     // The index skips a covered event, so a scan must not match it either.
     await qed(log, 'rules set --preset cloudtrail');

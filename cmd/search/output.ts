@@ -1,29 +1,26 @@
 // Formats matches, counts and the verdict of a search.
 import { CSV_TIMES, formatCsvRow } from '../../src/search/csv.ts';
-import {
-  type FieldCounts,
-  type Match,
-  type NodeNote,
-  type Note,
-  type SearchStatus,
-} from '../../src/client/search/api.ts';
+import { type FieldCounts, type Match, type SearchStatus } from '../../src/client/search/api.ts';
 import { hasControls } from '../cli/escape-controls.ts';
-import { usage } from '../cli/flags.ts';
+import { splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { eventLine, visible } from '../client/print-events.ts';
 import { reportVerdict } from '../client/print.ts';
 import { type Receiver } from '../../src/feed/batches.ts';
-import { type Flags } from './flags.ts';
+import { queryOf, type Flags } from './flags.ts';
 import { ndjsonLine } from '../../src/feed/ndjson.ts';
 import { encodeBase64, encodeHex } from '../../src/crypto/encoding.ts';
 import { formatPayload } from '../../src/protocol/proofs/listed-entry.ts';
+import { highlight } from '../../src/search/display.ts';
+import { parseQuery } from '../../src/search/parse.ts';
+import { hintLines, noteLines, type Advised } from './advice.ts';
+import { cellsOf } from './fields.ts';
+import { tableLines } from './table.ts';
 
-type Format = NonNullable<Flags['format']>;
+export type Format = NonNullable<Flags['format']>;
 
 /** What is printed after the results. */
-export interface Outcome extends Pick<SearchStatus, 'verdict' | 'summary' | 'hints'> {
-  readonly notes: readonly (Note | NodeNote)[];
-}
+export type Outcome = Advised & Pick<SearchStatus, 'verdict' | 'headline' | 'caveats'>;
 
 /** The result that the flags request. Calling `lines` or `document` runs the search. */
 export interface Answer {
@@ -39,21 +36,60 @@ const JSON_BYTES_MAX = 64 * 2 ** 20;
 const CSV_HEADER = `version,${CSV_TIMES.log},kind,writer,tenant,labels,payload,erasedBy,event,eventBase64,eventDigest,${CSV_TIMES.event}\r`;
 
 /** Printing adds the LF of the row's CRLF. */
-const csvLine: typeof formatCsvRow = (cells) => formatCsvRow(cells).slice(0, -1);
+export const csvLine: typeof formatCsvRow = (cells) => formatCsvRow(cells).slice(0, -1);
 
-export function matchHeader(format: Format): readonly string[] {
-  return format === 'csv' ? [CSV_HEADER] : [];
+/** Formats each match on its own, and in full. */
+export function matchFormat(flags: Flags): {
+  readonly header: readonly string[];
+  readonly encode: (match: Match) => string;
+} {
+  const fields = splitList(flags.fields);
+  if (flags.format === 'ndjson') return { header: [], encode: ndjsonLine };
+  if (flags.format === 'csv')
+    return fields.length > 0
+      ? { header: [csvLine(fields)], encode: (match) => csvLine(cellsOf(match, fields)) }
+      : { header: [CSV_HEADER], encode: (match) => csvLine(csvCells(match)) };
+  if (fields.length === 0)
+    return { header: [], encode: (match) => eventLine({ ...match, time: match.eventTime }) };
+  const shown = (cell: string | number = '') => visible(String(cell));
+  return { header: [], encode: (match) => cellsOf(match, fields).map(shown).join('\t') };
 }
 
-export function matchLine(match: Match, format: Format): string {
-  if (format === 'ndjson') return ndjsonLine(match);
-  if (format === 'csv') return csvLine(csvCells(match));
-  return eventLine({ ...match, time: match.eventTime });
+export async function* matchLines(
+  search: AsyncIterable<Match>,
+  flags: Flags,
+  context: ProcessContext,
+): AsyncGenerator<string> {
+  const fields = splitList(flags.fields);
+  const matches = fields.length > 0 ? reportingUnseen(search, fields, context) : search;
+  if (context.columns !== undefined && flags.format === undefined) {
+    const query = parseQuery(queryOf(flags));
+    yield* tableLines(matches, {
+      width: context.columns,
+      fields,
+      isOneTenant: flags.tenant !== undefined,
+      highlight: (text, field) => highlight(query, text, field),
+    });
+    return;
+  }
+  const { header, encode } = matchFormat(flags);
+  yield* header;
+  for await (const match of matches) yield encode(match);
 }
 
-export async function* matchLines(search: AsyncIterable<Match>, format: Format): AsyncGenerator<string> {
-  yield* matchHeader(format);
-  for await (const match of search) yield matchLine(match, format);
+/** A misspelt field would otherwise pass for one without values. */
+async function* reportingUnseen(
+  matches: AsyncIterable<Match>,
+  fields: readonly string[],
+  context: ProcessContext,
+): AsyncGenerator<Match> {
+  let unseen: readonly string[] | undefined;
+  for await (const match of matches) {
+    const cells = cellsOf(match, (unseen ??= fields));
+    unseen = unseen.filter((_, i) => cells[i] === undefined);
+    yield match;
+  }
+  for (const field of unseen ?? []) context.err(noSuchField(field));
 }
 
 export async function collect(search: AsyncIterable<Match>): Promise<object[]> {
@@ -125,20 +161,7 @@ export function printer(context: ProcessContext): Receiver<string> {
   };
 }
 
-export function printStatus(
-  { verdict, summary, hints, notes }: Outcome,
-  flags: Flags,
-  context: ProcessContext,
-): void {
-  reportVerdict(verdict, summary, flags, context);
-  for (const hint of hints) context.err(`  ${hint}`);
-  printNotes(notes, context);
-}
-
-export function printNotes(notes: Outcome['notes'], context: ProcessContext): void {
-  for (const note of notes) {
-    const { message, query } = note;
-    const suggestion = 'time' in note ? `--time ${note.time}` : (query ?? undefined);
-    context.err(`Note: ${visible(suggestion === undefined ? message : `${message}: ${suggestion}`)}`);
-  }
+export function printStatus(status: Outcome, flags: Flags, context: ProcessContext): void {
+  reportVerdict(status.verdict, status, flags, context);
+  for (const line of [...hintLines(status, flags), ...noteLines(status, flags)]) context.err(line);
 }

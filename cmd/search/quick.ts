@@ -5,10 +5,12 @@ import { TOP_MAX, type TopValues } from '../../src/search/wire.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { type Flags } from './flags.ts';
 import { collect, countLines, matchLines, noSuchField, type Answer } from './output.ts';
+import { HISTOGRAM_BUCKETS, histogramLines } from './histogram.ts';
 
 export function quickAnswer(search: QuickSearch, flags: Flags, context: ProcessContext): Answer {
   const { format = 'text', 'count-by': field, limit = Infinity } = flags;
   const count = async () => Math.min((await search.stats()).count, limit);
+  const histogram = async () => (await search.stats({ buckets: HISTOGRAM_BUCKETS })).histogram!;
 
   async function topValues(name: string): Promise<TopValues> {
     const { by } = await search.stats({ by: [name], top: Math.max(1, Math.min(limit, TOP_MAX)) });
@@ -29,6 +31,7 @@ export function quickAnswer(search: QuickSearch, flags: Flags, context: ProcessC
   /** It has no `count`, so that a script cannot take the node's word for a proven number. */
   async function result(): Promise<object> {
     if (flags.count === true) return { reportedCount: await count() };
+    if (flags.histogram) return { histogram: await histogram(), reportedCount: search.status.matches };
     const rows = field === undefined ? { events: await collect(search) } : await topValues(field);
     return { ...rows, reportedCount: search.status.matches };
   }
@@ -36,12 +39,13 @@ export function quickAnswer(search: QuickSearch, flags: Flags, context: ProcessC
   return {
     async *lines() {
       if (flags.count === true) yield String(await count());
-      else yield* field === undefined ? matchLines(search, format) : valueLines(field);
+      else if (flags.histogram) yield* histogramLines(await histogram(), format, context.columns);
+      else yield* field === undefined ? matchLines(search, flags, context) : valueLines(field);
     },
     async document() {
       const members = await result();
-      const { strategy, unsearched, searched, notes } = search.status;
-      return { strategy, unsearched, searched, notes, ...members };
+      const { strategy, unsearched, searched, notes, hints } = search.status;
+      return { strategy, unsearched, searched, notes, hints, ...members };
     },
     status: () => search.status,
   };

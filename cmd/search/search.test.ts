@@ -6,7 +6,7 @@ import { API_KEY, useMemoryServer, type MemoryServer } from '../../testutils/fix
 import { runQed } from '../../testutils/fixtures/run-client.ts';
 import { parseCsvRow } from '../../testutils/reference/csv.ts';
 import { type Flags } from './flags.ts';
-import { scanNotice } from './complete.ts';
+import { scanNotice } from './advice.ts';
 
 const withLog = useMemoryServer();
 
@@ -167,15 +167,15 @@ it.each(['--limit=9', '--count'])('exits with 2 after --quick %s if a payload is
       return { ...response, bytes: Buffer.from(text.replace('"withheld":0', '"withheld":1')) };
     };
     const { err, exitCode } = await search(log, ['alice', '--quick', flag], transport);
-    expect(err).toMatch(/^Verify: INCOMPLETE: .*1 withheld event could not be searched$/m);
+    expect(err).toMatch(/^Verify: INCOMPLETE: (.*\n)+ {2}1 withheld event could not be searched$/m);
     expect(exitCode).toBe(2);
   }),
 );
 
 it('estimates a long scan, and mentions --quick where it helps', () => {
   const status = { notice: 'Scanning up to 10000000 events.', total: 10_000_000 };
-  const notice = (flags = {}) => scanNotice(status, flags as Flags);
-  expect(notice()).toMatch(/^Scanning .* about 2 to 11 minutes\. --quick is much faster/);
+  const notice = (flags = {}) => scanNotice(status, { query: ['denied'], ...flags } as Flags);
+  expect(notice()).toMatch(/^Scanning .* about 2 to 11 minutes\.\n.*\n {2}qed search denied --quick$/);
   expect(notice({ system: true }) + notice({ save: 'file' })).not.toContain('--quick');
   expect(notice({ quick: true })).toContain('--quick cannot shorten it');
 });

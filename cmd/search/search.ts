@@ -4,13 +4,14 @@ import { type ScanProgress } from '../../src/client/search/api.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { connect } from '../client/connect.ts';
-import { exitWith, verdictJson } from '../client/print.ts';
+import { exitWith, notCheckedCaveats, verdictJson } from '../client/print.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
 import { Batches } from '../../src/feed/batches.ts';
-import { completeAnswer, scanNotice } from './complete.ts';
+import { noteLines, scanNotice } from './advice.ts';
+import { completeAnswer } from './complete.ts';
 import { runFeed } from './feed.ts';
 import { checkVersions, isFeed, options, readRequest, type Flags, type SearchRequest } from './flags.ts';
-import { printer, printNotes, printStatus, type Answer, type Outcome } from './output.ts';
+import { printer, printStatus, type Answer, type Outcome } from './output.ts';
 import { quickAnswer } from './quick.ts';
 
 export const searchCommand: Command<typeof options> = {
@@ -22,7 +23,8 @@ export const searchCommand: Command<typeof options> = {
     [`$0 search 'errorCode:*' --count-by eventName`, 'the most frequent values of a field'],
     ['$0 search denied --sort time --order asc -n 10', 'the ten earliest, by their own timestamps'],
     [`$0 search '"not authorized"' --quick`, 'verified matches at once, without a proof that they are all'],
-    ['$0 search user:alice --format csv', 'for a spreadsheet'],
+    ['$0 search denied --histogram', 'when it happened'],
+    ['$0 search user:alice --fields eventTime,action --format csv', 'for a spreadsheet'],
     ['$0 search --tenant acme --save acme.ndjson', 'for offline verification'],
     ['$0 search payment --from s3://audit/log --trust log.pub', 'in an archive, without a node'],
     ['$0 search -f --cursor siem.cursor --post URL', 'deliver every event to a SIEM'],
@@ -33,17 +35,14 @@ export const searchCommand: Command<typeof options> = {
     if (flags.save !== undefined) checkReplaceable(flags.save);
     if (flags.from === undefined) return searchEndpoint(request, flags, context);
     const { searchArchive } = await import('./from-archive.ts');
-    return searchArchive(flags.from, flags, context, (...local) => searchEndpoint(request, ...local));
+    return searchArchive(flags.from, flags, context, async (localFlags, local, uncompared) => {
+      const { client } = await connect(localFlags, local, { allowIncomplete: true });
+      await searchOnce(client, request, flags, context, uncompared);
+    });
   },
 };
 
-/** `uncompared` is what an archive leaves unchecked against the stored head. */
-async function searchEndpoint(
-  request: SearchRequest,
-  flags: Flags,
-  context: ProcessContext,
-  uncompared: readonly string[] = [],
-): Promise<void> {
+async function searchEndpoint(request: SearchRequest, flags: Flags, context: ProcessContext): Promise<void> {
   // Its schema library takes as long to load as a short search.
   const cursor =
     flags.cursor === undefined
@@ -52,15 +51,16 @@ async function searchEndpoint(
   // A feed stops at an event that it cannot verify, because it would never return to it.
   const connection = await connect(flags, context, { allowIncomplete: !isFeed(flags) }, cursor);
   if (isFeed(flags)) await runFeed({ ...connection, ...request, cursor }, flags, context);
-  else await searchOnce(connection.client, request, flags, context, uncompared);
+  else await searchOnce(connection.client, request, flags, context);
 }
 
+/** `uncompared` is what an archive leaves unchecked against the stored head. */
 async function searchOnce(
   client: Client,
   { query, scope }: SearchRequest,
   flags: Flags,
   context: ProcessContext,
-  uncompared: readonly string[],
+  uncompared: readonly string[] = [],
 ): Promise<void> {
   await checkVersions(client, scope);
   const output = new Batches(printer(context));
@@ -92,13 +92,13 @@ async function searchOnce(
   }
   const status = statusOf(answer, uncompared);
   exitWith(status.verdict, flags, context);
-  if (flags.json) printNotes(status.notes, context);
+  if (flags.json) for (const line of noteLines(status, flags)) context.err(line);
   else printStatus(status, flags, context);
 }
 
-/** The summary repeats these limits, because the verdict's list is printed only with --verbose. */
+/** The caveats repeat these limits, because the verdict's list is printed only with --verbose. */
 function statusOf(answer: Answer, uncompared: readonly string[]): Outcome {
   const status = answer.status();
   const verdict = { ...status.verdict, notChecked: [...uncompared, ...status.verdict.notChecked] };
-  return { ...status, verdict, summary: [status.summary, ...uncompared].join('; not checked: ') };
+  return { ...status, verdict, caveats: [...status.caveats, ...notCheckedCaveats(uncompared)] };
 }

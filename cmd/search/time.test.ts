@@ -40,14 +40,14 @@ it('shows each event at its own time, and counts those without one', () =>
       '2021-05-18T02:00:00.000Z         0  2021-05-18 02:00:00 probe dpkg',
       '',
     ]);
-    expect(err).toContain('; 1 event was placed at its log time');
+    expect(err).toContain(' 1 event was placed at its log time');
   }));
 
 it('notes the events that were logged in the range but dated outside it', () =>
   withLog(async (log) => {
     const { out, err } = await search(log, 'probe --since 2022-01-01 --count');
     expect(out).toBe('1\n');
-    expect(err).toContain('Note: 3 more events were logged in this range but dated outside it: --time log');
+    expect(err).toMatch(/Note: 3 more events were logged in this range but dated outside it:\n.* --time log/);
   }));
 
 it.each([

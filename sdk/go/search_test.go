@@ -93,6 +93,7 @@ func TestEmptyTrail(t *testing.T) {
 		found, err := connect(t, config).FindByLabel(ctx, "absent", FindOptions{})
 		must(t, err)
 		equal(t, found.NotChecked, test.notChecked)
+		equal(t, found.Verdict() == VerdictPartial, test.notChecked != nil)
 		page, err := connect(t, config).Search(ctx, "absent", SearchOptions{})
 		must(t, err)
 		equal(t, len(found.Events)+len(page.Events), 0)
@@ -104,6 +105,7 @@ func TestSearchStats(t *testing.T) {
 	stats, err := connect(t, searchConfig(t)).SearchStats(context.Background(), "login", options)
 	must(t, err)
 	equal(t, stats.Count, 5)
+	equal(t, stats.Verdict(), VerdictPartial)
 	equal(t, stats.By["outcome"], TopValues{Values: []ValueCount{{"failure", 4}}, Other: 1})
 	equal(t, stats.Histogram.Width, 24*time.Hour)
 	equal(t, stats.Fields.Names[0], ValueCount{"action", 5})
@@ -134,6 +136,7 @@ func TestSearchWithoutAFullAnswer(t *testing.T) {
 	found, err := connect(t, config).Search(ctx, "", SearchOptions{})
 	wantCode(t, err, "payload-withheld")
 	equal(t, len(found.Events), 5)
+	equal(t, found.Verdict(), VerdictIncomplete)
 
 	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
 		request.URL.Path = strings.Replace(request.URL.Path, "/search", "/unknown", 1)

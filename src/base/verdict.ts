@@ -4,7 +4,8 @@ import { QedError, reasonOf, type ErrorCode } from './errors.ts';
 
 /**
  * - `verified`: everything that was requested is proven.
- * - `partial`: a check that is weaker by design has passed, as in a quick search.
+ * - `partial`: a check that is weaker by design has passed, as in a quick search, or an export
+ *   without a proof of completeness.
  * - `incomplete`: something could not be checked.
  * - `failed`: a statement is proven false.
  */
@@ -27,6 +28,17 @@ export interface ScopedVerdict<Result extends CheckResult = CheckResult> extends
   /** What the caller did not request, and must not conclude from the verdict. */
   readonly notChecked: readonly string[];
 }
+
+/** A verdict in few words. What is true of every result is left to its checks. */
+export interface Brief {
+  /** The answer, such as `3 matches in tenant "acme", complete by the index`. */
+  readonly headline: string;
+  /** What limits this answer, such as `2 erased events could not be searched`. */
+  readonly caveats?: readonly string[];
+}
+
+/** True if the result can be used, within the limits of its verdict. */
+export const hasPassed = (status: VerdictStatus): boolean => status === 'verified' || status === 'partial';
 
 export const VERDICT_EXIT_CODES = { verified: 0, partial: 0, failed: 1, incomplete: 2 } as const;
 

@@ -47,12 +47,19 @@ export interface Difference {
   readonly event: Pick<EventData, 'labels'> & { readonly version: number };
 }
 
+/** How to get an export with a proof of completeness. */
+export interface ExportAdvice {
+  readonly hint: string;
+  /** True if dropping the time range suffices. Otherwise the query must go too. */
+  readonly keepsQuery: boolean;
+}
+
 /** Names the cause, and a wider export that it does not affect. */
 export function explainDifference(
   { kind, event }: Difference,
   request: PlanRequest,
   history: RuleHistory,
-): string {
+): ExportAdvice {
   const isDated = isByEventTime(request);
   const hasTerms =
     kind === 'labelled' ||
@@ -69,5 +76,8 @@ export function explainDifference(
   const remedy = isDateOnly
     ? 'the same query without a time range'
     : 'all events of the tenant: an empty query without a time range';
-  return `Version ${event.version} ${cause}. For a complete export, save ${remedy}.`;
+  return {
+    hint: `Version ${event.version} ${cause}. For a complete export, save ${remedy}.`,
+    keepsQuery: isDateOnly,
+  };
 }

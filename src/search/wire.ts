@@ -185,8 +185,8 @@ const readBoolean = oneOf(true, false);
 
 /** Event times can precede 1970. */
 function readTime(json: unknown, what: string): number {
-  if (typeof json === 'number' && Number.isSafeInteger(json)) return json;
-  throw malformed(what, 'is not an integer');
+  if (typeof json === 'number' && new Date(json).getTime() === json) return json;
+  throw malformed(what, 'is not a time');
 }
 
 const RESPONSE = {

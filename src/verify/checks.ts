@@ -1,6 +1,6 @@
 // The checks that clients perform, and their descriptions. Responses and saved files are reported
 // in the same words, whether by the SDK, a command or the console.
-import { decideVerdict, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
+import { decideVerdict, hasPassed, type CheckResult, type ScopedVerdict } from '../base/verdict.ts';
 import { encodeHex } from '../crypto/encoding.ts';
 import { type Policy } from '../crypto/policy.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
@@ -177,7 +177,7 @@ export function requireComplete(
   hint?: string,
 ): void {
   if (!trust || allowIncomplete === true) return;
-  const open = checks.filter(({ status }) => status !== 'verified' && status !== 'partial');
+  const open = checks.filter(({ status }) => !hasPassed(status));
   if (!open[0]) return;
   const causes = open.map(({ name, message }) => `could not verify the ${name}: ${message}`);
   throw new IncompleteError(open[0].code ?? 'result-incomplete', causes.join('; '), { hint });

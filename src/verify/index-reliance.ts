@@ -13,6 +13,9 @@ export interface IndexReliance {
 
 export const RELIES_ON_INDEX = "relies on the log's index";
 
+/** The same in a headline. */
+export const BY_INDEX = 'by the index';
+
 /** Listed in `notChecked`. */
 export const INDEX_NOT_CHECKED = "that the log's index matches its events (an audit checks this)";
 
@@ -23,4 +26,8 @@ export function indexNotes({ reliesOnIndex }: IndexReliance): readonly string[] 
 
 export function withIndexNote(summary: string, verdict: IndexReliance): string {
   return [summary, ...indexNotes(verdict)].join('; ');
+}
+
+export function byIndex(headline: string, { reliesOnIndex }: IndexReliance): string {
+  return reliesOnIndex === undefined ? headline : `${headline}, ${BY_INDEX}`;
 }

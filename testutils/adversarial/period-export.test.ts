@@ -144,7 +144,7 @@ describe('with a match from before the rules', () => {
 describe('a search that labels do not answer proves only inclusion', () => {
   async function expectInclusion(query: string, options: SearchOptions, matches: number) {
     const { status, checked } = await save(query, options);
-    expect(status).toMatchObject({ verified: true, matches, saved: 'inclusion' });
+    expect(status).toMatchObject({ verdict: { status: 'partial' }, matches, saved: 'inclusion' });
     expect(status.hints.at(-1)).toContain('For a complete export');
     expect(checked.content).toMatchObject({ kind: 'matches', eventCount: matches });
     expect(describeFile(checked, client.trust!, {}).tone).toBe('warn');

@@ -118,7 +118,9 @@ describe.each(COMMANDS)('qed %s', (line) => {
       const before = heads();
       expect(await run(line, await publish(logOf('abcde')))).toEqual({
         exitCode: 0,
-        text: expect.stringMatching(/Verify: OK.*whether versions 4 to 4 match the stored head/) as unknown,
+        text: expect.stringMatching(
+          /Verify: OK.*\s+not checked: whether versions 4 to 4 match the stored head/,
+        ) as unknown,
       });
       expect(await run(line, await publish(logOf('abcdef')))).toEqual({
         exitCode: 0,
@@ -159,7 +161,7 @@ describe.each([AUDIT, SEARCH])('qed %s', (line) => {
       const archive = await publish(other);
       expect(await run(line, archive, other.signer.vkey)).toEqual({
         exitCode: 0,
-        text: expect.stringMatching(/Verify: OK.*under another key/) as unknown,
+        text: expect.stringMatching(/Verify: OK.*(\n {2}.*)*under\s+another\s+key/) as unknown,
       });
       expect((await run(`${line} --heads ${headsPath}`, archive, other.signer.vkey)).text).toContain(
         'vkey-unknown',

@@ -163,7 +163,7 @@ describeInBrowser((browserPath) => {
     ];
     for (const interact of interactions) await interact();
     // No rule indexes these fields, so a payload could match without carrying the labels.
-    await waitForText(page, RegExp(`^${count} events, unchanged; completeness is not proven`));
+    await waitForText(page, RegExp(`^Partial: ${count} events are authentic; others may be missing`));
     expect(interactions).toHaveLength(10);
   });
 

@@ -24,6 +24,7 @@ from .receipts import Added, Event
 from .results import Found, Incremental, LabelResult, Membership
 from .saved import Verifier
 from .search_results import Match, SearchResult, SearchStats
+from .verdict import Verdict
 from .viewer import ViewerToken
 
 __all__ = [
@@ -48,6 +49,7 @@ __all__ = [
     "SignedSnapshot",
     "Snapshot",
     "Tenant",
+    "Verdict",
     "VerificationError",
     "Verifier",
     "ViewerToken",

@@ -109,13 +109,13 @@ def run_query(query: Query, source: Source, expects_whole: bool = False) -> Labe
             yield copies[0]
 
     if is_counting_scan:
-        return LabelResult([], sum(1 for _ in merge()), signed, _is_partial=expects_whole)
+        return LabelResult([], sum(1 for _ in merge()), signed, _is_cut_off=expects_whole)
     events = list(islice(merge(), limit))
     is_done = not any(queues) and all(cursor.is_done for cursor in cursors)
     is_whole = limit != 0 and is_done and not any(cursor.is_cut for cursor in [root, *cursors])
     scanned = matches if is_done else None
     count = root.count if is_single else scanned
-    return LabelResult(events, count, signed, _is_partial=expects_whole and not is_whole)
+    return LabelResult(events, count, signed, _is_cut_off=expects_whole and not is_whole)
 
 
 def _smallest_clause(root: Cursor, clauses: list[list[str]]) -> list[Cursor]:

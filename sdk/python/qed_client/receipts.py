@@ -40,6 +40,7 @@ from .proofs import (
 )
 from .times import SKEW_MS, to_datetime, to_ms
 from .trees import Tree, are_included, digest_of, root_before, u64
+from .verdict import Verdict
 from .verify import check_included
 
 EVENTS_MAX = 10_000
@@ -71,6 +72,11 @@ class Added:
     """With `keep_proof`, the saved receipt of the whole request."""
     incomplete: IncompleteError | None = field(default=None, compare=False)
     """Why the receipt is only partly verified. The event is logged: do not resend it."""
+
+    @property
+    def verdict(self) -> Verdict:
+        """`verified`, unless `incomplete` is set."""
+        return "incomplete" if self.incomplete else "verified"
 
     def to_json(self) -> dict[str, Any]:
         """The fields that the results of all SDKs have, for `json.dumps`. It is not a proof."""

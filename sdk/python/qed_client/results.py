@@ -9,6 +9,7 @@ from .errors import IncompleteError, QedError, require
 from .payloads import LoggedEvent, PayloadStatus
 from .proofs import Entry, SignedSnapshot
 from .times import to_datetime
+from .verdict import Verdict
 
 IndexClaim = Literal["completeness", "absence", "the first version"]
 """The part of a result that is true only if the log built its index correctly.
@@ -74,7 +75,7 @@ class Found:
     """With `keep_proof`, a saved proof."""
     relies_on_index: IndexClaim | None = "completeness"
     """The part of this result that relies on the log's index. None for a range of versions."""
-    _is_partial: bool = field(default=False, repr=False)
+    _is_cut_off: bool = field(default=False, repr=False)
 
     @property
     def payloads(self) -> Counter[PayloadStatus]:
@@ -83,8 +84,8 @@ class Found:
 
     @property
     def incomplete(self) -> IncompleteError | None:
-        """Why the result is only partly verified."""
-        if self._is_partial:
+        """What could not be checked."""
+        if self._is_cut_off:
             hint = "To verify that part, pass the bounds and limit with which it was saved."
             message = "the file proves only a part of the result"
             return IncompleteError("result-incomplete", message, hint)
@@ -92,6 +93,11 @@ class Found:
             message = f"stored payloads are absent, but neither erased nor expired: {withheld}"
             return IncompleteError("payload-withheld", message)
         return None
+
+    @property
+    def verdict(self) -> Verdict:
+        """`verified`, unless `incomplete` is set."""
+        return "incomplete" if self.incomplete else "verified"
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,3 +110,10 @@ class LabelResult(Found):
     not_checked: tuple[str, ...] = ()
     """Has `tenant key` if the result is empty, and no event confirms the tenant key of a bound
     credential or a `Tenant` yet. That is no proof: a wrong tenant key would also find nothing."""
+
+    @property
+    def verdict(self) -> Verdict:
+        """`partial` for an empty trail under an unconfirmed tenant key."""
+        if self.incomplete:
+            return "incomplete"
+        return "partial" if self.not_checked else "verified"

@@ -9,6 +9,7 @@ from .errors import IncompleteError
 from .payloads import LoggedEvent
 from .proofs import malformed, read_list, read_nullable, read_number, read_object
 from .times import TIME_MIN, to_datetime
+from .verdict import Verdict
 
 _ITEMS_MAX = 10_000
 _CAUSES = "erased", "expired", "notStored", "withheld", "undecided"
@@ -48,6 +49,11 @@ class SearchReport:
     notes: list[Note]
     incomplete: IncompleteError | None = None
     """Set if payloads are withheld."""
+
+    @property
+    def verdict(self) -> Verdict:
+        """At best `partial`, because a node can omit a match, or miscount, unnoticed."""
+        return "incomplete" if self.incomplete else "partial"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

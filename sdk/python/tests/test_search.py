@@ -64,6 +64,14 @@ class SearchTest(unittest.TestCase):
             viewer = client_of(api_key=client.create_viewer_token(tenant=name).token, tenant=name)
             self.assertEqual(viewer.find_by_label("absent").not_checked, expected)
             self.assertEqual(viewer.search("absent").events, [])
+            verdict = viewer.find_by_label("absent").verdict
+            self.assertEqual(verdict, "partial" if expected else "verified")
+
+    def test_verdict(self) -> None:
+        client = client_of(allow_incomplete=True)
+        self.assertEqual({client.search().verdict, client.search_stats().verdict}, {"partial"})
+        client = editing(client, "/search", lambda page: page["unsearched"].update(withheld=1))
+        self.assertEqual(client.search().verdict, "incomplete")
 
     @unittest.skipUnless("QED_NO_TENANTS" in os.environ, "QED_NO_TENANTS is not set")
     def test_empty_trail_before_the_first_tenant(self) -> None:

@@ -1,5 +1,6 @@
 // The options and results of `client.search` and `client.quickSearch`.
 import { type QedError } from '../../base/errors.ts';
+import { type Brief } from '../../base/verdict.ts';
 import { type TimeCounts, type ValueCounts } from '../../search/folds.ts';
 import { type Note, type NoteKind, type Tally } from '../../search/notes/note.ts';
 import {
@@ -75,7 +76,7 @@ export interface Match extends LoggedEvent {
 }
 
 /** A search that stops early is verified for the versions in `searched`. */
-export interface SearchStatus extends Checked {
+export interface SearchStatus extends Checked, Required<Brief> {
   /** How the matches were found, from which the verdict follows. */
   readonly strategy: Exclude<Strategy, 'node'>;
   /** A lower bound while `next` is set. */
@@ -99,10 +100,12 @@ export interface SearchStatus extends Checked {
   readonly next: SearchBounds | undefined;
   /** True if the log's index has no events in the scope, and the search has read none. */
   readonly isScopeEmpty: boolean;
-  /** One line: matches, scope, kind of time, rules, unknown events and reliance on the index. */
+  /** In full: matches, scope, kind of time, rules, unknown events and reliance on the index. */
   readonly summary: string;
-  /** What the file proves, once `save` has finished. */
+  /** What the file proves, once `save` has finished. With `inclusion`, the verdict is `partial`. */
   readonly saved?: 'completeness' | 'inclusion' | undefined;
+  /** With `inclusion`: the query to save instead, without a range or limit, for a complete file. */
+  readonly completeQuery?: string | undefined;
   /** For a long scan: its size, and how to shorten it. */
   readonly notice: string | undefined;
   /** The label rules that gave the fields their values, such as `action = /eventName, exact`. */
@@ -165,7 +168,8 @@ export interface QuickSearchOptions extends Omit<SearchOptions, 'sort' | 'budget
 export type ScanProgress = Pick<SearchStatus, 'notice' | 'read' | 'total'>;
 
 /** If the node has answered, the verdict is at best `partial`, and `verified` is false. */
-export interface QuickStatus extends Checked, Pick<SearchStatus, 'summary' | 'rules' | 'hints'> {
+export interface QuickStatus
+  extends Checked, Required<Brief>, Pick<SearchStatus, 'summary' | 'rules' | 'hints'> {
   /** How the search was answered: `node`, unless a complete search has run instead. */
   readonly strategy: Strategy;
   /** The matches returned so far or, after `stats`, the node's count. */

@@ -39,7 +39,9 @@ export async function fillHistogram(
   const cost = source.strategy === 'scan' ? source.total : (all?.count ?? 0);
   if (!count || !all || cost <= Math.min(request.budget, bucketsMax * EVENTS_PER_REQUEST))
     return forEachHit(source, progress, (hit) => {
-      if (isCharted(request.time, hit.event.status)) histogram.add(timeOfHit(hit, request));
+      if (!isCharted(request.time, hit.event.status)) return;
+      histogram.add(timeOfHit(hit, request));
+      if (request.time === 'event' && hit.searched.isPlacedAtLogTime()) progress.chartedAtLogTime++;
     });
   progress.strategy = 'chains';
   const [first = 0, last = 0] = all.times;

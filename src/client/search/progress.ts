@@ -4,14 +4,28 @@ import { countPayload, countPayloads, labelsOf, type VerifiedEvent } from '../..
 import { decisiveLabels } from '../../search/evaluate.ts';
 import { type SearchedEvent } from '../../search/event.ts';
 import { dependsOnRules, describeRules, fasterForms } from '../../search/explain.ts';
+import { type ExportAdvice } from '../../search/label-form.ts';
 import { NearMisses } from '../../search/notes/near-misses.ts';
 import { EMPTY_TALLY, notesOf } from '../../search/notes/note.ts';
 import { rulesAt } from '../../search/rule-history.ts';
 import { isByEventTime } from '../../search/time.ts';
-import { conclude, describeInterval, passed, requireComplete, type Check } from '../../verify/checks.ts';
-import { indexNotes, RELIES_ON_INDEX, type IndexClaim } from '../../verify/index-reliance.ts';
+import {
+  conclude,
+  describeInterval,
+  passed,
+  requireComplete,
+  type Check,
+  type Checked,
+} from '../../verify/checks.ts';
+import {
+  BY_INDEX,
+  byIndex,
+  indexNotes,
+  RELIES_ON_INDEX,
+  type IndexClaim,
+} from '../../verify/index-reliance.ts';
 import { countsCheck } from '../../verify/logged-event.ts';
-import { COMPLETENESS_HINT } from '../../verify/queries/matches.ts';
+import { COMPLETENESS_HINT, INCLUSION_ONLY } from '../../verify/queries/matches.ts';
 import { type Session } from '../session.ts';
 import { type SearchBounds, type SearchStatus } from './api.ts';
 import { type Exclusion, type Owner, type SearchRequest, type Source } from './source.ts';
@@ -42,6 +56,8 @@ export class Progress {
   unreadableMatches = 0;
   /** Set once an event could not be searched whose tenant is unknown. */
   hasUnknownTenant = false;
+  /** The matches that a histogram by event time shows at their log time. */
+  chartedAtLogTime = 0;
   /** The first version to search. */
   from: number;
   /** Every version up to this one, in the order of the search, is evaluated. */
@@ -49,7 +65,7 @@ export class Progress {
   /** What a saved file proves. */
   saved: SearchStatus['saved'];
   /** Why the file proves only inclusion, or how to get a complete one. */
-  inclusionHint = COMPLETENESS_HINT;
+  exportAdvice: ExportAdvice = { hint: COMPLETENESS_HINT, keepsQuery: false };
   /** `chains` once any part of the result comes from chains. */
   strategy: Source['strategy'] = 'scan';
   readonly payloads = countPayloads();
@@ -160,6 +176,7 @@ export class Progress {
     const { matches, read, searched } = this;
     const [source, next] = [this.#source, this.#next];
     const summary = source ? this.#summarize(source) : 'nothing was searched';
+    const advice = this.saved === 'inclusion' ? this.exportAdvice : undefined;
     const checks = source
       ? [
           ...source.pinned.checks,
@@ -167,13 +184,21 @@ export class Progress {
           ...source.checks,
           ...(this.#excluded > 0 ? [sieveCheck(this.#excluded)] : []),
           countsCheck(this.payloads),
+          ...(advice ? [INCLUSION_ONLY] : []),
         ]
       : [];
-    const savedHints = this.saved === 'inclusion' ? [this.inclusionHint] : [];
+    const checked = conclude(this.session, ['search'], checks.concat(this.#failure ?? []));
     const tally = this.#nearMisses?.tally() ?? EMPTY_TALLY;
     const isBounded = Object.values(this.request.bounds).some((bound) => bound !== undefined);
     return {
-      ...conclude(this.session, ['search'], checks.concat(this.#failure ?? [])),
+      ...checked,
+      headline: source ? this.#headline(source, checked) : summary,
+      caveats: [
+        ...(advice ? ['the file cannot prove that none is missing'] : []),
+        ...(source?.checks ?? []).map(({ message }) => message),
+        ...this.#describePlaced(),
+        ...this.#describeUnknown(),
+      ],
       strategy: this.strategy,
       matches,
       unreadableMatches: this.unreadableMatches,
@@ -193,9 +218,10 @@ export class Progress {
       hints: [
         ...(source && !next && matches === 0 ? this.#hints(source) : []),
         ...(this.#needsTenant ? [TENANT_HINT] : []),
-        ...savedHints,
+        ...(advice ? [advice.hint] : []),
       ],
       saved: this.saved,
+      completeQuery: advice && (advice.keepsQuery ? this.request.text : ''),
     };
   }
 
@@ -242,27 +268,42 @@ export class Progress {
     return rest.from > rest.to ? undefined : { ...rest, since, until };
   }
 
+  get #found(): string {
+    return `${this.#next ? 'at least ' : ''}${this.matches} ${this.matches === 1 ? 'match' : 'matches'}`;
+  }
+
+  #headline({ scope }: Source, { verified, verdict }: Checked): string {
+    const found = `${this.#found} in ${scope}`;
+    if (!verified) return found;
+    if (this.#next || this.#describeUnknown().length > 0) return byIndex(found, verdict);
+    return `${found}, complete${verdict.reliesOnIndex ? ` ${BY_INDEX}` : ''}`;
+  }
+
   #summarize(source: Source): string {
     const { scope } = source;
-    const { matches, request } = this;
-    const found = `${this.#next ? 'at least ' : ''}${matches} ${matches === 1 ? 'match' : 'matches'}`;
+    const { request } = this;
     const system = request.system ? ' with system events' : '';
     const where = `${scope}${system} ${describeInterval(this.searched)}, ${describeTime(request)}`;
-    const parts = [`${found} in ${where}`, ...source.checks.map(({ message }) => message), ...this.#rules];
-    const placed = this.placedAtLogTime;
-    if (placed > 0)
-      parts.push(
-        placed === 1
-          ? '1 event was placed at its log time'
-          : `${placed} events were placed at their log time`,
-      );
-    parts.push(...this.#describeUnknown());
+    const parts = [
+      `${this.#found} in ${where}`,
+      ...source.checks.map(({ message }) => message),
+      ...this.#rules,
+    ];
+    parts.push(...this.#describePlaced(), ...this.#describeUnknown());
     const reliesOnIndex = this.#indexClaim(source);
     if (this.saved === 'completeness')
       parts.push(`the file proves completeness${reliesOnIndex ? `, which ${RELIES_ON_INDEX}` : ''}`);
     else parts.push(...indexNotes({ reliesOnIndex }));
     if (this.saved === 'inclusion') parts.push('the file proves inclusion, but not completeness');
     return parts.join('; ');
+  }
+
+  #describePlaced(): string[] {
+    const placed = Math.max(this.placedAtLogTime, this.chartedAtLogTime);
+    if (placed === 0) return [];
+    return [
+      placed === 1 ? '1 event was placed at its log time' : `${placed} events were placed at their log time`,
+    ];
   }
 
   #describeUnknown(): string[] {

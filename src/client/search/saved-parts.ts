@@ -29,7 +29,7 @@ export async function* savedParts(
       const difference = await firstDifference(source.candidate(), source, progress);
       if (!difference) return yield* comparedParts(source.candidate(), progress);
       progress = restart();
-      progress.inclusionHint = explainDifference(difference, request, source.owner?.history ?? []);
+      progress.exportAdvice = explainDifference(difference, request, source.owner?.history ?? []);
       source = await open(progress);
     }
     yield* inclusionParts(source, progress);

@@ -190,7 +190,7 @@ it('saves completeness only for a search that equals a label query', async () =>
   expect((await verify(complete, 'label:actor:ann')).content).toMatchObject({ kind: 'label', count: 2 });
   const file = await readText(client.search('ann').save());
   expect(readableText(file)).not.toContain('not shown');
-  expect((await verify(file)).verdict.notChecked).toContain('completeness');
+  expect(await verify(file)).toMatchObject({ verified: false, verdict: { status: 'partial' } });
   for (const query of ['ann', 'label:actor:ann'])
     await expect(verify(file, query)).rejects.toMatchObject({ code: 'result-incomplete' });
   const [header = '', page = '', end = ''] = file.split(/(?<=\n)/);

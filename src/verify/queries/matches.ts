@@ -21,7 +21,7 @@ import {
 import { narrowInclusions } from '../../trees/history/derive.ts';
 import { encodeEntry } from '../../trees/history/entry.ts';
 import { leafHash } from '../../trees/history/merkle.ts';
-import { passed } from '../checks.ts';
+import { passed, type Check } from '../checks.ts';
 import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
 import { type EventPage, type Query } from './query.ts';
 
@@ -38,7 +38,19 @@ export interface PageProof {
 }
 
 export const COMPLETENESS_HINT =
-  'For a complete export, search one tenant for label: terms, or for exact values that rules have indexed, within whole UTC days or by log time. Or save an empty query by log time.';
+  'For a complete export, search one tenant by an indexed field and for whole UTC days, or save all events.';
+
+/** Anyone can delete events from such a file, so its verdict is at best `partial`. */
+export const INCLUSION_ONLY: Check = {
+  name: 'completeness',
+  status: 'partial',
+  message: 'the file proves that its events are authentic, but not that none is missing',
+};
+
+export function describeAuthentic(count: number): string {
+  if (count === 0) return 'the file has no events; matches may be missing';
+  return `${count} ${count === 1 ? 'event is' : 'events are'} authentic; others may be missing`;
+}
 
 export const END_OF_MATCHES = { matches: [], history: [] };
 
@@ -80,7 +92,7 @@ export function* savedMatches(json: unknown, context: SavedContext): SavedQuery<
   const message = `the log contains the events of this file: ${tally.eventCount}, of which ${tally.payloads.present} with a payload`;
   return {
     content: { kind: 'matches', query, ...tally },
-    checks: [passed('inclusion', message)],
+    checks: [passed('inclusion', message), INCLUSION_ONLY],
   };
 }
 

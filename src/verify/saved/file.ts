@@ -111,7 +111,7 @@ function openEvidence(json: unknown, { trust, primitives }: FileContext): Opened
   };
 }
 
-const SEARCH_HINT = '; save and verify labels or exact terms in one tenant, such as action=login';
+const SEARCH_UNPROVEN = 'a file can prove only labels and exact indexed terms';
 
 export function concludeFile(
   { content, checks, assumed, caveats: limits = [], history }: OpenedFile,
@@ -129,12 +129,14 @@ export function concludeFile(
     ...missing.map((name): Check => ({
       name,
       status: 'incomplete',
-      message: `a file of kind ${content.kind} has no proof for the requested ${name}${name === 'search' ? SEARCH_HINT : ''}`,
+      message:
+        name === 'search'
+          ? SEARCH_UNPROVEN
+          : `a file of kind ${content.kind} has no proof for the requested ${name}`,
     })),
   ];
   const caveats = assumed ? [`that this is your ${assumed} (none was specified)`] : [];
   caveats.push(...limits);
-  if (content.kind === 'matches') caveats.push('completeness');
   if (content.kind === 'erasure') caveats.push('what the named versions contained', 'that no copy remains');
   const checked = conclude({ trust: { policy } }, requested, results, caveats);
   return { content, heads: history?.heads ?? [], quorumTime, ...checked };

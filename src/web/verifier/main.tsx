@@ -14,7 +14,7 @@ import { asQedError, useQuery } from '../console/hooks.tsx';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { requestOf, type Expectation } from './inputs.ts';
 import { eventTable } from './event-table.ts';
-import { TOO_LARGE, verifySavedFile, type FileReport } from './verify-file.ts';
+import { headingOf, TOO_LARGE, verifySavedFile, type FileReport } from './verify-file.ts';
 
 const NO_EXPECTATION: Expectation = {
   query: '',
@@ -134,7 +134,7 @@ function Rejection({ error }: { readonly error: QedError }) {
 function Result({ tone, title, detail, scope, verdict, events }: FileReport) {
   return (
     <>
-      <Note tone={tone} title={tone === 'good' ? `Verified: ${title}` : title}>
+      <Note tone={tone} title={headingOf({ title, tone, verdict })}>
         <p>{revealControls(detail)}</p>
         {scope.length > 0 && <Facts facts={Object.fromEntries(scope)} />}
         <Checks verdict={verdict} />

@@ -7,12 +7,15 @@ import { type FileRequest } from '../../client/verify-file.ts';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { formatNumber } from '../console/format.ts';
 import { formatInstant } from '../explorer/time.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
 
 export type Fact = readonly [name: string, value: string];
 
 const instant = (time: number): string => formatInstant(time, true, true);
 
 export function scopeOf(content: FileContent, request: FileRequest): readonly Fact[] {
+  if (content.kind === 'matches')
+    return [['Query, according to the file', revealControls(content.query) || 'All events']];
   if (content.kind !== 'range' && content.kind !== 'label') return [];
   const { from, to, snapshot } = content;
   const versions = from > to ? 'None' : `${formatNumber(from)} to ${formatNumber(to)}`;

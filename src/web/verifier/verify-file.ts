@@ -1,9 +1,10 @@
 // Describes a verified proof, export or evidence file.
+import { hasPassed } from '../../base/verdict.ts';
 import { verifyFile, type FileRequest } from '../../client/verify-file.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { indexNotes } from '../../verify/index-reliance.ts';
 import { type LoggedEvent } from '../../verify/logged-event.ts';
-import { COMPLETENESS_HINT } from '../../verify/queries/matches.ts';
+import { COMPLETENESS_HINT, describeAuthentic } from '../../verify/queries/matches.ts';
 import { describePeriod } from '../../verify/queries/period.ts';
 import { type CheckedFile, type FileContent } from '../../verify/saved/file.ts';
 import { type ProofFile } from '../../verify/saved/format.ts';
@@ -43,22 +44,28 @@ export function describeFile(
   request: FileRequest,
 ): FileReport {
   const scope = scopeOf(content, request);
-  const events = verified && 'eventCount' in content ? content.events : [];
+  const events = hasPassed(verdict.status) && 'eventCount' in content ? content.events : [];
   if (content.kind === 'evidence')
     return { ...summarize(content, trust), tone: 'bad', verdict, scope, events };
-  if (verified) {
+  if (hasPassed(verdict.status)) {
     const summary = summarize(content, trust);
     const gone = events?.filter(({ payload }) => payload === 'erased' || payload === 'expired').length;
     const title = gone
       ? `${summary.title}; ${formatCount(gone, 'payload')} erased or expired`
       : summary.title;
     const detail = [summary.detail, ...indexNotes(verdict).map(sentence)].join(' ');
-    return { title, detail, tone: content.kind === 'matches' ? 'warn' : 'good', verdict, scope, events };
+    return { title, detail, tone: verified ? 'good' : 'warn', verdict, scope, events };
   }
   const detail = verdict.checks.some(({ code }) => code === 'payload-withheld')
     ? 'The file lacks payloads that are neither erased nor expired.'
     : 'Some checks below could not be completed.';
   return { title: INCOMPLETE, detail, tone: 'warn', scope, verdict, events };
+}
+
+/** The title, after the word for its verdict. Evidence gets none: it is no verdict on the log. */
+export function headingOf({ title, tone, verdict }: Pick<FileReport, 'title' | 'tone' | 'verdict'>): string {
+  if (tone === 'good') return `Verified: ${title}`;
+  return verdict.status === 'partial' ? `Partial: ${title}` : title;
 }
 
 export const TOO_LARGE =
@@ -118,8 +125,8 @@ function summarize(proven: FileContent, { log }: TrustRoot): Summary {
       };
     case 'matches':
       return {
-        title: `${formatCount(proven.eventCount, 'event')}, unchanged; completeness is not proven`,
-        detail: `These events are in the log, but matches of the search may be missing. ${COMPLETENESS_HINT}`,
+        title: describeAuthentic(proven.eventCount),
+        detail: `Events could have been removed from this file unnoticed. ${COMPLETENESS_HINT}`,
       };
     case 'label':
       if (proven.bounds.limit === 0)

@@ -75,6 +75,8 @@ export class CompleteRun implements Run {
       snapshotVersion: at,
       isSameLanguage: true,
       unsearched: { erased, expired, notStored, withheld, undecided },
+      headline: status.headline,
+      caveats: status.caveats,
       summary,
       rules,
       notes: status.notes.map(({ kind, message, query = null }) => ({ kind, message, query })),

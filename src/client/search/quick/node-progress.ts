@@ -112,13 +112,9 @@ export class NodeProgress {
     const { query, now } = this.#request;
     const [scope, next] = [this.#scope, this.#next];
     const rules = scope?.owner ? describeRules(query, scope.owner.history) : [];
-    const summary = scope
-      ? [
-          this.#describeAnswer(scope),
-          ...scope.checks.map(({ message }) => message),
-          ...this.#describeUnsearched(),
-        ].join('; ')
-      : 'nothing was searched';
+    const headline = scope ? this.#describeAnswer(scope) : 'nothing was searched';
+    const caveats = [...(scope?.checks ?? []).map(({ message }) => message), ...this.#describeUnsearched()];
+    const summary = [headline, ...caveats].join('; ');
     const checks = scope
       ? [...scope.pinned.checks, ...strategyChecks('node', summary), ...scope.checks, ...this.#payloadChecks]
       : [];
@@ -131,6 +127,8 @@ export class NodeProgress {
       snapshotVersion: at,
       isSameLanguage,
       unsearched: { ...this.#unsearched },
+      headline,
+      caveats,
       summary,
       rules,
       notes: this.#notes ?? [],

@@ -47,7 +47,9 @@ export async function proveEvent(
   for await (const part of search.save()) text += part;
   const { content } = await verifyFile(text, { allowIncomplete: true }, client.trust!);
   if (!('snapshot' in content)) throw new QedError('bug', 'a search returned another kind of proof');
-  return { event, snapshot: content.snapshot, verdict: (read.verified ? search.status : read).verdict, text };
+  // One event needs no proof of completeness, which is all that a partial file lacks.
+  const { verdict } = read.verified && search.status.verdict.status !== 'partial' ? search.status : read;
+  return { event, snapshot: content.snapshot, verdict, text };
 }
 
 /** The retention event that determined the expiry: the tenant's own, or else the default one. */

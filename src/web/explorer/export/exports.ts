@@ -1,6 +1,7 @@
 // Builds the exports of a query. A failed check throws, so it yields no file. An incomplete result
 // says so in its name and in its content.
 import { QedError } from '../../../base/errors.ts';
+import { hasPassed } from '../../../base/verdict.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type Client } from '../../../client/client.ts';
 import { CSV_TIMES, formatCsvRow } from '../../../search/csv.ts';
@@ -47,7 +48,7 @@ function nameOf(
   extension: string,
 ): string {
   const subject = ['events', viewerScope ? [] : (tenant ?? []), text || []].flat().join('-');
-  return `${status === 'verified' ? '' : 'INCOMPLETE-'}${subject.replace(/\W+/g, '-').slice(0, 80)}.${extension}`;
+  return `${hasPassed(status) ? '' : 'INCOMPLETE-'}${subject.replace(/\W+/g, '-').slice(0, 80)}.${extension}`;
 }
 
 /** Why a verdict is incomplete. */
@@ -81,7 +82,8 @@ export async function exportCsv(
     ...['Version', CSV_TIMES.event, CSV_TIMES.log, ...columns.map(titleOf), 'Writer'],
     ...['Labels', 'Payload status', 'Payload', 'Payload (base64)', 'Digest'],
   ];
-  const warning = header.map((_, i) => (i === 0 ? `INCOMPLETE EXPORT. ${gapsOf(verdict)}` : undefined));
+  const mark = verdict.status.toUpperCase();
+  const warning = header.map((_, i) => (i === 0 ? `${mark} EXPORT. ${gapsOf(verdict)}` : undefined));
   const top = verdict.status === 'verified' ? [header] : [header, warning];
   return {
     name: nameOf(query, verdict, 'csv'),

@@ -1,0 +1,70 @@
+// The verdict of qed verify in brief. A file chooses its own subject, so its scope and limits are
+// stated even without --verbose.
+import { hasPassed, type Brief } from '../../src/base/verdict.ts';
+import { shellQuote } from '../../src/crypto/private-key.ts';
+import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
+import { BY_INDEX, INDEX_NOT_CHECKED } from '../../src/verify/index-reliance.ts';
+import { COMPLETENESS_HINT, describeAuthentic, type SavedMatches } from '../../src/verify/queries/matches.ts';
+import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
+import { wrap } from '../cli/text-width.ts';
+import { counted, visible } from './print-events.ts';
+import { COMPLETE_EXPORT, notCheckedCaveats } from './print.ts';
+
+/** True of every file, or already said by the headline. */
+const USUAL_LIMITS = [...Object.values<string>(OPTIONAL_CHECKS), INDEX_NOT_CHECKED];
+
+export function briefOf({ content, verdict }: CheckedFile): Required<Brief> {
+  if (!hasPassed(verdict.status))
+    return {
+      headline: 'the file does not prove all that was asked',
+      caveats:
+        content.kind === 'matches'
+          ? [`it names the query ${JSON.stringify(content.query)}, but matches may be missing`]
+          : [],
+    };
+  const absent = (['erased', 'expired', 'not-stored'] as const).flatMap((status) => {
+    const count = verdict.payloads?.[status] ?? 0;
+    return count > 0 ? `${counted(count, 'payload')} ${status.replace('-', ' ')}` : [];
+  });
+  const tenants = verdict.checks
+    .filter(({ name }) => name === 'tenant')
+    .map(({ message }) => `tenant: ${message}`);
+  const limits = verdict.notChecked.filter((what) => !USUAL_LIMITS.includes(what));
+  return { headline: headlineOf(content), caveats: [...absent, ...tenants, ...notCheckedCaveats(limits)] };
+}
+
+function headlineOf(proven: FileContent): string {
+  switch (proven.kind) {
+    case 'membership':
+      return proven.exists ? 'proof of membership' : `proof of absence, ${BY_INDEX}`;
+    case 'tlog-proof':
+      return 'proof of membership';
+    case 'incremental':
+      return 'proof of consistency';
+    case 'snapshot':
+      return 'signed snapshot';
+    case 'label': {
+      const { bounds, from, to, snapshot, eventCount } = proven;
+      if (bounds.limit === 0) return `a count of events, ${BY_INDEX}`;
+      const { since, until } = bounds.interval;
+      const isWhole = from === 0 && to >= snapshot.version && (since ?? until) === undefined;
+      return `${counted(eventCount, 'event')}${isWhole ? '' : ' in a part of the log'}, complete ${BY_INDEX}`;
+    }
+    case 'range':
+      return `${counted(proven.eventCount, 'event')} from version ${proven.from} to ${proven.to}, complete`;
+    case 'matches':
+      return describeAuthentic(proven.eventCount);
+    case 'erasure':
+      return 'proof that these erasures are logged';
+    case 'receipt':
+    case 'evidence':
+      return proven.kind;
+  }
+}
+
+/** The command saves all events of the file's tenant, or else of the log. */
+export function completenessAdvice({ events = [] }: SavedMatches): string {
+  const [tenant, ...others] = new Set(events.map((event) => event.tenant));
+  const scope = tenant === undefined || others.length > 0 ? '' : ` --tenant=${visible(shellQuote(tenant))}`;
+  return `${wrap(COMPLETENESS_HINT)}\n  qed search${scope} --save ${COMPLETE_EXPORT}`;
+}
