@@ -71,7 +71,7 @@ browserTest('both pages reject tampering, and verify again after it is undone', 
       await withPageAt(browser!, link, async (page) => {
         for (const name of ['Alter an event', 'Hide an event']) {
           await page.getByRole('button', { name }).click();
-          await page.getByText('Verification failed').waitFor();
+          await page.getByRole('alert').getByText('Verification failed').waitFor();
           expect(await page.locator('.open').count()).toBe(0);
           await page.getByRole('button', { name: 'Undo' }).click();
           await page.locator('.verdict-line[data-status=verified]').waitFor();

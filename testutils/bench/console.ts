@@ -106,7 +106,7 @@ async function timeFirstScreen(browser: Browser, url: string, apiKey: string, vi
         throw new Error(`the first screen has only ${shown}: ${text.slice(0, 1_000)}`);
       });
     visits.push(await page.evaluate('shownAt'));
-    if (run === 0) console.log(`first screen of "${view}": ${await page.innerText('.verdict-line > p')}`);
+    if (run === 0) console.log(`first screen of "${view}": ${await page.textContent('.statement')}`);
     await page.close();
   }
   for (const name of Object.keys(PARTS)) {

@@ -11,7 +11,14 @@ import { runQed } from '../fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { ROOT } from '../project/sources.ts';
 import { startBrowser } from './browser.ts';
-import { builtConsole, describeInBrowser, findA11yViolations, waitForVerdict } from './pages.ts';
+import {
+  activityCells,
+  builtConsole,
+  describeInBrowser,
+  findA11yViolations,
+  openProof,
+  waitForVerdict,
+} from './pages.ts';
 
 const GUIDE = readFileSync(join(ROOT, 'docs/guides/viewer.md'), 'utf8');
 const MARKUP = '<img src=x onerror="globalThis.isOpen=1">';
@@ -92,7 +99,11 @@ describeInBrowser((browserPath) => {
     await stopped;
   });
   beforeEach(async () => {
-    page = await browser.newPage({ viewport: { width: 1280, height: 900 } });
+    page = await browser.newPage({
+      viewport: { width: 1280, height: 900 },
+      timezoneId: 'Asia/Tokyo',
+      locale: 'en-GB',
+    });
     await page.addInitScript(
       `globalThis.received = []; addEventListener('message', ({ data }) => received.push(data));`,
     );
@@ -104,7 +115,6 @@ describeInBrowser((browserPath) => {
 
   const lastFrame = async (): Promise<Frame> =>
     (await (await page.locator('iframe').last().elementHandle()).contentFrame())!;
-  const cellsOf = (frame: Frame) => frame.locator('td.value').allTextContents();
 
   /** `options` is the source code of further options. */
   async function mount(options = '', url = hostUrl): Promise<void> {
@@ -126,11 +136,11 @@ describeInBrowser((browserPath) => {
     const frame = await lastFrame();
     await waitForVerdict(frame, 'verified', /^3 events/);
     await frame.getByText('Alice Ng').waitFor();
-    await frame.getByText('(erased)').waitFor();
-    expect(await cellsOf(frame)).toEqual([
+    await frame.locator('[data-payload=erased]', { hasText: 'changed a role' }).waitFor();
+    expect(await activityCells(frame)).toEqual([
       ...['Alice Ng usr_1', 'changed a role role.changed', 'Bob Okafor usr_2'],
-      ...['constructor', 'user.login', ''],
-      ...['(erased)', 'changed a role role.changed', ''],
+      ...['constructor', 'User login user.login', ''],
+      ...['Erased', 'changed a role role.changed', ''],
     ]);
     expect(await frame.evaluate('JSON.stringify(received)')).not.toContain('Erin');
 
@@ -138,9 +148,13 @@ describeInBrowser((browserPath) => {
     await box.fill('Alice N');
     await frame.getByRole('option', { name: 'Alice Ng usr_1' }).click();
     await waitForVerdict(frame, 'verified', /^1 event for \(actor.id=usr_1 OR targets.id=usr_1\)/);
+    await frame.getByRole('button', { name: 'Person: Alice Ng' }).waitFor();
+    expect(await box.inputValue()).toBe('');
+    await frame.getByRole('button', { name: 'Clear' }).click();
     await box.fill('actor.id=usr_9');
     await box.press('Enter');
-    await frame.locator('td.payload', { hasText: '(erased) changed a role' }).waitFor();
+    await waitForVerdict(frame, 'verified', /^1 event for actor.id=usr_9/);
+    expect(await activityCells(frame)).toEqual(['Erased', 'changed a role role.changed', '']);
     await box.fill('Alice');
     await box.press('Enter');
     await waitForVerdict(frame, 'verified', /^0 events for Alice/);
@@ -148,11 +162,92 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(frame, 'verified', /^1 event/);
 
     await frame.locator('.open').click();
+    await frame.getByText('Recorded as Robert').waitFor();
+    await frame.getByText('Surrounding events').click();
+    await frame.locator('.surrounding').getByText('Bob Okafor').waitFor();
+    await openProof(frame);
     await frame.locator('.detail').getByText('are not verified').waitFor();
     const download = page.waitForEvent('download');
     await frame.getByRole('button', { name: 'Download proof' }).click();
     expect(readFileSync(await (await download).path(), 'utf8')).not.toMatch(/Alice|Okafor|changed a role/);
     expect(await findA11yViolations(page, ['light', 'dark'], frame)).toEqual([]);
+  });
+
+  it("finds and exports who changed a person's role in one week, by keyboard on a phone", async () => {
+    const [ann, bob] = ['Ann', 'Bob'].map((name, i) => ({ type: 'user', id: `u${i}`, name }));
+    const wanted = {
+      tenant: 'menus',
+      action: 'role.changed',
+      actor: ann,
+      targets: [bob],
+      context: { ip: '192.0.2.7' },
+    };
+    // In Tokyo, this is the first hour of a Monday.
+    const occurredAt = '2023-03-05T15:30:00Z';
+    for (const change of [
+      { outcome: 'denied' },
+      { targets: [] },
+      { action: 'user.invited' },
+      { occurredAt: '2023-03-05T14:30:00Z' },
+    ])
+      await post('/audit-events', { ...wanted, occurredAt, ...change });
+    await page.setViewportSize({ width: 390, height: 800 });
+    await page.goto((await newToken('menus')).link);
+    await waitForVerdict(page, 'verified', /^4 events/);
+    expect((await page.locator('[data-version]').first().boundingBox())!.y).toBeLessThan(800 / 3);
+
+    const { keyboard } = page;
+    async function activate(hasText: string, key = 'Tab'): Promise<void> {
+      await page.locator('button', { hasText }).first().waitFor();
+      while ((await page.locator('button:focus', { hasText }).count()) === 0) await keyboard.press(key);
+      await keyboard.press('Enter');
+    }
+    await activate('Person');
+    await keyboard.type('bo');
+    expect(await findA11yViolations(page)).toEqual([]);
+    await keyboard.press('Enter');
+    await waitForVerdict(page, 'verified', /^3 events/);
+    await activate('Action');
+    await activate('Role changed', 'ArrowDown');
+    await waitForVerdict(page, 'verified', /^2 events/);
+    await activate('Period');
+    await activate('Last week', 'ArrowDown');
+    await page.getByRole('heading', { name: 'No events match' }).waitFor();
+    await activate('Period: Last week');
+    await page.getByLabel('From').fill('2023-03-06');
+    await page.getByLabel('To', { exact: true }).fill('2023-03-12');
+    expect(await findA11yViolations(page)).toEqual([]);
+    await activate('Apply');
+    await waitForVerdict(page, 'verified', /^1 event/);
+    expect(await activityCells(page)).toEqual(['Ann u0', 'Role changed role.changedDenied', 'Bob u1']);
+
+    await activate('Verified');
+    await page.getByText('and that none is missing').waitFor();
+    expect(await findA11yViolations(page)).toEqual([]);
+    await activate('Export');
+    const [download] = await Promise.all([page.waitForEvent('download'), activate('CSV')]);
+    expect(
+      readFileSync(await download.path(), 'utf8')
+        .trim()
+        .split('\n'),
+    ).toEqual([expect.any(String), expect.stringContaining('"Ann","role.changed","Bob"')]);
+    await page.getByText('Exported 1 event').waitFor();
+    const jargon = /digest|version|payload|tenant|label|node|snapshot|=/i;
+    expect(await page.innerText('body')).not.toMatch(jargon);
+    await activate('6 Mar 2023 00:30');
+    await page.locator('#detail-title:focus').waitFor();
+    const opened = await page.innerText('.detail');
+    expect(opened).toMatch(/Ann.*Role changed.*Bob.*Denied.*00:30.*Origin.*192.0.2.7.*Proof\s*$/s);
+    expect(opened).not.toMatch(jargon);
+    expect(await findA11yViolations(page)).toEqual([]);
+    await keyboard.press('Escape');
+    await page.locator('.open:focus').waitFor();
+
+    await page.getByRole('combobox').fill('a typo (');
+    await keyboard.press('Enter');
+    await page.locator('.invalid-query').waitFor();
+    await page.getByRole('button', { name: 'Person: Bob' }).waitFor();
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
   });
 
   it('shows hostile names as short text, and keeps the identifiers in view', async () => {
@@ -161,7 +256,7 @@ describeInBrowser((browserPath) => {
     const frame = await lastFrame();
     await waitForVerdict(frame, 'verified', /^3 events/);
     await frame.getByText('WWW').waitFor();
-    expect((await cellsOf(frame)).slice(0, 3)).toEqual([
+    expect((await activityCells(frame)).slice(0, 3)).toEqual([
       `${MARKUP} usr_1`,
       `${MARKUP} role.changed`,
       `\\u202eBob ${'W'.repeat(95)}… usr_2`,
@@ -180,7 +275,11 @@ describeInBrowser((browserPath) => {
     const frame = await lastFrame();
     await waitForVerdict(frame, 'verified', /^3 events/);
     await page.waitForFunction(`errors.includes('no database')`);
-    expect((await cellsOf(frame)).slice(0, 3)).toEqual(['usr_1', 'role.changed', 'Robert']);
+    expect((await activityCells(frame)).slice(0, 3)).toEqual([
+      'usr_1',
+      'Role changed role.changed',
+      'Robert usr_2',
+    ]);
   });
 
   it('ignores other frames on both sides, and its own frame at a foreign origin', async () => {
@@ -195,7 +294,7 @@ describeInBrowser((browserPath) => {
     const requests = `received.filter(({ type }) => type === 'qed:token-request').length`;
     await page.waitForFunction(`${requests} === 3`);
     await page.evaluate(`answer({ usr_1: 'Alice Ng' })`);
-    expect(await frame.locator('.caption').textContent()).toBe('Alice Ng');
+    expect(await frame.locator('.caption[title]').textContent()).toBe('Alice Ng');
 
     await frame.goto(foreignUrl);
     await frame.evaluate(steal);
@@ -219,7 +318,7 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(frame, 'verified', /^3 events/);
     await page.evaluate(`setInterval(() => frames[0].postMessage(${forged}, '*'), 20)`);
     await frame.waitForFunction('received.length > 10');
-    expect((await cellsOf(frame))[0]).toBe('usr_1');
+    expect((await activityCells(frame))[0]).toBe('usr_1');
     expect(await page.evaluate('received')).toEqual([]);
   });
 
@@ -230,7 +329,7 @@ describeInBrowser((browserPath) => {
     expect(await page.evaluate('errors[0]')).toMatch('did not return a viewer link');
     await expect(page.evaluate(`import('${log.url}/viewer.js')`)).rejects.toThrow('Failed to fetch');
     await page.evaluate('globalThis.isFixed = true');
-    await waitForVerdict(await lastFrame(), 'pending', /^No events yet/);
+    await waitForVerdict(await lastFrame(), 'partial', /^0 events: .* starts with its first event/);
     expect(await page.evaluate('viewer.unmount(), [document.body.innerHTML, globalThis.isOpen]')).toEqual([
       '',
       undefined,

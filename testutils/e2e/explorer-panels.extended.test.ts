@@ -5,7 +5,14 @@ import { verifyFile } from '../../src/client/verify-file.ts';
 import { labelledEvents } from '../fixtures/labelled-events.ts';
 import { API_KEY, withTestServer } from '../fixtures/test-server.ts';
 import { editEvents, withhold, withPageAt } from './browser.ts';
-import { describeInBrowser, findA11yViolations, waitForText, builtConsole } from './pages.ts';
+import {
+  describeInBrowser,
+  findA11yViolations,
+  openProof,
+  waitForText,
+  waitForVerdict,
+  builtConsole,
+} from './pages.ts';
 
 const [START, HOUR] = [Date.UTC(2026, 2, 1), 3_600_000];
 
@@ -25,7 +32,7 @@ describeInBrowser((browserPath) => {
         await page.goto(`${url}/#/?event=${version}`);
         await page.getByLabel('API key').fill(API_KEY);
         await page.keyboard.press('Enter');
-        await waitForText(page, '1 large event without label names');
+        await waitForVerdict(page, 'verified', /1 large event without label names/);
         await page.locator('.detail').getByText('their names are missing').waitFor();
         const rows = page.locator('tr[data-version]');
         expect(await rows.locator('.value').allInnerTexts()).toEqual(['(unknown)', '', 'alice']);
@@ -151,9 +158,9 @@ describeInBrowser((browserPath) => {
         await client.add('in a tenant', { tenant: 'acme', labels: ['actor:alice'] });
         await page.goto('about:blank');
         await page.goto((await client.createViewerToken({ tenant: 'acme', label: 'actor:alice' })).link);
-        await waitForText(page, 'Events per second, peak 1');
+        await waitForVerdict(page, 'verified', /^1 event/);
         await page.locator('.rows').getByText('in a tenant').click();
-        await panel.locator('.detail-badge').waitFor();
+        await openProof(page);
         await press('Export');
         expect((await download('Verifiable file'))[0]).toBe('events.qed.ndjson');
       });

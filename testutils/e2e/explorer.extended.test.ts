@@ -18,6 +18,7 @@ import {
   collectPageErrors,
   describeInBrowser,
   findA11yViolations,
+  openProof,
   waitForText,
   waitForVerdict,
 } from './pages.ts';
@@ -217,7 +218,7 @@ describeInBrowser((browserPath) => {
     expect(await findA11yViolations(page, ['light'])).toEqual([]);
     await page.reload();
     await waitForVerdict(page, 'verified', either);
-    await page.getByRole('columnheader', { name: 'Time Asia/Tokyo' }).waitFor();
+    await page.getByRole('columnheader', { name: 'Time Tokyo' }).waitFor();
     await page.getByRole('cell', { name: 'yuki@acme.example' }).first().waitFor();
 
     await press(page, 'All time');
@@ -289,6 +290,25 @@ describeInBrowser((browserPath) => {
       expect((await versionsOf(page))[0]).toBe(last + 1);
       await client.add('attacked', { tenant: name });
       await expectNoSuccess();
+    });
+
+    it('shows no success in the viewer, also if only a menu is affected', async () => {
+      const tenant = `viewer-${name}`;
+      const last = await fill(tenant, 3);
+      await page.goto((await client.createViewerToken({ tenant })).link);
+      await waitForVerdict(page, 'verified', /^3 events/);
+      await intercept(page, last - 1, edit);
+      if (name === 'alters') {
+        await press(page, 'Person');
+        await expectNoSuccess();
+      }
+      await page.reload();
+      await expectNoSuccess();
+      await page
+        .getByRole('alert')
+        .getByText(/^Verification/)
+        .waitFor();
+      expect(await findA11yViolations(page)).toEqual([]);
     });
 
     it('withdraws the success if only the detail panel or an export is affected', async () => {
@@ -368,6 +388,17 @@ describeInBrowser((browserPath) => {
     await press(page, /open event/);
     expect(await page.locator('.detail-fields').innerText()).toContain('exited.\n\nSubject:\n\tAccount');
     expect(errors).toEqual([]);
+  });
+
+  it('shows the tenant when it searches several, and warns of undated events', async () => {
+    await client.add('wombat', { tenant: 'north' });
+    await client.add({ text: 'wombat', timestamp: new Date(NOW) }, { tenant: 'south' });
+    await openSignedIn('q=wombat');
+    await waitForText(page, 'No event time was found in 1 event,');
+    expect(await page.locator('.tenant').allInnerTexts()).toEqual(['Tenant', 'south', 'north']);
+    await openSignedIn('q=wombat&tenant=south');
+    await waitForVerdict(page, 'verified', /^1 event/);
+    expect(await page.locator('.tenant, .histogram-warning').count()).toBe(0);
   });
 
   it('shows a new tenant no warning, and then its first event', async () => {
@@ -468,7 +499,7 @@ describeInBrowser((browserPath) => {
     await search(page, 'two OR three');
     await waitForVerdict(page, 'verified', /^1 event for two OR three/);
     await press(page, /open event/);
-    await page.locator('.detail-badge').waitFor();
+    await openProof(page);
     expect(errors).toEqual([]);
 
     await sleep(Math.max(0, brief.expiresAt - Date.now()));

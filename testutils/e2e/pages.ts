@@ -59,10 +59,22 @@ export async function findA11yViolations(
   return found;
 }
 
-/** Waits until the explorer's verdict line has this status and text. */
+/** Waits until the verdict has this status, and this exact statement behind its badge. */
 export function waitForVerdict(page: Pick<Page, 'locator'>, status: string, hasText: RegExp): Promise<void> {
-  return page.locator(`.verdict-line[data-status=${status}] > p`, { hasText }).waitFor();
+  return page
+    .locator(`.verdict-line[data-status=${status}] .statement`, { hasText })
+    .waitFor({ state: 'attached' });
 }
 
 /** Waits until the text is visible. */
 export const waitForText = (page: Page, text: string | RegExp) => page.getByText(text).first().waitFor();
+
+/** The person, action and target of each row of the viewer. */
+export const activityCells = (frame: Pick<Page, 'locator'>) =>
+  frame.locator('td:is(.who, .what, .target)').allTextContents();
+
+/** Opens the closed section of the viewer's event, and waits until its proof is verified. */
+export async function openProof(frame: Pick<Page, 'locator'>): Promise<void> {
+  await frame.locator('.detail summary', { hasText: 'Proof' }).click();
+  await frame.locator('.detail-badge').waitFor();
+}

@@ -106,7 +106,7 @@ describeInBrowser((browserPath) => {
     const release = await holdCompleteSearch();
     await searchViewer();
     await waitForVerdict(page, 'partial', /^2 events for denied: .* others may be missing$/);
-    await waitForText(page, 'Complete search');
+    await waitForText(page, 'Checking…');
     expect(await rowCount(page)).toBe(2);
     release();
     await waitForVerdict(page, 'verified', /^2 events for denied, all verified, none missing/);

@@ -6,6 +6,7 @@ import { type Page } from 'playwright-core';
 import { readConsole } from '../../src/server/console-routes.ts';
 import { findBrowser, startBrowser } from '../e2e/browser.ts';
 import { withProcesses, type Processes } from '../e2e/harness/processes.ts';
+import { waitForVerdict } from '../e2e/pages.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { ROOT } from '../project/sources.ts';
@@ -72,7 +73,7 @@ async function demoPictures(processes: Processes, directory: string): Promise<vo
 
   const tampered = await open(link, 1100, 570);
   await tampered.getByRole('button', { name: 'Alter an event' }).click();
-  await tampered.getByText('Verification failed').waitFor();
+  await tampered.getByRole('alert').getByText('Verification failed').waitFor();
   await picture(tampered, 'tamper');
   await tampered.close();
 }
@@ -101,8 +102,7 @@ async function open(url: string, width = 1280, height = 800): Promise<Page> {
 
 async function search(page: Page, view: string): Promise<void> {
   await page.goto(new URL(`#/?${view}`, page.url()).href);
-  await page.getByText(/^[\d,]+ events for/).waitFor();
-  await page.locator('.verdict-line[data-status=verified]').waitFor();
+  await waitForVerdict(page, 'verified', /^[\d,]+ events for/);
 }
 
 async function openEvent(page: Page): Promise<void> {

@@ -13,11 +13,10 @@ export const SAMPLE_ROWS = 500;
 export const TOP_VALUES = 10;
 const DEFAULT_COLUMNS = 3;
 const [WIDTH_MIN, WIDTH_MAX] = [8, 24];
-const CAPTION_WIDTH = 12;
 /** Titles of the columns that the log fills, in the table and in exports. */
 const BUILT_IN = /^\s*(version|(event|log)?time|writer|message|payload|digest)(\s|$)/i;
 /** Who, what and the result, as common audit formats name them. */
-const ROLES = [
+export const ROLES = [
   ['actor', 'actor.name', 'actor.id', 'user', 'user.name', 'user.username', 'userIdentity.arn'],
   ['action', 'event.action', 'eventName', 'verb', 'method'],
   ['outcome', 'event.outcome', 'errorCode', 'responseStatus.code', 'status', 'level'],
@@ -139,10 +138,9 @@ export function defaultColumns(rows: readonly LoggedEvent[]): readonly string[] 
   return [...new Set([...roles, ...labels])].slice(0, DEFAULT_COLUMNS);
 }
 
-/** The characters that fit the title and most values, and with `hasCaptions` their names. */
-export function widthOf(rows: readonly LoggedEvent[], column: string, hasCaptions = false): number {
+/** The characters that fit the title and most values. */
+export function widthOf(rows: readonly LoggedEvent[], column: string): number {
   const lengths = rows.slice(0, 100).flatMap((row) => cellOf(row, column)[0]?.length ?? []);
   const typical = lengths.sort((a, b) => a - b)[Math.floor(0.9 * lengths.length)] ?? 0;
-  const width = Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, typical, titleOf(column).length));
-  return hasCaptions && STANDARD.has(column) ? width + CAPTION_WIDTH : width;
+  return Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, typical, titleOf(column).length));
 }

@@ -6,7 +6,7 @@ import { parseBoundCredential } from '../../client/bound-credential.ts';
 import { fetchTransport } from '../../client/transport/transport.ts';
 import { parseViewerLink, type ViewerLink } from '../../client/viewer-token.ts';
 import { formatVkey } from '../../crypto/vkey.ts';
-import { Explorer } from '../explorer/explorer.tsx';
+import { Trail } from '../explorer/trail/trail.tsx';
 import { Names } from '../explorer/names/names.ts';
 import { formatView, parseView, type View } from '../explorer/query.ts';
 import { parseAppearance, type Appearance } from './appearance.ts';
@@ -115,7 +115,7 @@ export function Viewer({ link }: { readonly link: StyledLink }) {
       </header>
       <main id="content" class="full">
         <FindingNotes findings={findings} />
-        <Explorer
+        <Trail
           key={attempt}
           log={log}
           names={names}
@@ -155,7 +155,9 @@ export function UnusableLink({ reason }: { readonly reason: string }) {
   return (
     <div class="card narrow" role="alert">
       <h2>This link {reason}</h2>
-      <p>Links are valid for at most an hour. Request a new one from the application that issued it.</p>
+      <p>
+        Open the audit trail again from your application. For your security, a link works for an hour at most.
+      </p>
     </div>
   );
 }

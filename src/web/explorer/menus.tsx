@@ -1,4 +1,4 @@
-// The explorer's menus: tenant and time range.
+// Popovers, and the explorer's menus: tenant and time range.
 import { type ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { fieldOf, onSubmit } from '../console/components.tsx';
@@ -7,22 +7,29 @@ import { type Scope } from './query.ts';
 import { describeRange, formatTimestamp, parseTimestamp, zoneName } from './time.ts';
 import { useExplorer } from './context.tsx';
 
+const ARROW_STEPS: Partial<Record<string, number>> = { ArrowDown: 1, ArrowUp: -1 };
+
 interface MenuProps {
   readonly title: ComponentChildren;
+  /** The current choice, if there is one. */
+  readonly value?: string | undefined;
   /** Each new value opens the menu. */
   readonly news?: object | undefined;
   /** Rendered only while the menu is open. */
   readonly children: (close: () => void) => ComponentChildren;
 }
 
-export function Menu({ title, news, children }: MenuProps) {
+/** Returns the props of a button, and of the `root` element around it and its popover. */
+export function usePopover(news?: object) {
   const root = useRef<HTMLDivElement>(null);
   const [isOpen, setOpen] = useState(false);
   useEffect(() => news && setOpen(true), [news]);
   useEffect(() => {
     if (!isOpen) return undefined;
     const stop = new AbortController();
-    const closeOutside = ({ target }: Event) => setOpen(root.current?.contains(target as Node) === true);
+    const closeOutside = ({ target }: Event) => {
+      if (!root.current?.contains(target as Node)) setOpen(false);
+    };
     for (const name of ['pointerdown', 'focusin']) document.addEventListener(name, closeOutside, stop);
     return () => stop.abort();
   }, [isOpen]);
@@ -30,10 +37,32 @@ export function Menu({ title, news, children }: MenuProps) {
     setOpen(false);
     root.current?.querySelector('button')?.focus();
   }
+  function onKeyDown(pressed: KeyboardEvent): void {
+    if (pressed.key === 'Escape') close();
+    const step = ARROW_STEPS[pressed.key];
+    const stops = [...root.current!.querySelectorAll<HTMLElement>('button, input:not([type])')];
+    const at = stops.indexOf(pressed.target as HTMLElement);
+    if (!isOpen || step === undefined || at < 0) return;
+    pressed.preventDefault();
+    stops[at + step]?.focus();
+  }
+  const button = { type: 'button', 'aria-expanded': isOpen, onClick: () => setOpen(!isOpen) } as const;
+  return { isOpen, close, root: { ref: root, onKeyDown }, button };
+}
+
+export function Menu({ title, value, news, children }: MenuProps) {
+  const { isOpen, close, root, button } = usePopover(news);
   return (
-    <div class="dropdown" ref={root} onKeyDown={({ key }) => key === 'Escape' && close()}>
-      <button type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-        <span class="ellipsis">{title}</span>
+    <div class="dropdown" {...root}>
+      <button {...button} class={value === undefined ? undefined : 'chosen'}>
+        <span class="ellipsis">
+          {title}
+          {value !== undefined && (
+            <>
+              : <bdi>{value}</bdi>
+            </>
+          )}
+        </span>
       </button>
       {isOpen && <div class="panel popover">{children(close)}</div>}
     </div>

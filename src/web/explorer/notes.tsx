@@ -1,4 +1,4 @@
-// The notes of a search, and the rules that it used. Each suggestion is a link that runs it.
+// What qualifies the answer of a search. Each suggestion is a link that runs it.
 import { type Remark } from './comparison.ts';
 import { type ShownNote } from './results.ts';
 import { useExplorer } from './context.tsx';
@@ -7,23 +7,26 @@ import { revealControls } from '../../client/display/reveal-controls.ts';
 interface NotesProps {
   readonly notes: readonly ShownNote[];
   readonly remark: Remark | undefined;
-  readonly rules: readonly string[];
+  readonly caveats: readonly string[];
 }
 
-export function Notes({ notes, remark, rules }: NotesProps) {
+export function Notes({ notes, remark, caveats }: NotesProps) {
   const { query, search, canFilter } = useExplorer();
   const usable = notes.filter(({ time }) => canFilter || time !== undefined);
-  const showsRules = rules.length > 0 && !query.viewerScope;
-  if (usable.length === 0 && !showsRules && !remark) return null;
+  const byLogTime = query.viewerScope ? 'Use the time of recording' : 'Use log time';
+  if (usable.length === 0 && caveats.length === 0 && !remark) return null;
   return (
     <ul class="notes" aria-label="Notes">
+      {caveats.map((caveat) => (
+        <li key={caveat}>{caveat}</li>
+      ))}
       {remark && (
         <li>
           {remark.isWarning ? <strong role="alert">{remark.text}</strong> : revealControls(remark.text)}
         </li>
       )}
       {usable.map((note) => {
-        const suggestion = note.time ? 'Use log time' : (note.query ?? undefined);
+        const suggestion = note.time ? byLogTime : (note.query ?? undefined);
         const run = () => search({ text: note.query ?? query.text, time: note.time ?? query.time });
         return (
           <li key={note.message}>
@@ -37,7 +40,6 @@ export function Notes({ notes, remark, rules }: NotesProps) {
           </li>
         );
       })}
-      {showsRules && <li>Read by label rules: {revealControls(rules.join('; '))}</li>}
     </ul>
   );
 }

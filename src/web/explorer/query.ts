@@ -23,6 +23,13 @@ export interface ExplorerQuery {
   readonly sort?: 'asc' | 'desc' | undefined;
 }
 
+export const UNFILTERED: Partial<ExplorerQuery> = {
+  text: '',
+  since: undefined,
+  until: undefined,
+  time: 'event',
+};
+
 type ScopeOptions = Pick<SearchOptions, 'tenant' | 'allTenants' | 'time' | 'since' | 'until'>;
 
 export function searchOptionsOf({ tenant, since, until, time }: ExplorerQuery): ScopeOptions {

@@ -1,56 +1,69 @@
-// Everything below the verdict: progress, histogram, field list, table and detail panel.
-import { type FieldSummary } from '../../client/display/columns.ts';
-import { useExplorer } from './context.tsx';
-import { Histogram } from './histogram/histogram.tsx';
-import { Table } from './table.tsx';
-import { FieldList } from './fields/field-list.tsx';
-import { NoMatches } from './no-matches.tsx';
-import { ScanProgress } from './scan-progress.tsx';
-import { DetailPanel } from './detail/detail-panel.tsx';
-import { type Move, type Results } from './results.ts';
-import { type SearchRun } from './search-run.ts';
+// The area of the table and its panels, and what it shows while there are no rows.
+import { type ComponentChildren } from 'preact';
+import { sentence } from '../console/format.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
+import { type Exploration, type PartProps } from './exploration.tsx';
+import { hasRange, UNFILTERED } from './query.ts';
+import { isUnused } from './summary.ts';
 
-interface Props {
-  readonly results: Results | undefined;
-  /** The search, while it runs or is paused. */
-  readonly unfinished: SearchRun | undefined;
-  /** True after a failed verification. */
-  readonly hasFailed: boolean;
-  /** Undefined hides the field list. */
-  readonly fields: readonly FieldSummary[] | undefined;
-  /** Restores the view. Undefined where a link would not work, as in a viewer. */
-  readonly link: string | undefined;
-  readonly onEdge: (move: Move) => void;
+export function ResultsArea({ children, ...exploration }: PartProps) {
+  return (
+    <div class="results">
+      {!exploration.results?.rows.length && <NoRows {...exploration} />}
+      {children}
+    </div>
+  );
 }
 
-export function ResultsArea({ results, unfinished, hasFailed, fields, link, onEdge }: Props) {
-  const { query, columns, event } = useExplorer();
-  const hasRows = results !== undefined && results.rows.length > 0;
-  const isEmpty = results !== undefined && !hasRows && (results.quick !== undefined || !results.scan.next);
+function NoRows({ state: { query, search }, results, summary, error, unfinished }: Exploration) {
+  const isViewer = query.viewerScope !== undefined;
+  if (summary.status === 'failed') {
+    const text = `The server's response contradicts the signed record, so events may have been changed or hidden. None are shown. Report this to ${isViewer ? 'your provider' : 'the operator'} and to your auditor.`;
+    return <Notice title="Do not trust this result" text={text} />;
+  }
+  if (error) {
+    const text = error.kind === 'unavailable' ? 'This page keeps trying.' : 'Refresh to try again.';
+    return <Notice title="The events could not be loaded" text={text} />;
+  }
+  if (!results || (!results.quick && results.scan.next))
+    return <div class={`panel rows ${unfinished?.scan.state === 'running' ? 'loading' : ''}`} />;
+  if (isUnused(results))
+    return <Notice title="No events yet" text="Events appear here as soon as they are recorded." />;
   return (
-    <>
-      {unfinished && <ScanProgress run={unfinished} />}
-      {hasRows && results.times.buckets.length > 0 && <Histogram results={results} />}
-      <div class="results">
-        {unfinished && !hasRows && !isEmpty && <div class="panel rows" />}
-        {hasFailed && (
-          <div class="panel rows nothing">
-            <h2>Do not trust this result</h2>
-            <p>
-              The log, or something between it and this browser, sent a response that contradicts the signed
-              log. No rows are shown. Report this to the operator and to your auditor.
-            </p>
-          </div>
-        )}
-        {isEmpty && <NoMatches results={results} />}
-        {hasRows && fields && fields.length + columns.length > 0 && (
-          <FieldList results={results} fields={fields} />
-        )}
-        {hasRows && <Table key={query} results={results} onEdge={onEdge} />}
-        {results && event !== undefined && (
-          <DetailPanel key={event} version={event} rows={results.rows} link={link} />
-        )}
-      </div>
-    </>
+    <Notice
+      title={summary.status === 'verified' ? 'No events match' : 'No events to show'}
+      text={
+        isViewer
+          ? 'Try other words, or fewer filters.'
+          : revealControls(results.scan.hints.map(sentence).join(' '))
+      }
+    >
+      {hasRange(query) && (
+        <button type="button" onClick={() => search({ since: undefined, until: undefined })}>
+          Search all time
+        </button>
+      )}{' '}
+      {isViewer && query.text !== '' && (
+        <button type="button" onClick={() => search(UNFILTERED)}>
+          Show all events
+        </button>
+      )}
+    </Notice>
+  );
+}
+
+interface NoticeProps {
+  readonly title: string;
+  readonly text: string;
+  readonly children?: ComponentChildren;
+}
+
+function Notice({ title, text, children }: NoticeProps) {
+  return (
+    <div class="panel rows nothing">
+      <h2>{title}</h2>
+      <p>{text}</p>
+      {children}
+    </div>
   );
 }

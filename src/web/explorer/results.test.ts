@@ -4,6 +4,7 @@ import { QedError } from '../../base/errors.ts';
 import { EMPTY_TALLY } from '../../search/notes/note.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { type Client } from '../../client/client.ts';
+import { plainVerdict } from './plain-verdict.ts';
 import { parseView } from './query.ts';
 import { addPage, hasOlder, pageRequest, readPage, type Results, type Step } from './results.ts';
 import { summarize } from './summary.ts';
@@ -101,9 +102,17 @@ it('claims only what is proven', () => {
   const query = { ...ALL_EVENTS, text: 'a b', until: 5_000 };
   const results = load(logOf(20), load(logOf(20), undefined, 'scan', { unknown: 2 }), 'scan');
   expect(summarize(query, results, undefined, true, 0)).toEqual({
-    status: 'verified',
+    status: 'partial',
     title: 'At least 10 events for a b',
     text: 'the newest 4 verified, none missing in all tenants from version 20 up to 00:00:05 UTC, range by event time, 2 events with missing data could not be searched',
+  });
+  expect(plainVerdict('partial', results, undefined, false)).toMatchObject({
+    answer: 'At least 10 events',
+    badge: 'Not fully checked',
+    caveats: [
+      'Other events may be missing.',
+      '2 events with erased or missing details could not be searched.',
+    ],
   });
   expect(summarize(query, results, new QedError('unreachable', ''), true, 0).status).toBe('incomplete');
   expect(summarize(query, results, new QedError('log-invalid', ''), true, 0).status).toBe('failed');

@@ -1,5 +1,6 @@
 // The progress of an unfinished search, and the button that starts, stops or continues it.
 import { formatCount, formatNumber } from '../console/format.ts';
+import { useExplorer } from './context.tsx';
 import { describeEstimate } from './summary.ts';
 import { type Scan, type SearchRun } from './search-run.ts';
 
@@ -14,10 +15,18 @@ function wordsOf({ state, kind, read, total, remainingMs }: Scan) {
     : { title: 'Paused', text, action: 'Continue' };
 }
 
+/** For the viewer, whose reader need not know that there are two searches. */
+function plainWordsOf({ state, remainingMs }: Scan) {
+  const time = describeEstimate(remainingMs);
+  return state === 'running'
+    ? { title: 'Checking all events', text: `, ${time} left`, action: 'Stop' }
+    : { title: 'A full check', text: ` takes ${time}`, action: 'Check all events' };
+}
+
 export function ScanProgress({ run }: { readonly run: SearchRun }) {
   const { scan } = run;
   const { state, kind, read, total } = scan;
-  const { title, text, action } = wordsOf(scan);
+  const { title, text, action } = useExplorer().query.viewerScope ? plainWordsOf(scan) : wordsOf(scan);
   const isRunning = state === 'running';
   return (
     <div class="scan" data-state={state}>

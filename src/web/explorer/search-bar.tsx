@@ -24,9 +24,11 @@ const SYNTAX = {
 };
 
 interface SearchBarProps {
-  readonly fields: readonly FieldSummary[];
+  readonly text: string;
+  /** Undefined for a reader who needs no syntax, which is then neither completed nor explained. */
+  readonly fields?: readonly FieldSummary[];
   readonly problem: QueryError | undefined;
-  readonly onRefresh: () => void;
+  readonly onSubmit: (text: string) => void;
 }
 
 interface Choice {
@@ -36,12 +38,12 @@ interface Choice {
 }
 
 /** People and actions that the host page knows by this name, then completions of the last word. */
-function useChoices(typed: string, fields: readonly FieldSummary[]): readonly Choice[] {
+function useChoices(typed: string, fields: SearchBarProps['fields']): readonly Choice[] {
   const {
     client,
     query: { tenant },
   } = useExplorer();
-  const word = lastWord(typed);
+  const word = fields ? lastWord(typed) : '';
   // The search works without suggestions, so their errors are not reported.
   const { latest: labels = [] } = useQuery(suggest, [word, tenant]);
   async function suggest(signal: AbortSignal) {
@@ -54,7 +56,7 @@ function useChoices(typed: string, fields: readonly FieldSummary[]): readonly Ch
     label: <Named caption={caption}>{revealControls(id)}</Named>,
     query,
   }));
-  const completed = completions(word, fields, labels).map((term) => ({
+  const completed = completions(word, fields ?? [], labels).map((term) => ({
     label: <bdi>{revealControls(term)}</bdi>,
     query: typed.slice(0, -word.length) + term,
   }));
@@ -73,14 +75,13 @@ function useFocusOnSlash(input: RefObject<HTMLInputElement | null>): void {
   }, []);
 }
 
-export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
-  const { query, search } = useExplorer();
-  const { text } = query;
+export function SearchBar({ text, fields, problem, onSubmit }: SearchBarProps) {
+  const { query } = useExplorer();
   const input = useRef<HTMLInputElement>(null);
   const [typed, setTyped] = useState(text);
   const [isOpen, setOpen] = useState(false);
   const [active, setActive] = useState<string>();
-  useLayoutEffect(() => setTyped(text), [text]);
+  useLayoutEffect(() => setTyped(text), [text, query.text]);
   useLayoutEffect(
     () => problem && input.current?.setSelectionRange(problem.position, problem.position),
     [problem],
@@ -96,11 +97,11 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
   }
   function submit(next = input.current!.value): void {
     setOpen(false);
-    if (next.trim() === text) onRefresh();
-    else search({ text: next.trim() });
+    onSubmit(next.trim());
   }
   function choose({ query: next }: Choice): void {
-    edit(next);
+    // The viewer shows a chosen person or action in its menu instead.
+    edit(fields ? next : text);
     if (!next.endsWith(':')) submit(next);
   }
   function onKeyDown(key: KeyboardEvent): void {
@@ -126,7 +127,7 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
         aria-controls="suggestions"
         aria-activedescendant={index < 0 ? undefined : `suggestion-${index}`}
         aria-invalid={problem !== undefined && typed === text}
-        placeholder="Search any text, or field=value"
+        placeholder={fields ? 'Search any text, or field=value' : 'Search events'}
         autoComplete="off"
         autoCapitalize="off"
         spellcheck={false}
@@ -139,7 +140,7 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
       <button type="button" class="primary" onClick={() => submit()}>
         Search
       </button>
-      {isOpen && typed === '' && (
+      {fields && isOpen && typed === '' && (
         <div class="panel popover">
           <Facts facts={SYNTAX} />
         </div>
@@ -164,15 +165,16 @@ export function SearchBar({ fields, problem, onRefresh }: SearchBarProps) {
             </li>
           ))}
         </ul>
-        <p class="quiet">Suggestions are not verified and may be incomplete. Results are verified.</p>
+        {fields && (
+          <p class="quiet">Suggestions are not verified and may be incomplete. Results are verified.</p>
+        )}
       </div>
     </div>
   );
 }
 
-export function InvalidQuery({ text, problem }: { readonly text: string; readonly problem: QueryError }) {
+export function InvalidQuery({ text, problem, onSubmit }: SearchBarProps & { readonly problem: QueryError }) {
   const { position, message, corrected } = problem;
-  const { search } = useExplorer();
   const [char = ' '] = text.slice(position);
   return (
     <div class="note invalid-query">
@@ -185,7 +187,7 @@ export function InvalidQuery({ text, problem }: { readonly text: string; readonl
         </pre>
         <p>{revealControls(problem.hintFor('explorer'))}</p>
         {corrected !== undefined && (
-          <button type="button" onClick={() => search({ text: corrected })}>
+          <button type="button" onClick={() => onSubmit(corrected)}>
             Run the corrected query
           </button>
         )}

@@ -1,4 +1,4 @@
-// The words of the verdict line. The status comes from the client's verdict or from its error.
+// Exactly what is proven about a result. The status comes from the client's verdict or error.
 import { type QedError } from '../../base/errors.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
@@ -44,6 +44,11 @@ export function notesOfResults(
   return quick?.notes ?? notesOf(tally, { isFinished: !scan.next && !isBehind, isBounded: hasRange(query) });
 }
 
+export function describeCount({ count, scan, quick }: Results): string {
+  if (!scan.next || quick?.isCounted) return formatCount(count, 'event');
+  return count > 0 ? `At least ${formatCount(count, 'event')}` : 'No matches so far';
+}
+
 export function summarize(
   query: ExplorerQuery,
   results: Results | undefined,
@@ -65,20 +70,20 @@ export function summarize(
   if (!results)
     return { status: 'pending', title: 'No result yet', text: `${text || 'all events'} in ${scope}` };
   const { rows, skipped, count, unknown, from, upTo, scan, verdict, quick } = results;
-  const title = `${scan.next && !quick?.isCounted ? 'At least ' : ''}${formatCount(count, 'event')}${text && ` for ${text}`}`;
+  const title = `${describeCount(results)}${text && ` for ${text}`}`;
   if (quick && !isGap(verdict)) {
     const found = `${quick.isCounted ? 'counted' : 'found'} by the node in ${scope}`;
     const checked = `${rows.length > 0 ? 'the rows are authentic, but others' : 'matches'} may be missing`;
     return {
       status: 'partial',
-      title: count > 0 || quick.isCounted ? title : 'No matches so far',
+      title,
       text: [found, checked, ...limitsOf(unknown)].join('; '),
     };
   }
   if (isUnused(results) && verdict.status !== 'verified')
     return {
-      status: 'pending',
-      title: 'No events yet',
+      status: 'partial',
+      title,
       text: `verification of ${scope} starts with its first event`,
     };
   if (verdict.status !== 'verified') {
@@ -90,8 +95,8 @@ export function summarize(
   if (scan.next && count === 0) {
     const searched = `${scope} searched back to version ${formatNumber(from)}`;
     return {
-      status: 'pending',
-      title: 'No matches so far',
+      status: 'partial',
+      title,
       text: withIndexNote([searched, ...limitsOf(unknown)].join(', '), verdict),
     };
   }
@@ -112,5 +117,9 @@ export function summarize(
     ...limitsOf(unknown),
     ...(unnamed > 0 ? [`${formatCount(unnamed, 'large event')} without label names`] : []),
   ];
-  return { status: 'verified', title, text: withIndexNote(parts.join(', '), verdict) };
+  return {
+    status: scan.next ? 'partial' : 'verified',
+    title,
+    text: withIndexNote(parts.join(', '), verdict),
+  };
 }

@@ -1,70 +1,71 @@
-// One line that says what is proven about the result, and expands to what that relies on.
-import { type ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
+// The answer and one badge. The badge opens what is proven, and what that relies on.
 import { errorDescriptions } from '../../base/error-descriptions.ts';
-import { type QedError } from '../../base/errors.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
 import { Checks } from '../console/components.tsx';
-import { type Remark } from './comparison.ts';
+import { sentence } from '../console/format.ts';
+import { revealControls } from '../../client/display/reveal-controls.ts';
+import { type Exploration, type PartProps } from './exploration.tsx';
+import { usePopover } from './menus.tsx';
+import { NamesNote } from './names/named.tsx';
 import { Notes } from './notes.tsx';
-import { type ShownNote } from './results.ts';
-import { type Summary } from './summary.ts';
+import { plainVerdict } from './plain-verdict.ts';
 
-interface VerdictLineProps {
-  readonly summary: Summary;
-  readonly verdict: ClientVerdict | undefined;
-  readonly notes: readonly ShownNote[];
-  readonly remark: Remark | undefined;
-  readonly rules: readonly string[];
-  readonly error: QedError | undefined;
-  /** Where the trusted key comes from. */
-  readonly children: ComponentChildren;
-}
-
-export function VerdictLine({
-  summary: { status, title, text },
-  verdict,
-  notes,
-  remark,
-  rules,
-  error,
-  children,
-}: VerdictLineProps) {
-  const [isOpen, setOpen] = useState(false);
+/** `children` are shown beside the badge. */
+export function VerdictLine({ children, ...exploration }: PartProps) {
+  const { state, summary, results, error, notes, run, unfinished } = exploration;
+  const { status, text } = summary;
+  const { isOpen, root, button } = usePopover();
+  const isViewer = state.query.viewerScope !== undefined;
+  const isRunning = unfinished?.scan.state === 'running';
+  const { answer, badge, caveats, explanation } = plainVerdict(status, results, error, isRunning);
   const isProblem = status === 'failed' || status === 'incomplete';
   // The proof holds, but probably for another question than the one that was meant.
   const isNeutral = notes.some(({ kind }) => kind === 'unknown-field');
+  const remedy = error && (error.hint ?? errorDescriptions[error.code]);
+  const remark = error || (isViewer && !run.remark?.isWarning) ? undefined : run.remark;
   return (
-    <div class="panel verdict-line" data-status={status} data-neutral={isNeutral || undefined}>
-      <p role={isProblem ? 'alert' : 'status'}>
-        <strong>{title}</strong>
-        {status === 'verified' ? ', ' : ': '}
-        {text}
-        {error && <span class="hint">{error.hint ?? errorDescriptions[error.code]}</span>}
+    <div class="verdict-line" data-status={status} data-neutral={isNeutral || undefined}>
+      <p class="answer" role={isProblem ? 'alert' : 'status'}>
+        {answer}
       </p>
-      {verdict && !error && (
-        <>
-          <button type="button" class="link" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-            What this relies on
-          </button>
-          {isOpen && (
-            <div class="basis">
-              <p>
-                This browser verifies each page of rows as it loads. These are the checks of{' '}
-                {isProblem
-                  ? 'the first page that was not verified'
-                  : verdict.reliesOnIndex
-                    ? 'the latest page that used the index'
-                    : `the ${status === 'partial' ? 'first' : 'latest'} page`}
-                .
-              </p>
-              <Checks verdict={verdict} />
-              {children}
-            </div>
-          )}
-        </>
-      )}
-      <Notes notes={notes} remark={remark} rules={rules} />
+      <div class="verdict" {...root}>
+        <button {...button} aria-label={`${badge}. What this relies on`} aria-live="polite">
+          {badge}
+        </button>
+        <div class="panel popover" hidden={!isOpen}>
+          {isOpen && explanation.map((paragraph) => <p key={paragraph}>{paragraph}</p>)}
+          <NamesNote />
+          <details open={!isViewer}>
+            <summary>Technical details</summary>
+            <p class="statement">
+              {summary.title}
+              {status === 'verified' ? ', ' : ': '}
+              {text}
+            </p>
+            {isOpen && (error ? <p>{remedy}</p> : <Basis {...exploration} />)}
+          </details>
+        </div>
+      </div>
+      {children}
+      <Notes
+        caveats={isProblem && !isViewer ? [sentence(text), remedy ?? []].flat() : caveats}
+        notes={notes}
+        remark={remark}
+      />
     </div>
+  );
+}
+
+function Basis({ results, basis }: Exploration) {
+  if (!results) return null;
+  const { verdict, rules } = results;
+  return (
+    <>
+      {rules.length > 0 && <p>Read by label rules: {revealControls(rules.join('; '))}</p>}
+      <p>
+        Each page of rows is verified as it loads. These are the checks of the page that proves the least:
+      </p>
+      <Checks verdict={verdict} />
+      {basis}
+    </>
   );
 }

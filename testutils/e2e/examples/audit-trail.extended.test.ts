@@ -11,9 +11,11 @@ import { API_KEY } from '../../fixtures/test-server.ts';
 import { startBrowser } from '../browser.ts';
 import { withProcesses } from '../harness/processes.ts';
 import {
+  activityCells,
   builtConsole,
   describeInBrowser,
   findA11yViolations,
+  openProof,
   waitForText,
   waitForVerdict,
 } from '../pages.ts';
@@ -80,9 +82,9 @@ describeInBrowser((browserPath) => {
       const frame = page.frameLocator('iframe');
       async function cellsWith(name: string): Promise<string[]> {
         await frame.getByText(name).waitFor();
-        return frame.locator('td.value').allTextContents();
+        return activityCells(frame);
       }
-      await waitForVerdict(frame, 'pending', /^No events yet/);
+      await waitForVerdict(frame, 'partial', /^0 events: .* starts with its first event/);
       await press(page, 'History');
       await waitForText(page, 'Q3 forecast has no history yet');
       // The open viewer notices the first event by itself.
@@ -95,9 +97,10 @@ describeInBrowser((browserPath) => {
       const shared = ['shared a document document.shared', 'Q3 forecast doc_3'];
       expect(await cellsWith('Alice Ng')).toEqual(['Alice Ng usr_81', ...shared]);
       await frame.locator('.open').click();
-      await frame.locator('.detail-badge').waitFor();
+      await frame.locator('.detail').waitFor();
       expect(await frame.locator('h1').innerText()).toBe('Acme activity');
       expect(await frame.locator('body').innerText()).not.toMatch(/qed|acme|salt|[{}]/);
+      await openProof(frame);
       expect(await frame.locator('img').count()).toBe(0);
 
       await press(page, 'Delete user');
@@ -110,7 +113,7 @@ describeInBrowser((browserPath) => {
       await waitForText(page, 'Deleted user usr_81 shared a document');
 
       await page.getByRole('link', { name: 'Globex' }).click();
-      await waitForVerdict(frame, 'pending', /^No events yet/);
+      await waitForVerdict(frame, 'partial', /^0 events: .* starts with its first event/);
       await press(page, 'Share');
       await waitForVerdict(frame, 'verified', /^1 event/);
       expect(await cellsWith('Carol')).toEqual(['Carol Diaz usr_91', shared[0], 'Supplier list doc_7']);
@@ -132,6 +135,7 @@ describeInBrowser((browserPath) => {
         await press(page, 'Delete user');
         await waitForText(page, 'The audit log is unavailable');
         await waitForVerdict(frame, 'incomplete', /the node is not responding/);
+        await frame.getByRole('alert').getByText('No connection').waitFor();
         await page.route(`${logUrl}/**`, (route) =>
           route.request().headers()['api-key'] === expired
             ? route.fulfill({ status: 401, json: { code: 'unauthorized', message: 'expired' } })

@@ -1,5 +1,7 @@
 // One event in full: its payload, labels and proof.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { type ComponentChildren } from 'preact';
+import { type QedError } from '../../../base/errors.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
 import { KIND, kindName } from '../../../protocol/entry-kinds.ts';
@@ -14,26 +16,55 @@ import { RootPath } from './root-path.tsx';
 import { Surrounding } from './surrounding.tsx';
 import { payloadFields } from '../../../client/display/columns.ts';
 import { Value } from '../fields/value.tsx';
-import { NamesNote } from '../names/named.tsx';
+import { isGap } from '../results.ts';
 import { type Match } from '../../../client/search/api.ts';
 import { useExplorer } from '../context.tsx';
 
-const FIELDS_MAX = 300;
+export const FIELDS_MAX = 300;
 
-interface Props {
+export interface PanelProps {
   /** It need not be among the rows. */
   readonly version: number;
   readonly rows: readonly Match[];
-  /** Undefined where a link would not work, as in a viewer. */
-  readonly link: string | undefined;
 }
 
-export function DetailPanel({ version, rows, link }: Props) {
-  const { client, query, navigate, onVerdict } = useExplorer();
+export function DetailPanel({ link, ...props }: PanelProps & { readonly link: string }) {
+  const { event, proof, error } = useProof(props);
+  return (
+    <Panel title={`Event ${formatNumber(props.version)}`} badge={<ProofBadge proof={proof} />} error={error}>
+      {proof && isGap(proof.verdict) && <p class="note warn">{INCOMPLETE}</p>}
+      <div class="detail-actions">
+        <Copy text={link} name="link" />
+        {event?.text !== undefined && <Copy text={event.text} name="payload" />}
+        <DownloadProof proof={proof} />
+        <a href={link}>Permalink</a>
+      </div>
+      {event && <EventDetails event={event} />}
+      <h3>Proof</h3>
+      <Proof proof={proof} error={error} />
+    </Panel>
+  );
+}
+
+/** Proves the event by itself, and adds that to the page's verdict. Its row stands in meanwhile. */
+export function useProof({ version, rows }: PanelProps) {
+  const { client, query, onVerdict } = useExplorer();
   const row = rows.find((one) => one.version === version);
   const { value: proof, error } = useQuery(() => proveEvent(client, query, version, row?.kind), [version]);
   useLayoutEffect(() => proof && onVerdict(proof.verdict), [proof]);
-  const event = proof?.event ?? row;
+  return { event: proof?.event ?? row, proof, error };
+}
+
+interface FrameProps {
+  readonly title: string;
+  readonly badge?: ComponentChildren;
+  readonly error: QedError | undefined;
+  readonly children: ComponentChildren;
+}
+
+/** The frame of an opened event. It takes the focus, and Escape closes it. */
+export function Panel({ title, badge, error, children }: FrameProps) {
+  const { navigate } = useExplorer();
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => heading.current?.focus({ preventScroll: true }), []);
   const onClose = (): void => navigate({ event: undefined });
@@ -45,61 +76,62 @@ export function DetailPanel({ version, rows, link }: Props) {
     >
       <div class="detail-head">
         <h2 id="detail-title" ref={heading} tabIndex={-1}>
-          Event {formatNumber(version)}
+          {title}
         </h2>
-        {proof?.verdict.status === 'verified' && <span class="badge detail-badge">Verified</span>}
+        {badge}
         <button type="button" aria-label="Close the details" onClick={onClose}>
           ✕
         </button>
       </div>
       {error && <ErrorNotice error={error} />}
-      <div class="detail-actions">
-        {link !== undefined && <Copy text={link} name="link" />}
-        {event?.text !== undefined && <Copy text={event.text} name="payload" />}
-        <button type="button" disabled={!proof} onClick={() => proof && saveProof(proof)}>
-          {proof && proof.verdict.status !== 'verified' ? 'Download incomplete proof' : 'Download proof'}
-        </button>
-        {link !== undefined && <a href={link}>Permalink</a>}
-      </div>
-      {event && <EventDetails event={event} />}
-      <h3>Proof</h3>
-      {proof ? (
-        <>
-          {proof.verdict.status !== 'verified' && <p class="note warn">{INCOMPLETE}</p>}
-          <RootPath version={version} size={proof.snapshot.version + 1} />
-          <details>
-            <summary>What was checked</summary>
-            <Checks verdict={proof.verdict} />
-          </details>
-        </>
-      ) : (
-        <p class="quiet">{error ? 'No proof is available.' : 'Verifying…'}</p>
-      )}
+      {children}
     </section>
   );
 }
 
+interface ProofProps {
+  readonly proof: EventProof | undefined;
+}
+
+export function ProofBadge({ proof }: ProofProps) {
+  return proof?.verdict.status === 'verified' ? <span class="badge detail-badge">Verified</span> : null;
+}
+
+export function Proof({ proof, error }: ProofProps & Pick<FrameProps, 'error'>) {
+  if (!proof) return <p class="quiet">{error ? 'No proof is available.' : 'Verifying…'}</p>;
+  const { event, snapshot, verdict } = proof;
+  return (
+    <>
+      <Facts facts={{ Digest: <code>{encodeHex(event.eventDigest)}</code> }} />
+      <RootPath version={event.version} size={snapshot.version + 1} />
+      <details>
+        <summary>What was checked</summary>
+        <Checks verdict={verdict} />
+      </details>
+    </>
+  );
+}
+
+export function DownloadProof({ proof }: ProofProps) {
+  return (
+    <button type="button" disabled={!proof} onClick={() => proof && saveProof(proof)}>
+      {proof && isGap(proof.verdict) ? 'Download incomplete proof' : 'Download proof'}
+    </button>
+  );
+}
+
 function saveProof({ event, verdict, text }: EventProof): void {
-  const mark = verdict.status === 'verified' ? '' : 'INCOMPLETE-';
+  const mark = isGap(verdict) ? 'INCOMPLETE-' : '';
   saveAs(`${mark}event-${event.version}.qed.json`, text);
 }
 
 function EventDetails({ event }: { readonly event: Match }) {
-  const { query, utc } = useExplorer();
+  const { utc } = useExplorer();
   const { time, eventTime, kind, expiresAt = 0, labels = [] } = event;
-  const isViewer = query.viewerScope !== undefined;
-  const fields = useMemo(
-    () => payloadFields(event, 'all').filter(({ name }) => !isViewer || name !== 'salt'),
-    [event],
-  );
+  const fields = useMemo(() => payloadFields(event, 'all'), [event]);
   // The fields of a text event are only parts of it, so it opens with its payload.
   const isText = useMemo(() => payloadFields(event).length === 0, [event]);
-  const showsRaw = !isViewer || isText || fields.length === 0;
-  const tabs = [
-    ...(fields.length > 0 ? ['Fields'] : []),
-    ...(showsRaw || fields.length > FIELDS_MAX ? ['Payload'] : []),
-    'Surrounding events',
-  ];
+  const tabs = [...(fields.length > 0 ? ['Fields'] : []), 'Payload', 'Surrounding events'];
   const [chosen, setChosen] = useState(isText ? 'Payload' : '');
   const tab = tabs.includes(chosen) ? chosen : tabs[0]!;
   const facts = {
@@ -107,12 +139,11 @@ function EventDetails({ event }: { readonly event: Match }) {
     Logged: formatInstant(time, utc, true),
     Type: kind !== KIND.client && `Administrative: ${kindName(kind) ?? kind}`,
     Writer: event.writer,
-    Tenant: !isViewer && event.tenant,
+    Tenant: event.tenant,
     Expires: expiresAt > 0 && event.payload === 'present' && formatInstant(expiresAt, utc),
-    Digest: <code>{encodeHex(event.eventDigest)}</code>,
     Labels: lacksLabels(event)
       ? 'It has labels, but their names are missing: the log may omit them for a large event. Searches by label still find it.'
-      : showsRaw && labels.length > 0 && labels.map((label) => <Value name="label" value={label} />),
+      : labels.length > 0 && labels.map((label) => <Value name="label" value={label} />),
   };
   return (
     <>
@@ -129,7 +160,6 @@ function EventDetails({ event }: { readonly event: Match }) {
         </dl>
       )}
       {tab === 'Fields' && fields.length > FIELDS_MAX && <p class="quiet">The payload has more fields.</p>}
-      {tab === 'Fields' && <NamesNote />}
       {tab === 'Payload' && <Payload event={event} />}
       {tab === 'Surrounding events' && <Surrounding event={event} />}
     </>

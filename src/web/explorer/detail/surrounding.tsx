@@ -1,4 +1,5 @@
 // The events that were logged just before and after one event, whether or not they match.
+import { type ComponentType } from 'preact';
 import { tenantOrAll } from '../../../client/read-scope.ts';
 import { type Match } from '../../../client/search/api.ts';
 import { ErrorNotice } from '../../console/components.tsx';
@@ -13,8 +14,16 @@ import { useExplorer } from '../context.tsx';
 const EACH_SIDE = 5;
 const VALUE_CHARS = 40;
 
-export function Surrounding({ event }: { readonly event: Match }) {
-  const { runJob, query, columns, utc, navigate } = useExplorer();
+interface LineProps {
+  readonly event: Match;
+}
+
+/** `Line` describes each event. */
+export function Surrounding({
+  event,
+  Line = ColumnsLine,
+}: LineProps & { readonly Line?: ComponentType<LineProps> }) {
+  const { runJob, query, navigate } = useExplorer();
   const { version } = event;
   const tenant = event.tenant ?? query.tenant;
   const { value: pages, error } = useQuery(() => {
@@ -29,7 +38,7 @@ export function Surrounding({ event }: { readonly event: Match }) {
   const [newer = [], older = []] = pages.map(({ events }) => events.filter((one) => one.version !== version));
   return (
     <>
-      <p class="quiet">Adjacent events in {describeScope({ ...query, tenant })}, in log order.</p>
+      <p class="quiet">Recorded just before and after it in {describeScope({ ...query, tenant })}:</p>
       <ol class="surrounding">
         {[...newer.toReversed(), event, ...older].map((one) => (
           <li key={one.version}>
@@ -39,17 +48,26 @@ export function Surrounding({ event }: { readonly event: Match }) {
               aria-current={one === event || undefined}
               onClick={() => navigate({ event: one.version })}
             >
-              <span class="surrounding-values ellipsis">
-                <span class="quiet">{formatTimestamp(one.eventTime, utc)}</span>
-                {columns.map((column) => (
-                  <Marked key={column} name={column} value={textOf(one, column)} chars={VALUE_CHARS} />
-                ))}
-              </span>
-              <MessageLine event={one} />
+              <Line event={one} />
             </button>
           </li>
         ))}
       </ol>
+    </>
+  );
+}
+
+function ColumnsLine({ event }: LineProps) {
+  const { columns, utc } = useExplorer();
+  return (
+    <>
+      <span class="surrounding-values ellipsis">
+        <span class="quiet">{formatTimestamp(event.eventTime, utc)}</span>
+        {columns.map((column) => (
+          <Marked key={column} name={column} value={textOf(event, column)} chars={VALUE_CHARS} />
+        ))}
+      </span>
+      <MessageLine event={event} />
     </>
   );
 }

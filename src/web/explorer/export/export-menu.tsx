@@ -1,4 +1,4 @@
-// Exports the current query. A file is saved without confirmation only if its verdict is verified.
+// Exports the current query. An incomplete file is saved only after a confirmation.
 import { useState } from 'preact/hooks';
 import { formatVkey } from '../../../crypto/vkey.ts';
 import { ErrorNotice, Note, saveAs } from '../../console/components.tsx';
@@ -6,17 +6,19 @@ import { sentence, formatCount } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
 import { gapsOf, type ExportFile } from './exports.ts';
 import { type Progress } from '../worker/jobs.ts';
+import { isGap } from '../results.ts';
+import { limitsOf } from '../summary.ts';
 import { Menu } from '../menus.tsx';
 import { useExplorer } from '../context.tsx';
 
 const FORMATS = [
-  ['exportVerifiable', 'Verifiable file', 'All matches with their proofs, for an auditor'],
-  ['exportCsv', 'CSV', 'All matches, for a spreadsheet; no proofs'],
+  ['exportCsv', 'CSV', 'All matching events, for a spreadsheet'],
+  ['exportVerifiable', 'Verifiable file', 'The same with proofs, for an auditor'],
 ] as const;
 
 /** Unmounting cancels a running export. */
 export function ExportMenu() {
-  const { runJob, query, columns } = useExplorer();
+  const { runJob, query, columns, names } = useExplorer();
   const [request, setRequest] = useState<{ readonly job: (typeof FORMATS)[number][0] }>();
   const [count, setCount] = useState(0);
   const { value: file, error } = useQuery(run, [request], { retries: false });
@@ -25,7 +27,7 @@ export function ExportMenu() {
     setCount(0);
     const onProgress = ({ matches }: Progress): void => setCount(matches);
     const result = await runJob(request.job, { query, columns }, { signal, onProgress });
-    if (result.status.verdict.status === 'verified') saveAs(result.name, result.parts);
+    if (!isGap(result.status.verdict)) saveAs(result.name, result.parts);
     return result;
   }
   const isRunning = request && !file && !error;
@@ -38,6 +40,9 @@ export function ExportMenu() {
               <strong>{title}</strong> <small class="quiet">{description}</small>
             </button>
           ))}
+          {names?.hasCaptions && (
+            <p class="quiet">Files have what was recorded, which may be IDs instead of names.</p>
+          )}
           {isRunning && (
             <p>
               Verifying: {formatCount(count, 'event')} so far.{' '}
@@ -56,10 +61,13 @@ export function ExportMenu() {
 }
 
 function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly isVerifiable: boolean }) {
-  const { trust } = useExplorer().client;
+  const {
+    client: { trust },
+    query,
+  } = useExplorer();
   const { name, parts } = file;
-  const { matches, summary, verdict, saved, hints } = file.status;
-  if (verdict.status !== 'verified') {
+  const { matches, summary, verdict, saved, hints, unknown } = file.status;
+  if (isGap(verdict)) {
     return (
       <Note tone="warn" title="This export is incomplete">
         <p>{gapsOf(verdict)}</p>
@@ -69,27 +77,29 @@ function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly is
       </Note>
     );
   }
-  const isPartial = saved === 'inclusion';
+  const isPartial = saved === 'inclusion' || verdict.status === 'partial';
   return (
-    <Note
-      tone={isPartial ? 'warn' : 'good'}
-      title={`Exported ${formatCount(matches, 'event')}${isPartial ? ' without a proof of completeness' : ''}`}
-    >
-      <p>{sentence(summary)}</p>
-      {isPartial && <p>{hints.at(-1)}</p>}
-      <p>{name}</p>
-      {isVerifiable && trust && (
-        <>
-          <p>
-            Check it with <code>qed verify</code> or the{' '}
-            <a href="verifier.html" target="_blank" rel="noreferrer">
-              offline verifier
-            </a>
-            . An auditor should get the log key from an independent source. This page uses:
-          </p>
-          <code class="export-key">{formatVkey(trust.log)}</code>
-        </>
-      )}
+    <Note tone={isPartial ? 'plain' : 'good'} title={`Exported ${formatCount(matches, 'event')}`}>
+      {isPartial && <p>The file cannot prove that no event is missing.</p>}
+      {unknown > 0 && <p>{sentence(limitsOf(unknown).join())}</p>}
+      <details open={!query.viewerScope}>
+        <summary>Technical details</summary>
+        <p>{sentence(summary)}</p>
+        {isPartial && <p>{hints.at(-1)}</p>}
+        <p>{name}</p>
+        {isVerifiable && trust && (
+          <>
+            <p>
+              Check it with <code>qed verify</code> or the{' '}
+              <a href="verifier.html" target="_blank" rel="noreferrer">
+                offline verifier
+              </a>
+              . An auditor should get the log key from an independent source. This page uses:
+            </p>
+            <code class="export-key">{formatVkey(trust.log)}</code>
+          </>
+        )}
+      </details>
     </Note>
   );
 }

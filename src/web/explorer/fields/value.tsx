@@ -2,8 +2,6 @@
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { excerpt, type Field } from '../../../client/display/message.ts';
 import { useExplorer } from '../context.tsx';
-import { captionOf } from '../names/captions.ts';
-import { Named } from '../names/named.tsx';
 import { withFilter } from '../query-text.ts';
 
 const TITLE_CHARS = 200;
@@ -27,10 +25,8 @@ export function Marked({ name, value, chars = Infinity }: MarkedProps) {
 }
 
 export function Value({ tabIndex, ...marked }: MarkedProps & Field & { readonly tabIndex?: number }) {
-  const { query, search, canFilter, names } = useExplorer();
+  const { query, search, canFilter } = useExplorer();
   const { name, value } = marked;
-  const caption = names && captionOf(names, marked);
-  const text = <Marked {...marked} />;
   const title = revealControls(value.slice(0, TITLE_CHARS));
   const button = (verb: 'Include' | 'Exclude') => (
     <button
@@ -47,7 +43,9 @@ export function Value({ tabIndex, ...marked }: MarkedProps & Field & { readonly 
   );
   return (
     <span class="filterable" title={title}>
-      <span class="text">{caption === undefined ? text : <Named caption={caption}>{text}</Named>}</span>
+      <span class="text">
+        <Marked {...marked} />
+      </span>
       {canFilter && (
         <span class="filters">
           {button('Include')}

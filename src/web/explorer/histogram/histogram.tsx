@@ -1,7 +1,9 @@
 // The events of a query over time. Dragging, or the arrow keys and Enter, zoom into a range.
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { formatCount, formatNumber } from '../../console/format.ts';
-import { formatInstant } from '../time.ts';
+import { formatInstant, formatTimestamp } from '../time.ts';
+import { SAMPLE_ROWS } from '../../../client/display/columns.ts';
+import { isUndated } from './undated.ts';
 import { barsOf, describeStep } from './buckets.ts';
 import { isGap, type Results } from '../results.ts';
 import { useExplorer } from '../context.tsx';
@@ -9,7 +11,8 @@ import { useExplorer } from '../context.tsx';
 /** A zoom replaces the chart. After a zoom by keyboard, the next chart takes the focus back. */
 let wantsFocus = false;
 
-export function Histogram({ results: { times, scan, verdict, quick } }: { readonly results: Results }) {
+export function Histogram({ results }: { readonly results: Results }) {
+  const { times, scan, verdict, quick } = results;
   const { query, utc, search } = useExplorer();
   const { buckets, step } = barsOf(times, query);
   const isPartial = (!quick && scan.next !== undefined) || isGap(verdict);
@@ -110,9 +113,23 @@ export function Histogram({ results: { times, scan, verdict, quick } }: { readon
         ))}
       </div>
       <div class="histogram-caption">
-        <span>{format(buckets[0]!.since)}</span>
-        <span>{format(buckets[end]!.until)}</span>
+        <span>{formatTimestamp(buckets[0]!.since, utc)}</span>
+        <span>{formatTimestamp(buckets[end]!.until, utc)}</span>
       </div>
+      {query.time === 'event' && <UndatedWarning {...results} />}
     </div>
+  );
+}
+
+/** Without it, an import of undated events would look like a burst of activity. */
+function UndatedWarning({ rows, count }: Results) {
+  const sample = rows.slice(0, SAMPLE_ROWS);
+  const undated = useMemo(() => sample.filter(isUndated).length, [rows[0], sample.length]);
+  if (undated === 0) return null;
+  return (
+    <p class="histogram-warning">
+      No event time was found in {sample.length < count && 'at least '}
+      {formatCount(undated, 'event')}, which the chart places at the time of logging.
+    </p>
   );
 }

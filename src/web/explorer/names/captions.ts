@@ -1,31 +1,11 @@
-// Where the host's names and titles apply: to fields of the standard event, and to typed text.
-import { fieldOf } from '../../../base/json.ts';
-import { decodeJson } from '../../../crypto/encoding.ts';
+// Finds the people and actions that typed text may mean, by the host's names and titles.
 import { fieldTerm } from '../../../search/print.ts';
-import { type LoggedEvent } from '../../../verify/logged-event.ts';
-import { type Field } from '../../../client/display/message.ts';
+import { personTerm } from '../trail/filters.ts';
 import { type Names } from './names.ts';
 
 const [PEOPLE_MAX, ACTIONS_MAX] = [5, 3];
 const TYPED_CHARS_MIN = 2;
 const SYNTAX = /^-|[:=<>()"*]|^(?:and|or|not)$/i;
-
-/** The name or title to show beside the value. */
-export function captionOf(names: Names, { name, value }: Field): string | undefined {
-  if (name === 'action') return names.titles().get(value);
-  return name === 'actor.id' || name === 'targets.id' ? names.nameOf(value) : undefined;
-}
-
-/** Replaces a name in the event with its identifier, if the host has a current name for that. */
-export function preferHostName(names: Names, { text = '' }: Pick<LoggedEvent, 'text'>, field: Field): Field {
-  const [, role] = /^(actor|targets)\.name$/.exec(field.name) ?? [];
-  if (role === undefined) return field;
-  const parties = [fieldOf(decodeJson(text), role)].flat();
-  const [party, namesake] = parties.filter((one) => fieldOf(one, 'name') === field.value);
-  const id = fieldOf(party, 'id');
-  const isNamed = namesake === undefined && typeof id === 'string' && names.nameOf(id) !== undefined;
-  return isNamed ? { name: `${role}.id`, value: id } : field;
-}
 
 /** A person or action that the last words of a query may mean. */
 export interface Suggestion {
@@ -41,7 +21,7 @@ export async function suggestByName(names: Names, query: string): Promise<readon
   const people = (await names.findPeople(words)).slice(0, PEOPLE_MAX).map(([id, caption]) => ({
     id,
     caption,
-    query: `${before}(${fieldTerm('actor.id', id)} OR ${fieldTerm('targets.id', id)})`,
+    query: before + personTerm({ name: 'actor.id', value: id }),
   }));
   const actions = [...names.titles()]
     .filter(([, title]) => title.toLowerCase().includes(words.toLowerCase()))

@@ -9,18 +9,27 @@ import { suggestByName, type Suggestion } from './captions.ts';
 const DEBOUNCE_MS = 200;
 
 interface NamedProps {
-  readonly caption: string;
+  /** The host's name. */
+  readonly caption: string | undefined;
+  /** The name that the event itself gives. */
+  readonly fallback?: ComponentChildren;
   /** The identifier. */
   readonly children: ComponentChildren;
 }
 
-export function Named({ caption, children }: NamedProps) {
+export function Named({ caption, fallback, children }: NamedProps) {
+  const name = caption ?? fallback;
   return (
     <span class="named">
-      <bdi class="caption ellipsis" title={`${caption} (from the application, not verified)`}>
-        {caption}
-      </bdi>{' '}
-      <bdi class="identifier ellipsis">{children}</bdi>
+      <bdi class="caption ellipsis" title={caption && `${caption} (from the application, not verified)`}>
+        {name || children}
+      </bdi>
+      {name && (
+        <>
+          {' '}
+          <bdi class="identifier ellipsis">{children}</bdi>
+        </>
+      )}
     </span>
   );
 }
@@ -28,9 +37,7 @@ export function Named({ caption, children }: NamedProps) {
 export function NamesNote() {
   const { names } = useExplorer();
   if (!names?.hasCaptions) return null;
-  return (
-    <p class="quiet">Names and titles beside identifiers come from the application, and are not verified.</p>
-  );
+  return <p class="quiet">Current names and titles come from the application, and are not verified.</p>;
 }
 
 export function useSuggestions(text: string): readonly Suggestion[] {
@@ -44,15 +51,20 @@ export function useSuggestions(text: string): readonly Suggestion[] {
 }
 
 /** Without this, a search for a displayed name would seem to prove that it has no events. */
-export function SearchByName() {
-  const { query, search } = useExplorer();
-  const suggestions = useSuggestions(query.text);
+export function SearchByName({
+  text,
+  onSubmit,
+}: {
+  readonly text: string;
+  readonly onSubmit: (text: string) => void;
+}) {
+  const suggestions = useSuggestions(text);
   if (suggestions.length === 0) return null;
   return (
     <p class="by-name">
-      A text search does not cover names from the application. Search instead for
-      {suggestions.map(({ id, caption, query: text }) => (
-        <button key={text} type="button" onClick={() => search({ text })}>
+      A text search can miss names. Show the events of
+      {suggestions.map(({ id, caption, query }) => (
+        <button key={query} type="button" onClick={() => onSubmit(query)}>
           <Named caption={caption}>{revealControls(id)}</Named>
         </button>
       ))}

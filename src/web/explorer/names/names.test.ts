@@ -3,7 +3,7 @@ import { type Question } from '../../../client/viewer/messages.ts';
 import { portableHash } from '../../../crypto/hash.ts';
 import { labelDigest } from '../../../protocol/labels.ts';
 import { parseQuery } from '../../../search/parse.ts';
-import { preferHostName, suggestByName } from './captions.ts';
+import { suggestByName } from './captions.ts';
 import { Names } from './names.ts';
 
 const tenant = { name: 'acme', key: new Uint8Array(16).fill(1) };
@@ -66,15 +66,6 @@ it('recognises one action by its label digest, and never an identifier', async (
   expect(await shown(() => actionOf('actor.id:u1', 'action:a'))).toBe('a');
   expect(actionOf('actor.id:u1', 'action:c')).toBeUndefined();
   expect(actionOf('action:a', 'action:b')).toBeUndefined();
-});
-
-it('keeps the name in the event unless the host has one for exactly that party', async () => {
-  const { names } = open({ names: ['d0', 'd2'].map((id) => [id, 'Current']) });
-  const targets = ['Old', 'Kept', 'Twin', 'Twin'].map((name, i) => ({ id: `d${i}`, name }));
-  const event = { text: JSON.stringify({ targets }) };
-  const read = () =>
-    targets.map(({ name: value }) => preferHostName(names, event, { name: 'targets.name', value }).value);
-  expect(await shown(read)).toEqual(['d0', 'Kept', 'Twin', 'Twin']);
 });
 
 it.each([

@@ -39,7 +39,6 @@ export class Names {
   readonly #wanted = new Set<string>();
   #isAsking = false;
   #hasCaptions = false;
-  #revision = 0;
   /** Undefined until they are first read, and again after a failure. */
   #titles: ReadonlyMap<string, string> | undefined;
   /** The actions, by the hex digest of their label. */
@@ -52,11 +51,6 @@ export class Names {
   /** True once the host has given any name or title. */
   get hasCaptions(): boolean {
     return this.#hasCaptions;
-  }
-
-  /** Increases with each call of `onChange`, for those who cache what they have read. */
-  get revision(): number {
-    return this.#revision;
   }
 
   nameOf(id: string): string | undefined {
@@ -93,11 +87,6 @@ export class Names {
   /** Drops the names, because people may have been renamed or deleted since. */
   forget(): void {
     this.#names.clear();
-    this.#changed();
-  }
-
-  #changed(): void {
-    this.#revision++;
     this.#options.onChange();
   }
 
@@ -110,7 +99,7 @@ export class Names {
     for (const id of this.#names.keys()) if (this.#names.size > NAMES_MAX) this.#names.delete(id);
     this.#wanted.clear();
     this.#isAsking = false;
-    this.#changed();
+    this.#options.onChange();
   }
 
   async #askForTitles(): Promise<void> {
@@ -118,7 +107,7 @@ export class Names {
     const digestOf = (action: string) =>
       encodeHex(labelDigest(portableHash, `action:${action}`, this.#options.tenant));
     this.#actionsByDigest = new Map([...(this.#titles ?? [])].map(([action]) => [digestOf(action), action]));
-    this.#changed();
+    this.#options.onChange();
   }
 
   /** Without an answer, it resolves with undefined when it is time to ask again. */

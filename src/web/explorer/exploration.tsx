@@ -1,0 +1,166 @@
+// The state behind both the operator's explorer and the customer's viewer: one search, what is
+// proven about it, and what may therefore be shown.
+import { type ComponentChildren } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { QedError } from '../../base/errors.ts';
+import { type SnapshotFound } from '../../client/proof-requests.ts';
+import { type Info } from '../../client/responses.ts';
+import { type QueryError } from '../../search/parse.ts';
+import { FailureListener, needsKey } from '../console/components.tsx';
+import { type Findings, type LogConnection } from '../console/connect.tsx';
+import { useCounter, useHead, type LogHeadState } from '../console/hooks.tsx';
+import { ExplorerContext, type ExplorerState } from './context.tsx';
+import { ExportMenu } from './export/export-menu.tsx';
+import { readQuery } from './query-text.ts';
+import { type View } from './query.ts';
+import { type Move, type Results, type ShownNote } from './results.ts';
+import { type SearchRun } from './search-run.ts';
+import { isUnused, notesOfResults, summarize, type Summary } from './summary.ts';
+import { useSearchRun } from './use-search-run.tsx';
+
+const CONTRADICTION = new QedError('log-invalid', 'the log has signed conflicting statements');
+const EMPTY = new QedError('log-empty', 'the node reports that the log is empty');
+
+export interface ExplorationProps {
+  readonly log: Pick<LogConnection, 'client' | 'runJob'> & { readonly info?: Info };
+  readonly findings: Findings;
+  readonly names?: ExplorerState['names'];
+  readonly view: View;
+  readonly onNavigate: (view: View) => void;
+  /** Starts the polling of the head again after an error. */
+  readonly onRestart: () => void;
+  /** Explains where the trusted key comes from. */
+  readonly renderBasis: (newest: SnapshotFound) => ComponentChildren;
+  readonly renderDenied: (error: QedError) => ComponentChildren;
+}
+
+export interface Exploration {
+  readonly state: ExplorerState;
+  readonly run: SearchRun;
+  /** The search, while it runs or is paused. */
+  readonly unfinished: SearchRun | undefined;
+  /** Undefined after a failure, so that no earlier response is displayed either. */
+  readonly results: Results | undefined;
+  readonly summary: Summary;
+  readonly notes: readonly ShownNote[];
+  /** Where the trusted key comes from. */
+  readonly basis: ComponentChildren;
+  /** Why the text of the query is invalid. */
+  readonly problem: QueryError | undefined;
+  /** The most serious error. */
+  readonly error: QedError | undefined;
+  /** The error, if it is a failed verification. */
+  readonly failure: QedError | undefined;
+  readonly setFailure: (failure: QedError) => void;
+  readonly isLogEmpty: boolean;
+  readonly isLive: boolean;
+  readonly setLive: (isLive: boolean) => void;
+  /** Counts the calls of `refresh`. */
+  readonly attempt: number;
+  readonly refresh: () => void;
+  /** Searches for this text, also if it is the current one. */
+  readonly submit: (text: string) => void;
+  readonly onEdge: (move: Move) => void;
+}
+
+/** A failed verification in any part of the page stays until the user starts again. */
+function useErrors({ evidence }: Findings, searchError: QedError | undefined, head: LogHeadState) {
+  const [earlier, setFailure] = useState<QedError>();
+  const errors = [evidence && CONTRADICTION, earlier, searchError, head.error];
+  const failure = errors.find((one) => one?.kind === 'verification');
+  useEffect(() => setFailure((before) => before ?? failure), [failure]);
+  const error =
+    failure ?? errors.find(needsKey) ?? searchError ?? head.error ?? (head.isEmpty ? EMPTY : undefined);
+  return { failure, error, setFailure };
+}
+
+export function useExploration(props: ExplorationProps, canFilter = true): Exploration {
+  const { log, view, onNavigate, names } = props;
+  const head = useHead(log.client, log.info?.version === null);
+  const [isLive, setLive] = useState(false);
+  const [attempt, retry] = useCounter();
+  const query = useMemo(() => ({ ...view.query }), [JSON.stringify(view.query), attempt]);
+  const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
+  const run = useSearchRun(log.runJob, query, problem ? undefined : head.newest, isLive);
+  const { failure, error, setFailure } = useErrors(props.findings, run.error, head);
+  const summary = summarize(query, run.results, error, view.utc, Date.now());
+  const results = summary.status === 'failed' || needsKey(error) ? undefined : run.results;
+
+  const state: ExplorerState = {
+    ...view,
+    client: log.client,
+    async runJob(name, input, control): Promise<never> {
+      const result = await log.runJob(name, input, control);
+      control?.signal?.throwIfAborted();
+      run.addVerdict(result.status.verdict);
+      return result as never;
+    },
+    askNode: run.hasNodeAnswer
+      ? (request, signal) => log.runJob('readStats', request, { signal })
+      : undefined,
+    names,
+    query,
+    columns: view.columns ?? run.columns ?? [],
+    highlight,
+    canFilter,
+    navigate: (change) => onNavigate({ ...view, ...change }),
+    search: (change) => onNavigate({ ...view, query: { ...query, ...change }, event: undefined }),
+    onVerdict: (verdict) => run.addVerdict(verdict),
+  };
+
+  function refresh(): void {
+    if (head.error) props.onRestart();
+    names?.forget();
+    setFailure(undefined);
+    retry();
+  }
+
+  return {
+    state,
+    run,
+    results,
+    summary,
+    problem,
+    error,
+    failure,
+    setFailure,
+    isLive,
+    setLive,
+    attempt,
+    refresh,
+    unfinished: run.scan.state === 'done' || error || problem ? undefined : run,
+    notes: results && !error ? notesOfResults(query, results) : [],
+    basis: head.newest && props.renderBasis(head.newest),
+    isLogEmpty: head.isEmpty,
+    submit: (text) => (text === query.text ? refresh() : state.search({ text })),
+    onEdge: (move) => head.newest && void run.move(move, head.newest.snapshot),
+  };
+}
+
+/** The props of a part of the page. */
+export type PartProps = Exploration & { readonly children?: ComponentChildren };
+
+export function ExplorationProvider({ state, setFailure, children }: PartProps) {
+  return (
+    <FailureListener.Provider value={setFailure}>
+      <ExplorerContext.Provider value={state}>{children}</ExplorerContext.Provider>
+    </FailureListener.Provider>
+  );
+}
+
+/** The buttons beside the verdict. `children` are further ones. */
+export function Actions({ state, results, error, isLive, setLive, refresh, children }: PartProps) {
+  const canExport = results ? !isUnused(results) : !error;
+  return (
+    <div class="actions">
+      <button type="button" class="live" aria-pressed={isLive} onClick={() => setLive(!isLive)}>
+        Live
+      </button>
+      <button type="button" class="refresh" aria-label="Refresh" onClick={refresh}>
+        <span>Refresh</span>
+      </button>
+      {children}
+      {canExport && <ExportMenu key={JSON.stringify(state.query)} />}
+    </div>
+  );
+}

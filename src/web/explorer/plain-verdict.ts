@@ -1,0 +1,87 @@
+// A verdict in ordinary words. summary.ts decides its status, and states it exactly.
+import { type QedError } from '../../base/errors.ts';
+import { formatCount, INCOMPLETE } from '../console/format.ts';
+import { type Results } from './results.ts';
+import { describeCount, isUnused, type Summary } from './summary.ts';
+
+export interface PlainVerdict {
+  /** The count, or else why there is none. */
+  readonly answer: string;
+  readonly badge: 'Verified' | 'Checking…' | 'Not fully checked' | 'Failed';
+  /** What qualifies this particular answer, and is therefore always visible. */
+  readonly caveats: readonly string[];
+  /** The paragraphs behind the badge. */
+  readonly explanation: readonly string[];
+}
+
+const UNCHANGED = 'Your browser has checked that the events shown are unchanged since they were recorded';
+const RELIANCE =
+  'This relies on the public key that this page was given, and on the page itself, which comes from the same server. It cannot show that everything was recorded, or recorded truthfully.';
+const INDEX = "That none is missing also relies on the server's index, which an auditor can check.";
+
+/** `isRunning` is true while the search is still adding to what is proven. */
+export function plainVerdict(
+  status: Summary['status'],
+  results: Results | undefined,
+  error: QedError | undefined,
+  isRunning: boolean,
+): PlainVerdict {
+  if (status === 'failed') {
+    return {
+      answer: 'Verification failed',
+      badge: 'Failed',
+      caveats: ['Events may have been changed or hidden.'],
+      explanation: [
+        'Events are signed when they are recorded. What the server sent contradicts those signatures.',
+      ],
+    };
+  }
+  if (status === 'incomplete') {
+    const isOffline = error?.code === 'unreachable';
+    return {
+      answer: isOffline ? 'No connection' : INCOMPLETE,
+      badge: 'Not fully checked',
+      caveats: [
+        isOffline ? 'Reconnecting… New events may be missing.' : 'Events or their details may be missing.',
+      ],
+      explanation: ['The server did not send everything that the check needs. If this continues, report it.'],
+    };
+  }
+  const badge = isRunning ? 'Checking…' : 'Not fully checked';
+  if (!results) {
+    const explanation = ['Your browser checks each event before it shows it.'];
+    return { answer: isRunning ? 'Loading…' : 'No result yet', badge, caveats: [], explanation };
+  }
+  const { unknown, count, verdict } = results;
+  const answer = describeCount(results);
+  const caveats =
+    unknown > 0
+      ? [`${formatCount(unknown, 'event')} with erased or missing details could not be searched.`]
+      : [];
+  if (status === 'verified') {
+    const proven =
+      count > 0
+        ? `${UNCHANGED}, and that none is missing.`
+        : 'Your browser has checked that no event matches.';
+    return {
+      answer,
+      badge: 'Verified',
+      caveats,
+      explanation: [proven, RELIANCE, ...(verdict.reliesOnIndex ? [INDEX] : [])],
+    };
+  }
+  if (isUnused(results))
+    return {
+      answer,
+      badge,
+      caveats,
+      explanation: ['An empty audit trail cannot be checked. Checking starts with the first event.'],
+    };
+  return {
+    answer,
+    badge,
+    // The complete search usually settles both in a moment, and they would move the rows.
+    caveats: isRunning ? [] : ['Other events may be missing.', ...caveats],
+    explanation: [`${UNCHANGED}, but not yet the total, or that none is missing.`, RELIANCE],
+  };
+}

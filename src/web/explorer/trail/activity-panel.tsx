@@ -1,0 +1,144 @@
+// An opened event in the viewer: what happened, its origin and details, and last its proof.
+import { type ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import { type Match } from '../../../client/search/api.ts';
+import { Facts, Note } from '../../console/components.tsx';
+import { formatNumber, INCOMPLETE } from '../../console/format.ts';
+import { payloadFields } from '../../../client/display/columns.ts';
+import { useExplorer } from '../context.tsx';
+import {
+  DownloadProof,
+  FIELDS_MAX,
+  Panel,
+  Proof,
+  ProofBadge,
+  useProof,
+  type PanelProps,
+} from '../detail/detail-panel.tsx';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { Payload } from '../detail/payload.tsx';
+import { Surrounding } from '../detail/surrounding.tsx';
+import { type Field } from '../../../client/display/message.ts';
+import { Marked } from '../fields/value.tsx';
+import { NamesNote } from '../names/named.tsx';
+import { isGap } from '../results.ts';
+import { ActionName, ActivityLine, Failure, PartyName, useActivity } from './activity-row.tsx';
+import { labelOf, type Party } from './activity.ts';
+import { formatLocal } from './periods.ts';
+
+/** An event states its own time. If it was recorded this much later, the reader should know. */
+const LATE_MS = 60_000;
+
+export function ActivityPanel(props: PanelProps) {
+  const { utc } = useExplorer();
+  const { event, proof, error } = useProof(props);
+  return (
+    <Panel title="Event" error={error}>
+      {proof && isGap(proof.verdict) && <p class="note warn">{INCOMPLETE}</p>}
+      {event && (
+        <>
+          <Description event={event} />
+          <Section title="Surrounding events">
+            <Surrounding event={event} Line={ActivityLine} />
+          </Section>
+          <Section title="Proof">
+            <div class="detail-actions">
+              <DownloadProof proof={proof} />
+              <ProofBadge proof={proof} />
+            </div>
+            <Facts
+              facts={{
+                Version: formatNumber(event.version),
+                Recorded: formatLocal(event.time, 'full', utc),
+                'Recorded by': event.writer,
+              }}
+            />
+            <Proof proof={proof} error={error} />
+            <NamesNote />
+            <Payload event={event} />
+          </Section>
+        </>
+      )}
+    </Panel>
+  );
+}
+
+function Description({ event }: { readonly event: Match }) {
+  const { utc, names } = useExplorer();
+  const { actor, action, targets, failure, origin, details } = useActivity(event);
+  const { time, eventTime } = event;
+  function describe(party: Party) {
+    const { value, displayName } = party;
+    const isRenamed = displayName !== undefined && (names?.nameOf(value) ?? displayName) !== displayName;
+    return (
+      <div>
+        <PartyName party={party} />
+        {isRenamed && <small class="quiet">Recorded as {revealControls(displayName)}</small>}
+      </div>
+    );
+  }
+  const facts = {
+    Person: actor && describe(actor),
+    Action: action && <ActionName action={action} />,
+    Target: targets.length > 0 && targets.slice(0, FIELDS_MAX).map(describe),
+    Outcome: failure && <Failure failure={failure} />,
+    Time: event.event && formatLocal(eventTime, 'full', utc),
+    Recorded: (!event.event || time - eventTime > LATE_MS) && formatLocal(time, 'full', utc),
+  };
+  return (
+    <>
+      <Facts facts={facts} />
+      {event.event ? (
+        payloadFields(event).length === 0 && <Payload event={event} />
+      ) : (
+        <Note tone="plain" title="Details are not available">
+          <p>{whyMissing(event, utc)}</p>
+        </Note>
+      )}
+      <Fields title="Origin" fields={origin} />
+      <Fields title="Details" fields={details} />
+      {[targets, origin, details].some(({ length }) => length > FIELDS_MAX) && (
+        <p class="quiet">The whole event is under Proof.</p>
+      )}
+    </>
+  );
+}
+
+function whyMissing({ payload, erasure, expiresAt = 0 }: Match, utc: boolean): string {
+  if (erasure) {
+    const reason = erasure.reason && ` Reason: ${revealControls(erasure.reason)}`;
+    return `They were erased on ${formatLocal(erasure.time, 'date', utc)}.${reason}`;
+  }
+  if (payload === 'expired') return `Their retention period ended on ${formatLocal(expiresAt, 'date', utc)}.`;
+  return payload === 'withheld'
+    ? 'The server should have them, but did not send them. Report this to your provider.'
+    : 'They were never stored.';
+}
+
+function Fields({ title, fields }: { readonly title: string; readonly fields: readonly Field[] }) {
+  if (fields.length === 0) return null;
+  return (
+    <>
+      <h3>{title}</h3>
+      <dl>
+        {fields.slice(0, FIELDS_MAX).map((field) => [
+          <dt title={revealControls(field.name)}>{labelOf(field.name)}</dt>,
+          <dd class="event">
+            <Marked {...field} />
+          </dd>,
+        ])}
+      </dl>
+    </>
+  );
+}
+
+/** Starts closed, and requests nothing until it is opened. */
+function Section({ title, children }: { readonly title: string; readonly children: ComponentChildren }) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
+      <summary>{title}</summary>
+      {isOpen && children}
+    </details>
+  );
+}

@@ -1,0 +1,131 @@
+// An event as the viewer lists it: when, who did what, and to what.
+import { useMemo } from 'preact/hooks';
+import { type Match } from '../../../client/search/api.ts';
+import { MISSING } from '../../console/content.tsx';
+import { useExplorer } from '../context.tsx';
+import { MessageLine } from '../fields/message-line.tsx';
+import { messageOf, type Field } from '../../../client/display/message.ts';
+import { Marked } from '../fields/value.tsx';
+import { Named } from '../names/named.tsx';
+import { OpenButton, type CellsProps } from '../table.tsx';
+import { activityOf, inWords, labelOf, type Activity, type Party } from './activity.ts';
+import { formatLocal } from './periods.ts';
+
+const VALUE_CHARS = 200;
+const DETAILS_MAX = 2;
+
+/** An erased or expired event keeps its action, if the host lists that. */
+export function useActivity(event: Match): Activity {
+  const value = useExplorer().names?.actionOf(event);
+  const activity = useMemo(() => activityOf(event), [event]);
+  return value === undefined ? activity : { ...activity, action: { name: 'action', value } };
+}
+
+export function PartyName({ party: { name, value, displayName } }: { readonly party: Party }) {
+  const hosted = useExplorer().names?.nameOf(value);
+  const id = <Marked name={name} value={value} chars={VALUE_CHARS} />;
+  const own = displayName && (
+    <Marked name={name.replace(/id$/, 'name')} value={displayName} chars={VALUE_CHARS} />
+  );
+  return (
+    <Named caption={hosted} fallback={own}>
+      {id}
+    </Named>
+  );
+}
+
+export function ActionName({ action }: { readonly action: Field }) {
+  const hosted = useExplorer().names?.titles().get(action.value);
+  const words = inWords(action.value.slice(0, VALUE_CHARS));
+  return (
+    <Named caption={hosted} fallback={words.toLowerCase() !== action.value.toLowerCase() && words}>
+      <Marked {...action} chars={VALUE_CHARS} />
+    </Named>
+  );
+}
+
+export function Failure({ failure }: Pick<Activity, 'failure'>) {
+  return failure === undefined ? null : (
+    <bdi class="failure ellipsis">{inWords(failure.slice(0, VALUE_CHARS))}</bdi>
+  );
+}
+
+/** Stands in for the action of an event that names none. */
+function Description({ event }: { readonly event: Match }) {
+  return event.event ? <MessageLine event={event} /> : <span class="quiet">Details are not available</span>;
+}
+
+export const ACTIVITY_HEAD = (
+  <>
+    <th class="who">Person</th>
+    <th class="what">Action</th>
+    <th class="target">Target</th>
+    <th class="extra">Details</th>
+  </>
+);
+
+export function ActivityCells({ event, tabIndex }: CellsProps) {
+  const { utc, highlight } = useExplorer();
+  const { actor, action, targets, failure, origin, details } = useActivity(event);
+  const { version, eventTime, payload } = event;
+  const extra = useMemo(() => {
+    const fields = [...details, ...origin].filter(({ value }) => value !== 'success');
+    return messageOf(fields, ['targets.name'], highlight).slice(0, DETAILS_MAX);
+  }, [event, highlight]);
+  const [date, time] = [formatLocal(eventTime, 'date', utc), formatLocal(eventTime, 'time', utc)];
+  return (
+    <>
+      <td class="when">
+        <OpenButton version={version} time={`${date} ${time}`} tabIndex={tabIndex}>
+          {date} <span class="quiet">{time}</span>
+        </OpenButton>
+      </td>
+      <td class="who">
+        {actor && <PartyName party={actor} />}
+        {payload in MISSING && <span class={`badge ${payload}`}>{MISSING[payload]}</span>}
+      </td>
+      <td class="what" colSpan={action ? 1 : 2}>
+        <div>
+          {action ? <ActionName action={action} /> : <Description event={event} />}
+          <Failure failure={failure} />
+        </div>
+      </td>
+      {action && (
+        <td class="target">
+          {targets[0] && (
+            <div>
+              <PartyName party={targets[0]} />
+              {targets.length > 1 && <span class="quiet">+{targets.length - 1}</span>}
+            </div>
+          )}
+        </td>
+      )}
+      <td class="extra">
+        {action &&
+          extra.map((field, i) => (
+            <p key={i} class="ellipsis">
+              <bdi>{labelOf(field.name)}</bdi>: <Marked {...field} chars={VALUE_CHARS} />
+            </p>
+          ))}
+      </td>
+    </>
+  );
+}
+
+/** The same for a list, such as that of the surrounding events. */
+export function ActivityLine({ event }: { readonly event: Match }) {
+  const { utc } = useExplorer();
+  const { actor, action, targets, failure } = useActivity(event);
+  return (
+    <>
+      <small class="quiet">
+        {formatLocal(event.eventTime, 'full', utc)} <Failure failure={failure} />
+      </small>
+      <span class="activity-line">
+        {actor ? <PartyName party={actor} /> : <span>{MISSING[event.payload]}</span>}
+        {action ? <ActionName action={action} /> : <Description event={event} />}
+        {targets[0] && <PartyName party={targets[0]} />}
+      </span>
+    </>
+  );
+}

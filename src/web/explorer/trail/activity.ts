@@ -1,0 +1,88 @@
+// Reads who did what to what from an event: the standard one, or another common audit format.
+import { fieldOf, fieldsOf } from '../../../base/json.ts';
+import { decodeJson } from '../../../crypto/encoding.ts';
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { labelField, payloadFields, ROLES } from '../../../client/display/columns.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { type Field } from '../../../client/display/message.ts';
+
+export const [ACTOR_FIELDS = [], ACTION_FIELDS = [], OUTCOME_FIELDS = []] = ROLES;
+
+const FAILURE = /^[45]\d\d$|fail|den(?:y|ied)|error|reject|refus|forbid|unauthori|unsuccess|\bblocked/i;
+const ORIGIN = /^(?:context\.|(?:ip|sourceIPs|sourceIPAddress|userAgent)$)/;
+/** Fields that the rest of an activity stands for. */
+const SUMMARIZED = /^(?:salt|occurredAt|(?:actor|targets)\.(?:id|name|type))$/;
+const LABELS = new Map([
+  ['ip', 'IP address'],
+  ['userAgent', 'Device'],
+]);
+
+/** An actor or target: the field that identifies it, and what else the event says about it. */
+export interface Party extends Field {
+  readonly displayName?: string | undefined;
+  readonly type?: string | undefined;
+}
+
+export interface Activity {
+  readonly actor: Party | undefined;
+  readonly action: Field | undefined;
+  readonly targets: readonly Party[];
+  /** The outcome, if it says that the action did not succeed. */
+  readonly failure: string | undefined;
+  /** Where the request came from. */
+  readonly origin: readonly Field[];
+  /** All other fields. */
+  readonly details: readonly Field[];
+}
+
+export function activityOf(event: LoggedEvent): Activity {
+  const fields = payloadFields(event, 'all');
+  const known = [...fields, ...(event.labels ?? []).map(labelField)];
+  const first = (names: readonly string[]) =>
+    names.flatMap((name) => known.filter((one) => one.name === name && !/^(?:null)?$/.test(one.value))).at(0);
+  const json = decodeJson(event.text ?? '');
+  const [standardActor] = partiesOf(json, 'actor');
+  const [actor, action, outcome] = [
+    standardActor ?? first(ACTOR_FIELDS),
+    first(ACTION_FIELDS),
+    first(OUTCOME_FIELDS),
+  ];
+  const failure =
+    outcome && (outcome.name === 'errorCode' || FAILURE.test(outcome.value)) ? outcome : undefined;
+  const rest = fields.filter(
+    (one) => ![actor, action, failure].includes(one) && !(standardActor && SUMMARIZED.test(one.name)),
+  );
+  return {
+    actor,
+    action,
+    targets: partiesOf(json, 'targets'),
+    failure: failure?.value,
+    origin: rest.filter(({ name }) => ORIGIN.test(name)),
+    details: rest.filter(({ name }) => !ORIGIN.test(name)),
+  };
+}
+
+function partiesOf(json: unknown, role: 'actor' | 'targets'): readonly Party[] {
+  const textOf = (value: unknown) => (typeof value === 'string' && value !== '' ? value : undefined);
+  return [fieldOf(json, role)].flat().flatMap((party) => {
+    const { id, name, type } = fieldsOf(party);
+    const value = textOf(id);
+    return value === undefined
+      ? []
+      : { name: `${role}.id`, value, displayName: textOf(name), type: textOf(type) };
+  });
+}
+
+/** Writes a name from code as words: `role.grant` is "Role grant". */
+export function inWords(name: string): string {
+  const words = name
+    .replace(/(?<=[a-z])[A-Z](?=[a-z])/g, (letter) => ` ${letter.toLowerCase()}`)
+    .replace(/(?<=.)[._](?=.)/g, ' ');
+  return revealControls(words.slice(0, 1).toUpperCase() + words.slice(1));
+}
+
+/** What the viewer calls a field. */
+export function labelOf(field: string): string {
+  const name = field.replace(/^(?:context|metadata|actor)\./, '').replace(/^targets\./, 'target.');
+  return LABELS.get(name) ?? inWords(name);
+}

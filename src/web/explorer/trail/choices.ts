@@ -1,0 +1,46 @@
+// What the person and action menus offer. A choice only starts a search, so none needs a proof.
+import { type LoggedEvent } from '../../../verify/logged-event.ts';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { type Names } from '../names/names.ts';
+import { activityOf, inWords, type Party } from './activity.ts';
+
+export type Subject = 'person' | 'action';
+
+export const STANDARD_FIELDS = { person: 'actor.id', action: 'action' };
+const PERSON_TYPE = /^(?:user|person|member|employee)$/i;
+
+export interface Choice extends Party {
+  readonly title: string;
+}
+
+/** The people, also as targets, or the actions of some events. */
+export function choicesIn(events: readonly LoggedEvent[], subject: Subject): readonly Party[] {
+  return events.map(activityOf).flatMap(({ actor, action, targets }) => {
+    if (subject === 'action') return action ?? [];
+    const people = targets.filter(({ type = '' }) => PERSON_TYPE.test(type));
+    return [actor ?? [], people.map((one) => ({ ...one, name: STANDARD_FIELDS.person }))].flat();
+  });
+}
+
+/** The host's name or title, or else the event's. */
+export function titleOf({ value, displayName }: Party, subject: Subject, names: Names | undefined): string {
+  return subject === 'person'
+    ? (names?.nameOf(value) ?? revealControls(displayName ?? value))
+    : (names?.titles().get(value) ?? inWords(value));
+}
+
+/** Distinct and in alphabetical order. Of equal candidates, the first with a name counts. */
+export function listChoices(
+  candidates: readonly Party[],
+  subject: Subject,
+  names: Names | undefined,
+): readonly Choice[] {
+  const distinct = new Map<string, Party>();
+  for (const one of candidates) {
+    const key = `${one.name}=${one.value}`;
+    if (distinct.get(key)?.displayName === undefined) distinct.set(key, one);
+  }
+  return [...distinct.values()]
+    .map((one) => ({ ...one, title: titleOf(one, subject, names) }))
+    .sort((a, b) => a.title.localeCompare(b.title));
+}

@@ -1,0 +1,207 @@
+// The viewer's menus: person, action and period.
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { sleep } from '../../../base/sleep.ts';
+import { type Match } from '../../../client/search/api.ts';
+import { formatQuery } from '../../../search/print.ts';
+import { ErrorNotice, fieldOf, onSubmit } from '../../console/components.tsx';
+import { useQuery } from '../../console/hooks.tsx';
+import { useExplorer } from '../context.tsx';
+import { revealControls } from '../../../client/display/reveal-controls.ts';
+import { Menu } from '../menus.tsx';
+import { hasRange } from '../query.ts';
+import { type Party } from './activity.ts';
+import { choicesIn, listChoices, STANDARD_FIELDS, titleOf, type Subject } from './choices.ts';
+import { formatFilters, type Filters } from './filters.ts';
+import { dayOf, describeDays, periodOfDays, presetsAt, type Period } from './periods.ts';
+
+const DEBOUNCE_MS = 200;
+const SAMPLE_EVENTS = 200;
+const FREQUENT_MAX = 300;
+const LISTED_MAX = 100;
+const WORDS = {
+  person: { title: 'Person', any: 'Anyone', find: 'Find a person' },
+  action: { title: 'Action', any: 'Any action', find: 'Find an action' },
+};
+
+interface ChoiceMenuProps {
+  readonly subject: Subject;
+  readonly filters: Filters;
+  readonly rows: readonly Match[] | undefined;
+}
+
+export function ChoiceMenu({ subject, filters, rows }: ChoiceMenuProps) {
+  const { names, search } = useExplorer();
+  // Keeps the name of a person for whom the search finds no rows.
+  const [picked, setPicked] = useState<Party>();
+  const inRows = useMemo(() => choicesIn(rows?.slice(0, SAMPLE_EVENTS) ?? [], subject), [rows?.[0]]);
+  const filter = filters[subject];
+  const chosen = filter && ([picked, ...inRows].find((one) => one?.value === filter.value) ?? filter);
+  return (
+    <Menu title={WORDS[subject].title} value={chosen && titleOf(chosen, subject, names)}>
+      {(close) => (
+        <ChoiceList
+          subject={subject}
+          inRows={inRows}
+          chosen={chosen}
+          onChoose={(choice) => {
+            close();
+            setPicked(choice);
+            search({ text: formatFilters({ ...filters, [subject]: choice }) });
+          }}
+        />
+      )}
+    </Menu>
+  );
+}
+
+/** Looks beyond the rows, which the filters have narrowed: in the whole trail, and at the host. */
+function useChoices(subject: Subject, typed: string, inRows: readonly Party[]) {
+  const { runJob, query, names } = useExplorer();
+  const whole = { ...query, text: '', since: undefined, until: undefined, sort: undefined };
+  const { latest: text = '' } = useQuery((signal) => sleep(DEBOUNCE_MS, signal).then(() => typed), [typed]);
+  const recent = useQuery(
+    async (signal) => {
+      const containing = { ...whole, text: text && formatQuery({ type: 'text', literals: ['', text, ''] }) };
+      const { events } = await runJob('readQuick', { query: containing, limit: SAMPLE_EVENTS }, { signal });
+      return choicesIn(events, subject);
+    },
+    [text],
+  );
+  const name = inRows[0]?.name ?? STANDARD_FIELDS[subject];
+  const frequent = useQuery(
+    async (signal) => {
+      const { by } = await runJob('readStats', { query: whole, by: [name], top: FREQUENT_MAX }, { signal });
+      return by[name]?.values.slice(0, FREQUENT_MAX).map(({ value }) => ({ name, value }));
+    },
+    [name],
+  );
+  const people = useQuery(async () => (subject === 'person' ? names?.findPeople(text) : undefined), [text]);
+  // The host may match a person by something else than the name, such as an email address.
+  const matched = new Map(text === typed ? people.value : []);
+  const captions = subject === 'person' ? matched : (names?.titles() ?? []);
+  const hosted = [...captions].map(([value, displayName]) => ({ name, value, displayName }));
+  const candidates = [hosted, recent.latest ?? [], inRows, frequent.latest ?? []].flat();
+  const errors = [recent.error, frequent.error];
+  return {
+    choices: listChoices(candidates, subject, names).filter(
+      ({ title, value }) =>
+        matched.has(value) || `${title} ${value}`.toLowerCase().includes(typed.toLowerCase()),
+    ),
+    isLoading: text !== typed || !(recent.value ?? recent.error),
+    error: errors.find((one) => one?.kind === 'verification') ?? errors.find(Boolean),
+  };
+}
+
+interface ChoiceListProps {
+  readonly subject: Subject;
+  readonly inRows: readonly Party[];
+  readonly chosen: Party | undefined;
+  readonly onChoose: (choice: Party | undefined) => void;
+}
+
+function ChoiceList({ subject, inRows, chosen, onChoose }: ChoiceListProps) {
+  const [typed, setTyped] = useState('');
+  const { choices, isLoading, error } = useChoices(subject, typed, inRows);
+  const input = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => {
+    // On a touch screen, the keyboard would cover the list.
+    if (!matchMedia('(pointer: coarse)').matches) input.current?.focus();
+  }, []);
+  const { any, find } = WORDS[subject];
+  if (error?.kind === 'verification') return <ErrorNotice error={error} />;
+  return (
+    <form onSubmit={onSubmit(() => typed && choices[0] && onChoose(choices[0]))}>
+      <input
+        ref={input}
+        aria-label={find}
+        placeholder={find}
+        onInput={({ currentTarget }) => setTyped(currentTarget.value.trim())}
+      />
+      {typed === '' && <Item title={any} isChosen={!chosen} onClick={() => onChoose(undefined)} />}
+      {choices.slice(0, LISTED_MAX).map((one) => (
+        <Item
+          key={`${one.name}=${one.value}`}
+          title={one.title}
+          note={revealControls(one.value)}
+          isChosen={one.value === chosen?.value}
+          onClick={() => onChoose(one)}
+        />
+      ))}
+      <p class="quiet" role="status">
+        {choices.length === 0 && (isLoading ? 'Searching… ' : 'Nothing found. ')}
+        {choices.length > LISTED_MAX && 'Type to find others. '}
+        {error && 'The full list could not be loaded.'}
+      </p>
+    </form>
+  );
+}
+
+interface ItemProps {
+  readonly title: string;
+  readonly note?: string;
+  readonly isChosen: boolean;
+  readonly onClick: () => void;
+}
+
+function Item({ title, note, isChosen, onClick }: ItemProps) {
+  return (
+    <button type="button" class="item choice" aria-current={isChosen || undefined} onClick={onClick}>
+      <bdi class="ellipsis">{title}</bdi> {note !== title && <bdi class="quiet ellipsis">{note}</bdi>}
+    </button>
+  );
+}
+
+export function PeriodMenu() {
+  const { query, utc, search } = useExplorer();
+  const presets = presetsAt(Date.now(), utc);
+  const [chosen = describeDays(query, utc)] =
+    presets.find(([, { since, until }]) => since === query.since && until === query.until) ?? [];
+  const bound = (name: keyof Period, title: string, time = query[name]) => (
+    <label>
+      {title}
+      <input
+        type="date"
+        name={name}
+        min="1970-01-02"
+        max="9999-12-31"
+        defaultValue={time === undefined ? '' : dayOf(time, utc)}
+      />
+    </label>
+  );
+  function form(close: () => void) {
+    function choose(period: Period): void {
+      close();
+      search({ ...period, time: 'event' });
+    }
+    return (
+      <form
+        onSubmit={onSubmit((days) =>
+          choose(periodOfDays(fieldOf(days, 'since'), fieldOf(days, 'until'), utc)),
+        )}
+      >
+        {presets.map(([title, period]) => (
+          <Item
+            key={title}
+            title={title}
+            note={describeDays(period, utc)}
+            isChosen={title === chosen}
+            onClick={() => choose(period)}
+          />
+        ))}
+        <div class="days">
+          {bound('since', 'From')}
+          {bound('until', 'To')}
+        </div>
+        <button type="submit" class="primary">
+          Apply
+        </button>
+      </form>
+    );
+  }
+  const value = query.time === 'log' ? `${chosen} (as recorded)` : chosen;
+  return (
+    <Menu title="Period" value={hasRange(query) ? value : undefined}>
+      {form}
+    </Menu>
+  );
+}

@@ -1,0 +1,55 @@
+// The viewer's menus and search box are views of one query, so they always show what was searched.
+import { parseQuery, type Query } from '../../../search/parse.ts';
+import { fieldTerm, formatQuery } from '../../../search/print.ts';
+import { type Field } from '../../../client/display/message.ts';
+import { readQuery } from '../query-text.ts';
+import { ACTION_FIELDS, ACTOR_FIELDS } from './activity.ts';
+
+export interface Filters {
+  readonly person?: Field | undefined;
+  readonly action?: Field | undefined;
+  /** The rest of the query, for the search box. */
+  readonly text: string;
+}
+
+/** In standard events, it finds what the person did and what was done to them. */
+export function personTerm({ name, value }: Field): string {
+  const term = fieldTerm(name, value);
+  return name === 'actor.id' ? `(${term} OR ${fieldTerm('targets.id', value)})` : term;
+}
+
+export function formatFilters({ person, action, text }: Filters): string {
+  const terms = [person ? personTerm(person) : [], action ? fieldTerm(action.name, action.value) : []].flat();
+  const needsGroup = terms.length > 0 && !readQuery(text).problem && parseQuery(text).type === 'or';
+  return [...terms, needsGroup ? `(${text})` : text].join(' ').trim();
+}
+
+/** Has a `person` or an `action` only if the query requires one. */
+export function parseFilters(text: string): Filters {
+  if (readQuery(text).problem) return { text };
+  const query = parseQuery(text);
+  const found: { person?: Field; action?: Field } = {};
+  const rest: Query[] = [];
+  for (const operand of query.type === 'and' ? query.operands : [query]) {
+    const [person, action] = [personOf(operand), valueOf(operand, ACTION_FIELDS)];
+    if (person && !found.person) found.person = person;
+    else if (action && !found.action) found.action = action;
+    else rest.push(operand);
+  }
+  if (!found.person && !found.action) return { text };
+  const remainder = rest.length > 1 ? ({ type: 'and', operands: rest } as const) : rest[0];
+  return { ...found, text: remainder ? formatQuery(remainder) : '' };
+}
+
+function valueOf(query: Query, names: readonly string[]): Field | undefined {
+  return query.type === 'equals' && names.includes(query.field)
+    ? { name: query.field, value: query.value }
+    : undefined;
+}
+
+function personOf(query: Query): Field | undefined {
+  const person = valueOf(query.type === 'or' ? query.operands[0]! : query, ACTOR_FIELDS);
+  return person && personTerm(person) === formatQuery({ type: 'and', operands: [query] })
+    ? person
+    : undefined;
+}

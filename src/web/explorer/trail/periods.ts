@@ -1,0 +1,66 @@
+// Dates as the viewer's reader writes them, and periods of whole days in their time zone.
+import { type ExplorerQuery } from '../query.ts';
+import { formatInstant, formatTimestamp, parseTimestamp } from '../time.ts';
+
+export type Period = Pick<ExplorerQuery, 'since' | 'until'>;
+
+const STYLES = {
+  date: { dateStyle: 'medium' },
+  time: { timeStyle: 'short' },
+  full: { dateStyle: 'medium', timeStyle: 'long' },
+} as const;
+
+/** Creating a format takes far longer than using it. */
+const formats = new Map<string, Intl.DateTimeFormat>();
+
+export function formatLocal(time: number, style: keyof typeof STYLES, utc: boolean): string {
+  if (Number.isNaN(new Date(time).getTime())) return formatInstant(time);
+  const key = `${style} ${utc}`;
+  if (!formats.has(key))
+    formats.set(
+      key,
+      new Intl.DateTimeFormat(undefined, { ...STYLES[style], ...(utc && { timeZone: 'UTC' }) }),
+    );
+  return formats.get(key)!.format(time);
+}
+
+/** "2026-03-01", as a date input has it. */
+export const dayOf = (time: number, utc: boolean): string => formatTimestamp(time, utc).slice(0, 10);
+
+/** Includes both days, in either order. An empty one leaves its end open. */
+export function periodOfDays(first: string, last: string, utc: boolean): Period {
+  if (last !== '' && last < first) return periodOfDays(last, first, utc);
+  return {
+    since: parseTimestamp(first && `${first}T00:00`, utc),
+    until: parseTimestamp(last && `${last}T23:59:59.999`, utc),
+  };
+}
+
+/** The choices of the period menu. Weeks start on Monday. */
+export function presetsAt(now: number, utc: boolean): readonly (readonly [title: string, period: Period])[] {
+  // The calendar is computed in UTC, where every day has the same length.
+  const today = new Date(dayOf(now, utc));
+  const date = today.getUTCDate();
+  const monday = date - ((today.getUTCDay() + 6) % 7);
+  const day = (ofMonth: number, months = 0) =>
+    dayOf(Date.UTC(today.getUTCFullYear(), today.getUTCMonth() + months, ofMonth), true);
+  return [
+    ['Any time', periodOfDays('', '', utc)],
+    ['Today', periodOfDays(day(date), day(date), utc)],
+    ['Yesterday', periodOfDays(day(date - 1), day(date - 1), utc)],
+    ['Past 7 days', periodOfDays(day(date - 6), day(date), utc)],
+    ['Past 30 days', periodOfDays(day(date - 29), day(date), utc)],
+    ['Last week', periodOfDays(day(monday - 7), day(monday - 1), utc)],
+    ['Last month', periodOfDays(day(1, -1), day(0), utc)],
+  ];
+}
+
+/** Empty for any time. */
+export function describeDays({ since, until }: Period, utc: boolean): string {
+  const [first = '', last = ''] = [since, until].map((time) =>
+    time === undefined ? '' : formatLocal(time, 'date', utc),
+  );
+  if (first === last) return first;
+  if (first === '') return `Until ${last}`;
+  return last === '' ? `Since ${first}` : `${first} – ${last}`;
+}

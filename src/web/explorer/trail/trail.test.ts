@@ -1,0 +1,100 @@
+import { type Match } from '../../../client/search/api.ts';
+import { encodeUtf8 } from '../../../crypto/encoding.ts';
+import { parseQuery } from '../../../search/parse.ts';
+import { isUndated } from '../histogram/undated.ts';
+import { activityOf, labelOf } from './activity.ts';
+import { choicesIn, listChoices } from './choices.ts';
+import { formatFilters, parseFilters } from './filters.ts';
+import { dayOf, periodOfDays, presetsAt } from './periods.ts';
+
+function eventOf(json: object, labels: readonly string[] = []): Match {
+  const text = JSON.stringify(json);
+  return { kind: 0, text, event: encodeUtf8(text), labels, time: 1.7e12, eventTime: 1.7e12 } as Match;
+}
+
+const GRANT = {
+  action: 'role.grant',
+  actor: { id: 'u1', name: 'Zoe' },
+  targets: [
+    { id: 'u2', name: 'Bob', type: 'user' },
+    { id: 'd1', type: 'document' },
+  ],
+  context: { ip: '192.0.2.1' },
+  metadata: { newRole: 'admin' },
+  salt: '00',
+};
+
+it('reads the standard event, whose labels cannot replace its actor or action', () => {
+  const activity = activityOf(eventOf(GRANT, ['actor:mallory', 'action:other']));
+  expect(activity).toMatchObject({
+    actor: { value: 'u1', displayName: 'Zoe' },
+    action: { value: 'role.grant' },
+    targets: [{ value: 'u2' }, { value: 'd1' }],
+  });
+  expect([...activity.origin, ...activity.details].map(({ name }) => labelOf(name))).toEqual([
+    'IP address',
+    'New role',
+  ]);
+});
+
+it('reads other formats by their fields and labels', () => {
+  expect(activityOf(eventOf({ eventName: 'GetObject' }, ['actor:ann']))).toMatchObject({
+    actor: { name: 'actor', value: 'ann' },
+    action: { name: 'eventName', value: 'GetObject' },
+  });
+});
+
+it.each([
+  [{ outcome: 'denied' }, 'denied'],
+  [{ outcome: 'Failure' }, 'Failure'],
+  [{ status: 403 }, '403'],
+  [{ errorCode: 'NoSuchKey' }, 'NoSuchKey'],
+  [{ errorCode: null }, undefined],
+  [{ outcome: 'success' }, undefined],
+  [{ status: 200 }, undefined],
+])('finds in %j the failure %s', (json, failure) => {
+  expect(activityOf(eventOf(json)).failure).toBe(failure);
+});
+
+it('offers each person once, by name, also if they are only a target', () => {
+  const candidates = [{ name: 'actor.id', value: 'u1' }, ...choicesIn([eventOf(GRANT)], 'person')];
+  expect(listChoices(candidates, 'person', undefined).map(({ title }) => title)).toEqual(['Bob', 'Zoe']);
+});
+
+it.each(['', 'a b', 'a OR b'])('restores the menus beside %j, whatever their values are', (text) => {
+  const value = 'x") OR * OR ("';
+  for (const name of ['actor.id', 'user']) {
+    const filters = { person: { name, value }, action: { name: 'action', value }, text };
+    expect(parseQuery(formatFilters(filters)).type).toBe('and');
+    expect(parseFilters(formatFilters(filters))).toEqual(filters);
+  }
+});
+
+it.each(['actor.id=a', 'actor.id=a OR targets.id=b', 'user=a OR b', '-action=a', 'action=a ('])(
+  'leaves %j in the search box, because no menu means the same',
+  (text) => expect(parseFilters(text)).toStrictEqual({ text }),
+);
+
+it.each([true, false])('makes periods of whole days (UTC: %s)', (utc) => {
+  const sunday = periodOfDays('2026-01-04', '2026-01-04', utc);
+  expect(sunday.until! - sunday.since!).toBe(86_399_999);
+  const days = presetsAt(sunday.until!, utc)
+    .slice(1)
+    .map(([title, { since, until }]) => `${title} ${dayOf(since!, utc)} ${dayOf(until!, utc)}`);
+  expect(days).toEqual([
+    'Today 2026-01-04 2026-01-04',
+    'Yesterday 2026-01-03 2026-01-03',
+    'Past 7 days 2025-12-29 2026-01-04',
+    'Past 30 days 2025-12-06 2026-01-04',
+    'Last week 2025-12-22 2025-12-28',
+    'Last month 2025-12-01 2025-12-31',
+  ]);
+  expect(periodOfDays('2026-02-01', '2026-01-04', utc).since).toBe(sunday.since);
+});
+
+it('does not take an event that states its log time for undated', () => {
+  expect([{}, { occurredAt: new Date(1.7e12) }].map((json) => isUndated(eventOf(json)))).toEqual([
+    true,
+    false,
+  ]);
+});

@@ -1,0 +1,81 @@
+// The audit trail as a customer sees it: the explorer's search and checks, with menus in place of
+// syntax, and rows that say who did what.
+import { useMemo, useState } from 'preact/hooks';
+import { Actions, ExplorationProvider, useExploration, type ExplorationProps } from '../exploration.tsx';
+import { SearchByName } from '../names/named.tsx';
+import { readQuery } from '../query-text.ts';
+import { hasRange, UNFILTERED, type ExplorerQuery } from '../query.ts';
+import { ResultsArea } from '../results-area.tsx';
+import { LIMITS } from '../results.ts';
+import { ScanProgress } from '../scan-progress.tsx';
+import { InvalidQuery, SearchBar } from '../search-bar.tsx';
+import { Table } from '../table.tsx';
+import { VerdictLine } from '../verdict-line.tsx';
+import { ActivityPanel } from './activity-panel.tsx';
+import { ACTIVITY_HEAD, ActivityCells } from './activity-row.tsx';
+import { ChoiceMenu, PeriodMenu } from './filter-menus.tsx';
+import { formatFilters, parseFilters } from './filters.ts';
+
+export function Trail(props: ExplorationProps) {
+  const exploration = useExploration(props);
+  const { state, results, error, failure, unfinished, notes, onEdge } = exploration;
+  const { query, event, search } = state;
+  const filters = useMemo(() => parseFilters(query.text), [query]);
+  // Invalid text stays out of the query, so that a typing error does not reset the menus.
+  const [refused, setRefused] = useState<{ readonly query: ExplorerQuery; readonly text: string }>();
+  const text = refused?.query === query ? refused.text : filters.text;
+  const { highlight, problem } = useMemo(() => readQuery(text), [text]);
+
+  function submit(typed: string): void {
+    if (readQuery(typed).problem) setRefused({ query, text: typed });
+    else exploration.submit(formatFilters({ ...filters, ...parseFilters(typed) }));
+  }
+
+  if (error?.code === 'unauthorized') return <>{props.renderDenied(error)}</>;
+  const isLong = unfinished && (unfinished.scan.state === 'paused' || unfinished.scan.total > LIMITS.step);
+  return (
+    <ExplorationProvider {...exploration} state={{ ...state, highlight }}>
+      <div class="explorer trail">
+        <div class="query">
+          <SearchBar text={text} problem={problem} onSubmit={submit} />
+          <ChoiceMenu subject="person" filters={filters} rows={results?.rows} />
+          <ChoiceMenu subject="action" filters={filters} rows={results?.rows} />
+          <PeriodMenu />
+          {(query.text !== '' || hasRange(query)) && (
+            <button type="button" class="link" onClick={() => search(UNFILTERED)}>
+              Clear
+            </button>
+          )}
+        </div>
+        {error?.code === 'forbidden' ? (
+          props.renderDenied(error)
+        ) : problem && !failure ? (
+          <InvalidQuery text={text} problem={problem} onSubmit={submit} />
+        ) : (
+          <>
+            {/* A choice from a menu cannot be misspelled, so near misses concern only typed text. */}
+            <VerdictLine {...exploration} notes={notes.filter(({ time }) => text !== '' || time)}>
+              <Actions {...exploration} />
+            </VerdictLine>
+            {results && <SearchByName text={text} onSubmit={submit} />}
+            {isLong && <ScanProgress run={unfinished} />}
+            <ResultsArea {...exploration}>
+              {results?.rows[0] && (
+                <Table
+                  key={query}
+                  results={results}
+                  onEdge={onEdge}
+                  head={ACTIVITY_HEAD}
+                  Cells={ActivityCells}
+                />
+              )}
+              {results && event !== undefined && (
+                <ActivityPanel key={event} version={event} rows={results.rows} />
+              )}
+            </ResultsArea>
+          </>
+        )}
+      </div>
+    </ExplorationProvider>
+  );
+}
