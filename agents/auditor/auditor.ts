@@ -24,6 +24,7 @@ import { openReplayer, PRIVATE_CHECKS, type AuditScope } from './pass.ts';
 import { createListCheck } from './published-list.ts';
 import { createRateLimiter } from './rate-limiter.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
+import { verifiedEventsGauge } from '../runtime/metrics-server.ts';
 
 export interface AuditorOptions extends AuditScope {
   /** Snapshot stores. */
@@ -267,12 +268,7 @@ function describe(event: BalloonEvent): string {
 type Metrics = ReturnType<typeof registerMetrics>;
 
 function registerMetrics({ registry }: Agent, getRunning: () => Running | undefined) {
-  gauge(
-    registry,
-    'qed_agent_verified_events',
-    'Log size in the latest verified snapshot.',
-    () => getRunning()?.audit.size,
-  );
+  verifiedEventsGauge(registry, () => getRunning()?.audit.size);
   gauge(registry, 'qed_auditor_behind_events', 'Events that are signed and not verified yet.', () =>
     getRunning()?.audit.behindEvents(),
   );

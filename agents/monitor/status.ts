@@ -7,6 +7,7 @@ import { type WatchedNode } from './node-checks.ts';
 import { type Heartbeat } from './heartbeat.ts';
 import { type StoreStats } from '../store/cross-check.ts';
 import { type Subscription } from '../runtime/snapshots/subscription.ts';
+import { verifiedEventsGauge } from '../runtime/metrics-server.ts';
 
 export interface MonitorComponents extends Subscription {
   readonly nodes: { readonly list: () => readonly WatchedNode[] };
@@ -44,10 +45,8 @@ export function registerMetrics(
   registry: Registry,
   getComponents: () => MonitorComponents | undefined,
 ): void {
-  gauge(
+  verifiedEventsGauge(
     registry,
-    'qed_agent_verified_events',
-    'Log size in the latest verified snapshot.',
     () => getComponents() && (getComponents()?.tracker.head?.snapshot.version ?? -1) + 1,
   );
   gauge(registry, 'qed_monitor_heard_seconds', 'Time since gossip last delivered the latest head.', () => {

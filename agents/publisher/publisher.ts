@@ -5,7 +5,7 @@ import { reasonOf } from '../../src/base/errors.ts';
 import { Mutex } from '../../src/base/mutex.ts';
 import { repeat } from '../../src/base/sleep.ts';
 import { type Agent } from '../runtime/agent.ts';
-import { counter, gauge, gauges } from '../../src/base/metrics.ts';
+import { counter, gauges } from '../../src/base/metrics.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../runtime/delivery/delivery-worker.ts';
 import { conflictAlert } from '../runtime/snapshots/fork-alert.ts';
 import { type Contradiction } from '../runtime/snapshots/snapshot-index.ts';
@@ -19,6 +19,7 @@ import { type Sink, type SinkName } from './sink.ts';
 import { openSqliteSink } from './sqlite-sink.ts';
 import { openStoreSink } from './store-sink.ts';
 import { openWsServer, type WsServer } from './ws-sink.ts';
+import { verifiedEventsGauge } from '../runtime/metrics-server.ts';
 
 export interface PublisherOptions {
   /** Snapshot stores. */
@@ -144,12 +145,7 @@ function sinkCheck(
 type Metrics = ReturnType<typeof registerMetrics>;
 
 function registerMetrics({ registry }: Agent, journal: Journal, workers: readonly DeliveryWorker[]) {
-  gauge(
-    registry,
-    'qed_agent_verified_events',
-    'Log size in the latest verified snapshot.',
-    () => journal.versionLast + 1,
-  );
+  verifiedEventsGauge(registry, () => journal.versionLast + 1);
   gauges(registry, 'qed_sink_waiting', 'Snapshots awaiting delivery to a sink.', 'sink', () =>
     workers.map((one) => [sinkOf(one), one.stats().waiting]),
   );

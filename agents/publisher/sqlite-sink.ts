@@ -17,8 +17,7 @@ import { checkSignedSnapshot, type Trust } from '../../src/protocol/proofs/verif
 import { QedError } from '../../src/base/errors.ts';
 import { type Contradiction, type SnapshotLine } from '../runtime/snapshots/snapshot-index.ts';
 import { parseLine } from '../../src/gossip/snapshots.ts';
-import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { nativePrimitives } from '../../src/crypto/primitives-node.ts';
 import { sinkError, type Sink } from './sink.ts';
 import { tryLock } from '../../src/archive/store/untrusted-paths.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
@@ -78,7 +77,7 @@ export function openSqliteSink({ path, trust, onContradiction, now }: SqliteOpti
     if (typeof stored !== 'string' || stored === line) return;
     const found = { known: parseLine(stored), other: parseLine(line) };
     if (!contradict(found.known, found.other)) return;
-    checkSignedSnapshot(found.known, trust, { hash: nativeHash, verify: nativeVerify });
+    checkSignedSnapshot(found.known, trust, nativePrimitives);
     onContradiction(found);
   }
 

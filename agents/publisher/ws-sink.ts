@@ -6,6 +6,7 @@
 // journal's retention is disconnected with a reason and may reconnect.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { promisify } from 'node:util';
 import { type WebSocket } from 'ws';
 import { decodeDecimal } from '../../src/crypto/encoding.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
@@ -85,14 +86,9 @@ export async function openWsServer({ host, port, journal }: WsOptions): Promise<
     }
   }
 
-  function sendLine(socket: WebSocket, line: string): Promise<void> {
-    return new Promise((resolve, reject) => {
-      socket.send(line, (error) => {
-        if (!error) sent += 1;
-        if (error) reject(error);
-        else resolve();
-      });
-    });
+  async function sendLine(socket: WebSocket, line: string): Promise<void> {
+    await promisify<string>(socket.send.bind(socket))(line);
+    sent += 1;
   }
 
   server.on('connection', (socket, request) => {

@@ -8,8 +8,7 @@ import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../src/protocol/proofs/verify.ts';
-import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
+import { nativePrimitives as primitives } from '../../src/crypto/primitives-node.ts';
 import { type TrustRoot } from '../../src/verify/trust.ts';
 import { describeMembersEvent, registerGossipMetrics } from '../../src/gossip/metrics.ts';
 import { type Gossip } from '../../src/gossip/gossip.ts';
@@ -111,7 +110,6 @@ export interface Agent {
 const WATCH_MS = 1_000;
 /** Agents often start before the log. */
 const UNKNOWN_MS = 60_000;
-const primitives: Primitives = { hash: nativeHash, verify: nativeVerify };
 /** Alert kinds for checks that failed or could not run, without proof of tampering. */
 const DEGRADED_KINDS: readonly AlertKind[] = ['inconsistent', 'stale', 'outage'];
 
@@ -126,7 +124,7 @@ export async function openAgent(options: AgentOptions): Promise<Agent> {
   }
 }
 
-async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
+async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Promise<Omit<Agent, 'close'>> {
   const { name, role, logger } = options;
   checkProxyFor([...options.qedUrls, ...options.alertsUrls]);
   let onWriteFailed: ((error: unknown) => void) | undefined;
@@ -275,12 +273,7 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']) {
     },
     conditions,
     readiness,
-    listen: (
-      log: TrustedLog,
-      receive: (received: Received) => void,
-      receiveHead: (head: SignedSnapshot) => void,
-      heads: Heads,
-    ) => {
+    listen: (log, receive, receiveHead, heads) => {
       const snapshots = joinSnapshots(gossip, {
         trust: { log: log.verifier },
         primitives,

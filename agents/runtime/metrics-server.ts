@@ -6,6 +6,7 @@ import { type Registry } from 'prom-client';
 import { createApp, type App, type AppOptions } from '../../src/http/create-server.ts';
 import { livenessRoute, metricsRoute } from '../../src/http/monitoring-routes.ts';
 import { type Readiness } from './readiness.ts';
+import { gauge } from '../../src/base/metrics.ts';
 
 export type Health = 'ready' | 'tampering' | 'degraded';
 
@@ -35,4 +36,9 @@ export async function buildMetricsServer(
   });
   if (status) app.get('/status', { config }, () => status());
   return app;
+}
+
+/** The progress of any role. `read` returns undefined until the log is known. */
+export function verifiedEventsGauge(registry: Registry, read: () => number | undefined): void {
+  gauge(registry, 'qed_agent_verified_events', 'Log size in the latest verified snapshot.', read);
 }

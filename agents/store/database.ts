@@ -9,7 +9,7 @@
 import { fieldOf, fieldsOf } from '../../src/base/json.ts';
 import { Mutex } from '../../src/base/mutex.ts';
 import { type SignedSnapshot } from '../../src/protocol/proofs/proof.ts';
-import { checkSignedSnapshot, type Primitives, type Trust } from '../../src/protocol/proofs/verify.ts';
+import { checkSignedSnapshot, type Trust } from '../../src/protocol/proofs/verify.ts';
 import {
   concat,
   encodeHex,
@@ -19,16 +19,15 @@ import {
   readU64,
   U64_BYTES,
 } from '../../src/crypto/encoding.ts';
-import { nativeVerify } from '../../src/crypto/ed25519-node.ts';
-import { nativeHash } from '../../src/crypto/hash-node.ts';
-import { QedError } from '../../src/base/errors.ts';
+import { nativePrimitives as primitives } from '../../src/crypto/primitives-node.ts';
+import { ifValid, QedError } from '../../src/base/errors.ts';
 import { formatLine } from '../../src/gossip/snapshots.ts';
 import { rowKey, rowsOf } from '../../src/storage/numbered-rows.ts';
 import { type Store, type Write } from '../../src/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
-import { provesTampering } from '../runtime/snapshots/fork-alert.ts';
 import { openSnapshotIndex, textOf } from '../runtime/snapshots/snapshot-index.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
+import { verifyEvidence } from '../../src/verify/evidence/verify.ts';
 
 export interface SnapshotDatabaseOptions {
   /** Holds the snapshots. It is closed with the database. */
@@ -70,7 +69,6 @@ const ALERTS_CHARS_MAX = 4_000_000;
 /** The first alerts with distinct evidence of tampering, which a flood must not evict. */
 const PROOFS_MAX = 32;
 const GAPS_MAX = 10_000;
-const primitives: Primitives = { hash: nativeHash, verify: nativeVerify };
 
 export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
   const { store, trust, snapshotsMax = Infinity, alertsMax = 100_000 } = options;
@@ -233,7 +231,8 @@ async function claim({ store, trust }: SnapshotDatabaseOptions): Promise<void> {
 function evidenceOf(json: string, trust?: Trust): string | undefined {
   const { kind, evidence } = fieldsOf(fieldOf(JSON.parse(json), 'alert'));
   if (kind !== 'tampering' || evidence === undefined) return undefined;
-  return !trust || provesTampering(evidence, trust, primitives) ? JSON.stringify(evidence) : undefined;
+  const isProof = !trust || ifValid(() => verifyEvidence(evidence, trust, primitives))?.conclusive;
+  return isProof ? JSON.stringify(evidence) : undefined;
 }
 
 function gapKey(missing: number, before: number): Uint8Array {

@@ -2,7 +2,7 @@
 // show a history that contradicts what another one has shown.
 import { type InferredOptionTypes } from 'yargs';
 import { isLoopbackUrl } from '../../src/base/address.ts';
-import { hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
+import { ifValid, hasCode, QedError, reasonOf } from '../../src/base/errors.ts';
 import { nativeVerify as verify } from '../../src/crypto/ed25519-node.ts';
 import { equalBytes } from '../../src/crypto/encoding.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
@@ -170,13 +170,8 @@ async function isStorable(trust: TrustRoot, { target, tree }: SignedTree): Promi
   if (tree.size === 0 || pastOf(trust, target)) return false;
   const [cut] = trust.past;
   if (cut && (cut.size > tree.size || !equalBytes(await tree.rootAt(cut.size), cut.root))) return false;
-  try {
-    if (trust.policy) checkPolicy(target.note, trust.policy, verify);
-    return true;
-  } catch (error) {
-    if (error instanceof QedError) return false;
-    throw error;
-  }
+  const { policy } = trust;
+  return !policy || ifValid(() => checkPolicy(target.note, policy, verify)) !== undefined;
 }
 
 /** The head must be consistent with the tree. It never moves back to an earlier size or origin. */

@@ -9,6 +9,7 @@ import { decodeUtf8, encodeUtf8, equalBytes } from '../crypto/encoding.ts';
 import { type HeaderItem, type PayloadItem } from '../replay/log-source.ts';
 import { TILE_WIDTH } from '../trees/history/position.ts';
 import { formatTilePath, parseTilePath } from '../trees/history/tlog-tiles.ts';
+import { writeName } from '../protocol/proofs/page-events.ts';
 
 export const PRIVATE = 'private';
 /** The size of a served chunk. The last item may exceed it. */
@@ -36,12 +37,6 @@ export const HEADERS: ChunkType<HeaderItem> = {
 };
 
 const [ABSENT, PRESENT, ERASED] = [0, 1, 2];
-
-/** Avoids an allocation for each ASCII name. */
-function writeName(out: ByteWriter, name: string): void {
-  if (/[\u0080-\uffff]/.test(name)) out.sized(encodeUtf8(name));
-  else out.u32(name.length).ascii(name);
-}
 
 export const PAYLOADS: ChunkType<PayloadItem> = {
   name: 'payloads',

@@ -23,11 +23,6 @@ export interface CopyResult {
 export const LOST_MANIFEST_HINT =
   'If the manifest is lost, run qed archive repair on a node, put back an old version of it, or pass a saved checkpoint to qed recover --from as --head.';
 
-const NOT_CHECKED: Readonly<Record<CopyScope, readonly string[]>> = {
-  headers: ['payloads, because of --no-events'],
-  payloads: [],
-};
-
 /** Nothing shows which of the lost events had a payload, so each counts as withheld. */
 export function withLost(counts: PayloadCounts, lost: Gaps): PayloadCounts {
   return { ...counts, withheld: counts.withheld + countLost(lost) };
@@ -69,7 +64,7 @@ export function copyVerdict(
     ...(from > 0
       ? [`the first ${from} entries and their payloads, which an earlier run or a state snapshot supplied`]
       : []),
-    ...NOT_CHECKED[scope],
+    ...(scope === 'headers' ? ['payloads, because of --no-events'] : []),
     ...(isReplayed ? [] : ['the map, labels and other rules that a restore also checks: use qed audit']),
     `whether the log has more than ${size} entries`,
   ];

@@ -1,5 +1,5 @@
 // Reads the checkpoint of an archive, mirror or node.
-import { QedError } from '../base/errors.ts';
+import { ifValid, QedError } from '../base/errors.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { decodeUtf8 } from '../crypto/encoding.ts';
 import { type Files } from '../storage/archive-files.ts';
@@ -43,10 +43,5 @@ export function openHeadOf(files: Files, trust: TrustRoot, note: string, use: He
 }
 
 export function isSignedCheckpoint(note: Uint8Array, key: Verifier): boolean {
-  try {
-    openCheckpoint(note, key, nativeVerify);
-    return true;
-  } catch {
-    return false;
-  }
+  return ifValid(() => openCheckpoint(note, key, nativeVerify)) !== undefined;
 }

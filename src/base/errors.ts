@@ -194,6 +194,16 @@ export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean
   return error instanceof QedError && codes.includes(error.code);
 }
 
+/** The result of a parser or verifier, or undefined if it throws any `QedError`. */
+export function ifValid<Result>(run: () => Result): Result | undefined {
+  try {
+    return run();
+  } catch (error) {
+    if (error instanceof QedError) return undefined;
+    throw error;
+  }
+}
+
 /** The result of `run`, or undefined if it throws this code. */
 export function unless<Result>(code: ErrorCode, run: () => Result): Result | undefined {
   try {

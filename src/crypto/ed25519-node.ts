@@ -11,6 +11,7 @@ import {
 import { assert } from '../base/errors.ts';
 import { concat, decodeHex, encodeHex } from './encoding.ts';
 import { hasLowOrderR, PUBLIC_KEY_BYTES, SIGNATURE_BYTES, type Verify } from './ed25519.ts';
+import { Lru } from '../base/lru.ts';
 
 export const SEED_BYTES = 32;
 
@@ -25,17 +26,12 @@ export const nativeVerify: Verify = (publicKey, message, signature) => {
 };
 
 /** Parsed key cache. Parsing costs about as much as verifying, and few distinct keys are used. */
-const keyCache = new Map<string, KeyObject>();
-const KEY_CACHE_MAX = 64;
+const keyCache = new Lru<string, KeyObject>(64);
 
 function keyOf(publicKey: Uint8Array): KeyObject {
-  const name = encodeHex(publicKey);
-  const cached = keyCache.get(name);
-  if (cached) return cached;
-  const key = createPublicKey({ key: spki(publicKey), format: 'der', type: 'spki' });
-  if (keyCache.size === KEY_CACHE_MAX) keyCache.clear();
-  keyCache.set(name, key);
-  return key;
+  return keyCache.peekOrLoad(encodeHex(publicKey), () =>
+    createPublicKey({ key: Buffer.from(concat(spkiPrefix, publicKey)), format: 'der', type: 'spki' }),
+  );
 }
 
 export function sign(privateKey: KeyObject, message: Uint8Array): Uint8Array {
@@ -52,8 +48,4 @@ export function publicKeyOf(privateKey: KeyObject): Uint8Array {
 export function privateKeyFromSeed(seed: Uint8Array): KeyObject {
   assert(seed.length === SEED_BYTES, `an Ed25519 seed has 32 bytes, not ${seed.length}`);
   return createPrivateKey({ key: Buffer.from(concat(pkcs8Prefix, seed)), format: 'der', type: 'pkcs8' });
-}
-
-function spki(publicKey: Uint8Array): Buffer {
-  return Buffer.from(concat(spkiPrefix, publicKey));
 }

@@ -84,23 +84,13 @@ export function decodeBase64Prefix(digits: Uint8Array): { bytes: Uint8Array; rea
   return { bytes: out.subarray(0, length + last.length), read: last.length > 0 ? read + 4 : read };
 }
 
-/** The value of two digits that are read as a little-endian u16, or -1. */
-let base64Pairs: Int16Array | undefined;
-
-function createBase64Pairs(): Int16Array {
-  const pairs = new Int16Array(2 ** 16).fill(-1);
-  for (let value = 0; value < 64 * 64; value++)
-    pairs[base64Digits[value >> 6]! | (base64Digits[value & 63]! << 8)] = value;
-  return pairs;
-}
-
 /** Returns the offset of the first group of four that is not all digits, or `end`. */
 function decodeGroups(digits: DataView, start: number, end: number, out: DataView): number {
-  const pairs = (base64Pairs ??= createBase64Pairs());
   let at = start;
   for (let to = (start >> 2) * 3; at < end; at += 4, to += 3) {
     const group = digits.getInt32(at, true);
-    const bits = (pairs[group & 0xffff]! << 12) | pairs[group >>> 16]!;
+    const high = (base64Values[group & 255]! << 6) | base64Values[(group >> 8) & 255]!;
+    const bits = (high << 12) | (base64Values[(group >> 16) & 255]! << 6) | base64Values[group >>> 24]!;
     if (bits < 0) break;
     out.setInt32(to, bits << 8);
   }

@@ -1,6 +1,6 @@
 // --format otlp: encodes matches as OTLP log records, and reads the responses of OTLP/HTTP.
 import { ByteWriter, viewOf } from '../base/bytes.ts';
-import { QedError } from '../base/errors.ts';
+import { ifValid } from '../base/errors.ts';
 import { type Match } from '../client/search/api.ts';
 import { concatAll, decodeJson, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { readJson } from '../ingest/otlp/json.ts';
@@ -35,7 +35,7 @@ export const OTLP: Protocol = {
     ),
   isRetryable: (status) => [429, 502, 503, 504].includes(status),
   readAcknowledgement,
-  readError: (body) => tryRead(() => readProtobuf('Status', body).message),
+  readError: (body) => ifValid(() => readProtobuf('Status', body).message),
 };
 
 function logRecord(match: Match): readonly Uint8Array[] {
@@ -143,18 +143,9 @@ function fixed64(field: Field, write: (view: DataView) => void): Uint8Array {
 /** Also reads JSON, with which some receivers respond to protobuf. */
 function readAcknowledgement(response: Uint8Array): Acknowledgement | undefined {
   const json = decodeJson(response);
-  const message = tryRead(() =>
+  const message = ifValid(() =>
     json === undefined ? readProtobuf('Response', response) : readJson('Response', json),
   );
   const { rejectedLogRecords = 0, errorMessage = '' } = message?.partialSuccess ?? {};
   return message && { rejected: Number(rejectedLogRecords), reason: errorMessage };
-}
-
-function tryRead<Value>(read: () => Value): Value | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof QedError) return undefined;
-    throw error;
-  }
 }

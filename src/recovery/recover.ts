@@ -31,7 +31,6 @@ import {
   hasWal,
   readRegistration,
   removeWal,
-  stateOnDisk,
 } from '../node/startup/data-directory.ts';
 import {
   checkRestoreFinished,
@@ -43,13 +42,11 @@ import {
 import { changeLogKey, readIdentity } from '../node/startup/identity.ts';
 import { credentialEvent, suspensionOf } from '../protocol/system-events/credential.ts';
 import { recoveryEvent } from '../protocol/system-events/recovery.ts';
-import { openStateMachine } from '../state/open-state-machine.ts';
 import { type AppendRequest } from '../state/record.ts';
 import { randomSeed, systemRequest } from '../state/request.ts';
 import { type StateMachine } from '../state/state-machine.ts';
 import { type Files } from '../storage/archive-files.ts';
 import { nodeDisk, type Disk } from '../storage/disk.ts';
-import { openLevelStore } from '../storage/level.ts';
 import { openHead } from '../verify/head.ts';
 import { continueTrust, keysOf, parseTrust, type TrustRoot } from '../verify/trust.ts';
 import {
@@ -64,6 +61,7 @@ import {
   type HeadSources,
 } from './checks.ts';
 import {
+  openState,
   copyIntact,
   discardCopy,
   findDamage,
@@ -216,11 +214,8 @@ async function copyDamaged(source: DamagedSource, context: Context): Promise<Cop
 async function continueLog(context: Context, copied?: Copied): Promise<RecoveryReport> {
   const { path } = context;
   const vkey = vkeyOf(path);
-  const store = await openLevelStore(join(path, 'db'));
-  let state: StateMachine | undefined;
+  const state = await openState(context, context.archive);
   try {
-    const target = stateOnDisk(store, { ...context, tables: TABLES }, context.archive);
-    state = await openStateMachine({ ...target, files: target.openFiles() });
     checkArchiveGiven(state, context);
     const evictedTo = state.sealed.evictedEnd > 0 && context.archive;
     if (evictedTo) await checkEvicted(evictedTo, [context.key, ...keysOf(context.trustRoot)], state.sealed);
@@ -239,7 +234,7 @@ async function continueLog(context: Context, copied?: Copied): Promise<RecoveryR
     const hadArchive = state.archiveFloor > 0 || context.from !== undefined;
     return { ...plan, warnings, term, time, hadArchive };
   } finally {
-    await (state ?? store).close();
+    await state.close();
   }
 }
 

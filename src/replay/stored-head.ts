@@ -137,7 +137,7 @@ export async function compareWithStored(
     if (!prefix || equalBytes(await tree.rootAt(prefix.size), prefix.root))
       return { relation: 'consistent', matched: prefix?.size ?? 0 };
     const evidence =
-      prefix.size === stored.size ? await unlessLost(() => evidenceOf(stored, signed)) : undefined;
+      prefix.size === stored.size ? await unlessLost(() => proveFork(stored, signed)) : undefined;
     return {
       relation: 'conflicting',
       error: conflictError(trust, stored, signed.target, prefix.size),
@@ -191,8 +191,11 @@ function conflictError({ next }: TrustRoot, stored: Head, target: Head, size: nu
   });
 }
 
-/** Evidence holds the signatures of one key. */
-async function evidenceOf(stored: Head, { target, tree }: SignedTree): Promise<Evidence | undefined> {
+/** For a head that the tree does not extend. Evidence holds the signatures of only one key. */
+export async function proveFork(
+  stored: Pick<Head, 'origin' | 'size' | 'note'>,
+  { target, tree }: SignedTree,
+): Promise<Evidence | undefined> {
   if (stored.origin !== target.origin) return undefined;
   if (stored.size === tree.size) return splitView(target.key, stored.note, target.note);
   const proof = { startRoot: await tree.rootAt(stored.size), hashes: await tree.consistency(stored.size) };

@@ -18,7 +18,7 @@ import {
   TILE_WIDTH,
   type Span,
 } from '../trees/history/position.ts';
-import { formatTilePath, type TileName } from '../trees/history/tlog-tiles.ts';
+import { widthAt, formatTilePath, type TileName } from '../trees/history/tlog-tiles.ts';
 import { hashAt, tileOf } from '../trees/history/tile.ts';
 import { corruptFile, missingFile, type Files } from '../storage/archive-files.ts';
 import { ENTRY_BYTES } from '../trees/history/entry.ts';
@@ -176,12 +176,6 @@ export async function openTree(options: TreeOptions): Promise<Tree> {
     bundles,
     hashes,
   };
-}
-
-/** The number of hashes in a tile, or 0 if it does not exist yet. */
-export function widthAt(size: number, level: number, index: number): number {
-  const growing = edgeTile(size, level);
-  return index === growing ? edgeWidth(size, level) : index < growing ? TILE_WIDTH : 0;
 }
 
 /** The concatenated hashes or entries. A deleted partial tile is a prefix of the full one. */

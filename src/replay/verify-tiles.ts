@@ -2,7 +2,8 @@
 // file.
 import { levelsAt } from '../trees/history/position.ts';
 import { createConcurrencyLimiter } from '../base/concurrency-limit.ts';
-import { widthAt, type Bundle, type Tree } from './tile-reader.ts';
+import { type Bundle, type Tree } from './tile-reader.ts';
+import { widthAt } from '../trees/history/tlog-tiles.ts';
 
 const CONCURRENCY = 16;
 

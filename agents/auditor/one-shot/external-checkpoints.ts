@@ -1,6 +1,5 @@
 // Verifies checkpoints from nodes, stores, sinks and archives against the audited tree. One
 // signature over a different history proves a fork.
-import { inconsistent, splitView } from '../../../src/verify/evidence/evidence.ts';
 import { type Files } from '../../../src/storage/archive-files.ts';
 import { proveInsideBatch } from '../../../src/replay/batch-end.ts';
 import { describeCheckpoint } from '../../../src/replay/log-source.ts';
@@ -17,6 +16,7 @@ import { count } from './format.ts';
 import { openHead, type Head } from '../../../src/verify/head.ts';
 import { CHECKPOINT, readNote } from '../../../src/archive/signed-notes.ts';
 import { unlessLost } from '../../../src/storage/sealed/gaps.ts';
+import { proveFork } from '../../../src/replay/stored-head.ts';
 
 export interface ExternalSource {
   readonly files: Files;
@@ -90,7 +90,7 @@ export async function findFork(
   older: Pick<Head, 'origin' | 'size' | 'root' | 'note'>,
   options: CompareOptions,
 ): Promise<Check | undefined> {
-  const { tree, target } = options;
+  const { tree } = options;
   if (older.size === 0) return undefined;
   const startRoot = await unlessLost(() => tree.rootAt(older.size));
   if (!startRoot) {
@@ -99,15 +99,8 @@ export async function findFork(
   }
   if (equalBytes(startRoot, older.root)) return unlessLost(() => findInsideBatch(name, from, older, options));
   const message = `The audited history differs from that of ${from}. The log has signed both.`;
-  const check = { name, status: 'failed', code: 'consistency-mismatch', message } as const;
-  // Evidence holds the signatures of one key.
-  if (older.origin !== target.origin) return check;
-  const log = target.key;
-  const evidence =
-    older.size === tree.size
-      ? splitView(log, older.note, target.note)
-      : inconsistent(log, older.note, target.note, { startRoot, hashes: await tree.consistency(older.size) });
-  return { ...check, evidence };
+  const evidence = await proveFork(older, options);
+  return { name, status: 'failed', code: 'consistency-mismatch', message, evidence };
 }
 
 async function findInsideBatch(

@@ -7,6 +7,7 @@ import { QedError, reasonOf } from '../../../src/base/errors.ts';
 import { writeFileAtomic } from '../../../src/base/atomic-file.ts';
 import { CHANGES_PER_TYPE_MAX } from './changes.ts';
 import { CHANGE_TYPES } from './describe-change.ts';
+import { parseStored } from '../../../src/base/json.ts';
 
 const size = z.int().min(0);
 const auditedSchema = z.strictObject({
@@ -32,27 +33,17 @@ const FILE = 'audited.json';
 /** Undefined before the first audit. */
 export function readSavedAudit(directory: string): SavedAudit | undefined {
   const path = join(directory, FILE);
-  let text: string;
+  let bytes: Uint8Array;
   try {
-    text = readFileSync(path, 'utf8');
+    bytes = readFileSync(path);
   } catch (cause) {
     // An unreadable state must not pass as a first audit.
     if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw new QedError('store-failed', `cannot read ${path}: ${reasonOf(cause)}`, { cause });
   }
-  const { format: _, ...audited } = parse(path, text);
+  const hint = 'Remove the directory to audit from the beginning.';
+  const { format: _, ...audited } = parseStored(path, bytes, auditedSchema, hint);
   return audited;
-}
-
-function parse(path: string, text: string): z.output<typeof auditedSchema> {
-  try {
-    return auditedSchema.parse(JSON.parse(text));
-  } catch (cause) {
-    throw new QedError('store-corrupt', `cannot parse the audit state in ${path}`, {
-      hint: 'Remove the directory to audit from the beginning.',
-      cause,
-    });
-  }
 }
 
 /** The directory exists, because it holds the replica. */

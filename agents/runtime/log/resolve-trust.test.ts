@@ -12,8 +12,9 @@ const onLearned = (): void => undefined;
 it.each(['given', 'observed'])('pins the key that was first %s', async (how) => {
   const store = openMemoryStore();
   const open = (given?: Verifier) => openTrustResolver({ store, given: given && trustKey(given), onLearned });
-  const { observe } = await open(how === 'given' ? own!.verifier : undefined);
-  expect([own!, other!].map(({ vkey }) => observe(vkey, 'first seen at a QED URL'))).toEqual([true, false]);
+  const resolver = await open(how === 'given' ? own!.verifier : undefined);
+  for (const { vkey } of [own!, other!]) resolver.observe(vkey, 'first seen at a QED URL');
+  expect(resolver.log?.vkey).toBe(own!.vkey);
   await store.write([]);
   expect((await open()).log).toMatchObject({ vkey: own!.vkey, how: 'pinned' });
   expect(await codeOfPromise(open(other!.verifier))).toBe('trust-outdated');

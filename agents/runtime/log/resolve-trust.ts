@@ -3,7 +3,7 @@
 // two are trust on first use: the key is pinned in the state and a warning is logged.
 import { isSameKey, parseVkey, formatVkey, LOG_KEY, type Verifier } from '../../../src/crypto/vkey.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
-import { QedError } from '../../../src/base/errors.ts';
+import { ifValid, QedError } from '../../../src/base/errors.ts';
 import { type Store } from '../../../src/storage/store.ts';
 import { trustKey, type TrustRoot } from '../../../src/verify/trust.ts';
 import { clearJournal } from '../snapshots/journal.ts';
@@ -23,8 +23,8 @@ export interface TrustResolver {
   readonly log: TrustedLog | undefined;
   /** Resolves when the log is known. */
   readonly known: Promise<TrustedLog>;
-  /** Records an advertised vkey. Returns true if it is the key of the log. */
-  readonly observe: (vkey: string, how: TrustSource) => boolean;
+  /** Pins an advertised vkey if it is a valid log key, and no log is known yet. */
+  readonly observe: (vkey: string, how: TrustSource) => void;
 }
 
 export interface TrustResolverOptions {
@@ -77,13 +77,10 @@ export async function openTrustResolver({
     },
     known,
     observe: (vkey: string, how: TrustSource) => {
-      const verifier = readLogKey(vkey);
-      if (log === undefined) {
-        if (verifier === undefined) return false;
-        onLearned(settle(trustKey(verifier), how));
-        void pin(vkey).catch(() => undefined);
-      }
-      return verifier !== undefined && isSameKey(log!.verifier, verifier);
+      const verifier = ifValid(() => parseVkey(vkey));
+      if (log || verifier?.type !== LOG_KEY) return;
+      onLearned(settle(trustKey(verifier), how));
+      void pin(vkey).catch(() => undefined);
     },
   };
 }
@@ -96,13 +93,4 @@ export function watchVkey(conditions: Conditions, who: string, vkey: string, log
   conditions.set('inconsistent', subject, isSameOrigin && !isOwn ? { message } : undefined);
   conditions.set('outage', subject, isSameOrigin ? undefined : { message, code: 'trust-outdated' });
   return isOwn;
-}
-
-function readLogKey(vkey: string): Verifier | undefined {
-  try {
-    const verifier = parseVkey(vkey);
-    return verifier.type === LOG_KEY ? verifier : undefined;
-  } catch {
-    return undefined;
-  }
 }

@@ -2,10 +2,10 @@
 // proof that links a different old root to the newer head shows a fork. The tracker verifies it.
 import { contradiction } from '../../../src/verify/evidence/evidence.ts';
 import { decodeHex } from '../../../src/crypto/encoding.ts';
-import { DIGEST_BYTES, type Hash } from '../../../src/crypto/hash.ts';
+import { DIGEST_BYTES } from '../../../src/crypto/hash.ts';
 import { assert } from '../../../src/base/errors.ts';
 import { checkConsistency } from '../../../src/trees/history/verify.ts';
-import { nodeHash } from '../../../src/trees/history/merkle.ts';
+import { perfectRoot } from '../../../src/trees/history/merkle.ts';
 import { subtreesOf, tilePosition } from '../../../src/trees/history/position.ts';
 import { type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
 import { type Pair, type Proof } from '../../../src/verify/tracker.ts';
@@ -30,21 +30,11 @@ export async function fetchProof(
   if (subtree === undefined || others.length > 0) return proof;
   const { level, tile, row } = tilePosition(subtree);
   try {
-    return {
-      ...proof,
-      startRoot: foldTile(hash, await client.tile({ level, index: tile, width: 2 ** row })),
-    };
+    const hashes = await client.tile({ level, index: tile, width: 2 ** row });
+    if (hashes.length !== 2 ** row * DIGEST_BYTES) return proof;
+    return { ...proof, startRoot: perfectRoot(hash, hashes) };
   } catch (error) {
     remoteError(error);
     return proof;
   }
-}
-
-function foldTile(hash: Hash, tile: Uint8Array): Uint8Array {
-  let row: Uint8Array[] = Array.from({ length: tile.length / DIGEST_BYTES }, (_, at) =>
-    tile.slice(at * DIGEST_BYTES, (at + 1) * DIGEST_BYTES),
-  );
-  while (row.length > 1)
-    row = row.flatMap((left, at) => (at % 2 === 0 ? [nodeHash(hash, left, row[at + 1] ?? left)] : []));
-  return row[0] ?? new Uint8Array(0);
 }

@@ -1,21 +1,13 @@
 // Builds the alert for two inconsistent snapshots: `tampering` if the evidence is conclusive,
 // otherwise `inconsistent`. All forks share one alert subject, because a forked log keeps signing.
-import { verifyEvidence } from '../../../src/verify/evidence/verify.ts';
 import { splitView, type Evidence } from '../../../src/verify/evidence/evidence.ts';
-import { type Primitives, type Trust } from '../../../src/protocol/proofs/verify.ts';
 import { type Verifier } from '../../../src/crypto/vkey.ts';
-import { QedError } from '../../../src/base/errors.ts';
 import { type AlertInput } from '../alerts/alerts.ts';
 import { type Contradiction } from './snapshot-index.ts';
 
 /** The evidence can be checked with the two checkpoints and the vkey alone. */
 export function conflictAlert(log: Verifier, { known, other }: Contradiction): AlertInput {
-  return splitViewAlert(log, known.snapshot.version, known.checkpoint, other.checkpoint);
-}
-
-/** Both notes must be checkpoints for that version. */
-export function splitViewAlert(log: Verifier, version: number, one: string, other: string): AlertInput {
-  return forkAlert(log, splitView(log, one, other), [version]);
+  return forkAlert(log, splitView(log, known.checkpoint, other.checkpoint), [known.snapshot.version]);
 }
 
 export function forkAlert(log: Verifier, evidence: Evidence, versions: readonly number[]): AlertInput {
@@ -27,14 +19,4 @@ export function forkAlert(log: Verifier, evidence: Evidence, versions: readonly 
   }
   const message = `cannot verify that the snapshots of ${log.name} at ${where} are consistent: its nodes return invalid proofs`;
   return { ...alert, kind: 'inconsistent', message };
-}
-
-/** For evidence whose signatures have not been verified. */
-export function provesTampering(evidence: unknown, trust: Trust, primitives: Primitives): boolean {
-  try {
-    return verifyEvidence(evidence, trust, primitives).conclusive;
-  } catch (error) {
-    if (error instanceof QedError) return false;
-    throw error;
-  }
 }

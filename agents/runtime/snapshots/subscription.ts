@@ -7,7 +7,7 @@ import { verifiedAt } from '../../../src/verify/tracker.ts';
 import { parseLine, type Received } from '../../../src/gossip/snapshots.ts';
 import { type Agent } from '../agent.ts';
 import { counter } from '../../../src/base/metrics.ts';
-import { conflictAlert, splitViewAlert } from './fork-alert.ts';
+import { forkAlert, conflictAlert } from './fork-alert.ts';
 import { type Contradiction } from './snapshot-index.ts';
 import { startIngester, type Ingester } from './ordered-ingest.ts';
 import { type Journal } from './journal.ts';
@@ -17,6 +17,7 @@ import { BACKLOG_MS } from '../alerts/conditions.ts';
 import { startDeliveryWorker, type DeliveryWorker } from '../delivery/delivery-worker.ts';
 import { headOf, type SignedHead } from '../../../src/replay/log-source.ts';
 import { type HeadTracker } from './head-tracker.ts';
+import { splitView } from '../../../src/verify/evidence/evidence.ts';
 
 export interface SubscriptionOptions extends FollowOptions {
   readonly agent: Agent;
@@ -134,7 +135,7 @@ export async function subscribeToLog({
     if (size === 0) return;
     const known = verifiedAt(tracker.saved, size)?.signed ?? journaled(size - 1);
     if (known && !equalBytes(known.snapshot.historyDigest, root))
-      agent.alert(splitViewAlert(log.verifier, size - 1, known.checkpoint, note));
+      agent.alert(forkAlert(log.verifier, splitView(log.verifier, known.checkpoint, note), [size - 1]));
   };
   /** Not added to the journal, which holds only published snapshots. */
   function receiveHead(signed: SignedSnapshot): void {

@@ -3,11 +3,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { createDelayQueue } from '../../../src/consensus/peers/fault-injection.ts';
-
-interface Address {
-  readonly host: string;
-  readonly port: number;
-}
+import { type Address } from '../../../src/base/address.ts';
 
 /** Per direction of a connection. Beyond it the sender blocks, as it does on a full TCP window. */
 const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024;

@@ -1,6 +1,5 @@
 // The process that carries the traffic between the etcd members, and the requests that control it.
 // It owns the delay, so a member that restarts keeps it.
-import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { z } from 'zod';
@@ -12,6 +11,7 @@ import { decodeJson, equalBytes } from '../../../src/crypto/encoding.ts';
 import { openDelayProxy } from './delay-proxy.ts';
 import { type Cluster, type EtcdProxy } from './layout.ts';
 import { inspectProcess, launch } from './processes.ts';
+import { nativeDigest } from '../../../src/crypto/hash-node.ts';
 
 const delaySchema = z.strictObject({ delayMs: z.number().min(0).max(60_000) });
 const BODY_BYTES_MAX = 1024;
@@ -56,7 +56,7 @@ export async function serveProxy(
   /** Returns the HTTP status. */
   async function handle(request: IncomingMessage): Promise<number> {
     // Digests are compared, so that the time of the comparison reveals nothing about the key.
-    if (!equalBytes(digestOf(String(request.headers['api-key'])), digestOf(apiKey))) return 401;
+    if (!equalBytes(nativeDigest(String(request.headers['api-key'])), nativeDigest(apiKey))) return 401;
     if (request.method !== 'POST') return 200;
     const body = await readLimited(request, BODY_BYTES_MAX, () => usage('the request is too large'));
     ({ delayMs } = delaySchema.parse(decodeJson(body)));
@@ -72,5 +72,3 @@ export async function serveProxy(
   await once(server.listen(proxy.ports.control, proxy.host), 'listening');
   cleanup.defer(() => server.close().closeAllConnections());
 }
-
-const digestOf = (text: string): Uint8Array => createHash('sha256').update(text).digest();

@@ -6,8 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
+import { nativePrimitives } from '../../../src/crypto/primitives-node.ts';
 import { createClient } from '../../../src/client/client.ts';
 import { nodeTransport } from '../../../src/client/transport/transport-node.ts';
 import { QedError } from '../../../src/base/errors.ts';
@@ -47,7 +46,7 @@ export function startLoad(cluster: Cluster, workers: number) {
     apiKey: cluster.apiKey,
     // Responses are verified after the run.
     trust: 'none',
-    primitives: { hash: nativeHash, verify: nativeVerify },
+    primitives: nativePrimitives,
     transport: http.transport,
     attemptMs: ATTEMPT_MS,
     deadlineMs: DEADLINE_MS,

@@ -4,9 +4,8 @@ import { z } from 'zod';
 import { httpRequest, requireSuccess } from '../../../src/base/http/http-client.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { verifySignedSnapshot } from '../../../src/protocol/proofs/verify.ts';
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { decodeJson, encodeHex } from '../../../src/crypto/encoding.ts';
-import { nativeHash } from '../../../src/crypto/hash-node.ts';
+import { nativePrimitives } from '../../../src/crypto/primitives-node.ts';
 import { parseVkey } from '../../../src/crypto/vkey.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { urlOf, type Cluster, type ClusterNode, type Part } from './layout.ts';
@@ -201,7 +200,7 @@ export async function fetchSnapshot(
     10_000,
   );
   const trust = { log: parseVkey(cluster.vkey) };
-  return verifySignedSnapshot(json, trust, { hash: nativeHash, verify: nativeVerify }).snapshot;
+  return verifySignedSnapshot(json, trust, nativePrimitives).snapshot;
 }
 
 /**

@@ -6,9 +6,9 @@
 //   other.
 import { httpTransport } from '../../../src/client/transport/transport-node.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { nativeVerify } from '../../../src/crypto/ed25519-node.ts';
 import { encodeHex, equalBytes } from '../../../src/crypto/encoding.ts';
 import { nativeHash } from '../../../src/crypto/hash-node.ts';
+import { nativePrimitives } from '../../../src/crypto/primitives-node.ts';
 import { parseVkey } from '../../../src/crypto/vkey.ts';
 import { createClient } from '../../../src/client/client.ts';
 import { QedError } from '../../../src/base/errors.ts';
@@ -60,7 +60,7 @@ export async function verifyLoad(
   const { size } = tree;
   const log = parseVkey(cluster.vkey);
   for (const [version, signed] of load.snapshots) {
-    if (!isSignedBy(signed, log, { hash: nativeHash, verify: nativeVerify }))
+    if (!isSignedBy(signed, log, nativePrimitives))
       problems.push(`the snapshot of version ${version} does not verify`);
     else if (version >= size || !equalBytes(await tree.rootAt(version + 1), signed.snapshot.historyDigest))
       problems.push(`the snapshot signed at version ${version} does not match this log`);
@@ -99,7 +99,7 @@ async function verifyProofs(
     apiKey: cluster.apiKey,
     trust: cluster.vkey,
     allowIncomplete: true,
-    primitives: { hash: nativeHash, verify: nativeVerify },
+    primitives: nativePrimitives,
   });
   const step = Math.max(1, Math.floor(acknowledged.size / PROOFS));
   for (const [at, [digest, version]] of [...acknowledged].entries()) {

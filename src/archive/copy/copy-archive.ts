@@ -6,7 +6,7 @@
 // the new ones as the destination returns them, and only then replaces the manifest and deletes
 // objects. A run that fails leaves the previous copy no worse than it was.
 import { createConcurrencyLimiter } from '../../base/concurrency-limit.ts';
-import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
+import { ifValid, hasCode, QedError, reasonOf } from '../../base/errors.ts';
 import { nativeVerify } from '../../crypto/ed25519-node.ts';
 import { decodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
@@ -305,13 +305,8 @@ function isCheckpointOf(
   trust: TrustRoot,
   head: { size: number; root: Uint8Array | undefined },
 ): boolean {
-  try {
-    const { size, root } = openHead(trust, decodeUtf8(note) ?? '', 'stored', nativeVerify);
-    return size === head.size && equalBytes(root, head.root ?? root);
-  } catch (error) {
-    if (error instanceof QedError) return false;
-    throw error;
-  }
+  const found = ifValid(() => openHead(trust, decodeUtf8(note) ?? '', 'stored', nativeVerify));
+  return found?.size === head.size && equalBytes(found.root, head.root ?? found.root);
 }
 
 /** Does not list again, because an overlapping run may be uploading newer objects. */

@@ -93,7 +93,7 @@ export async function findDamage(
   }
 }
 
-async function openState(
+export async function openState(
   options: Omit<StateOptions, 'tables'>,
   archive?: ObjectStore,
 ): Promise<StateMachine> {

@@ -57,7 +57,7 @@ function isTileName({ level, index, width }: TileName): boolean {
 export function tileBytes(view: HistoryView, name: TileName): Uint8Array {
   const { level, index, width } = name;
   const bundle = level === 'entries';
-  if (width > widthOf(view.history.size, bundle ? 0 : level, index)) {
+  if (width > widthAt(view.history.size, bundle ? 0 : level, index)) {
     throw new QedError('version-unknown', `The log has no ${formatTilePath(name)} yet.`);
   }
   if (bundle) return encodeEntryBundle(bundleEntries(view, index).subarray(0, width * ENTRY_BYTES));
@@ -65,7 +65,7 @@ export function tileBytes(view: HistoryView, name: TileName): Uint8Array {
 }
 
 /** The number of hashes that a tile has in a log of `size` entries. */
-function widthOf(size: number, level: number, index: number): number {
+export function widthAt(size: number, level: number, index: number): number {
   if (level >= levelsAt(size)) return 0;
   const growing = edgeTile(size, level);
   if (index === growing) return edgeWidth(size, level);
