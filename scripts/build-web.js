@@ -33,6 +33,8 @@ const { metafile } = await build({
   entryPoints: [
     { in: 'src/web/console/main.tsx', out: 'console' },
     { in: 'src/web/console/console.css', out: 'console' },
+    { in: 'src/web/admin/main.tsx', out: 'admin' },
+    { in: 'src/web/admin/admin.css', out: 'admin' },
     { in: 'src/web/docs/main.tsx', out: 'docs' },
   ],
   metafile: true,
@@ -52,6 +54,7 @@ const lab = await build({
 
 copyFileSync(join(WEB, 'lab/index.html'), join(OUT, 'lab/index.html'));
 for (const name of COPIED) copyFileSync(join(WEB, 'console', name), join(OUT, name));
+copyFileSync(join(WEB, 'admin/admin.html'), join(OUT, 'admin.html'));
 copyFileSync(join(WEB, 'docs/docs.html'), join(OUT, 'docs.html'));
 for (const name of SWAGGER_FILES) copyFileSync(join(ROOT, SWAGGER, name), join(OUT, name));
 

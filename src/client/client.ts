@@ -262,17 +262,29 @@ const APPEND_HINT = 'The events may be logged. Request a membership proof before
 /** For calls that block a web request. A failover takes longest with etcd, whose lease is 4 s. */
 export const INTERACTIVE_DEADLINE_MS = 10_000;
 
+/** The calls that only read. A bundle with `createReadClient` has no code to append or erase. */
+export type ReadClient = Omit<
+  Client,
+  'record' | 'add' | 'addBulk' | 'addDigests' | 'previewErasure' | 'createViewerToken'
+>;
+
+const known: typeof rejectUnknownOptions = (subject, given, names) =>
+  copyArgument(rejectUnknownOptions(subject, given, names));
+
+const completeIn =
+  (session: Session) =>
+  <Result extends Checked>(result: Result, hint?: string): Result => {
+    requireComplete(session, result.verdict.checks, hint);
+    return result;
+  };
+
 export function createClient(options: ClientOptions): Client {
-  const known: typeof rejectUnknownOptions = (subject, given, names) =>
-    copyArgument(rejectUnknownOptions(subject, given, names));
   const session = openSession(rejectUnknownOptions('createClient', options, CLIENT_OPTIONS));
   const interactive = { ...session, deadlineMs: options.deadlineMs ?? INTERACTIVE_DEADLINE_MS };
   const coalesce = createCoalescer(interactive);
-  function complete<Result extends Checked>(result: Result, hint?: string): Result {
-    requireComplete(session, result.verdict.checks, hint);
-    return result;
-  }
+  const complete = completeIn(session);
   return {
+    ...readCalls(session),
     async record(one, given) {
       const scope = known('record', isObject(one) && 'tenant' in one ? { tenant: one.tenant } : {}, ADD);
       const settings = { ...known('record', given, RECORD), ...scope };
@@ -284,6 +296,20 @@ export function createClient(options: ClientOptions): Client {
       complete(await addBulk(session, events, known('addBulk', given, BULK)), APPEND_HINT),
     addDigests: async (digests, given) =>
       complete(await addDigests(session, digests, known('addDigests', given, BULK)), APPEND_HINT),
+    previewErasure: async (query, given) =>
+      previewErasure(session, query, known('previewErasure', given, ERASURE)),
+    createViewerToken: async (given) =>
+      createViewerToken(interactive, options.endpoints[0]!, known('createViewerToken', given, VIEWER_TOKEN)),
+  };
+}
+
+export function createReadClient(options: ClientOptions): ReadClient {
+  return readCalls(openSession(options));
+}
+
+function readCalls(session: Session): ReadClient {
+  const complete = completeIn(session);
+  return {
     membership: async (query, given) =>
       membership(session, query, known('membership', given, TENANT_READ)).then(complete),
     memberships: async (events, given) =>
@@ -294,8 +320,6 @@ export function createClient(options: ClientOptions): Client {
     findByLabel: (query, given) =>
       findByLabel(session, copyArgument(query), known('findByLabel', given, FIND)),
     list: (given) => list(session, known('list', given, LIST)),
-    previewErasure: async (query, given) =>
-      previewErasure(session, query, known('previewErasure', given, ERASURE)),
     refresh: (file, request) => refresh(session, file, request),
     incremental: async (start, end) => incremental(session, start, end).then(complete),
     snapshot: async (version) => snapshot(session, version).then(complete),
@@ -309,8 +333,6 @@ export function createClient(options: ClientOptions): Client {
       suggestLabels(session, text, known('suggestLabels', given, TENANT_READ)),
     suggestTenants: (text) => suggestTenants(session, text),
     info: () => info(session),
-    createViewerToken: async (given) =>
-      createViewerToken(interactive, options.endpoints[0]!, known('createViewerToken', given, VIEWER_TOKEN)),
     trust: session.trust,
     head: async () => session.head?.signedSnapshot(),
   };

@@ -4,7 +4,7 @@ import { fieldOf } from '../base/json.ts';
 import { LABEL_BYTES_MAX } from '../protocol/labels.ts';
 import { deadline, postJson, selectTenant, tenantName, type Session, type ReadScope } from './session.ts';
 
-const NAMES_MAX = 20;
+export const SUGGESTIONS_MAX = 20;
 
 export function suggestLabels(session: Session, text: string, { tenant }: ReadScope = {}) {
   return suggest(session, '/suggestions/labels', text, tenantName(selectTenant(session, tenant)));
@@ -26,6 +26,6 @@ async function suggest(
     'names',
   );
   if (Array.isArray(names) && names.every((name) => typeof name === 'string'))
-    return names.slice(0, NAMES_MAX);
+    return names.slice(0, SUGGESTIONS_MAX);
   throw new QedError('server-failed', 'malformed response: expected a list of names');
 }

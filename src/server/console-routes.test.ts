@@ -54,7 +54,7 @@ it('serves pages with a strict policy, compression and ETags', () =>
     });
   }));
 
-it('allows embedded images only in the API viewer, and no framing of it', () =>
+it('allows embedded images only in the API viewer, and no framing of it or of the administration', () =>
   withTempDir(async (folder) => {
     await writeConsole(folder);
     await withApi({ console: readConsole(folder), embedOrigins: ['https://app.example'] }, async (app) => {
@@ -64,6 +64,7 @@ it('allows embedded images only in the API viewer, and no framing of it', () =>
       expect(page).toContain("img-src 'self';");
       expect(page).toContain('frame-ancestors https://app.example;');
       expect(page).toContain("require-trusted-types-for 'script'; trusted-types search-worker");
+      expect(await policyOf('/admin')).toBe(page.replace('https://app.example', "'none'"));
       expect(docs).toBe(page.replace("img-src 'self'", '$& data:').replace('https://app.example', "'none'"));
     });
   }));

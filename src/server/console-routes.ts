@@ -21,6 +21,7 @@ export type ConsolePages = ReadonlyMap<string, PageFile>;
 export type FileName = readonly [path: string, name: string, type: string];
 
 const VERIFIER = '/verifier.html';
+const ADMIN = '/admin';
 const DOCS = '/docs';
 
 export const FILES: readonly FileName[] = [
@@ -29,6 +30,9 @@ export const FILES: readonly FileName[] = [
   ['/console.js', 'console.js', 'text/javascript; charset=utf-8'],
   ['/console.css', 'console.css', 'text/css; charset=utf-8'],
   ['/console.svg', 'console.svg', 'image/svg+xml'],
+  [ADMIN, 'admin.html', 'text/html; charset=utf-8'],
+  ['/admin.js', 'admin.js', 'text/javascript; charset=utf-8'],
+  ['/admin.css', 'admin.css', 'text/css; charset=utf-8'],
   // For applications to copy. Importing it from here would run a node's code in their origin.
   ['/viewer.js', 'viewer.js', 'text/plain; charset=utf-8'],
   [DOCS, 'docs.html', 'text/html; charset=utf-8'],
@@ -107,6 +111,8 @@ export function consoleRoutes(app: App, pages: ConsolePages, policy = POLICY): v
       reply.headers({ ...headers, 'content-type': type, etag: tag });
       // A stricter policy inside the file covers its inline code, also offline.
       if (path === VERIFIER) reply.header('content-security-policy', "frame-ancestors 'none'");
+      // Not even a site that embeds the viewer may frame the pages that change the log.
+      if (path === ADMIN) reply.header('content-security-policy', POLICY.join('; '));
       if (path === DOCS) reply.header('content-security-policy', DOCS_POLICY.join('; '));
       if (request.headers['if-none-match'] === tag) return reply.code(304).send();
       if (!acceptsGzip(request.headers['accept-encoding'])) return reply.send(bytes);

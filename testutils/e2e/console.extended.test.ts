@@ -1,4 +1,6 @@
 // Console tests that need a log of their own. The explorer tests share one.
+import { exec } from 'node:child_process';
+import { promisify } from 'node:util';
 import { type Browser, type Page, type Route } from 'playwright-core';
 import { createClient, type Client } from '../../src/client/client.ts';
 import { openCheckpoint } from '../../src/crypto/checkpoint.ts';
@@ -120,6 +122,18 @@ function inBrowser(browserPath: string): void {
       expect(errors).toEqual([]);
     }));
 
+  it.each([API_KEY, ''])('shows a command that sends the first event (API key: %j)', (key) =>
+    withLog(
+      async ({ page, url }) => {
+        await page.goto(url);
+        const env = { PATH: process.env['PATH'], QED_API_KEY: key };
+        await promisify(exec)(await page.locator('.copyable pre').innerText(), { env });
+        await waitForVerdict(page, 'verified', /^1 event/);
+      },
+      { access: () => ({ keys: key === '' ? [] : [singleKey(key)], publicPayloads: true }) },
+    ),
+  );
+
   it('shows a lookup result only with the input that produced it', () =>
     withLog(async ({ page, url, client }) => {
       await client.add('logged');
@@ -189,14 +203,19 @@ function inBrowser(browserPath: string): void {
       await page.goto(url);
       await waitForText(page, /^Erased Reason: requested by its subject/);
       expect(await page.getByText('a secret').count()).toBe(0);
+      await page.goto(`${url}/#api-key=${API_KEY}`);
       await page.getByRole('link', { name: 'Administration' }).click();
+      await page.getByRole('link', { name: 'Activity' }).click();
       await waitForVerdict(page, 'verified', /^0 events for label:qed:credential/);
-      for (const type of await page.locator('.tabs button').all()) {
-        await type.click();
-        await type.and(page.locator('[aria-pressed=true]')).waitFor();
-        await waitForVerdict(page, 'verified', /for label:qed:/);
+      const types = page.getByLabel('Type of administrative event');
+      for (const type of await types.locator('option').allInnerTexts()) {
+        await types.selectOption(type);
+        const query = await page.evaluate<string>(
+          "new URLSearchParams(location.hash.split('?')[1]).get('q')",
+        );
+        await waitForVerdict(page, 'verified', new RegExp(`for ${query}`));
       }
-      await page.getByRole('button', { name: 'Erasures' }).click();
+      await types.selectOption('Erasures');
       await waitForVerdict(page, 'verified', /^1 event for label:qed:erasure/);
       await page.locator('.open').click();
       await waitForText(page, 'Administrative: erasure');
@@ -381,7 +400,8 @@ function inBrowser(browserPath: string): void {
       await waitForText(page, 'Save the proof');
       expect(await findA11yViolations(page)).toEqual([]);
       for (const [name, text] of [
-        ['Administration', /^No events/],
+        ['Administration', 'No API keys yet'],
+        ['Activity', /^No events/],
         ['Trust', 'What you can trust'],
       ] as const) {
         await page.getByRole('link', { name, exact: true }).click();

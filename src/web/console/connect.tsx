@@ -2,7 +2,7 @@
 // the browser.
 import { parseTrust } from '../../verify/trust.ts';
 import { type Evidence } from '../../verify/evidence/evidence.ts';
-import { createClient, openSession, type ClientOptions } from '../../client/client.ts';
+import { createReadClient, openSession, type ClientOptions } from '../../client/client.ts';
 import { get } from '../../client/session.ts';
 import type { Diagnosis } from '../../server/status/diagnose.ts';
 import { chooseKey, createHeadStore, type BrowserStorage } from './trust.ts';
@@ -10,7 +10,7 @@ import { fetchProxySession, watchProxySession, type ProxySession } from './proxy
 import { createJobRunner } from '../explorer/worker/worker.tsx';
 
 /** A reverse proxy may serve the page under a path prefix. */
-const BASE = new URL('.', location.href).href;
+export const BASE = new URL('.', location.href).href;
 /** The Content Security Policy allows requests to this node only. */
 const THIS_NODE = { endpoints: [BASE], discover: false };
 
@@ -30,7 +30,7 @@ export interface Findings {
 type UpdateFindings = (change: (before: Findings) => Findings) => void;
 
 /** Needs no API key, and index.html preloads it. */
-export const fetchInfo = () => createClient({ ...THIS_NODE, trust: 'none' }).info();
+export const fetchInfo = () => createReadClient({ ...THIS_NODE, trust: 'none' }).info();
 
 /** The node waits up to three seconds for each of its peers. */
 const STATUS_MS = 8_000;
@@ -56,7 +56,7 @@ export function openClients(
     headStore: createHeadStore(storage, trust, onLost, headName),
     onEvidence: (evidence: Evidence) => update((before) => ({ ...before, evidence })),
   };
-  return { trust, client: createClient(options), runJob: createJobRunner(options) };
+  return { trust, options, client: createReadClient(options), runJob: createJobRunner(options) };
 }
 
 /** `onSession` is called only if a proxy signs the user in. An API key takes precedence. */

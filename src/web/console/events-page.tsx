@@ -6,7 +6,6 @@ import { type LogConnection, type Findings } from './connect.tsx';
 import { EmptyLog } from './empty-log.tsx';
 import { LogState } from './log-state.tsx';
 import { SignIn } from './sign-in.tsx';
-import { Tabs } from './components.tsx';
 
 /** Each type has its own chain and proof, so one is shown at a time. */
 const ADMINISTRATIVE = {
@@ -21,10 +20,14 @@ const ADMINISTRATIVE = {
 };
 const TYPES = Object.keys(ADMINISTRATIVE) as Type[];
 type Type = keyof typeof ADMINISTRATIVE;
+const COLUMNS: Partial<Record<Type, readonly string[]>> = {
+  'API keys': ['action', 'name'],
+  Erasures: ['reason'],
+};
 
 interface EventsPageProps {
   readonly log: LogConnection;
-  readonly page: '' | 'admin';
+  readonly page: '' | 'activity';
   readonly fields: URLSearchParams;
   readonly findings: Findings;
   readonly onApiKey: (key: string) => void;
@@ -40,19 +43,32 @@ export function EventsPage({ log, page, fields, findings, onApiKey, onRestart }:
   const ofType = (name: Type): View => ({ ...parsed, query: { ...parsed.query, text: textOf(name) } });
   // Some types exist once per log, not once per tenant.
   const isPerTenant = page === '' || hasTenant([[ADMINISTRATIVE[type]]]);
-  const view = page === '' ? parsed : ofType(type);
+  const view = page === '' ? parsed : { ...ofType(type), columns: parsed.columns ?? COLUMNS[type] };
   const chosen = log.client.tenant ?? view.query.tenant;
   // Across tenants, administrative events would need a scan of the whole log.
   const tenant = page === '' ? chosen : (chosen ?? null);
-  const choose = (name: Type): void => navigate({ ...ofType(name), event: undefined });
-  const types = <Tabs label="Type of administrative event" names={TYPES} chosen={type} onChange={choose} />;
+  const choose = (name: Type): void => navigate({ ...ofType(name), event: undefined, columns: undefined });
+  const types = (
+    <select
+      class="event-type"
+      aria-label="Type of administrative event"
+      value={type}
+      onChange={({ currentTarget }) => choose(TYPES[currentTarget.selectedIndex]!)}
+    >
+      {TYPES.map((name) => (
+        <option key={name} value={name}>
+          {name}
+        </option>
+      ))}
+    </select>
+  );
   return (
     <>
-      <h1 class="offscreen">{page === 'admin' ? 'Administrative events' : 'Events'}</h1>
+      <h1 class="offscreen">{page === 'activity' ? 'Administrative events' : 'Events'}</h1>
       <Explorer
         log={log}
         findings={findings}
-        whenEmpty={<EmptyLog />}
+        whenEmpty={<EmptyLog vkey={log.info.vkey} />}
         view={{
           ...view,
           query: { ...view.query, tenant: isPerTenant ? tenant : (log.client.tenant ?? null) },
@@ -61,7 +77,7 @@ export function EventsPage({ log, page, fields, findings, onApiKey, onRestart }:
         linkTo={linkTo}
         onRestart={onRestart}
         canSwitchTenant={isPerTenant && log.client.tenant === undefined}
-        fixedFilter={page === 'admin' ? types : undefined}
+        fixedFilter={page === 'activity' ? types : undefined}
         renderBasis={(newest) => <LogState log={log} newest={newest} />}
         renderDenied={({ code }) => {
           const problem =

@@ -2,7 +2,7 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { sleep } from '../../base/sleep.ts';
 import { needsQuorum } from '../../verify/checks.ts';
-import { type Client } from '../../client/client.ts';
+import { type ReadClient } from '../../client/client.ts';
 import { type SnapshotFound } from '../../client/proof-requests.ts';
 import { QedError, reasonOf } from '../../base/errors.ts';
 
@@ -85,7 +85,7 @@ export interface LogHeadState {
  * Polls the latest snapshot every second while the page is visible. The load on the node is
  * independent of the append rate. An error that is not transient ends the polling, and stays.
  */
-export function useHead(client: Client, startsEmpty = false): LogHeadState {
+export function useHead(client: ReadClient, startsEmpty = false): LogHeadState {
   const [head, setHead] = useState<LogHeadState>({ isEmpty: false });
   useEffect(() => {
     const stop = new AbortController();

@@ -12,7 +12,7 @@ import { Content } from './content.tsx';
 import { useQuery } from './hooks.tsx';
 import { Checks, Note, saveAs, ErrorNotice, Tabs, fieldOf, onSubmit } from './components.tsx';
 import { INCOMPLETE } from './format.ts';
-import { type Client } from '../../client/client.ts';
+import { type ReadClient } from '../../client/client.ts';
 import { describeLogged } from '../explorer/time.ts';
 
 const HINTS = {
@@ -24,7 +24,7 @@ const HINTS = {
 type Kind = keyof typeof HINTS;
 
 interface Props {
-  readonly client: Client;
+  readonly client: ReadClient;
   readonly tenant: string | undefined;
 }
 
@@ -120,10 +120,13 @@ function EventResult({ event }: { readonly event: EventFound }) {
   const { verified, verdict, version, time } = event;
   return (
     <Note tone={verified ? 'good' : 'warn'} title={verified ? describeLogged(version, time) : INCOMPLETE}>
-      <p class="whole">
+      <pre class="whole" tabIndex={0}>
         <Content event={event} chars={Infinity} />
-      </p>
-      <Checks verdict={verdict} />
+      </pre>
+      <details open={!verified}>
+        <summary>What was checked</summary>
+        <Checks verdict={verdict} />
+      </details>
     </Note>
   );
 }
@@ -146,7 +149,10 @@ function MembershipResult({ found, saved }: { readonly found: Membership; readon
         )}
         .
       </p>
-      <Checks verdict={verdict} />
+      <details>
+        <summary>What was checked</summary>
+        <Checks verdict={verdict} />
+      </details>
       <button type="button" onClick={() => saveAs(`${encodeHex(eventDigest).slice(0, 8)}.qed.json`, saved)}>
         Save the proof
       </button>

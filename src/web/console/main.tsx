@@ -1,160 +1,25 @@
-// The web console, served at /. Connects to the node, keeps the API key in session storage, and
-// routes between the explorer and the other pages.
+// The web console, served at /: the explorer and the other pages that only read, or the viewer.
 import { render } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
 import { ClusterPage } from './cluster-page.tsx';
-import { connect, type LogConnection, type Findings, storage } from './connect.tsx';
-import { parseRoute, useCounter, useQuery } from './hooks.tsx';
+import { parseRoute } from './hooks.tsx';
 import { EventsPage } from './events-page.tsx';
 import { LookUp } from './lookup.tsx';
-import { SessionNotice, type ProxySession } from './proxy-session.tsx';
-import { SignIn } from './sign-in.tsx';
-import { Note, ErrorNotice, FindingNotes } from './components.tsx';
-import { pinKey, type PinnedKey, clearTrust } from './trust.ts';
-import { TrustPage } from './trust-page.tsx';
+import { Shell, start, takeApiKey } from './shell.tsx';
 import { takeViewerLink, UnusableLink, Viewer } from './viewer.tsx';
-import { serveJobs } from '../explorer/worker/worker.tsx';
-import { formatInstant } from '../explorer/time.ts';
-import { formatVkey } from '../../crypto/vkey.ts';
-
-const API_KEY = 'qed.api-key';
-
-const PAGES = [
-  ['', 'Events'],
-  ['admin', 'Administration'],
-  ['lookup', 'Exact lookup'],
-  ['cluster', 'Cluster'],
-  ['trust', 'Trust'],
-] as const;
 
 function Console() {
   const { page, query } = parseRoute(location.hash);
-  const apiKey = sessionStorage.getItem(API_KEY) ?? undefined;
-  const [attempt, restart] = useCounter();
-  const [findings, setFindings] = useState<Findings>({});
-  const [proxySession, setSession] = useState<ProxySession>();
-  const { value: connected, error } = useQuery(
-    () => connect(apiKey, setFindings, setSession),
-    [apiKey, attempt],
-  );
-  const session = apiKey === undefined ? proxySession : undefined;
-  const lost = session?.state === 'active' ? undefined : session;
-  // No events stay on the screen after the session.
-  const log = lost ? undefined : connected;
-
-  const beforeSignIn = useRef('#/');
-  if (page !== 'sign-in') beforeSignIn.current = location.hash || '#/';
-
-  const origin = connected?.info.origin;
-  useEffect(() => {
-    if (origin !== undefined) document.title = `${origin}: qed`;
-  }, [origin]);
-
-  function updateApiKey(key: string): void {
-    if (key === '') sessionStorage.removeItem(API_KEY);
-    else sessionStorage.setItem(API_KEY, key);
-    restart();
-    if (page === 'sign-in') location.replace(beforeSignIn.current);
-  }
-  function updatePinnedKey(pinnedKey: PinnedKey | undefined): void {
-    if (pinnedKey) pinKey(storage, pinnedKey);
-    else clearTrust(storage);
-    setFindings(({ evidence: _evidence, ...rest }) => rest);
-    restart();
-  }
-
-  const isArchive = log?.info.role === 'archive';
-  const isExplorer = page === '' || page === 'admin';
   const tenant = query.get('tenant') || undefined;
-  // The selected tenant stays when the user changes pages.
-  const suffix = tenant === undefined ? '' : `?${new URLSearchParams({ tenant }).toString()}`;
-
   return (
-    <>
-      <header>
-        <a class="name" href="#/">
-          <img src="console.svg" alt="" width="22" height="22" /> {origin ?? 'qed'}
-          {isArchive && ' (archive)'}
-        </a>
-        <nav aria-label="Pages">
-          {PAGES.filter(([path]) => path !== 'cluster' || !isArchive).map(([path, title]) => (
-            <a key={path} href={`#/${path}${suffix}`} aria-current={page === path ? 'page' : undefined}>
-              {title}
-            </a>
-          ))}
-          <a href="verifier.html">Verify a file</a>
-        </nav>
-        {session?.state === 'active' ? (
-          <span class="quiet" title="Your name in the access log">
-            Signed in as {session.name}
-          </span>
-        ) : apiKey === undefined ? (
-          <a href="#/sign-in">Sign in</a>
-        ) : (
-          <button type="button" class="link" onClick={() => updateApiKey('')}>
-            Sign out
-          </button>
-        )}
-      </header>
-      <main id="content" class={isExplorer ? 'full' : undefined}>
-        {error && !lost && <ErrorNotice error={error} />}
-        {lost && page !== 'sign-in' && <SessionNotice session={lost} />}
-        <FindingNotes findings={findings} />
-        {log && <KeyMismatchWarning log={log} onAccept={updatePinnedKey} />}
-        {!log && !error && !lost && <p class="quiet">Connecting…</p>}
-        {log && isExplorer && (
-          <EventsPage
-            log={log}
-            page={page}
-            fields={query}
-            findings={findings}
-            onApiKey={updateApiKey}
-            onRestart={restart}
-          />
-        )}
-        {log && page === 'lookup' && <LookUp key={tenant} client={log.client} tenant={tenant} />}
-        {page === 'cluster' && !isArchive && !lost && <ClusterPage key={apiKey} apiKey={apiKey} />}
-        {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
-        {log && page === 'trust' && (
-          <TrustPage log={log} onChoice={updatePinnedKey} onForget={() => updatePinnedKey(undefined)} />
-        )}
-      </main>
-      <footer>
-        {connected?.info.software} ·{' '}
-        {isArchive ? (
-          `archive up to version ${log.info.version}`
-        ) : (
-          <>
-            node {connected?.info.nodeId} · <a href="docs">HTTP API</a>
-          </>
-        )}
-      </footer>
-    </>
-  );
-}
-
-interface KeyMismatchProps {
-  readonly log: LogConnection;
-  readonly onAccept: (pinnedKey: PinnedKey) => void;
-}
-
-function KeyMismatchWarning({ log: { info, pinnedKey, trust }, onAccept }: KeyMismatchProps) {
-  if ([trust.log, trust.next].some((key) => key && formatVkey(key) === info.vkey)) return null;
-  // One click must not discard the user's trust file because of an unsigned response.
-  const isEntered = pinnedKey.by === 'person';
-  return (
-    <Note tone="warn" title="The log key has changed">
-      <p>
-        The node reports a different key from the one {isEntered ? 'you entered' : 'pinned'} at{' '}
-        {formatInstant(pinnedKey.since)}. Unless you created a new log, get the trust file from the operator
-        and enter it under <a href="#/trust">Trust</a>.
-      </p>
-      {!isEntered && (
-        <button type="button" onClick={() => onAccept({ text: info.vkey, by: 'node', since: Date.now() })}>
-          Accept the new key
-        </button>
+    <Shell isWide={page === ''}>
+      {({ log, apiKey, ...shell }) => (
+        <>
+          {log && page === '' && <EventsPage {...shell} log={log} page={page} fields={query} />}
+          {log && page === 'lookup' && <LookUp key={tenant} client={log.client} tenant={tenant} />}
+          {page === 'cluster' && log?.info.role !== 'archive' && <ClusterPage key={apiKey} apiKey={apiKey} />}
+        </>
       )}
-    </Note>
+    </Shell>
   );
 }
 
@@ -170,17 +35,4 @@ function renderPage(): void {
   }
 }
 
-/** Signs in with the link that `qed archive serve` or `qed demo` prints. */
-function takeApiKey(): void {
-  const key = /^#api-key=([\w-]+)$/.exec(location.hash)?.[1];
-  if (key === undefined) return;
-  sessionStorage.setItem(API_KEY, key);
-  history.replaceState(null, '', '#/');
-}
-
-if (typeof document === 'undefined') serveJobs();
-else {
-  // Every link within the console changes only the fragment.
-  addEventListener('popstate', renderPage);
-  renderPage();
-}
+start(renderPage);

@@ -12,7 +12,7 @@ export function SignIn({ problem, onApiKey }: SignInProps) {
     <form class="card narrow" onSubmit={onSubmit((form) => onApiKey(fieldOf(form, 'api-key').trim()))}>
       <h1>Sign in</h1>
       {problem === undefined ? (
-        <p>Enter an API key with the read scope to see the events of this log.</p>
+        <p>Enter an API key. It needs the read scope to see events, or the admin scope to change settings.</p>
       ) : (
         <p class="note warn" role="alert">
           {problem}

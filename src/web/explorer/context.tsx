@@ -2,7 +2,7 @@
 import { useContext } from 'preact/hooks';
 import { createContext } from 'preact';
 import { type View, type ExplorerQuery } from './query.ts';
-import { type Client } from '../../client/client.ts';
+import { type ReadClient } from '../../client/client.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { type Highlighter } from '../../client/display/message.ts';
 import { type QuickStats } from '../../client/search/api.ts';
@@ -11,7 +11,7 @@ import { type Names } from './names/names.ts';
 import { type RunJob } from './worker/jobs.ts';
 
 export interface ExplorerState extends View {
-  readonly client: Client;
+  readonly client: ReadClient;
   /** Passes the job's verdict to `onVerdict`. */
   readonly runJob: RunJob;
   /** Requests unverified statistics. Undefined unless the node has answered the query. */

@@ -1,6 +1,6 @@
 // The quick result: the node's answer, which stands in for the complete search until that finishes.
 // Its rows are verified, and its statistics are the node's word. Exports never build on it.
-import { type Client } from '../../client/client.ts';
+import { type ReadClient } from '../../client/client.ts';
 import {
   type Match,
   type QuickStats,
@@ -46,7 +46,7 @@ export function moveRequest(
 
 /** Throws `search-unsupported` if only the complete search can answer. */
 export async function readQuick(
-  client: Client,
+  client: ReadClient,
   { query, ...bounds }: QuickRequest,
   { signal }: Control = {},
 ): Promise<QuickPage> {
@@ -66,7 +66,7 @@ export async function readQuick(
 }
 
 export function readStats(
-  client: Client,
+  client: ReadClient,
   { query, to, ...wanted }: StatsRequest,
   { signal }: Control = {},
 ): Promise<QuickStats> {

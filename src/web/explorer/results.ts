@@ -1,7 +1,7 @@
 // A search in progress: the totals of the versions searched so far, and a bounded window of rows
 // without gaps. Each step is a `client.search` call, which proves all matches of its versions.
 // Sorted by time, the rows are instead the first page of all matches so far, and have no window.
-import { type Client } from '../../client/client.ts';
+import { type ReadClient } from '../../client/client.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { Histogram } from '../../search/folds.ts';
 import {
@@ -142,7 +142,7 @@ export function pageRequest(
 }
 
 export async function readPage(
-  client: Client,
+  client: ReadClient,
   { text, options, top }: PageRequest,
   control: Pick<SearchOptions, 'signal' | 'onProgress'> = {},
 ): Promise<Page> {

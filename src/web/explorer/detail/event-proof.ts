@@ -3,7 +3,7 @@
 import { omitUndefined } from '../../../base/options.ts';
 import { QedError } from '../../../base/errors.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
-import { type Client } from '../../../client/client.ts';
+import { type ReadClient } from '../../../client/client.ts';
 import { tenantOrAll } from '../../../client/read-scope.ts';
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { verifyFile } from '../../../client/verify-file.ts';
@@ -23,7 +23,7 @@ export interface EventProof {
 
 /** `kind` is undefined if the event is not among the loaded rows. */
 export async function proveEvent(
-  client: Client,
+  client: ReadClient,
   query: ExplorerQuery,
   version: number,
   kind: number = kindOfChainName(query.text.replace(/^label:/, '')) ?? KIND.client,
@@ -54,7 +54,7 @@ export async function proveEvent(
 
 /** The retention event that determined the expiry: the tenant's own, or else the default one. */
 export async function findRetention(
-  client: Client,
+  client: ReadClient,
   tenant: string | undefined,
   version: number,
 ): Promise<LoggedEvent | undefined> {

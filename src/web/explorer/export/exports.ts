@@ -3,7 +3,7 @@
 import { QedError } from '../../../base/errors.ts';
 import { hasPassed } from '../../../base/verdict.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
-import { type Client } from '../../../client/client.ts';
+import { type ReadClient } from '../../../client/client.ts';
 import { CSV_TIMES, formatCsvRow } from '../../../search/csv.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
@@ -59,7 +59,7 @@ export function gapsOf({ checks }: ClientVerdict): string {
 
 /** For spreadsheets. It has no proofs. */
 export async function exportCsv(
-  client: Client,
+  client: ReadClient,
   { query, columns }: ExportRequest,
   control: Control = {},
 ): Promise<ExportFile> {
@@ -95,7 +95,7 @@ export async function exportCsv(
 
 /** The format of `qed search --save`. A verifier derives the verdict from the proofs in it. */
 export async function exportVerifiable(
-  client: Client,
+  client: ReadClient,
   { query }: ExportRequest,
   control: Control = {},
 ): Promise<ExportFile> {

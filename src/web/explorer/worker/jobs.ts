@@ -1,5 +1,5 @@
 // The operations that may read many events, and therefore run in the worker.
-import { type Client } from '../../../client/client.ts';
+import { type ReadClient } from '../../../client/client.ts';
 import { type SearchStatus } from '../../../client/search/api.ts';
 import { exportCsv, exportVerifiable } from '../export/exports.ts';
 import { TOP_VALUES } from '../../../client/display/columns.ts';
@@ -14,7 +14,7 @@ export interface JobControl {
 }
 
 async function countValues(
-  client: Client,
+  client: ReadClient,
   { text, options, field }: PageRequest & { readonly field: string },
   control: JobControl,
 ) {

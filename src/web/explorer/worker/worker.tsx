@@ -3,7 +3,7 @@
 // Each job has its own client, which uses the page's transport and head store. It therefore sends
 // renewed tokens, and accepts only snapshots that extend what the page has verified.
 import { QedError } from '../../../base/errors.ts';
-import { createClient, type ClientOptions } from '../../../client/client.ts';
+import { createReadClient, type ClientOptions } from '../../../client/client.ts';
 import { fetchTransport, type Transport } from '../../../client/transport/transport.ts';
 import { checkUnchanged, type HeadStore } from '../../../client/verified-head.ts';
 import { type SignedSnapshotJson } from '../../../protocol/proofs/proof.ts';
@@ -49,7 +49,7 @@ function serveJob(port: MessagePort) {
   };
 
   function run(options: PlainOptions, name: JobName, input: unknown): Promise<unknown> {
-    const client = createClient({
+    const client = createReadClient({
       ...options,
       discover: false,
       allowIncomplete: true,

@@ -1,0 +1,77 @@
+// What every administration page works with: the connection, the caller's scopes and the tenant.
+import { createContext } from 'preact';
+import { useContext } from 'preact/hooks';
+import { fieldsOf, itemsOf } from '../../base/json.ts';
+import { senderOf, type Send } from '../../client/admin/change.ts';
+import { type AdminConnection } from '../../client/admin/submit.ts';
+import { createClient, openSession } from '../../client/client.ts';
+import { get, type Session, type TenantOption } from '../../client/session.ts';
+import { isBoundCredential, readWholeCredential } from '../../client/tenants.ts';
+import { SCOPES, type Scope } from '../../protocol/system-events/log-view.ts';
+import { needsKey } from '../console/components.tsx';
+import { type LogConnection } from '../console/connect.tsx';
+import { asQedError } from '../console/hooks.tsx';
+import { type ShellState } from '../console/shell.tsx';
+
+interface Caller {
+  /** The name of the credential. Empty on a log without API keys, and undefined if unknown. */
+  readonly name: string | undefined;
+  /** They only decide which actions are offered: the node enforces them. */
+  readonly scopes: readonly Scope[];
+}
+
+interface Connection extends AdminConnection {
+  readonly session: Session;
+  readonly caller: Caller;
+  /** True for a viewer token, or the API key of one tenant. */
+  readonly isBound: boolean;
+  /** The tenant of such a credential, with its tenant key. */
+  readonly ownTenant: TenantOption | undefined;
+}
+
+export interface Admin extends Connection, ShellState {
+  readonly log: LogConnection;
+  /** The name of the selected tenant. Undefined for all tenants. */
+  readonly tenant: string | undefined;
+}
+
+export const AdminContext = createContext<Admin | undefined>(undefined);
+export const useAdmin = (): Admin => useContext(AdminContext)!;
+
+const READER: Caller = { name: undefined, scopes: [] };
+
+export async function openAdmin({ options, apiKey, info }: LogConnection): Promise<Connection> {
+  const { secret, tenant: ownTenant } = readWholeCredential(apiKey, undefined);
+  const reconnect = (key: string | undefined) => createClient({ ...options, apiKey: key });
+  const session = openSession({ ...options, apiKey: secret });
+  // Responses to changes are unsigned. The verifying client confirms them afterwards.
+  const plain = openSession({ ...options, trust: 'none' });
+  const send = senderOf(plain, 'the change', 'Check the history on this page before you repeat it.');
+  const caller = info.role === 'archive' ? READER : await fetchCaller(send);
+  return {
+    client: reconnect(secret),
+    send,
+    reconnect,
+    session,
+    caller,
+    ownTenant,
+    isBound: isBoundCredential(apiKey),
+  };
+}
+
+async function fetchCaller(send: Send): Promise<Caller> {
+  try {
+    const { name, scopes } = fieldsOf(await send(get('/whoami')));
+    if (typeof name !== 'string') return READER;
+    const given = itemsOf(scopes);
+    const hasAll = name === '' || given.includes('admin');
+    return { name, scopes: SCOPES.filter((scope) => hasAll || given.includes(scope)) };
+  } catch (error) {
+    if (needsKey(asQedError(error))) return READER;
+    throw error;
+  }
+}
+
+export function linkTo(page: string, tenant: string | undefined): string {
+  return `#/${page}${tenant === undefined ? '' : `?${new URLSearchParams({ tenant }).toString()}`}`;
+}
