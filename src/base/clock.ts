@@ -58,12 +58,12 @@ export async function withAnySignal<Result>(
   }
 }
 
-/** Waits up to `ms` for `work`, without cancelling it. */
-export async function waitAtMost(ms: number, work: Promise<unknown>): Promise<void> {
+/** Waits up to `ms` for `work`, without cancelling it. Undefined if it takes longer. */
+export async function waitAtMost<Result>(ms: number, work: Promise<Result>): Promise<Result | undefined> {
   let timer: ReturnType<typeof setTimeout> | undefined;
-  const timeout = new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)));
+  const timeout = new Promise<undefined>((resolve) => (timer = setTimeout(() => resolve(undefined), ms)));
   try {
-    await Promise.race([work, timeout]);
+    return await Promise.race([work, timeout]);
   } finally {
     clearTimeout(timer);
   }

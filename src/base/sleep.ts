@@ -46,3 +46,8 @@ export function repeat(everyMs: number, work: (signal: AbortSignal) => Promise<v
     await running;
   };
 }
+
+/** Stops several loops of `repeat` together. */
+export async function stopAll(loops: readonly (() => Promise<void>)[]): Promise<void> {
+  await Promise.all(loops.map((stop) => stop()));
+}

@@ -2,7 +2,7 @@ import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../storage/memory.ts';
 import { seededRandom, type Random } from '../../testutils/fixtures/random.ts';
-import { createDelivery, POLL_MS, type Delivery, type DeliveryEvent } from './delivery.ts';
+import { Delivery, POLL_MS, type DeliveryEvent } from './delivery.ts';
 import { openSpool, type Spool } from './spool.ts';
 import { FakeLog, type Faults } from './fake-log.suite.ts';
 import { seedList } from '../../testutils/fixtures/seeds.ts';
@@ -40,7 +40,7 @@ async function start(
     onFailure: () => undefined,
   });
   const events: DeliveryEvent[] = [];
-  const delivery = createDelivery({
+  const delivery = new Delivery({
     spool,
     log: log.port(faults),
     hash: nativeHash,
@@ -257,7 +257,7 @@ it('does not trust an unproven delivery position', async () => {
   const gateway = await start(memoryDisk(), log, random);
   await take(gateway, 'a0', 'a1');
   const port = log.port(noFaults);
-  const lying = createDelivery({
+  const lying = new Delivery({
     spool: gateway.spool,
     hash: nativeHash,
     random: (length) => random.bytes(length),

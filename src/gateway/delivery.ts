@@ -69,10 +69,6 @@ export interface DeliveryOptions {
   readonly storeRejected: (event: SpoolEvent, offset: number, reason: string) => Promise<void>;
 }
 
-export interface Delivery {
-  readonly step: () => Promise<boolean>;
-}
-
 /** Alerts with the same code are all counted, but reported only this often. */
 const ALERT_MS = 60_000;
 /** The JSON of a batch must fit the API's body limit. */
@@ -80,41 +76,34 @@ const BYTES_MAX = 3.9 * 1024 * 1024;
 /** How often the archived size is polled while there are events in the spool. */
 export const POLL_MS = 1_000;
 
-export function createDelivery(options: DeliveryOptions): Delivery {
-  const { spool } = options;
-  const sender = new Sender(options);
-  const locator = new Locator(options, sender);
-  /** True while the log is expected to be at the first pending event. */
-  let isLocated = false;
-
-  /** Runs one step. Returns false if idle. After an error, retry with backoff. */
-  async function step(): Promise<boolean> {
-    const needsLocate = !isLocated || locator.isPollDue();
-    if (!needsLocate && spool.proven.offset === spool.next.offset) return false;
-    // Remains false after an error.
-    isLocated = false;
-    isLocated = await (needsLocate ? locator.locate() : sender.send(spool.state.range!));
-    return true;
-  }
-
-  return { step };
-}
-
 /** Compares the log with the spool, and decides in which range and where delivery continues. */
-class Locator {
+export class Delivery {
   readonly #options: DeliveryOptions;
   readonly #sender: Sender;
   /** The operator's consent to leave a disputed range. It ends with the dispute. */
   #mayAbandon: boolean;
+  /** True while the log is expected to be at the first pending event. */
+  #isLocated = false;
   #locatedAt = -Infinity;
 
-  constructor(options: DeliveryOptions, sender: Sender) {
+  constructor(options: DeliveryOptions) {
     this.#options = options;
-    this.#sender = sender;
+    this.#sender = new Sender(options);
     this.#mayAbandon = options.abandonRange === true && isDisputed(options.spool);
   }
 
-  isPollDue(): boolean {
+  /** Runs one step. Returns false if idle. After an error, retry with backoff. */
+  async step(): Promise<boolean> {
+    const { spool } = this.#options;
+    const needsLocate = !this.#isLocated || this.#isPollDue();
+    if (!needsLocate && spool.proven.offset === spool.next.offset) return false;
+    // Remains false after an error.
+    this.#isLocated = false;
+    this.#isLocated = await (needsLocate ? this.#locate() : this.#sender.send(spool.state.range!));
+    return true;
+  }
+
+  #isPollDue(): boolean {
     const { spool, now } = this.#options;
     const { released, proven } = spool.state;
     if (released.offset < proven.offset && isOverLimit(spool, released.offset)) return true;
@@ -122,7 +111,7 @@ class Locator {
     return released.offset < spool.next.offset && Math.abs(now() - this.#locatedAt) >= POLL_MS;
   }
 
-  async locate(): Promise<boolean> {
+  async #locate(): Promise<boolean> {
     const { spool, log, hash, onEvent } = this.#options;
     const { range, isOurs, wanted, follows } = spool.state;
     const owner = ownerOf(hash, secretOf(spool));

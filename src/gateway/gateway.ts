@@ -25,7 +25,7 @@ import { openGuarded } from '../storage/disk.ts';
 import { openLevelStore } from '../storage/level.ts';
 import { storeError } from '../storage/level-errors.ts';
 import { makeDirectory } from '../base/make-directory.ts';
-import { createDelivery, POLL_MS, type Delivery, type DeliveryEvent } from './delivery.ts';
+import { Delivery, POLL_MS, type DeliveryEvent } from './delivery.ts';
 import { openDiskReserve } from '../storage/disk-reserve.ts';
 import { toSpoolRequest } from './validate-events.ts';
 import { createLogClient } from './log-client.ts';
@@ -34,6 +34,8 @@ import { rejectLinks } from './reject-links.ts';
 import { storeRejected } from './store-rejected.ts';
 import { createTrustSource } from './trust-source.ts';
 import { type CallerOptions } from '../client/transport/request-retry.ts';
+import { createNotifier, type Notifier } from '../base/notifier.ts';
+import { withTimeout } from '../base/clock.ts';
 
 export interface GatewayOptions {
   /** URLs of nodes of the log. */
@@ -194,7 +196,10 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   // Expires all request deadlines on close.
   const now = (): number => (closing.signal.aborted ? Infinity : Date.now());
   const nodes = { endpoints: to, apiKey: options.apiKey, transport, now, sleep };
-  const loop: DeliveryLoop = new DeliveryLoop({
+  const work = createNotifier();
+  const intake = createIntake(options, disk, (tenant) => selectTenant(tenant ?? defaultTenant), work);
+  const { take, drain, drained } = intake;
+  const loop = new DeliveryLoop({
     ...options,
     spool,
     disk,
@@ -202,10 +207,9 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     signal: closing.signal,
     currentTrust: createTrustSource(readTrust, spool, nodes),
     onEvent,
-    onStep: () => intake.checkDrained(),
+    work,
+    onStep: intake.checkDrained,
   });
-  const intake = createIntake(options, disk, (tenant) => selectTenant(tenant ?? defaultTenant), loop);
-  const { take, drain, drained } = intake;
   const running = loop.run();
   const maintaining = disk.maintain(closing.signal, running);
 
@@ -229,7 +233,6 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
     drained,
     async close() {
       closing.abort();
-      loop.wake();
       await Promise.all([running, maintaining]);
       await connection?.close();
       await spool.close();
@@ -326,7 +329,7 @@ function createIntake(
   options: GatewayOptions,
   { spool, failure }: SpoolDirectory,
   tenantOf: (named: string | undefined) => string | undefined,
-  loop: DeliveryLoop,
+  work: Notifier,
 ) {
   let isDraining = false;
   /** Requests waiting for a spool write. */
@@ -360,13 +363,13 @@ function createIntake(
       return { ...receipt, range: ownRange(spool) };
     } finally {
       pendingWrites -= 1;
-      loop.wake();
+      work.notify();
     }
   }
 
   function drain(): Promise<void> {
     isDraining = true;
-    loop.wake();
+    work.notify();
     return drained;
   }
 
@@ -389,14 +392,14 @@ interface LoopOptions extends Pick<GatewayOptions, 'abandonRange' | 'sendEvents'
   readonly signal: AbortSignal;
   readonly currentTrust: (lastError: unknown) => Promise<TrustRoot>;
   readonly onEvent: (event: GatewayEvent) => void;
+  /** Notified of new events, and of a drain. */
+  readonly work: Notifier;
   /** Called after each successful step. */
   readonly onStep: () => void;
 }
 
 /** Runs the steps of delivery with backoff, and tracks since when and why they fail. */
 class DeliveryLoop {
-  /** Ends the wait for work, if any. */
-  wake = (): void => undefined;
   readonly #options: LoopOptions;
   #active: { readonly trust: TrustRoot; readonly delivery: Delivery } | undefined;
   #deliveryFailure: Failure | undefined;
@@ -460,7 +463,7 @@ class DeliveryLoop {
     const { spool, disk, nodes, signal, onEvent } = this.#options;
     if (this.#active?.trust === trust) return this.#active.delivery;
     if (this.#active) onEvent({ kind: 'trust-changed', origin: trust.log.name });
-    const delivery = createDelivery({
+    const delivery = new Delivery({
       spool,
       hash: nativeHash,
       random: (length) => randomBytes(length),
@@ -484,14 +487,9 @@ class DeliveryLoop {
 
   /** Resolves on a new event, when an archive poll is due, or on close. */
   async #waitForWork(): Promise<void> {
-    const { spool, signal } = this.#options;
-    let timer: NodeJS.Timeout | undefined;
-    await new Promise<void>((resolve) => {
-      this.wake = resolve;
-      if (spool.next.offset > spool.proven.offset || signal.aborted) resolve();
-      else if (retained(spool) > 0) timer = setTimeout(resolve, POLL_MS);
-    });
-    clearTimeout(timer);
+    const { spool, signal, work } = this.#options;
+    if (spool.next.offset > spool.proven.offset) return;
+    await (retained(spool) > 0 ? withTimeout(POLL_MS, signal, work.next) : work.next(signal));
   }
 }
 

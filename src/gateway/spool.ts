@@ -31,7 +31,7 @@ import {
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { QedError } from '../base/errors.ts';
 import { rowKey, rowsOf } from '../storage/numbered-rows.ts';
-import { type Store, type Write } from '../storage/store.ts';
+import { put, type Store, type Write } from '../storage/store.ts';
 
 /** An event awaiting delivery. */
 export interface SpoolEvent {
@@ -128,12 +128,6 @@ export interface SpoolOptions {
   readonly onFailure: (error: unknown) => void;
 }
 
-interface PendingAppend {
-  readonly request: SpoolRequest;
-  readonly resolve: (receipt: Receipt) => void;
-  readonly reject: (error: unknown) => void;
-}
-
 const EVENT = 0x65;
 const LOCATION = 0x76;
 const STATE_KEY = Uint8Array.of(0x73);
@@ -165,20 +159,25 @@ export async function openSpool(options: SpoolOptions): Promise<Spool> {
 /** The stored events and the state of their delivery. Create it with `openSpool`. */
 export class Spool {
   #state: SpoolState;
+  #next: Cursor;
   readonly bytesMax: number;
   readonly #options: SpoolOptions;
-  readonly #appends: AppendQueue;
+  readonly #requests: IdempotencyTable;
   readonly #pendingWrites = new Set<{ readonly since: number }>();
   readonly #stateLock = new Mutex();
+  readonly #appendLock = new Mutex();
+  /** The requests of the next group commit, and their outcomes once it is durable. */
+  readonly #waiting: SpoolRequest[] = [];
+  #outcomes: Promise<readonly Outcome[]> = Promise.resolve([]);
+  /** The size of the requests that wait or are being written. */
+  #waitingBytes = 0;
 
   constructor(options: SpoolOptions, state: SpoolState, requests: IdempotencyTable, next: Cursor) {
     this.#options = options;
     this.#state = state;
     this.bytesMax = options.bytesMax;
-    this.#appends = new AppendQueue(
-      { ...options, requests, storedBytes: () => this.bytes, write: (writes) => this.#write(writes) },
-      next,
-    );
+    this.#requests = requests;
+    this.#next = next;
   }
 
   /** The last durable state. */
@@ -187,18 +186,63 @@ export class Spool {
   }
 
   /** Resolves when the events are durable. */
-  append(request: SpoolRequest): Promise<Receipt> {
-    return this.#appends.append(request);
+  async append(request: SpoolRequest): Promise<Receipt> {
+    const bytes = request.events.reduce((sum, event) => sum + bytesOf(event), 0);
+    const error = this.#capacityError(bytes);
+    if (error) return this.#repeatOrReject(request, error);
+    this.#waitingBytes += bytes;
+    const place = this.#waiting.push(request) - 1;
+    if (place === 0) this.#outcomes = this.#appendLock.run(() => this.#writeWaiting());
+    const outcomes = await this.#outcomes.finally(() => (this.#waitingBytes -= bytes));
+    return receiptOf(outcomes[place]!);
+  }
+
+  /** The retry of an accepted request needs no space. The original may still be in flight. */
+  async #repeatOrReject(request: SpoolRequest, error: QedError): Promise<Receipt> {
+    if (!request.key) throw error;
+    await this.#appendLock.idle();
+    const time = this.#options.now();
+    const outcome = this.#requests.deduplicate([asAppendRequest(request)], this.next.offset, time)
+      .outcomes[0]!;
+    if (outcome.kind === 'logged') throw error;
+    return receiptOf(outcome);
+  }
+
+  #capacityError(bytes: number): QedError | undefined {
+    const { bytesMax, diskAvailable } = this.#options;
+    const used = this.bytes + this.#waitingBytes;
+    if (used + bytes > bytesMax) return full(used, bytesMax);
+    if (this.#waitingBytes + bytes <= diskAvailable()) return undefined;
+    return new QedError('spool-full', 'cannot accept events: the disk of the spool is nearly full', {
+      hint: 'Free disk space. Events that were already accepted are still delivered.',
+    });
+  }
+
+  /** Deduplicates the waiting requests, and stores them in one write. Only this advances `next`. */
+  async #writeWaiting(): Promise<readonly Outcome[]> {
+    // Clients acknowledged together send their next requests together, so yield to batch them.
+    await new Promise((resolve) => setImmediate(resolve));
+    const group = this.#waiting.splice(0);
+    const time = this.#options.now();
+    let { offset, bytes } = this.next;
+    const deduplicated = this.#requests.deduplicate(group.map(asAppendRequest), offset, time);
+    const accepted = group.filter((_, i) => deduplicated.outcomes[i]!.kind === 'logged');
+    const writes = [...deduplicated.writes];
+    for (const event of accepted.flatMap(({ events }) => events)) {
+      bytes += bytesOf(event);
+      writes.push(put(rowKey(EVENT, offset++), encodeRow(bytes, time, [event])));
+    }
+    if (writes.length > 0) await this.#write(writes);
+    this.#requests.commit(deduplicated);
+    this.#next = { offset, bytes };
+    return deduplicated.outcomes;
   }
 
   /** Changes become visible only when they are durable, because `purge` relies on them. */
   save(changes: Partial<SpoolState>, writes: readonly Write[] = []): Promise<void> {
     return this.#stateLock.run(async () => {
       const changed = { ...this.state, ...changes };
-      await this.#write([
-        ...writes,
-        { type: 'put', key: STATE_KEY, value: encodeUtf8(JSON.stringify(changed)) },
-      ]);
+      await this.#write([...writes, put(STATE_KEY, encodeUtf8(JSON.stringify(changed)))]);
       this.#state = changed;
     });
   }
@@ -210,7 +254,7 @@ export class Spool {
 
   /** The position of the next event. */
   get next() {
-    return this.#appends.next;
+    return this.#next;
   }
 
   /** The size of all pending and retained events. */
@@ -223,7 +267,7 @@ export class Spool {
     const [oldest] = this.#pendingWrites;
     if (oldest && this.#options.now() - oldest.since > WRITE_STALL_MS)
       return new QedError('busy', 'cannot accept events: a write to the spool has stalled');
-    return this.#appends.capacityError(Math.min(HEADROOM_BYTES, this.bytesMax / 4));
+    return this.#capacityError(Math.min(HEADROOM_BYTES, this.bytesMax / 4));
   }
 
   /** For offsets from `released` to `next`. */
@@ -252,11 +296,9 @@ export class Spool {
   /** Marks the first pending events as proven, and atomically applies `changes`. */
   async confirm(locations: readonly Location[], changes: Partial<SpoolState>) {
     const { offset } = this.state.proven;
-    const writes = locations.map(({ version, range, batchId }, i): Write => ({
-      type: 'put',
-      key: rowKey(LOCATION, offset + i),
-      value: concat(encodeU64(version), encodeU64(range), batchId),
-    }));
+    const writes = locations.map(({ version, range, batchId }, i) =>
+      put(rowKey(LOCATION, offset + i), concat(encodeU64(version), encodeU64(range), batchId)),
+    );
     await this.save({ ...changes, proven: this.cursorAt(offset + locations.length) }, writes);
   }
 
@@ -276,7 +318,7 @@ export class Spool {
     const row = this.#rowAt(EVENT, offset);
     const old = decodeRow(row);
     const value = encodeRow(readU64(row)!, old.acceptedAt, [event, { ...old, event: undefined }]);
-    await this.save({ refused: this.state.refused + 1 }, [{ type: 'put', key, value }]);
+    await this.save({ refused: this.state.refused + 1 }, [put(key, value)]);
   }
 
   close(): Promise<void> {
@@ -304,116 +346,9 @@ export class Spool {
   }
 }
 
-interface AppendQueueOptions extends Pick<SpoolOptions, 'now' | 'bytesMax' | 'diskAvailable'> {
-  readonly requests: IdempotencyTable;
-  readonly storedBytes: () => number;
-  readonly write: (writes: readonly Write[]) => Promise<void>;
-}
-
-/** Admits, deduplicates and group-commits new events. Only it advances `next`. */
-class AppendQueue {
-  next: Cursor;
-  readonly #options: AppendQueueOptions;
-  #waiting: PendingAppend[] = [];
-  /** Bytes queued for writing. */
-  #waitingBytes = 0;
-  #isWriting = false;
-  #lastAppend: Promise<unknown> = Promise.resolve();
-
-  constructor(options: AppendQueueOptions, next: Cursor) {
-    this.#options = options;
-    this.next = next;
-  }
-
-  append(request: SpoolRequest): Promise<Receipt> {
-    const bytes = request.events.reduce((sum, event) => sum + bytesOf(event), 0);
-    const error = this.capacityError(bytes);
-    if (error) return request.key ? this.#repeatOrReject(request, error) : Promise.reject(error);
-    this.#waitingBytes += bytes;
-    const receipt = new Promise<Receipt>((resolve, reject) => {
-      this.#waiting.push({ request, resolve, reject });
-      if (!this.#isWriting) void this.#writeWaiting();
-    }).finally(() => (this.#waitingBytes -= bytes));
-    this.#lastAppend = receipt;
-    return receipt;
-  }
-
-  /** The retry of an accepted request needs no space. The original may still be in flight. */
-  async #repeatOrReject(request: SpoolRequest, error: QedError): Promise<Receipt> {
-    const { requests, now } = this.#options;
-    await this.#lastAppend.catch(() => undefined);
-    const { outcomes } = requests.deduplicate([asAppendRequest(request)], this.next.offset, now());
-    const outcome = outcomes[0]!;
-    if (outcome.kind === 'logged') throw error;
-    return new Promise((resolve, reject) => settleDuplicate(outcome, { resolve, reject }));
-  }
-
-  capacityError(bytes: number): QedError | undefined {
-    const { bytesMax, storedBytes, diskAvailable } = this.#options;
-    const used = storedBytes() + this.#waitingBytes;
-    if (used + bytes > bytesMax) return full(used, bytesMax);
-    if (this.#waitingBytes + bytes <= diskAvailable()) return undefined;
-    return new QedError('spool-full', 'cannot accept events: the disk of the spool is nearly full', {
-      hint: 'Free disk space. Events that were already accepted are still delivered.',
-    });
-  }
-
-  async #writeWaiting(): Promise<void> {
-    this.#isWriting = true;
-    // Clients acknowledged together send their next requests together, so yield to batch them.
-    await new Promise((resolve) => setImmediate(resolve));
-    while (this.#waiting.length > 0) {
-      const group = this.#waiting;
-      this.#waiting = [];
-      try {
-        await this.#writeGroup(group);
-      } catch (error) {
-        for (const { reject } of group) reject(error);
-      }
-    }
-    this.#isWriting = false;
-  }
-
-  async #writeGroup(group: readonly PendingAppend[]): Promise<void> {
-    const { requests, now, write } = this.#options;
-    const time = now();
-    const sorted = requests.deduplicate(
-      group.map(({ request }) => asAppendRequest(request)),
-      this.next.offset,
-      time,
-    );
-    const writes: Write[] = [...sorted.writes];
-    const callbacks: (() => void)[] = [];
-    let end = this.next;
-    for (const [i, { request, resolve, reject }] of group.entries()) {
-      const outcome = sorted.outcomes[i]!;
-      if (outcome.kind === 'logged') {
-        for (const event of request.events) {
-          const at = end.offset;
-          end = { offset: at + 1, bytes: end.bytes + bytesOf(event) };
-          writes.push({
-            type: 'put',
-            key: rowKey(EVENT, at),
-            value: encodeRow(end.bytes, time, [event]),
-          });
-        }
-        callbacks.push(() => resolve({ offset: outcome.versionFirst, count: outcome.count }));
-      } else callbacks.push(() => settleDuplicate(outcome, { resolve, reject }));
-    }
-    if (writes.length > 0) await write(writes);
-    requests.commit(sorted);
-    this.next = end;
-    for (const callback of callbacks) callback();
-  }
-}
-
-function settleDuplicate(
-  { kind, versionFirst: offset, count }: Outcome,
-  { resolve, reject }: Pick<PendingAppend, 'resolve' | 'reject'>,
-): void {
-  if (kind === 'conflict')
-    reject(new QedError('key-reused', 'the idempotency key was already used for different events'));
-  else resolve({ offset, count });
+function receiptOf({ kind, versionFirst: offset, count }: Outcome): Receipt {
+  if (kind !== 'conflict') return { offset, count };
+  throw new QedError('key-reused', 'the idempotency key was already used for different events');
 }
 
 function newState(secret: Uint8Array): SpoolState {

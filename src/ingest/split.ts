@@ -4,12 +4,12 @@ import { encodeUtf8 } from '../crypto/encoding.ts';
 import { INVALID, scanLiteral, skipSpace } from '../protocol/label-rules/scanner.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
 import {
-  CLOSE_ARRAY,
   CLOSE_OBJECT,
   COMMA,
   OPEN_ARRAY,
   OPEN_OBJECT,
   QUOTE,
+  scanItems,
   scanName,
   scanValue,
 } from './json-extent.ts';
@@ -115,16 +115,13 @@ function splitJson(bytes: Uint8Array, from: number, emit: Emit): void {
 }
 
 function splitArray(bytes: Uint8Array, start: number, emit: Emit): number {
-  let at = skipSpace(bytes, start + 1);
-  if (bytes[at] === CLOSE_ARRAY) return at + 1;
-  for (;;) {
+  const arrayEnd = scanItems(bytes, start, (at) => {
     const end = scanValue(bytes, at);
     emit(at, end);
-    at = skipSpace(bytes, end);
-    if (bytes[at] === CLOSE_ARRAY) return at + 1;
-    if (bytes[at] !== COMMA) emit(at, INVALID);
-    at = skipSpace(bytes, at + 1);
-  }
+    return end;
+  });
+  if (arrayEnd === INVALID) emit(start, INVALID);
+  return arrayEnd;
 }
 
 function splitObject(bytes: Uint8Array, start: number, emit: Emit): number {

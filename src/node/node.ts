@@ -12,7 +12,7 @@ import { type ObjectStore } from '../archive/store/object-store.ts';
 import type { QedError } from '../base/errors.ts';
 import { type ClusterEngine, type MemberStatus } from '../consensus/cluster-engine.ts';
 import { type MaintainedState } from '../state/state-machine.ts';
-import { type Added, type AddRequest } from './write/proposer.ts';
+import { type Added } from './write/proposer.ts';
 import { type Cosigning } from './publish/cosigning.ts';
 import { type ForkGuard } from './safety/fork-guard.ts';
 import { type HealthWatch } from './health.ts';
@@ -29,6 +29,7 @@ import { type Logger } from '../base/logger.ts';
 import { type Reader } from './read/reader.ts';
 import { type PeerRoute } from '../consensus/peers/peer-call.ts';
 import { type Losses } from './maintenance/repair/losses.ts';
+import { type AppendRequest } from '../state/request.ts';
 
 export interface NodeOptions {
   /** Client events per second and tenant that this node accepts. Default: no limit. */
@@ -103,7 +104,7 @@ export interface NodeClock {
 }
 
 /** `writer` is the name of the credential, and empty by default. */
-export type ClientRequest = Omit<AddRequest, 'seed' | 'writer' | 'kind'> & {
+export type ClientRequest = Omit<AppendRequest, 'seed' | 'writer' | 'kind'> & {
   /** The source of the salts. Pass one `randomSeed` to all requests that share a receipt. */
   readonly seed?: Uint8Array | undefined;
   readonly writer?: string | undefined;
@@ -122,7 +123,7 @@ export interface Writer {
     writer?: string,
     tenant?: string,
     readAtSize?: number,
-  ) => Promise<Added & Pick<AddRequest, 'scope'>>;
+  ) => Promise<Added & Pick<AppendRequest, 'scope'>>;
 }
 
 export interface Cluster extends Pick<

@@ -20,6 +20,7 @@ import { listResponse, pageEncoding, byVersion, versionOf, decimal } from '../ht
 import { type Signed } from '../node/read/snapshot-signer.ts';
 import { listJson } from './proof-json.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
+import { sleep } from '../base/sleep.ts';
 
 /**
  * Maximum concurrent long polls. If the node has API keys, a quarter is reserved for authenticated
@@ -111,7 +112,7 @@ export function listRoutes(
     await withTimeout(milliseconds, signal, async (timeout) => {
       while (!hasVersion(from) && !timeout.aborted) await node.reader.nextAppend(timeout);
     });
-    if (hasVersion(from)) await withTimeout(COALESCE_MS, signal, aborted);
+    if (hasVersion(from)) await sleep(COALESCE_MS, signal);
   }
 
   function authorize({ credential }: Pick<FastifyRequest, 'credential'>, detail: ListQuery['detail']): void {
@@ -208,11 +209,4 @@ export function listRoutes(
       return sendJson(reply, page);
     },
   );
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener('abort', () => resolve(), { once: true });
-  });
 }

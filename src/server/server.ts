@@ -140,8 +140,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
   // open: the outbox needs the open node, and the report needs the archive's state.
   let publishing: Publishing | undefined = undefined;
   let reported: { readonly node: Node; readonly options: StatusOptions } | undefined = undefined;
-  const ports = await reservePorts(options);
-  defer(() => releaseAll(ports));
+  const ports = await reservePorts(options, defer);
   const { node, archive, repair, startArchiving, unconfigured } = await openNode({
     tables: TABLES,
     ...options,
@@ -256,27 +255,17 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
  * Reserves all ports before opening the node, to advertise the actual ports and to fail early on
  * invalid settings. The HTTP ports respond to probes from then on.
  */
-async function reservePorts(options: ServerOptions): Promise<Ports> {
-  const reservations: ReservedPort[] = [];
+async function reservePorts(options: ServerOptions, defer: Cleanup['defer']): Promise<Ports> {
   async function reservePort(config: ListenConfig, placeholder?: HttpServer): Promise<ReservedPort> {
     const reserved = await reserve(config, placeholder);
-    reservations.push(reserved);
+    defer(reserved.release);
     warnPortFallback(config, reserved.config.address, options.logger);
     return reserved;
   }
-  try {
-    const http = await reservePort(options.http, createStartingServer(options.tls));
-    const management = await reservePort(options.management, createStartingServer(options.tls));
-    const metrics = await reservePort(options.metrics, createStartingServer(undefined));
-    return { http, management, metrics, raft: await reservePort(options.raft ?? anyPort) };
-  } catch (error) {
-    await Promise.all(reservations.map(({ release }) => release()));
-    throw error;
-  }
-}
-
-async function releaseAll(ports: Ports): Promise<void> {
-  await Promise.all(Object.values(ports).map(({ release }) => release()));
+  const http = await reservePort(options.http, createStartingServer(options.tls));
+  const management = await reservePort(options.management, createStartingServer(options.tls));
+  const metrics = await reservePort(options.metrics, createStartingServer(undefined));
+  return { http, management, metrics, raft: await reservePort(options.raft ?? anyPort) };
 }
 
 function warnPortFallback({ address, flag }: ListenConfig, used: Address, logger: FastifyBaseLogger): void {

@@ -126,6 +126,7 @@ export interface StateReader {
 export interface MaintainedState
   extends StateReader, Pick<OpenedHyper, 'imagedSize' | 'imageTrees' | 'pinTreeFiles' | 'keysPerGib'> {
   readonly sealed: SealedMaintenance;
+  /** Adds, purges and expires the payloads that `payloads` reads. */
   readonly maintenance: PayloadMaintenance;
   readonly columns: ColumnMaintenance;
   /**

@@ -3,9 +3,10 @@
 import { concat } from '../../src/crypto/encoding.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { type ErrorCode } from '../../src/base/errors.ts';
-import { type Added, type AddRequest } from '../../src/node/write/proposer.ts';
+import { type Added } from '../../src/node/write/proposer.ts';
 import { type Cluster } from './member.ts';
 import { requestOf } from '../fixtures/records.ts';
+import { type AppendRequest } from '../../src/state/request.ts';
 
 const LABEL = 'label';
 const TIMEOUT_MIN = 300;
@@ -125,7 +126,7 @@ export class Client {
 }
 
 /** One event per 32 bytes. Some events have labels, and some requests contain only digests. */
-function mixedRequest(key: Uint8Array | undefined, bytes: Uint8Array): AddRequest {
+function mixedRequest(key: Uint8Array | undefined, bytes: Uint8Array): AppendRequest {
   const events = Array.from({ length: bytes.length / 32 }, (_, i) => bytes.subarray(32 * i, 32 * i + 32));
   return {
     key,

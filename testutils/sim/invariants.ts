@@ -1,6 +1,6 @@
 // Invariants checked after every step, against the history of everything observed on any member.
 import { versionsFrom } from '../../src/state/payloads.ts';
-import { type AddRequest, type Added } from '../../src/node/write/proposer.ts';
+import { type Added } from '../../src/node/write/proposer.ts';
 import { encodeHex, equalBytes, readU64 } from '../../src/crypto/encoding.ts';
 import { type RaftLog } from '../../src/consensus/raft/log.ts';
 import { type Entry } from '../../src/consensus/raft/message.ts';
@@ -8,11 +8,12 @@ import { type Status } from '../../src/consensus/raft/node.ts';
 import { type Ready } from '../../src/consensus/raft/ready.ts';
 import { type StateMachine } from '../../src/state/state-machine.ts';
 import { digestsOf } from '../fakes/memory-state.ts';
+import { type AppendRequest } from '../../src/state/request.ts';
 
 /** A client's add request and its response. */
 export interface Call {
   readonly name: string;
-  readonly request: AddRequest;
+  readonly request: AppendRequest;
   /** Lower bound on the log size when the call began, from completed operations. */
   readonly begun: number;
   /** Undefined if the client does not know the outcome. */
@@ -159,7 +160,7 @@ export class Invariants {
   // --- client responses
 
   /** Registers an add that begins now. */
-  begins(name: string, request: AddRequest): Call {
+  begins(name: string, request: AppendRequest): Call {
     const call: Call = { name, request, begun: this.#seen };
     this.#calls.push(call);
     return call;

@@ -10,7 +10,7 @@ import { createLogSigner } from '../../src/crypto/signer.ts';
 import { openLog, type ReplicatedLog, type LogOptions } from '../../src/consensus/embedded/replicated-log.ts';
 import { type Engine } from '../../src/consensus/engine.ts';
 import { QedError, type ErrorCode } from '../../src/base/errors.ts';
-import { type Added, type AddRequest, type Proposer } from '../../src/node/write/proposer.ts';
+import { type Added, type Proposer } from '../../src/node/write/proposer.ts';
 import { catchUpRoutes } from '../../src/node/catch-up/catch-up-server.ts';
 import { catchUp } from '../../src/node/catch-up/catch-up.ts';
 import { type Applier } from '../../src/node/write/applier.ts';
@@ -33,6 +33,7 @@ import { type MutationHooks } from './mutation-hooks.ts';
 import { type Environment } from './environment.ts';
 import { TABLES } from '../../src/features/tables.ts';
 import { createRouter, type PeerRouter } from '../../src/consensus/peers/peer-call.ts';
+import { type AppendRequest } from '../../src/state/request.ts';
 
 export interface Settings extends Pick<LogOptions, 'tickMs' | 'electionTicks' | 'tail'> {
   readonly segmentBytes: number;
@@ -375,7 +376,7 @@ export class Member {
 
   // --- clients and operators
 
-  add(request: AddRequest, reply: (response: Added | ErrorCode) => void): void {
+  add(request: AppendRequest, reply: (response: Added | ErrorCode) => void): void {
     const { hooks, env } = this.cluster;
     const life = this.#life;
     const response = (what: Added | ErrorCode): void => {

@@ -78,16 +78,15 @@ export function eraseRoute(app: App, node: Node, { archivePurged, archiveLocks }
     const isPurged = () => (archivePurged() ?? 0) > version;
     await pollUntil(() => isClosing || isPurged(), seconds * 1000);
     if (!isPurged()) return { archived: false };
-    // Without the store's answer, a copy may remain that the response would not mention.
-    let status: ArchiveStatus = { archived: false };
-    async function findLocks(): Promise<void> {
+    async function findLocks(): Promise<ArchiveStatus> {
       const locks = await archiveLocks?.({ first: Math.min(since, version), end: version + 1 });
       const until = locks?.until === Infinity ? null : (locks?.until ?? null);
-      status = { archived: true, ...(locks && { locked: { objects: locks.objects, until } }) };
+      return { archived: true, ...(locks && { locked: { objects: locks.objects, until } }) };
     }
     const finding = findLocks().catch((err: unknown) => app.log.warn({ err }, 'cannot list locked objects'));
-    await waitAtMost(Math.max(LOCKS_MS_MIN, deadline - performance.now()), finding);
-    return status;
+    const status = await waitAtMost(Math.max(LOCKS_MS_MIN, deadline - performance.now()), finding);
+    // Without the store's answer, a copy may remain that the response would not mention.
+    return status ?? { archived: false };
   }
 
   app.get(

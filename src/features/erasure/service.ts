@@ -1,4 +1,4 @@
-// Erases payloads by appending an erasure event. The retention service then deletes the bytes.
+// Erases payloads by appending an erasure event. node/maintenance/purge.ts then deletes the bytes.
 import { QedError } from '../../base/errors.ts';
 import { type Node } from '../../node/node.ts';
 import { erasureEvent, type Erasure } from '../../protocol/system-events/erasure.ts';

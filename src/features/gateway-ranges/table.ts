@@ -19,7 +19,7 @@ import {
   type TableRows,
   type TableUpdate,
 } from '../../state/table.ts';
-import { type Store, type Write, corrupt } from '../../storage/store.ts';
+import { put, type Store, type Write, corrupt } from '../../storage/store.ts';
 
 export interface RangeRow {
   readonly range: number;
@@ -98,7 +98,7 @@ export class RangeTable implements Table {
       const row = range !== undefined && (rows.get(range) ?? this.#rows.get(range));
       if (!row) continue;
       const value = new ByteWriter().u64(row.offset).u64(versionFirst).u64(count).finish();
-      writes.push({ type: 'put', key: runKey(row.range, row.offset + count - 1), value });
+      writes.push(put(runKey(row.range, row.offset + count - 1), value));
       rows.set(row.range, { ...row, offset: row.offset + count });
     }
     return {
@@ -121,9 +121,5 @@ function runKey(range: number, lastOffset: number): Uint8Array {
 }
 
 function writeOf({ range, owner, offset }: RangeRow): Write {
-  return {
-    type: 'put',
-    key: concat(RANGES, encodeU64(range)),
-    value: concat(encodeU64(range), owner, encodeU64(offset)),
-  };
+  return put(concat(RANGES, encodeU64(range)), concat(encodeU64(range), owner, encodeU64(offset)));
 }

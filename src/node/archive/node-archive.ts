@@ -7,11 +7,11 @@ import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
-import { acceptedParts, lacksPayloads } from '../maintenance/repair/archive-repair.ts';
+import { acceptedParts } from '../maintenance/repair/archive-repair.ts';
 import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
-import { erasedSegments, findLocked } from '../maintenance/unreferenced-objects.ts';
+import { hasMissing, erasedSegments, findLocked } from '../maintenance/unreferenced-objects.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { gauge } from '../../base/metrics.ts';
 import { hasCode, unless } from '../../base/errors.ts';
@@ -112,7 +112,7 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
 }
 
 function missingWarning(contents: Contents | undefined, { store }: NodeArchiveOptions) {
-  const parts = contents?.segments.filter((part) => lacksPayloads(part) && !part.isLossAccepted) ?? [];
+  const parts = contents?.segments.filter((part) => hasMissing(part) && !part.isLossAccepted) ?? [];
   if (parts.length === 0) return undefined;
   const message = `${store.name} lacks payloads between versions ${parts[0]!.first} and ${parts.at(-1)!.end - 1}`;
   const hint = 'Run qed archive repair, with --from if you have a backup.';

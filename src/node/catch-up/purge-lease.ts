@@ -1,7 +1,7 @@
 // A catch-up ends only if the replicated log still has the records after it, but every erasure
 // or expiry purges that log. So a node that is catching up renews a lease on all peers, which defer
 // their purges. The deferral is bounded, so that no node can prevent the removal of a payload.
-import { repeat } from '../../base/sleep.ts';
+import { stopAll, repeat } from '../../base/sleep.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { call, route } from '../../consensus/peers/peer-call.ts';
 import { PEER_API } from '../peer-api.ts';
@@ -37,7 +37,5 @@ export function holdPurgeLease(peers: readonly Peer[]): () => Promise<void> {
       await call(peer, PEER_API.purgeLease, {}, { signal }).catch(() => undefined);
     }),
   );
-  return async () => {
-    await Promise.all(stops.map((stop) => stop()));
-  };
+  return () => stopAll(stops);
 }

@@ -1,7 +1,7 @@
 // Builds the columns that searches read. Sealed segments and the open one have a loop each, so that
 // the newest events do not wait for a backlog. Columns never take the disk's reserve.
 import { logThrottled } from '../../base/logger.ts';
-import { repeat, sleep } from '../../base/sleep.ts';
+import { stopAll, repeat, sleep } from '../../base/sleep.ts';
 import { type MaintainedState, type StateReader } from '../../state/state-machine.ts';
 import { isBraked, watchAppends } from '../../storage/column-cache/threads.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
@@ -75,7 +75,7 @@ export function columnService(
       return {
         async close() {
           releaseBrake();
-          await Promise.all(loops.map((stop) => stop()));
+          await stopAll(loops);
         },
       };
     },

@@ -8,7 +8,7 @@ import { type ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { type ObjectStore } from '../../archive/store/object-store.ts';
 import { waitAtMost } from '../../base/clock.ts';
 import { backoffMs } from '../../base/retry.ts';
-import { repeat, sleep } from '../../base/sleep.ts';
+import { stopAll, repeat, sleep } from '../../base/sleep.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
 import { createPeerPayloads } from './peer-payloads.ts';
@@ -91,7 +91,7 @@ export function startTiering(options: TieringOptions): BackgroundTask {
     };
     stops.push(start('eviction', everyMs, (signal) => evictExcess(eviction, signal)));
   }
-  return { close: () => waitAtMost(GRACE_MS, Promise.all(stops.map((stop) => stop()))) };
+  return { close: () => waitAtMost(GRACE_MS, stopAll(stops)) };
 }
 
 function registerProgress({ node, context: { state, metrics, now }, writer }: TieringOptions): void {

@@ -35,13 +35,8 @@ export function createCollector(options: CollectorOptions): Collect {
   const absent = new Set<string>();
   let latest = '';
 
-  async function request(nodeId: string, checkpoint: string): Promise<string | undefined> {
-    let line: string | undefined;
-    await waitAtMost(
-      timeoutMs,
-      cosigning.request(nodeId, checkpoint, signal).then((found) => (line = found)),
-    );
-    return line;
+  function request(nodeId: string, checkpoint: string): Promise<string | undefined> {
+    return waitAtMost(timeoutMs, cosigning.request(nodeId, checkpoint, signal));
   }
 
   async function retry(nodeId: string): Promise<void> {

@@ -20,9 +20,10 @@ import { concat, decodeUtf8, encodeU64, encodeUtf8, equalBytes, readU64 } from '
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { mergeLines } from '../../crypto/note.ts';
 import { assert, QedError } from '../../base/errors.ts';
-import { type KeyRange, type Store, type Write } from '../../storage/store.ts';
+import { del, put, type KeyRange, type Store, type Write } from '../../storage/store.ts';
 import { type TreeHead } from '../safety/fork-guard.ts';
 import { withLines } from './cosigning.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** A follower's record of a publication by the leader. */
 export interface Publication {
@@ -187,7 +188,7 @@ class PublicationList {
     const before = this.#options.store.get(key);
     const value = concat(historyDigest, encodeUtf8(mergeLines(before ? linesOf(before) : '', lines)));
     if (!before || !equalBytes(before, value))
-      await this.#options.store.write([{ type: 'put', key, value }], { durable });
+      await this.#options.store.write([put(key, value)], { durable });
     if (this.#last === undefined || version > this.#last) this.#last = version;
     if (!before) this.#untilTrim -= 1;
   }
@@ -200,7 +201,7 @@ class PublicationList {
     const writes: Write[] = [];
     let count = 0;
     for await (const [key] of this.#options.store.range({ reverse: true }))
-      if (++count > retained) writes.push({ type: 'del', key });
+      if (++count > retained) writes.push(del(key));
     if (writes.length > 0) await this.#options.store.write(writes, { durable: false });
   }
 
@@ -241,9 +242,8 @@ class OutboxLoop {
   #pauseMs: number;
   /** The version of the last attempt, if that was the first one for this version. */
   #missed: number | undefined;
-  /** True if `notify` was called since the current step began. */
-  #isAwake = false;
-  #wake = (): void => undefined;
+  /** Aborted if `notify` was called since the current step began. */
+  #notified = new AbortController();
 
   constructor(options: OutboxOptions, list: PublicationList) {
     const { cadenceMs = CADENCE_MS, busyCadenceMs = BUSY_CADENCE_MS } = options;
@@ -254,10 +254,8 @@ class OutboxLoop {
     this.#pauseMs = cadenceMs;
   }
 
-  readonly notify = (): void => {
-    this.#isAwake = true;
-    this.#wake();
-  };
+  /** Called for every record. Without a reason, each `abort` would capture a stack trace. */
+  readonly notify = (): void => this.#notified.abort('notified');
 
   readonly repeatSoon = (): void => {
     this.#isRepeatDue = true;
@@ -266,7 +264,7 @@ class OutboxLoop {
 
   stop(): void {
     this.#stop.abort();
-    this.#wake();
+    this.notify();
   }
 
   /** The last stored version may not have been sent before the crash, so it is sent first. */
@@ -278,21 +276,21 @@ class OutboxLoop {
   async run(): Promise<void> {
     while (!this.#isStopped()) {
       try {
-        const pause = await this.#step();
+        const { ms, isUntilNotified } = await this.#step();
         await this.#list.trim();
-        await this.#sleep(pause);
+        await sleep(ms, isUntilNotified ? this.#notified.signal : this.#stop.signal);
       } catch (error) {
         if (this.#isStopped()) return;
         this.#options.onFailure(error);
         this.#isRepeatDue = true;
-        await this.#sleep(fixedPause(this.#intervals.retryMs));
+        await sleep(this.#intervals.retryMs, this.#stop.signal);
       }
     }
   }
 
   /** Runs one iteration of the publishing loop. */
   async #step(): Promise<Pause> {
-    this.#isAwake = false;
+    this.#notified = new AbortController();
     const { repeatMs } = this.#intervals;
     const { untilWitnesses = () => 0 } = this.#options;
     const version = this.#options.version();
@@ -369,18 +367,6 @@ class OutboxLoop {
     this.#options.publish(signedSnapshot).catch((error: unknown) => {
       this.#options.onFailure(error);
       this.repeatSoon();
-    });
-  }
-
-  async #sleep({ ms, isUntilNotified }: Pause): Promise<void> {
-    if ((isUntilNotified && this.#isAwake) || this.#isStopped()) return;
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, ms);
-      this.#wake = () => {
-        if (!isUntilNotified && !this.#isStopped()) return;
-        clearTimeout(timer);
-        resolve();
-      };
     });
   }
 

@@ -1,5 +1,5 @@
 import {
-  createReadScheduler,
+  ReadScheduler,
   HALF_LIFE_MS,
   OWNER_QUEUE_MAX,
   OWNER_RUNNING_MAX,
@@ -11,7 +11,7 @@ const settle = () => new Promise((resolve) => setImmediate(resolve));
 function setup() {
   const loop = { turn: 0, now: 0, timer: (): void => undefined };
   const callbacks: (() => void)[] = [];
-  const schedule = createReadScheduler(
+  const scheduler = new ReadScheduler(
     { now: () => loop.now, after, soon: (run) => void callbacks.push(run) },
     2,
   );
@@ -25,7 +25,7 @@ function setup() {
       for (const run of callbacks.splice(0)) run();
     }
   }
-  return { loop, schedule, drain };
+  return { loop, schedule: scheduler.schedule.bind(scheduler), drain };
 }
 
 it('starts one read in each turn of the event loop, and alternates between owners', async () => {

@@ -19,13 +19,6 @@ export interface ReadOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Runs `read` when its owner is next. Rejects with `busy` if the queue is full. */
-export type ReadScheduler = <Result>(
-  owner: string,
-  read: () => Result | Promise<Result>,
-  options?: ReadOptions,
-) => Promise<Result>;
-
 export const OWNER_RUNNING_MAX = 4;
 /** A lane is full when this many owners use all their slots. */
 const OWNERS_PER_LANE = 4;
@@ -47,13 +40,7 @@ interface Owner {
 
 const queuedBy = ({ queues }: Owner) => LANES.reduce((sum, lane) => sum + queues[lane].length, 0);
 
-/** `threads` is the number of search steps that one owner may run at once. */
-export function createReadScheduler(clock: Clock, threads: number): ReadScheduler {
-  const scheduler = new Scheduler(clock, threads);
-  return (owner, read, options = {}) => scheduler.schedule(owner, read, options);
-}
-
-class Scheduler {
+export class ReadScheduler {
   readonly #clock: Clock;
   /** How many reads one owner may run. */
   readonly #slots: Readonly<Record<Lane, number>>;
@@ -69,16 +56,18 @@ class Scheduler {
   #hasStartedThisTurn = false;
   #cancelTimer: (() => void) | undefined;
 
+  /** `threads` is the number of search steps that one owner may run at once. */
   constructor(clock: Clock, threads: number) {
     this.#clock = clock;
     this.#slots = { main: OWNER_RUNNING_MAX, threads, memory: 1 };
     this.#chargedAt = this.#decayedAt = clock.now();
   }
 
+  /** Runs `read` when the named owner is next. Rejects with `busy` if the queue is full. */
   schedule<Result>(
     name: string,
     read: () => Result | Promise<Result>,
-    { lane = 'main', signal }: ReadOptions,
+    { lane = 'main', signal }: ReadOptions = {},
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();

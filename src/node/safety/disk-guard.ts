@@ -2,7 +2,7 @@
 // and elections. A follower cannot refuse to replicate, so the other nodes reject appends too once
 // no majority has space. If a write fails nevertheless, reports when the node can be reopened.
 import { QedError } from '../../base/errors.ts';
-import { repeat } from '../../base/sleep.ts';
+import { stopAll, repeat } from '../../base/sleep.ts';
 import { requestBytes, type AppendRequest } from '../../state/record.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { type NodeContext, type BackgroundTask } from '../node.ts';
@@ -102,7 +102,7 @@ export function createDiskGuard(
     start() {
       // If the disk cannot be measured, the next append reports why.
       const loops = [repeat(TICK_MS, () => tick().catch(() => undefined)), repeat(TICK_MS, pollPeers)];
-      return { close: () => Promise.all(loops.map((stop) => stop())).then(() => undefined) };
+      return { close: () => stopAll(loops) };
     },
   };
 }

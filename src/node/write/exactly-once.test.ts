@@ -6,9 +6,10 @@ import { digestsOf, MemoryState } from '../../../testutils/fakes/memory-state.ts
 import { seededRandom, type Random } from '../../../testutils/fixtures/random.ts';
 import { virtualClock } from '../../../testutils/fakes/virtual-clock.ts';
 import { QedError, type ErrorCode } from '../../base/errors.ts';
-import { Proposer, type Added, type AddRequest } from './proposer.ts';
+import { Proposer, type Added } from './proposer.ts';
 import { openApplier, type Applier } from './applier.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
+import { type AppendRequest } from '../../state/request.ts';
 
 const RUNS = seedCount(40);
 const TROUBLE_MS = 30_000;
@@ -16,7 +17,7 @@ const WAIT_MS = 10_000;
 
 interface Call {
   readonly node: number;
-  readonly request: AddRequest;
+  readonly request: AppendRequest;
   readonly at: number;
   outcome?: Added | ErrorCode;
   respondedAt?: number;
@@ -63,7 +64,7 @@ async function play(seed: number, tally: Tally): Promise<void> {
     });
   }
 
-  function call(node: number, request: AddRequest): void {
+  function call(node: number, request: AppendRequest): void {
     const one: Call = { node, request, at: clock.now() };
     calls.push(one);
     const settle = (outcome: Added | ErrorCode): void => {

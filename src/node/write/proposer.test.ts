@@ -4,7 +4,8 @@ import { codeOfPromise } from '../../../testutils/fixtures/error-code.ts';
 import { MemoryState } from '../../../testutils/fakes/memory-state.ts';
 import { virtualClock } from '../../../testutils/fakes/virtual-clock.ts';
 import { QedError } from '../../base/errors.ts';
-import { proposerLimits, Proposer, type ProposerOptions, type AddRequest } from './proposer.ts';
+import { proposerLimits, Proposer, type ProposerOptions } from './proposer.ts';
+import { type AppendRequest } from '../../state/request.ts';
 
 function openBench(options: Partial<ProposerOptions> = {}) {
   const time = virtualClock();
@@ -84,7 +85,7 @@ function openBench(options: Partial<ProposerOptions> = {}) {
   };
 }
 
-function request(mark: number, count = 1): AddRequest {
+function request(mark: number, count = 1): AppendRequest {
   return {
     key: undefined,
     seed: new Uint8Array(16),

@@ -19,8 +19,6 @@ import { type StateMachine } from '../../state/state-machine.ts';
 import { labelCountOf } from '../../state/request-codec.ts';
 import { REQUEST_LABELS_MAX, DISTINCT_LABELS_MAX } from '../../protocol/limits.ts';
 
-export type AddRequest = AppendRequest;
-
 export interface Added extends Outcome {
   /** The record's last version. All its responses use the snapshot at this version. */
   readonly snapshotVersion: number;
@@ -56,10 +54,10 @@ export interface ProposerOptions {
   readonly clock: Clock;
   readonly limits: ProposerLimits;
   /** Resolves when these requests may be logged. Rejects with the error for their callers. */
-  readonly admit?: ((requests: readonly AddRequest[]) => Promise<void>) | undefined;
+  readonly admit?: ((requests: readonly AppendRequest[]) => Promise<void>) | undefined;
   /** The labels of a client request, or Infinity to reject it. Default: its given labels. */
-  readonly countLabels?: ((request: AddRequest) => number) | undefined;
-  readonly makeRecord: (requests: readonly AddRequest[]) => ProposedRecord;
+  readonly countLabels?: ((request: AppendRequest) => number) | undefined;
+  readonly makeRecord: (requests: readonly AppendRequest[]) => ProposedRecord;
   /**
    * Why no record can be made now, for example during a catch-up. Callers get this error at once.
    */
@@ -77,7 +75,7 @@ export const proposerLimits: ProposerLimits = {
 };
 
 interface Waiter extends Weight {
-  readonly request: AddRequest;
+  readonly request: AppendRequest;
   /** Counted when it is first considered for a record, so the queue holds no derived labels. */
   labels: number | undefined;
   readonly deadline: number;
@@ -89,7 +87,7 @@ interface Waiter extends Weight {
 interface Proposal {
   /** Unsettled requests, earliest deadline first. A suffix of `requests`. */
   readonly waiters: Waiter[];
-  requests: readonly AddRequest[];
+  requests: readonly AppendRequest[];
   isAdmitted: boolean;
   /** Undefined until the engine accepts it. */
   record: ProposedRecord | undefined;
@@ -124,7 +122,7 @@ export class Proposer {
     this.#stopListening = engine.onChange(() => clock.soon(() => this.#advance()));
   }
 
-  readonly add = (request: AddRequest): Promise<Added> => {
+  readonly add = (request: AppendRequest): Promise<Added> => {
     if (this.#failure) return Promise.reject(this.#failure);
     if (this.#closing)
       return Promise.reject(new QedError('store-closed', 'cannot append: the node is stopping'));
@@ -347,9 +345,9 @@ function createDeadlineTimer(clock: Clock, fire: () => void): DeadlineTimer {
   };
 }
 
-const requestOf = ({ request }: Waiter): AddRequest => request;
+const requestOf = ({ request }: Waiter): AppendRequest => request;
 
-function eventsOf(requests: readonly AddRequest[]): number {
+function eventsOf(requests: readonly AppendRequest[]): number {
   return requests.reduce((sum, request) => sum + entryCountOf(request), 0);
 }
 

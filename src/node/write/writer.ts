@@ -4,10 +4,10 @@ import { loadScope, namedVersions } from '../../state/erasure-scope.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
-import { type Added, type AddRequest } from './proposer.ts';
+import { type Added } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Writer } from '../node.ts';
-import { randomSeed, systemRequest } from '../../state/request.ts';
+import { type AppendRequest, randomSeed, systemRequest } from '../../state/request.ts';
 import { TENANT_SECRET_BYTES, tenantIdOf } from '../../protocol/tenant.ts';
 import { tenantSecretEvent } from '../../protocol/system-events/tenant-secret.ts';
 import { nodeClock } from '../../base/clock.ts';
@@ -22,7 +22,7 @@ export function createWriter(context: NodeContext): Writer {
   let loggingSecret: Promise<unknown> | undefined;
 
   /** May throw synchronously. Each `async` function on this path costs every append. */
-  function propose(request: AddRequest): Promise<Added> {
+  function propose(request: AppendRequest): Promise<Added> {
     health.checkWritable();
     checkRequest(request);
     // Rejected before it is proposed, so that the client can safely retry on another node.
@@ -34,7 +34,7 @@ export function createWriter(context: NodeContext): Writer {
   }
 
   /** Retries are refunded, or an OTLP export in several parts would never get past the first. */
-  async function proposeLimited(request: AddRequest): Promise<Added> {
+  async function proposeLimited(request: AppendRequest): Promise<Added> {
     const refund = charge?.(request.eventDigests.length / DIGEST_BYTES, request.tenants);
     try {
       const added = await propose(request);
@@ -60,8 +60,13 @@ export function createWriter(context: NodeContext): Writer {
     await logTenantSecret(writer);
   }
 
-  /** Undefined if the erasure names a future version. Admission then rejects it. */
-  async function resolveErasure({ kind, events, tenants, writer }: AddRequest): Promise<AddRequest['scope']> {
+  /** What an erasure covers. Undefined if it names a future version, which admission rejects. */
+  async function resolveErasure({
+    kind,
+    events,
+    tenants,
+    writer,
+  }: AppendRequest): Promise<AppendRequest['scope']> {
     health.checkWritable();
     // Without the secret, a named tenant would resolve to the default one.
     if (tenants?.some(Boolean)) await ensureTenantSecret(writer);

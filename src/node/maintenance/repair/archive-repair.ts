@@ -34,6 +34,7 @@ import {
   mergeGaps,
   type Gaps,
 } from '../../../storage/sealed/gaps.ts';
+import { hasMissing } from '../unreferenced-objects.ts';
 
 export interface ArchiveContext extends RepairContext {
   readonly store: ObjectStore;
@@ -73,7 +74,7 @@ async function firstDamaged<Ref extends ObjectRef>(
 
 /** The segments of the archive whose missing payloads an operator has given up. */
 export function acceptedParts(contents: Contents | undefined): Part[] {
-  return contents?.segments.filter((part) => part.isLossAccepted && lacksPayloads(part)) ?? [];
+  return contents?.segments.filter((part) => part.isLossAccepted && hasMissing(part)) ?? [];
 }
 
 /** Reads a sealed segment from the archive, and returns the first damage. */
@@ -92,8 +93,6 @@ export async function checkObjects(
   }
   return undefined;
 }
-
-export const lacksPayloads = ({ objects }: Part): boolean => totalOf(objects, 'withheld') > 0;
 
 async function acceptedOnDisk({ state }: RepairContext, segment: SealedSegment): Promise<number> {
   return segment.isLocal ? (await missingIn(state, segment)).acceptedCount : 0;
@@ -294,6 +293,6 @@ async function upload(
   }
   const part = { first, end, objects };
   const isAccepted =
-    lacksPayloads(part) && (context.onLoss !== undefined || totalOf(objects, 'withheld') <= known.accepted);
+    hasMissing(part) && (context.onLoss !== undefined || totalOf(objects, 'withheld') <= known.accepted);
   return { part: isAccepted ? { ...part, isLossAccepted: true } : part, lost };
 }
