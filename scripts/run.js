@@ -62,6 +62,14 @@ const VARIANTS = [
   ['model', '--etcd'],
 ];
 
+/** `chaos all STAGE` runs one of these. The tools that none lists make up the stage `faults`. */
+const STAGES = {
+  simulations: ['fuzz', 'maintenance', 'model', 'sim', 'sim-mutants'],
+  deployments: ['containers', 'runbooks', 'sdks', 'tamper'],
+  load: ['expensive', 'soak'],
+};
+const stageOf = (tool) => Object.keys(STAGES).find((stage) => STAGES[stage].includes(tool)) ?? 'faults';
+
 /** These do not use dist/. */
 const NO_BUILD = [
   'chart',
@@ -88,8 +96,10 @@ const toolArguments = (path, options) => ['--import', 'tsx', join('testutils', p
  * Each tool gets two cores, because many run a cluster and limit how long it may take to recover.
  * A failure does not stop the others.
  */
-async function runAllChaos() {
-  const queue = [...VARIANTS, ...Object.keys(TOOLS.chaos).map((tool) => [tool])];
+async function runAllChaos(stage) {
+  const all = [...VARIANTS, ...Object.keys(TOOLS.chaos).map((tool) => [tool])];
+  const queue = all.filter(([tool]) => stage === undefined || stageOf(tool) === stage);
+  if (queue.length === 0) throw new Error(`the stages are faults, ${Object.keys(STAGES).join(', ')}`);
   const results = [];
   async function work() {
     while (queue.length > 0) {
@@ -121,5 +131,5 @@ if (!names.includes(name)) {
   process.exit(2);
 }
 if (!NO_BUILD.includes(name)) run('npm', ['run', '--silent', 'build']);
-if (name === 'all') await runAllChaos();
+if (name === 'all') await runAllChaos(options[0]);
 else run(process.execPath, toolArguments(tools[name], options));
