@@ -101,6 +101,9 @@ async function verifyRows(
   const position = take('bp');
   if (state && !(position && position.readBigUInt64BE(0) >= state.readBigUInt64BE(0)))
     problems.push('the position is before the last batch');
+  // Absent until the members have agreed on a version above the first.
+  const clusterVersion = take('bv');
+  if (clusterVersion && clusterVersion.length !== 8) problems.push('the cluster version is malformed');
   checkChains(chunks(entries, ENTRY), headers, stored, problems);
   await checkPayloads(chunks(entries, ENTRY), headers, segments, take, problems);
   for (const key of stored.keys())
