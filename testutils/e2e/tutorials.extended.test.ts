@@ -13,6 +13,10 @@ itWithCurl('appends through gateways (needs curl)', async () => {
   expect(stdout).toMatch(/gateway:1.*alice pays bob 10\n/);
 });
 
+itWithCurl('sends the first records of the ingestion guide (needs curl)', async () => {
+  await runWalkThrough('../guides/ingestion.md', { section: 'Send your first records' });
+});
+
 const itWithJq = itUnless(!(findProgram('curl') && findProgram('jq')) && 'needs curl and jq');
 
 itWithJq('keeps an audit trail over plain HTTP', async () => {

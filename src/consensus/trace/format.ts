@@ -1,5 +1,5 @@
 // Cluster trace format: leadership changes and messages as JSON Lines, a header followed by events
-// in time order. See docs/guides/watch.md.
+// in time order. See docs/tutorials/local-cluster.md#record-a-trace.
 //
 // Traces contain event counts but never payloads. This module also runs in browsers, so it uses
 // zod/mini.

@@ -10,12 +10,16 @@ function patternOf(shown: string): RegExp {
   return new RegExp(`(?:^|\n)${parts.join('[^]*?')}\\s*$`);
 }
 
-/** Returns the standard output of the shell, which runs `before` and `after` around the page. */
-export async function runWalkThrough(name: string, { before = '', after = '' } = {}): Promise<string> {
+/**
+ * Returns the standard output of the shell, which runs `before` and `after` around the page, or
+ * around the part under the heading `section`.
+ */
+export async function runWalkThrough(name: string, { before = '', after = '', section = '' } = {}): Promise<string> {
   const page = readFileSync(new URL(`../../../docs/tutorials/${name}`, import.meta.url), 'utf8');
+  const text = section ? page.split(`\n## ${section}\n`)[1]!.split('\n## ')[0]! : page;
   const script: string[] = [];
   const steps: { command: string; shown: string }[] = [];
-  for (const [, language, block = ''] of page.matchAll(/^```(bash|console)\n(.*?)^```$/gms)) {
+  for (const [, language, block = ''] of text.matchAll(/^```(bash|console)\n(.*?)^```$/gms)) {
     if (language === 'bash') script.push(block);
     else
       for (const step of block.replaceAll('\\\n', '').split(/^\$ /m).slice(1)) {
