@@ -1,4 +1,4 @@
-// Runs the gateway and plain HTTP tutorials on free ports, and the object storage commands.
+// Runs the gateway, application and search guides on free ports, and the object storage commands.
 import { itUnless } from '../fixtures/prerequisites.ts';
 import { findProgram } from './harness/find-program.ts';
 import { noObjectStore, startObjectStore } from './harness/object-store.ts';
@@ -20,11 +20,11 @@ itWithCurl('sends the first records of the ingestion guide (needs curl)', async 
 const itWithJq = itUnless(!(findProgram('curl') && findProgram('jq')) && 'needs curl and jq');
 
 itWithJq('keeps an audit trail over plain HTTP', async () => {
-  await runWalkThrough('any-language.md');
+  await runWalkThrough('../guides/application.md');
 });
 
-itWithJq('follows the plain HTTP calls of the application guide', async () => {
-  await runWalkThrough('../guides/application.md', { before: readTutorial('any-language.md') });
+itWithJq('follows the search guide', async () => {
+  await runWalkThrough('../guides/search.md');
 });
 
 itUnless(noObjectStore)('archives to object storage, and starts a new node from there', async () => {
