@@ -63,8 +63,11 @@ function headlineOf(proven: FileContent): string {
 }
 
 /** The command saves all events of the file's tenant, or else of the log. */
-export function completenessAdvice({ events = [] }: SavedMatches): string {
+export function completenessAdvice({ events = [], eventCount }: SavedMatches): string {
   const [tenant, ...others] = new Set(events.map((event) => event.tenant));
   const scope = tenant === undefined || others.length > 0 ? '' : ` --tenant=${visible(shellQuote(tenant))}`;
-  return `${wrap(COMPLETENESS_HINT)}\n  qed search${scope} --save ${COMPLETE_EXPORT}`;
+  // An empty file does not name its tenant, and its recipient may not be meant to see the others.
+  const caution =
+    eventCount === 0 ? '\nThis saves every tenant that you can read, unless you add --tenant:' : '';
+  return `${wrap(COMPLETENESS_HINT)}${caution}\n  qed search${scope} --save ${COMPLETE_EXPORT}`;
 }

@@ -178,3 +178,24 @@ it('says that a histogram rests on undated events', () =>
   withLog(async (log) => {
     expect((await qed(log, 'search --histogram')).err).toContain('1 event was placed at its log time');
   }));
+
+it('says so with --quick too, unless the chart is by log time or has none', () =>
+  withLog(async (log) => {
+    const warning = 'At least 1 event without a time';
+    expect((await qed(log, 'search --histogram --quick')).err).toContain(warning);
+    for (const rest of ['--time log', 'login'])
+      expect((await qed(log, `search --histogram --quick ${rest}`)).err).not.toContain('without a time');
+  }));
+
+it.each(['', ' --quick', ' --fields eventTime'])('keeps the event time in CSV with --time log%s', (flag) =>
+  withLog(async (log) => {
+    const { out } = await qed(log, `search v7 --time log --format csv${flag}`);
+    expect(out).toMatch(/"2020-03-01T10:00:00.000Z"\r\n$/);
+  }),
+);
+
+it('says that the advice for an empty export covers all tenants', () =>
+  withLog(async (log) => {
+    await qed(log, 'search nobody --tenant acme --save FILE-empty');
+    expect((await qed(log, 'verify FILE-empty')).err).toContain('unless you add --tenant');
+  }));

@@ -119,7 +119,7 @@ function csvCells(match: Match): readonly (string | number | undefined)[] {
     content?.event,
     content?.eventBase64,
     encodeHex(eventDigest),
-    new Date(match.eventTime).toJSON(),
+    new Date(match.occurredAt ?? match.eventTime).toJSON(),
   ];
 }
 

@@ -1,16 +1,37 @@
 // --quick: the node answers. Matches are verified, but counts and completeness are its word, so the
 // verdict is PARTIAL.
-import { type QuickSearch } from '../../src/client/search/api.ts';
+import { isUndated } from '../../src/client/display/undated.ts';
+import { type QuickSearch, type TimeCounts } from '../../src/client/search/api.ts';
 import { TOP_MAX, type TopValues } from '../../src/search/wire.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { counted } from '../client/print-events.ts';
 import { type Flags } from './flags.ts';
 import { collect, countLines, matchLines, noSuchField, type Answer } from './output.ts';
 import { HISTOGRAM_BUCKETS, histogramLines } from './histogram.ts';
 
-export function quickAnswer(search: QuickSearch, flags: Flags, context: ProcessContext): Answer {
+const SAMPLE_EVENTS = 100;
+
+/** `sample` starts the same search again, for its first matches. */
+export function quickAnswer(
+  search: QuickSearch,
+  sample: (limit: number) => QuickSearch,
+  flags: Flags,
+  context: ProcessContext,
+): Answer {
   const { format = 'text', 'count-by': field, limit = Infinity } = flags;
   const count = async () => Math.min((await search.stats()).count, limit);
-  const histogram = async () => (await search.stats({ buckets: HISTOGRAM_BUCKETS })).histogram!;
+
+  async function histogram(): Promise<TimeCounts> {
+    const stats = await search.stats({ buckets: HISTOGRAM_BUCKETS });
+    // The node does not count undated events. A sample must not repeat a complete search.
+    if (flags.time !== 'log' && stats.count > 0 && search.status.strategy === 'node') {
+      let undated = 0;
+      for await (const match of sample(SAMPLE_EVENTS)) if (isUndated(match)) undated++;
+      if (undated > 0)
+        context.err(`At least ${counted(undated, 'event')} without a time: drawn at the time of logging.`);
+    }
+    return stats.histogram!;
+  }
 
   async function topValues(name: string): Promise<TopValues> {
     const { by } = await search.stats({ by: [name], top: Math.max(1, Math.min(limit, TOP_MAX)) });

@@ -78,6 +78,7 @@ async function searchOnce(
   const answer = flags.quick
     ? quickAnswer(
         client.quickSearch(query, { ...settings, onProgress: ({ scan }) => onProgress(scan) }),
+        (size) => client.quickSearch(query, { ...settings, limit: size, onProgress: undefined }),
         flags,
         context,
       )

@@ -157,8 +157,8 @@ export interface Client {
   readonly tenant: string | undefined;
   /** Labels that contain the text, in any case; common ones for ''. Not proven or complete. */
   readonly suggestLabels: (text: string, options?: ReadScope) => Promise<readonly string[]>;
-  /** Like `suggestLabels`, for tenant names. Needs an unbound key. */
-  readonly suggestTenants: (text: string) => Promise<readonly string[]>;
+  /** Like `suggestLabels`, for tenant names. Needs an unbound key. `limit`: 20, at most 500. */
+  readonly suggestTenants: (text: string, limit?: number) => Promise<readonly string[]>;
   readonly info: () => Promise<Info>;
   /** Creates a short-lived read token and a console link for one tenant, or one label in it. */
   readonly createViewerToken: (options?: ViewerTokenOptions) => Promise<ViewerToken>;
@@ -331,7 +331,7 @@ function readCalls(session: Session): ReadClient {
     tenant: tenantName(session.tenant),
     suggestLabels: async (text, given) =>
       suggestLabels(session, text, known('suggestLabels', given, TENANT_READ)),
-    suggestTenants: (text) => suggestTenants(session, text),
+    suggestTenants: (text, limit) => suggestTenants(session, text, limit),
     info: () => info(session),
     trust: session.trust,
     head: async () => session.head?.signedSnapshot(),

@@ -4,28 +4,30 @@ import { fieldOf } from '../base/json.ts';
 import { LABEL_BYTES_MAX } from '../protocol/labels.ts';
 import { deadline, postJson, selectTenant, tenantName, type Session, type ReadScope } from './session.ts';
 
-export const SUGGESTIONS_MAX = 20;
+export const SUGGESTIONS_DEFAULT = 20;
+/** The highest `limit` that a node accepts. */
+export const SUGGESTIONS_MAX = 500;
 
 export function suggestLabels(session: Session, text: string, { tenant }: ReadScope = {}) {
-  return suggest(session, '/suggestions/labels', text, tenantName(selectTenant(session, tenant)));
+  return suggest(session, '/suggestions/labels', text, { tenant: tenantName(selectTenant(session, tenant)) });
 }
 
-export function suggestTenants(session: Session, text: string) {
-  return suggest(session, '/suggestions/tenants', text);
+export function suggestTenants(session: Session, text: string, limit?: number) {
+  return suggest(session, '/suggestions/tenants', text, { limit });
 }
 
 async function suggest(
   session: Session,
   path: string,
   text: string,
-  tenant?: string,
+  options: { readonly tenant?: string | undefined; readonly limit?: number | undefined },
 ): Promise<readonly string[]> {
   if (text.length > LABEL_BYTES_MAX) return [];
   const names = fieldOf(
-    await session.caller.callJson(postJson(path, { text, tenant }), deadline(session)),
+    await session.caller.callJson(postJson(path, { text, ...options }), deadline(session)),
     'names',
   );
   if (Array.isArray(names) && names.every((name) => typeof name === 'string'))
-    return names.slice(0, SUGGESTIONS_MAX);
+    return names.slice(0, options.limit ?? SUGGESTIONS_DEFAULT);
   throw new QedError('server-failed', 'malformed response: expected a list of names');
 }

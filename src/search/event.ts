@@ -241,6 +241,11 @@ export class SearchedEvent {
     return this.data.kind === KIND.client && this.#statedTime() > this.data.time;
   }
 
+  /** True of a client event that states no readable time. */
+  isUndated(): boolean {
+    return this.data.kind === KIND.client && this.#statedTime() === Infinity;
+  }
+
   /** Infinity if there is none. */
   #statedTime(): number {
     return (this.#stated ??= this.#readTime() ?? Infinity);

@@ -221,6 +221,26 @@ describeInBrowser((browserPath) => {
       await waitForVerdict(page, 'verified', /^3 events/);
     }));
 
+  it('lists further tenants on request', () =>
+    withLog(async (log) => {
+      const { page, client } = log;
+      await Promise.all(Array.from({ length: 21 }, (_, i) => client.add('x', { tenant: `shop-${i}` })));
+      await log.visit('tenants');
+      await press(page, 'Show more');
+      await page.locator('tbody tr').nth(20).waitFor();
+      expect(await page.getByText('Show more').count()).toBe(0);
+    }));
+
+  it('still shows how to send the first event after the setup', () =>
+    withLog(async (log) => {
+      await createKey(log, 'app', ['append']);
+      await log.visit('keys');
+      await log.page.goto(log.url);
+      await waitForText(log.page, 'Send your first event');
+      await log.client.record({ tenant: 'acme', action: 'user.signed_in', actor: ANN });
+      await waitForVerdict(log.page, 'verified', /^1 event/);
+    }));
+
   it('sets a policy, and places and lifts a hold, which blocks erasure', () =>
     withLog(async (log) => {
       const { page, client } = log;

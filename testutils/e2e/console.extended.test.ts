@@ -134,6 +134,15 @@ function inBrowser(browserPath: string): void {
     ),
   );
 
+  it('warns of undated events that are older than the rows', () =>
+    withLog(async ({ page, url, client }) => {
+      await client.addBulk(['undated', 'undated too']);
+      await client.addBulk(Array.from({ length: 510 }, (_, n) => ({ n, time: '2020-03-01T10:00:00Z' })));
+      await page.goto(`${url}/#/sign-in`);
+      await signIn(page, API_KEY);
+      await waitForText(page, 'No event time was found in 2 events,');
+    }));
+
   it('shows a lookup result only with the input that produced it', () =>
     withLog(async ({ page, url, client }) => {
       await client.add('logged');

@@ -73,6 +73,8 @@ export interface SearchOptions extends SearchBounds, WideScope {
 export interface Match extends LoggedEvent {
   /** Unix time in milliseconds, of the kind that the option `time` selects. */
   readonly eventTime: number;
+  /** Only with `time: 'log'`: what `eventTime` is without that option. */
+  readonly occurredAt?: number;
 }
 
 /** A search that stops early is verified for the versions in `searched`. */
@@ -90,6 +92,8 @@ export interface SearchStatus extends Checked, Required<Brief> {
    * readable time up to their log time.
    */
   readonly placedAtLogTime: number;
+  /** After `histogram` by event time: the charted matches that state no time at all. */
+  readonly undated: number;
   /** Events read so far. */
   readonly read: number;
   /** An upper bound of `read`. */

@@ -41,7 +41,9 @@ export async function fillHistogram(
     return forEachHit(source, progress, (hit) => {
       if (!isCharted(request.time, hit.event.status)) return;
       histogram.add(timeOfHit(hit, request));
-      if (request.time === 'event' && hit.searched.isPlacedAtLogTime()) progress.chartedAtLogTime++;
+      if (request.time === 'log') return;
+      if (hit.searched.isPlacedAtLogTime()) progress.chartedAtLogTime++;
+      if (hit.searched.isUndated()) progress.undated++;
     });
   progress.strategy = 'chains';
   const [first = 0, last = 0] = all.times;

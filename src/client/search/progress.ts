@@ -58,6 +58,7 @@ export class Progress {
   hasUnknownTenant = false;
   /** The matches that a histogram by event time shows at their log time. */
   chartedAtLogTime = 0;
+  undated = 0;
   /** The first version to search. */
   from: number;
   /** Every version up to this one, in the order of the search, is evaluated. */
@@ -204,6 +205,7 @@ export class Progress {
       unreadableMatches: this.unreadableMatches,
       unknown: UNKNOWN_CAUSES.reduce((sum, [status]) => sum + this.unknown[status], 0),
       placedAtLogTime: this.placedAtLogTime,
+      undated: this.undated,
       read,
       total: this.#total,
       searched,

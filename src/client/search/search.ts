@@ -149,6 +149,7 @@ export function matchOf({ trust }: Session, hit: Hit, request: SearchRequest): M
   return Object.assign(asLogged(hit.event, trust !== undefined), {
     eventTime: timeOfHit(hit, request),
     tenant: tenantOf(hit),
+    ...(request.time === 'log' && { occurredAt: hit.searched.time() }),
   });
 }
 

@@ -143,3 +143,11 @@ it('finds the tenants before and within a long run of another', () =>
     await until('the scan ends', async () => (await tenants('', 9)).length === 3);
     expect(headers).toBeLessThan(1_000);
   }));
+
+it('suggests more than 20 tenants on request', () =>
+  withLog(async (client) => {
+    await Promise.all(Array.from({ length: 22 }, (_, i) => add(client, `shop-${i}`)));
+    expect(await client.suggestTenants('')).toHaveLength(20);
+    expect(await client.suggestTenants('', 40)).toHaveLength(22);
+    await expect(client.suggestTenants('', 501)).rejects.toThrow('limit');
+  }));

@@ -9,6 +9,7 @@ import { LABEL_BYTES_MAX } from '../../protocol/labels.ts';
 import { createSuggestions } from './suggestions.ts';
 
 const NAMES_MAX = 20;
+const TENANTS_MAX = 500;
 
 const search = {
   text: z.string().max(LABEL_BYTES_MAX).default('').describe('a substring, in any case'),
@@ -17,7 +18,12 @@ const search = {
 const labelsBody = z
   .strictObject({ ...search, tenant: tenantSchema })
   .meta({ id: 'LabelSuggestionsRequest', examples: [{ text: 'alice' }] });
-const tenantsBody = z.strictObject(search).meta({ id: 'TenantSuggestionsRequest', examples: [{ text: '' }] });
+const tenantsBody = z
+  .strictObject({
+    ...search,
+    limit: z.int().min(1).max(TENANTS_MAX).default(NAMES_MAX).describe('the most names to return'),
+  })
+  .meta({ id: 'TenantSuggestionsRequest', examples: [{ text: '' }] });
 
 const response = {
   200: z.object({ names: z.array(z.string()).describe('best match first') }).meta({ id: 'Suggestions' }),
@@ -63,8 +69,8 @@ export function directoryRoutes(app: App, node: Pick<Node, 'reader'>): void {
       },
     },
     async (request) => {
-      const { text } = jsonBody(tenantsBody, request);
-      const names = await suggestions.tenants(text, NAMES_MAX);
+      const { text, limit } = jsonBody(tenantsBody, request);
+      const names = await suggestions.tenants(text, limit);
       if (names.length > 0) app.countRead?.(request, 'reads', '/suggestions/tenants');
       return { names };
     },

@@ -77,7 +77,8 @@ function NewErasure({ onRun }: { readonly onRun: () => void }) {
         </button>
       </form>
       <p class="quiet">
-        Name everything that identifies the person, such as <code>usr_81 OR ann@example.org</code>.{' '}
+        Name everything that identifies the person, such as{' '}
+        <code>usr_81 OR ann@example.org OR "Ann Lee"</code>.{' '}
         {tenant !== undefined && (
           <>
             For the whole tenant, enter <code>*</code>.{' '}

@@ -1,9 +1,10 @@
 // Tenants: their activity and retention, their trails, and viewer links.
 import { useState } from 'preact/hooks';
+import { mapConcurrently } from '../../client/search/merge.ts';
 import { decideVerdict } from '../../base/verdict.ts';
 import { readPolicies } from '../../client/admin/retention-policies.ts';
 import { type Client } from '../../client/client.ts';
-import { SUGGESTIONS_MAX } from '../../client/suggestions.ts';
+import { SUGGESTIONS_DEFAULT, SUGGESTIONS_MAX } from '../../client/suggestions.ts';
 import { isTenantName } from '../../protocol/tenant.ts';
 import { fieldOf, onSubmit } from '../console/components.tsx';
 import { Copyable } from '../console/copyable.tsx';
@@ -21,14 +22,17 @@ async function readTenant(client: Client, name: string) {
 }
 
 /** The node suggests only the names that it has seen lately, so the text itself is tried too. */
-async function readTenants(client: Client, text: string) {
-  const suggested = await client.suggestTenants(text);
-  const names = [...new Set([...suggested, text])].filter(isTenantName).sort((a, b) => a.localeCompare(b));
-  const all = await Promise.all(names.map((name) => readTenant(client, name)));
+async function readTenants(client: Client, text: string, limit: number | undefined) {
+  const suggested = await client.suggestTenants(text, limit);
+  const names = [...new Set([...suggested, text])]
+    .filter(isTenantName)
+    .sort((a, b) => a.localeCompare(b, undefined, { numeric: true }));
+  const all = await mapConcurrently(names, (name) => readTenant(client, name));
   const tenants = all.filter(({ name, count }) => count > 0 || suggested.includes(name));
   if (tenants.length === 0) return null;
   return {
     tenants,
+    mayHaveMore: suggested.length === (limit ?? SUGGESTIONS_DEFAULT),
     verdict: decideVerdict(
       ['label'],
       tenants.flatMap(({ checks }) => checks),
@@ -39,7 +43,9 @@ async function readTenants(client: Client, text: string) {
 export function TenantsPage() {
   const { client, apiKey } = useAdmin();
   const [text, setText] = useState('');
-  const state = useLogged(() => readTenants(client, text), [text]);
+  const [limit, setLimit] = useState<number>();
+  const showMore = () => setLimit(Math.min(SUGGESTIONS_MAX, 2 * (limit ?? SUGGESTIONS_DEFAULT)));
+  const state = useLogged(() => readTenants(client, text, limit), [text, limit]);
   const [shared, setShared] = useState<string>();
   return (
     <>
@@ -101,9 +107,14 @@ export function TenantsPage() {
                 </>
               )}
             />
+            {found?.mayHaveMore && limit !== SUGGESTIONS_MAX && (
+              <button type="button" onClick={showMore}>
+                Show more
+              </button>
+            )}
             {found && (
               <p class="quiet">
-                The node chooses up to {SUGGESTIONS_MAX} tenants for this list. Find any other by its name.
+                The node lists the tenants that it has seen lately. Find any other by its name.
                 {apiKey === undefined && ' Viewer links need an API key with the read scope.'}
               </p>
             )}

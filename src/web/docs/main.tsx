@@ -20,4 +20,22 @@ function plainMarkdown({ React: { createElement } }: System): object {
   return { wrapComponents: { Markdown: () => Markdown } };
 }
 
+// The only server is this node, which the menu would show as ".". Inline styles are forbidden too.
+const styles = new CSSStyleSheet();
+styles.replaceSync(`
+  body { margin: 0 }
+  #docs .schemes-server-container { display: none }
+  #docs .info { margin: 2rem 0 0 }
+  @media (max-width: 40rem) {
+    #docs .opblock-tag { flex-wrap: wrap; justify-content: space-between }
+    #docs .opblock-tag > small { flex-basis: 100%; order: 1; padding: 0 }
+  }
+`);
+document.adoptedStyleSheets = [styles];
+
+const dark = matchMedia('(prefers-color-scheme: dark)');
+const applyTheme = () => document.documentElement.classList.toggle('dark-mode', dark.matches);
+dark.addEventListener('change', applyTheme);
+applyTheme();
+
 SwaggerUIBundle({ dom_id: '#docs', url: 'openapi.json', deepLinking: true, plugins: [plainMarkdown] });

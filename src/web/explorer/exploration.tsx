@@ -13,7 +13,7 @@ import { ExplorerContext, type ExplorerState } from './context.tsx';
 import { ExportMenu } from './export/export-menu.tsx';
 import { readQuery } from './query-text.ts';
 import { type View } from './query.ts';
-import { type Move, type Results, type ShownNote } from './results.ts';
+import { awaitsFirstEvent, type Move, type Results, type ShownNote } from './results.ts';
 import { type SearchRun } from './search-run.ts';
 import { isUnused, notesOfResults, summarize, type Summary } from './summary.ts';
 import { useSearchRun } from './use-search-run.tsx';
@@ -131,7 +131,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
     unfinished: run.scan.state === 'done' || error || problem ? undefined : run,
     notes: results && !error ? notesOfResults(query, results) : [],
     basis: head.newest && props.renderBasis(head.newest),
-    isLogEmpty: head.isEmpty,
+    isLogEmpty: head.isEmpty || (!error && awaitsFirstEvent(query, results)),
     submit: (text) => (text === query.text ? refresh() : state.search({ text })),
     onEdge: (move) => head.newest && void run.move(move, head.newest.snapshot),
   };

@@ -2,6 +2,7 @@
 // without gaps. Each step is a `client.search` call, which proves all matches of its versions.
 // Sorted by time, the rows are instead the first page of all matches so far, and have no window.
 import { type ReadClient } from '../../client/client.ts';
+import { isUndated } from '../../client/display/undated.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { Histogram } from '../../search/folds.ts';
 import {
@@ -16,7 +17,7 @@ import { isCharted } from '../../search/time.ts';
 import { type ClientVerdict } from '../../verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
 import { type ProvenCount } from './comparison.ts';
-import { searchOptionsOf, type ExplorerQuery } from './query.ts';
+import { hasRange, searchOptionsOf, type ExplorerQuery } from './query.ts';
 
 export const LIMITS = {
   /** The events that one step of a scan reads. The page is updated after each. */
@@ -60,6 +61,8 @@ export interface Results extends ProvenCount {
   readonly from: number;
   readonly to: number;
   readonly placedAtLogTime: number;
+  /** The matches in `times` that state no time. The node's answer does not count them. */
+  readonly undated: number;
   readonly times: TimeCounts;
   readonly tally: Tally;
   readonly rules: SearchStatus['rules'];
@@ -104,10 +107,25 @@ export interface Page {
 
 const sizeOf = ({ event }: Match): number => event?.length ?? 0;
 
-export const NO_COUNTS = { count: 0, unknown: 0, placedAtLogTime: 0, unreadableMatches: 0, unreadMatches: 0 };
+export const NO_COUNTS = {
+  count: 0,
+  unknown: 0,
+  placedAtLogTime: 0,
+  undated: 0,
+  unreadableMatches: 0,
+  unreadMatches: 0,
+};
 
 export const hasOlder = ({ rows, skipped, count, rowsFrom, from, quick }: Results): boolean =>
   rowsFrom > from && (quick !== undefined || skipped + rows.length < count);
+
+/** True if the whole log is proven to have only system events, such as those of its setup. */
+export function awaitsFirstEvent(query: ExplorerQuery, results: Results | undefined): boolean {
+  if (!results || query.text !== '' || hasRange(query)) return false;
+  const { count, unknown, scan, quick, verdict } = results;
+  const isWholeLog = query.tenant === undefined && query.viewerScope === undefined;
+  return isWholeLog && count + unknown === 0 && !scan.next && !quick && verdict.status === 'verified';
+}
 
 /** True if something that should have been verified was not. */
 export const isGap = ({ status }: Pick<ClientVerdict, 'status'>): boolean =>
@@ -152,7 +170,8 @@ export async function readPage(
     return { events: [], times: await search.histogram(BUCKETS_MAX), status: search.status };
   if (top) return readSorted(search, () => search.status, top, time);
   const { events } = await takePage(search);
-  return { events, times: chartOf(events, time), status: search.status };
+  const undated = time === 'event' ? events.filter(isUndated).length : 0;
+  return { events, times: chartOf(events, time), status: { ...search.status, undated } };
 }
 
 /** `isCut` is true if the size of the payloads has ended the page. */
@@ -180,14 +199,15 @@ async function readSorted(
 ): Promise<Page> {
   const first = new TopByTime<Match>(top.order, top.limit, LIMITS.bytes);
   const histogram = new Histogram(BUCKETS_MAX);
-  let undated = 0;
+  let [placed, undated] = [0, 0];
   for await (const event of matches) {
     first.add(event);
     if (isCharted(time, event.payload)) histogram.add(event.eventTime);
-    if (time === 'event' && event.kind === KIND.client && event.eventTime === event.time) undated++;
+    if (time === 'event' && event.kind === KIND.client && event.eventTime === event.time) placed++;
+    if (time === 'event' && isUndated(event)) undated++;
   }
   // The search itself counts them only if it has a range.
-  const status = { ...statusOf(), placedAtLogTime: statusOf().placedAtLogTime || undated };
+  const status = { ...statusOf(), placedAtLogTime: statusOf().placedAtLogTime || placed, undated };
   return { events: first.result(), times: histogram.result(), status, top };
 }
 
@@ -254,6 +274,7 @@ function addCounts(before: typeof NO_COUNTS, status: SearchStatus): typeof NO_CO
     count: before.count + status.matches,
     unknown: before.unknown + status.unknown,
     placedAtLogTime: before.placedAtLogTime + status.placedAtLogTime,
+    undated: before.undated + status.undated,
     unreadableMatches: before.unreadableMatches + status.unreadableMatches,
     unreadMatches: before.unreadMatches + Math.max(0, status.matches - status.read),
   };

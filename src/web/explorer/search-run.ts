@@ -20,6 +20,7 @@ import { firstRequest, isUseful, moveRequest, quickResults, withStats, type Quic
 import {
   addPage,
   addVerdict,
+  awaitsFirstEvent,
   hasOlder,
   isGap,
   LIMITS,
@@ -137,7 +138,8 @@ export class SearchRun {
     const lanes: Promise<void>[] = [];
     if (this.scan.state === 'running' || (isWaiting && hasGrown))
       lanes.push(this.#inLane('search', (signal) => this.#search(head, signal)));
-    if (isLive && !isWaiting && shown?.skipped === 0 && (shown.isBehind || hasGrown))
+    const isFollowing = isLive || awaitsFirstEvent(this.#query, shown);
+    if (isFollowing && !isWaiting && shown?.skipped === 0 && (shown.isBehind || hasGrown))
       lanes.push(this.#inLane('window', (signal) => this.#loadProvenRows('live', head, signal)));
     await Promise.all(lanes);
   }

@@ -72,3 +72,14 @@ it('yields nothing if an event is dropped', async () => {
       kind: 'verification',
     });
 });
+
+it("has the outcome in a viewer's CSV, and the event time in a search by log time", async () => {
+  const [client, { query }] = jobOf('denied');
+  const event = { action: 'role.changed', outcome: 'failure', occurredAt: '2020-03-01T10:00:00Z' };
+  await client.add(event, { labels: ['denied'] });
+  const { parts } = await exportCsv(client, {
+    query: { ...query, viewerScope: 'this audit trail', time: 'log' },
+    columns: ['action'],
+  });
+  expect(parts[2]).toMatch(/^\d+,"2020-03-01T10:00:00.000Z","[^"]+","role.changed","failure",/);
+});

@@ -60,16 +60,19 @@ export function gapsOf({ checks }: ClientVerdict): string {
 /** For spreadsheets. It has no proofs. */
 export async function exportCsv(
   client: ReadClient,
-  { query, columns }: ExportRequest,
+  { query, columns: chosen }: ExportRequest,
   control: Control = {},
 ): Promise<ExportFile> {
   const search = client.search(query.text, { ...searchOptionsOf(query), ...control });
+  // A viewer cannot choose columns, and a failed attempt must not read like a success.
+  const isStandardTrail = query.viewerScope !== undefined && chosen.includes('action');
+  const columns = isStandardTrail ? [...new Set([...chosen, 'outcome'])] : chosen;
   const rows = new Parts();
   for await (const event of search) {
     const { version, time, eventTime, writer, labels, payload, text, event: bytes, eventDigest } = event;
     rows.add(
       formatCsvRow([
-        ...[version, new Date(eventTime).toJSON(), new Date(time).toJSON()],
+        ...[version, new Date(event.occurredAt ?? eventTime).toJSON(), new Date(time).toJSON()],
         ...[...columns.map((column) => textOf(event, column)), writer],
         ...[lacksLabels(event) ? '(label names missing)' : labels && JSON.stringify(labels), payload, text],
         ...[text === undefined && bytes ? encodeBase64(bytes) : undefined, encodeHex(eventDigest)],

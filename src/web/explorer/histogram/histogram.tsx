@@ -3,7 +3,7 @@ import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { formatCount, formatNumber } from '../../console/format.ts';
 import { formatInstant, formatTimestamp } from '../time.ts';
 import { SAMPLE_ROWS } from '../../../client/display/columns.ts';
-import { isUndated } from './undated.ts';
+import { isUndated } from '../../../client/display/undated.ts';
 import { barsOf, describeStep } from './buckets.ts';
 import { isGap, type Results } from '../results.ts';
 import { useExplorer } from '../context.tsx';
@@ -122,13 +122,15 @@ export function Histogram({ results }: { readonly results: Results }) {
 }
 
 /** Without it, an import of undated events would look like a burst of activity. */
-function UndatedWarning({ rows, count }: Results) {
+function UndatedWarning({ rows, count, quick, scan, undated: counted }: Results) {
   const sample = rows.slice(0, SAMPLE_ROWS);
-  const undated = useMemo(() => sample.filter(isUndated).length, [rows[0], sample.length]);
+  const sampled = useMemo(() => sample.filter(isUndated).length, [rows[0], sample.length]);
+  const undated = quick ? sampled : counted;
+  const isLowerBound = quick ? sample.length < count : scan.next !== undefined;
   if (undated === 0) return null;
   return (
     <p class="histogram-warning">
-      No event time was found in {sample.length < count && 'at least '}
+      No event time was found in {isLowerBound && 'at least '}
       {formatCount(undated, 'event')}, which the chart places at the time of logging.
     </p>
   );

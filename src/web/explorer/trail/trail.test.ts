@@ -1,7 +1,7 @@
 import { type Match } from '../../../client/search/api.ts';
 import { encodeUtf8 } from '../../../crypto/encoding.ts';
 import { parseQuery } from '../../../search/parse.ts';
-import { isUndated } from '../histogram/undated.ts';
+import { isUndated } from '../../../client/display/undated.ts';
 import { activityOf, labelOf } from './activity.ts';
 import { choicesIn, listChoices } from './choices.ts';
 import { formatFilters, parseFilters } from './filters.ts';

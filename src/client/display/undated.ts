@@ -1,8 +1,8 @@
 // Finds the events that the histogram places at their log time, because they state no time.
-import { type Match } from '../../../client/search/api.ts';
-import { KIND } from '../../../protocol/entry-kinds.ts';
-import { parseDocument } from '../../../search/document.ts';
-import { statedTime } from '../../../search/event.ts';
+import { type Match } from '../search/api.ts';
+import { KIND } from '../../protocol/entry-kinds.ts';
+import { parseDocument } from '../../search/document.ts';
+import { statedTime } from '../../search/event.ts';
 
 /** Equal times do not decide it: an application may state the very millisecond, or a later one. */
 export function isUndated({ kind, text, time, eventTime }: Match): boolean {
