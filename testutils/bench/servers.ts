@@ -117,7 +117,7 @@ export async function startQed(
   };
 }
 
-function bytesUnder(path: string): number {
+export function bytesUnder(path: string): number {
   // Compaction can remove a file after it was listed.
   return readdirSync(path, { recursive: true, encoding: 'utf8' })
     .map((name) => statSync(join(path, name), { throwIfNoEntry: false }))

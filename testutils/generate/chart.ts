@@ -57,7 +57,9 @@ function drawRow(result: Result, top: number): string[] {
 
 /** Omits comparisons of qed with itself. */
 function besidePeers(result: Result): Result[] {
-  const figures = result.figures.filter(({ name }, at) => at === 0 || /^(PostgreSQL|etcd|jq)/.test(name));
+  const figures = result.figures.filter(
+    ({ name }, at) => at === 0 || /^(immudb|PostgreSQL|etcd|jq)/.test(name),
+  );
   return figures.length > 1 ? [{ ...result, figures }] : [];
 }
 

@@ -12,6 +12,14 @@ export interface Row {
 }
 
 export const ROWS = {
+  'go-sequential': { title: 'Verified appends, one writer', unit: '/s' },
+  'go-single': { title: 'Single appends, 64 writers; only qed verifies', unit: '/s' },
+  'go-bulk': { title: 'Bulk appends; only qed verifies', unit: '/s' },
+  'go-pages': { title: 'Verified pages of 50', unit: '/s' },
+  'go-pages-bulk': { title: 'Verified pages of 50, appended in bulk', unit: '/s' },
+  'go-pages-plain': { title: 'Pages of 50; only qed verifies', unit: '/s' },
+  'go-memory': { title: 'Peak memory of the server', unit: ' MB' },
+  'go-disk': { title: 'Disk per event, after these appends', unit: ' B' },
   'slow-disk': {
     title: 'Longest append during a search, slow disk',
     unit: ' ms',

@@ -6,6 +6,7 @@ import { withProcesses } from '../../e2e/harness/processes.ts';
 import { describeMachine } from '../machine.ts';
 import { APPEND_ROWS, compareAppends } from './appends.ts';
 import { CLUSTER_ROWS, compareClusters } from './clusters.ts';
+import { compareImmudb, IMMUDB_ROWS } from './immudb.ts';
 import { withAuditTable } from './postgres.ts';
 import { compareQueries, QUERY_ROWS } from './queries.ts';
 import { formatRow, formatTable, ROWS, type Figure, type Report, type RowId } from './results.ts';
@@ -57,6 +58,7 @@ async function runGroup(ids: readonly RowId[], compare: (bench: Bench) => Promis
 }
 
 console.log(`${machine}\n${summary} (lowest–highest)`);
+await runGroup(IMMUDB_ROWS, compareImmudb);
 await runGroup(SLOW_DISK_ROWS, compareSlowDisks);
 await runGroup(QUERY_ROWS, (bench) => withAuditTable((table) => compareQueries(bench, table)));
 await runGroup(APPEND_ROWS, (bench) => withAuditTable((table) => compareAppends(bench, table)));

@@ -1,0 +1,32 @@
+// The workload on qed, whose client verifies every receipt and page.
+
+package main
+
+import qed "example.org/qed/sdk/go"
+
+type qedAddress struct{ URL, VKey, APIKey string }
+
+type qedClient struct{ *qed.Client }
+
+func (a qedAddress) connect(workers int) (clients []client) {
+	config := qed.Config{Endpoints: []string{a.URL}, VKey: a.VKey, APIKey: a.APIKey}
+	for range workers {
+		clients = append(clients, qedClient{must(qed.New(config))})
+	}
+	return clients
+}
+
+func (c qedClient) write(events []event) {
+	batch := make([]qed.Event, len(events))
+	for i, e := range events {
+		batch[i] = qed.Event{Data: []byte(e.Text), Labels: e.Labels}
+	}
+	must(c.AddAll(ctx, batch))
+}
+
+func (c qedClient) page(label string, limit int) (payloads [][]byte) {
+	for _, e := range must(c.FindByLabel(ctx, label, qed.FindOptions{Limit: limit})).Events {
+		payloads = append(payloads, e.Data)
+	}
+	return payloads
+}
