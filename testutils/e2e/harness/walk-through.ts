@@ -14,7 +14,10 @@ function patternOf(shown: string): RegExp {
  * Returns the standard output of the shell, which runs `before` and `after` around the page, or
  * around the part under the heading `section`.
  */
-export async function runWalkThrough(name: string, { before = '', after = '', section = '' } = {}): Promise<string> {
+export async function runWalkThrough(
+  name: string,
+  { before = '', after = '', section = '' } = {},
+): Promise<string> {
   const page = readFileSync(new URL(`../../../docs/tutorials/${name}`, import.meta.url), 'utf8');
   const text = section ? page.split(`\n## ${section}\n`)[1]!.split('\n## ')[0]! : page;
   const script: string[] = [];
