@@ -89,7 +89,7 @@ it('reports a lost head once, rewinds a feed, and erases under no other origin',
     expect(await qed(`${erase} @standby`, 'standby')).toMatchObject(failure(2, 'trust-outdated'));
     expect(await qed('retention set --no-hold --trust @standby', 'standby')).toMatchObject(OK);
     const reported = await qed(`${erase} @new`, 'lost');
-    expect(reported).toMatchObject(failure(1, 'versions 2 to 2 of log were lost'));
+    expect(reported).toMatchObject(failure(1, 'version 2 of log was lost'));
     const evidence = readFileSync(/saved in (\S+\.json)/.exec(reported.err)![1]!, 'utf8');
     expect(JSON.parse(evidence)).toMatchObject({ snapshot: { version: 2 } });
     expect(await qed('client get --trust @new', 'lost')).toMatchObject(OK);

@@ -62,7 +62,7 @@ export function openStoredHeads(
     unknown(
       'trust',
       0,
-      `consistency with the stored head of this origin under another key, ${vkey} (see --forget)`,
+      `consistency with the stored head of this origin under another public key, ${vkey} (see --forget)`,
     ),
   );
   let mustForget = flags.forget;

@@ -285,12 +285,15 @@ function headsOf(trust: TrustRoot, flags: TrustFlags, context: ProcessContext): 
   const path = headsPath(flags, context);
   for (const other of isLocal ? otherKeys(path, trust) : [])
     context.err(
-      `Warning: this origin was known under another key, ${other}. If the log was recreated on purpose, run qed client get with --forget.`,
+      `Warning: this origin was known under another public key, ${other}. If the log was recreated on purpose, run qed client get with --forget.`,
     );
   return openHeads(path, trust, isLocal);
 }
 
-/** Trusts the key that a node on this machine reports, for one command. */
+/** The public key that each command has named. One that connects twice does not repeat it. */
+const namedVkeys = new WeakMap<object, string>();
+
+/** Trusts the public key that a node on this machine reports, for one command. */
 async function loopbackTrust(
   options: Omit<ClientOptions, 'trust'>,
   context: Pick<ProcessContext, 'err'> | undefined,
@@ -300,7 +303,10 @@ async function loopbackTrust(
   const { vkey } = await createClient({ ...options, trust: 'none', maxAgeMs: undefined }).info();
   try {
     const trust = trustKey(parseVkey(vkey));
-    context?.err(`No --trust: using the node's own key, ${vkey}`);
+    if (context && namedVkeys.get(context) !== vkey) {
+      namedVkeys.set(context, vkey);
+      context.err(`No --trust: using the node's own public key, ${vkey}`);
+    }
     return trust;
   } catch (cause) {
     throw new QedError('vkey-unknown', 'the server returned an invalid vkey', { cause });

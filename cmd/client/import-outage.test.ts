@@ -68,7 +68,7 @@ it.each<[Fault, boolean]>([
 ])('resends with an append-only key, and warns if that may duplicate: %s', async (fault, warns) => {
   const { err, ...result } = await importThrough(fault, { mayRead: false });
   expect(result).toMatchObject({ exitCode: 0, events: 7 });
-  expect(err.includes('versions 3 to 5 may be duplicates')).toBe(warns);
+  expect(err.includes('versions 3 to 5 may be duplicated')).toBe(warns);
 });
 
 it('gives up after an explicit --timeout', async () => {

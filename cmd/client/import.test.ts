@@ -168,7 +168,7 @@ it('reports and imports an event whose label names were too long to list', () =>
       'import --format export',
       Buffer.from(await exportOf(log)),
     );
-    expect(out).toContain('Added 1 event:');
+    expect(out).toMatch(/^Added 1 event: version \d+$/m);
     expect([err, exitCode]).toEqual([expect.stringContaining('without labels'), 2]);
   }));
 

@@ -5,6 +5,7 @@ import { createReadStream, existsSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { type InferredOptionTypes } from 'yargs';
 import { makeDirectorySync } from '../../src/base/make-directory.ts';
+import { describeVersions } from '../../src/base/describe-versions.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
 import { RECORD_FORMATS } from '../../src/ingest/split.ts';
 import { type LabelRule } from '../../src/protocol/label-rules/rule.ts';
@@ -219,7 +220,7 @@ function report(
     context.out('There was no event to add.');
     return;
   }
-  context.out(`Added ${counted(events, 'event')}: versions ${versionFirst ?? 0} to ${versionLast ?? 0}`);
+  context.out(`Added ${counted(events, 'event')}: ${describeVersions(versionFirst ?? 0, versionLast ?? 0)}`);
   if (flags.verbose && signedSnapshot) printFields(digestFields(signedSnapshot.snapshot), context);
   reportVerdict(verdict, describeReceipts(events, resumedAt), flags, context);
 }

@@ -48,7 +48,10 @@ it('rejects another key of an origin with a stored head, except on loopback or w
       expect([exitCode, err]).toEqual([2, expect.stringContaining('the stored head is for the key')]);
     }
     const local = await getFromOtherKey(log.directory);
-    expect([local.exitCode, local.err]).toEqual([0, expect.stringContaining('known under another key')]);
+    expect([local.exitCode, local.err]).toEqual([
+      0,
+      expect.stringContaining('known under another public key'),
+    ]);
     expect(await getFromOtherKey(log.directory, ...heads)).toMatchObject({ exitCode: 2 });
     expect(await run(log, 'get', ...heads)).toContain('Version: 0');
     await run(log, 'get', '--forget', ...heads);
@@ -95,3 +98,9 @@ it('compares a file with the stored head', () =>
       expect([ran.exitCode, ran.err]).toEqual([2, expect.stringContaining('the stored head is for the key')]);
     }),
   ));
+
+it('names the public key that it takes from a node on loopback, once', () =>
+  withMemoryServer(async ({ url, vkey }) => {
+    const { err } = await runQed(['rules', 'set', '--preset', 'audit', '-e', url, '-k', API_KEY]);
+    expect(err.match(/^No --trust.*/gm)).toEqual([`No --trust: using the node's own public key, ${vkey}`]);
+  }));

@@ -138,7 +138,7 @@ function remainingSteps(
     to === undefined
       ? `Keep the old cluster stopped, and start this node with its usual flags: ${start}`
       : `Start this node on its new data directory, and an empty --raftpath if it has one: ${start}`,
-    'Run qed rebuild on the other nodes, and start them with the new key.',
+    'Run qed rebuild on the other nodes, and start them with the new signing key.',
     `Give the trust file (also in ${join(path, 'trust.txt')}) to clients, gateways and agents.`,
     'Configure witnesses, stores and mirrors for the new origin only.',
     acceptsDataLoss && 'Repeat any erasures, holds and API key revocations that were made after the cut.',
@@ -147,6 +147,6 @@ function remainingSteps(
     'Run qed audit on the archive.',
     to !== undefined &&
       `The old directory, ${source}, is unchanged. Never start it again, and delete it once you no longer need it: erasures do not reach it.`,
-    'Delete the old key. Delete old etcd records and any archive that is no longer used: later erasures do not reach them.',
+    'Delete the old signing key. Delete old etcd records and any archive that is no longer used: later erasures do not reach them.',
   ].filter((step) => step !== false);
 }

@@ -127,7 +127,7 @@ func (t *trust) lost(note string, tree Snapshot) error {
 	if past == nil || tree.Version <= past.cut.Version {
 		return nil
 	}
-	err := fail("history-lost", "versions %d to %d of %s were lost in a recovery", past.cut.Version+1, tree.Version, past.key.name)
+	err := fail("history-lost", "the events of %s after version %d, up to version %d, were lost in a recovery", past.key.name, past.cut.Version, tree.Version)
 	return withHint(err, "Keep the signed checkpoint as evidence. Append again only events that you sent: a revoked key can forge others.")
 }
 

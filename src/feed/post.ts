@@ -1,6 +1,7 @@
 // Posts batches to a receiver, one at a time. A batch is delivered only if the receiver has
 // acknowledged all of it.
 import { validateHeaderName, validateHeaderValue } from 'node:http';
+import { describeVersions } from '../base/describe-versions.ts';
 import { QedError, usage } from '../base/errors.ts';
 import { httpRequest, type HttpResponse } from '../base/http/http-client.ts';
 import { backoffMs, isTransientStatus } from '../base/retry.ts';
@@ -143,8 +144,8 @@ function refusal(message: string, batch: readonly Encoded[]): QedError {
   const [first, last] = [batch[0]!.version, batch.at(-1)!.version];
   return new QedError('server-failed', message, {
     hint:
-      `Versions ${first} to ${last} do not count as delivered. Remove the cause and run the feed again. ` +
-      `To skip them, use --since ${last + 1} with a new cursor.`,
+      `The batch with ${describeVersions(first, last)} does not count as delivered. Remove the cause and run the feed again. ` +
+      `To skip the batch, use --since ${last + 1} with a new cursor.`,
   });
 }
 

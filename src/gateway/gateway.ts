@@ -54,7 +54,7 @@ export interface GatewayOptions {
   readonly abandonRange?: boolean | undefined;
   /**
    * The text of the trust file, or a vkey. A function is called before each delivery, so that it
-   * can reload the file. Optional only on loopback, where the node's own key is trusted.
+   * can reload the file. Optional only on loopback, where the node's own public key is trusted.
    */
   readonly trust?: string | (() => string) | undefined;
   /** The spool capacity in bytes. Default: 1 GiB. */

@@ -234,7 +234,11 @@ function changed(): QedError {
 /** Extends the verdict of the last chunk to the earlier ones, which were all verified. */
 function verdictOfRun(last: ClientVerdict, resumedAt: number, events: number): ClientVerdict {
   if (last.status !== 'verified') return last;
-  const message = `events ${resumedAt + 1} to ${events} of the input are logged`;
+  const first = resumedAt + 1;
+  const message =
+    first === events
+      ? `event ${first} of the input is logged`
+      : `events ${first} to ${events} of the input are logged`;
   return {
     ...last,
     checks: last.checks.map((check) => (check.name === 'append' ? { ...check, message } : check)),

@@ -1,5 +1,6 @@
 // Logs one chunk once. A request of unknown outcome is repeated while the log is sure to retain its
 // idempotency key. After that, its events are looked up first.
+import { describeVersions } from '../base/describe-versions.ts';
 import { hasCode } from '../base/errors.ts';
 import { mayBeLogged, type AddedBulk } from '../client/append/send.ts';
 import { type Client } from '../client/client.ts';
@@ -52,7 +53,7 @@ export function deliverChunk(
       const found = await findChunk(client, chunk).catch(onLookupFailure);
       if (found && !isResumed)
         warn(
-          `qed: the receipt for versions ${found.versionFirst} to ${found.versionLast} was lost; a lookup replaces it`,
+          `qed: the receipt for ${describeVersions(found.versionFirst, found.versionLast)} was lost; a lookup replaces it`,
         );
       if (found) return { ...found, isFromEarlierRun: isResumed };
     }
@@ -66,7 +67,7 @@ export function deliverChunk(
     // An earlier time shows that the log has recognized the request.
     if (wasLookupInconclusive && added.time - unknownSince >= RESEND_MS)
       warn(
-        `Warning: versions ${added.versionFirst} to ${added.versionLast} may be duplicates: they were first sent before the outage, and the outcome could not be looked up.`,
+        `Warning: ${describeVersions(added.versionFirst, added.versionLast)} may be duplicated: the request was first sent before the outage, and the outcome could not be looked up.`,
       );
     return { ...added, isFromEarlierRun: false };
   }

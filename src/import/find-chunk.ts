@@ -1,5 +1,6 @@
 // Determines the outcome of an unacknowledged chunk whose idempotency key may have expired.
 import { omitUndefined } from '../base/options.ts';
+import { describeVersions } from '../base/describe-versions.ts';
 import { hasCode, QedError, usage } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type ClientVerdict } from '../verify/checks.ts';
@@ -66,7 +67,7 @@ export async function findChunk(client: Client, chunk: SentChunk) {
 /** The log's clock may be ahead, so a time after the request does not exclude an earlier run. */
 function unattributed(verdict: ClientVerdict, from: number, to: number): ClientVerdict {
   if (verdict.status !== 'verified') return verdict;
-  const message = `versions ${from} to ${to} match the first request, which was not repeated, but may be from an earlier run`;
+  const message = `the first request was not repeated: it matches ${describeVersions(from, to)}, which may be from an earlier run`;
   const checks = [...verdict.checks, { name: 'append', status: 'incomplete', message } as const];
   return { ...verdict, status: 'incomplete', checks };
 }

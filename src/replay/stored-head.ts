@@ -4,6 +4,7 @@
 // the roots of some prefixes are known, from the head's audit path and from earlier heads. The
 // longest that the tree reaches is compared instead. The rest is unknown, as is a head whose
 // root the source cannot compute because of a gap.
+import { describeVersions } from '../base/describe-versions.ts';
 import { QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
@@ -158,7 +159,8 @@ export async function compareWithStored(
     );
   }
   if (found.relation === 'conflicting' || found.matched === common) return found;
-  const rest = `whether versions ${found.matched} to ${common - 1} match the stored head`;
+  const match = common - found.matched === 1 ? 'matches' : 'match';
+  const rest = `whether ${describeVersions(found.matched, common - 1)} ${match} the stored head`;
   return common < surviving
     ? unknown('lag', found.matched, `${rest}, which is ahead, at version ${stored.size - 1}`)
     : unknown('trust', found.matched, `${rest}, which a recovery has cut`);

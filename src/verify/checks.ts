@@ -4,6 +4,7 @@ import { decideVerdict, hasPassed, type CheckResult, type ScopedVerdict } from '
 import { encodeHex } from '../crypto/encoding.ts';
 import { type Policy } from '../crypto/policy.ts';
 import { formatVkey, type Verifier } from '../crypto/vkey.ts';
+import { describeVersions } from '../base/describe-versions.ts';
 import { QedError } from '../base/errors.ts';
 import { type PayloadCounts } from '../protocol/proofs/payloads.ts';
 import { INDEX_NOT_CHECKED, type IndexClaim, type IndexReliance } from './index-reliance.ts';
@@ -158,10 +159,7 @@ interface Interval {
 }
 
 export function appendCheck({ from, to }: Interval): Check {
-  return passed(
-    'append',
-    `the request is logged at ${from === to ? `version ${from}` : `versions ${from} to ${to}`}`,
-  );
+  return passed('append', `the request is logged at ${describeVersions(from, to)}`);
 }
 
 /** A class, because a server can send any code, and a stream must not retry past this error. */

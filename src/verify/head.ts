@@ -1,4 +1,5 @@
 // Opens signed checkpoints under a trust file. This is the only place that selects a log key.
+import { describeVersions } from '../base/describe-versions.ts';
 import { QedError } from '../base/errors.ts';
 import { openCheckpoint, parseCheckpoint, type Checkpoint } from '../crypto/checkpoint.ts';
 import { portableVerify, type Verify } from '../crypto/ed25519.ts';
@@ -84,16 +85,17 @@ export function continuity(trust: TrustRoot, stored: Head | undefined, live: Hea
 }
 
 export function historyLost({ origin, size }: Checkpoint, cut: PastKey): QedError {
-  const versions = `versions ${cut.size} to ${size - 1} of ${origin}`;
+  const versions = `${describeVersions(cut.size, size - 1)} of ${origin}`;
+  const were = size - cut.size === 1 ? 'was' : 'were';
   if (cut.isRevoked)
     return new QedError(
       'history-lost',
-      `${versions} were forged with its revoked key, or lost in a recovery`,
+      `${versions} ${were} forged with its revoked key, or lost in a recovery`,
       {
         hint: 'They are not in the log. Keep the checkpoint as evidence, and do not trust these events.',
       },
     );
-  return new QedError('history-lost', `${versions} were lost in a recovery`, {
+  return new QedError('history-lost', `${versions} ${were} lost in a recovery`, {
     hint: 'Keep the signed checkpoint as evidence, and append the lost events again.',
   });
 }

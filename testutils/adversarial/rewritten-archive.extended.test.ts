@@ -119,12 +119,12 @@ describe.each(COMMANDS)('qed %s', (line) => {
       expect(await run(line, await publish(logOf('abcde')))).toEqual({
         exitCode: 0,
         text: expect.stringMatching(
-          /Verify: OK.*\s+not checked: whether versions 4 to 4 match the stored head/,
+          /Verify: OK.*\s+not checked: whether version 4 matches the stored head/,
         ) as unknown,
       });
       expect(await run(line, await publish(logOf('abcdef')))).toEqual({
         exitCode: 0,
-        text: expect.not.stringContaining('whether versions') as unknown,
+        text: expect.not.stringContaining('whether version') as unknown,
       });
       expect(heads()).toBe(before);
     }));
@@ -150,7 +150,7 @@ describe.each([AUDIT, SEARCH])('qed %s', (line) => {
       expect(await run(line, await publish(logOf('abcdefX')))).toEqual(failure('consistency-mismatch'));
       expect(await run(line, await publish(logOf('abcdefg')))).toEqual({
         exitCode: 0,
-        text: expect.not.stringContaining('whether versions') as unknown,
+        text: expect.not.stringContaining('whether version') as unknown,
       });
     }));
 
@@ -161,7 +161,7 @@ describe.each([AUDIT, SEARCH])('qed %s', (line) => {
       const archive = await publish(other);
       expect(await run(line, archive, other.signer.vkey)).toEqual({
         exitCode: 0,
-        text: expect.stringMatching(/Verify: OK.*(\n {2}.*)*under\s+another\s+key/) as unknown,
+        text: expect.stringMatching(/Verify: OK.*(\n {2}.*)*under\s+another\s+public\s+key/) as unknown,
       });
       expect((await run(`${line} --heads ${headsPath}`, archive, other.signer.vkey)).text).toContain(
         'vkey-unknown',

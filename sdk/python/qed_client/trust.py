@@ -102,7 +102,7 @@ def offline_error(trust: Trust, head: Head) -> QedError | None:
     """Why a head proves nothing by itself. An unrevoked `past` key counts up to its size."""
     cut, tree, origin = trust.cut_of(head), head.tree, head.key.name
     if cut and tree.size > cut.size:
-        message = f"versions {cut.size} to {tree.size - 1} of {origin} were lost in a recovery"
+        message = f"the events of {origin} after version {cut.size - 1}, up to version {tree.size - 1}, were lost in a recovery"
         hint = "Keep the signed checkpoint as evidence. Append again only events that you sent: a revoked key can forge others."
         return VerificationError("history-lost", message, hint)
     if cut and tree.size == cut.size and tree != cut:

@@ -1,5 +1,6 @@
 // The error for a missing or corrupt block. It makes a request unavailable: it never stops a node,
 // and never means that an event is erased or absent.
+import { describeVersions } from '../../base/describe-versions.ts';
 import { QedError } from '../../base/errors.ts';
 import { fieldOf } from '../../base/json.ts';
 
@@ -16,7 +17,7 @@ export class DamageError extends QedError {
   readonly damage: Damage;
 
   constructor({ name, kind, first, end }: Damage, reason: string) {
-    super('block-damaged', `cannot read versions ${first} to ${end - 1} from ${name}: ${reason}`, {
+    super('block-damaged', `cannot read ${describeVersions(first, end - 1)} from ${name}: ${reason}`, {
       hint: 'Retry, or use another node or copy. Nodes repair their files from a peer or the archive.',
     });
     this.damage = { name, kind, first, end };
