@@ -253,6 +253,7 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
       );
 
       const search = client.search(text, { ...options, system: false });
+      let status = 'verified';
       if (round % 2 === 0) {
         expect([text, await search.count()]).toEqual([text, versions.length]);
         for (const { query = text, time = options.time, added, isPartial } of search.status.notes) {
@@ -261,7 +262,14 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
           expect([text, query, added]).toEqual([text, query, isPartial ? Math.min(added, more) : more]);
         }
       } else {
-        const { content } = await verifyFile(await readText(search.save()), {}, client.trust!, NATIVE);
+        const { content, verdict } = await verifyFile(
+          await readText(search.save()),
+          {},
+          client.trust!,
+          NATIVE,
+        );
+        // The search claims no more than its file proves.
+        if (verdict.status === 'partial') status = 'partial';
         // A label proof can also have the events that may match, without their payloads.
         const saved = ('eventCount' in content ? content.events! : []).filter(
           ({ version, event }) => event ?? versions.includes(version),
@@ -269,7 +277,8 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
         expect(saved.map(({ version }) => version)).toEqual(versions);
       }
       expect(search.status).toMatchObject({
-        verified: true,
+        verified: status === 'verified',
+        verdict: { status },
         unknown,
         matches: versions.length,
         next: undefined,
