@@ -155,7 +155,12 @@ describe('a saved file', () => {
     const other = { ...trust, policy: thresholdPolicy([witness(52).verifier], 1) };
     for (const [kind, file] of Object.entries(files)) {
       const request = kind === 'tlog-proof' ? { eventDigest } : {};
-      expect(await verifyFile(file, request, trust, NATIVE)).toMatchObject({ verified: true });
+      // A list of matches proves that they are authentic, but not that none is missing.
+      const status = kind === 'matches' ? 'partial' : 'verified';
+      expect(await verifyFile(file, request, trust, NATIVE)).toMatchObject({
+        verified: status === 'verified',
+        verdict: { status },
+      });
       expect(await codeOfPromise(verifyFile(file, request, other, NATIVE))).toBe('cosignatures-missing');
     }
   });
