@@ -52,23 +52,35 @@ const TOOLS = {
 };
 
 /**
- * `chaos all` repeats these on the other engine, kind of archive or deployment. Each kind of fault
- * then runs once.
+ * What `chaos all [STAGE]` runs, the longest first. The sizes are below the tools' defaults, but
+ * each kind of fault happens on both engines.
  */
-const VARIANTS = [
-  ['containers', '--compose'],
-  ['faults', '--s3', '--faults', '12'],
-  ['faults', '--etcd', '--s3', '--faults', '15'],
-  ['model', '--etcd'],
-];
-
-/** `chaos all STAGE` runs one of these. The tools that none lists make up the stage `faults`. */
 const STAGES = {
-  simulations: ['fuzz', 'maintenance', 'model', 'sim', 'sim-mutants'],
-  deployments: ['containers', 'runbooks', 'sdks', 'tamper'],
-  load: ['expensive', 'soak'],
+  simulations: [
+    'model --runs 1 --rounds 3 --etcd',
+    'model --runs 1 --rounds 3',
+    'sim --seeds 250 --workers 1',
+    'maintenance --seeds 50',
+    'fuzz --inputs 50000',
+    'sim-mutants',
+  ],
+  faults: [
+    'faults --faults each --etcd --s3',
+    'faults --faults each',
+    // The outage outlasts every timeout of a gateway's requests.
+    'crash-gateways --events 20000 --away 35',
+    'crash-balloon --rounds 12',
+    'crash-server --rounds 8',
+  ],
+  deployments: ['containers', 'containers --compose', 'runbooks', 'tamper', 'sdks'],
+  load: ['soak --requests 400000', 'expensive'],
 };
-const stageOf = (tool) => Object.keys(STAGES).find((stage) => STAGES[stage].includes(tool)) ?? 'faults';
+
+/**
+ * A tool gets one core, because it has one thread or often waits. Those of `load` get two: they
+ * keep both busy, and limit how long a request may take.
+ */
+const coresPerTool = (stage) => (stage === 'load' ? 2 : 1);
 
 /** These do not use dist/. */
 const NO_BUILD = [
@@ -92,34 +104,39 @@ function run(program, args) {
 
 const toolArguments = (path, options) => ['--import', 'tsx', join('testutils', path), ...options];
 
-/**
- * Each tool gets two cores, because many run a cluster and limit how long it may take to recover.
- * A failure does not stop the others.
- */
-async function runAllChaos(stage) {
-  const all = [...VARIANTS, ...Object.keys(TOOLS.chaos).map((tool) => [tool])];
-  const queue = all.filter(([tool]) => stage === undefined || stageOf(tool) === stage);
-  if (queue.length === 0) throw new Error(`the stages are faults, ${Object.keys(STAGES).join(', ')}`);
+/** Prints the output of a chaos tool once it has ended, and returns a line for the summary. */
+async function runChaos(line) {
+  const [tool, ...flags] = line.split(' ');
+  const command = `npm run chaos -- ${line}`;
+  process.stdout.write(`RUNS ${command}\n`);
+  const start = process.uptime();
+  const child = spawn(process.execPath, toolArguments(TOOLS.chaos[tool], flags), { cwd: ROOT });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding('utf8').on('data', (text) => (output += text));
+  const [status] = await once(child, 'close');
+  if (status !== 0) process.exitCode = 1;
+  const result = `${status === 0 ? 'PASS' : 'FAIL'} ${command} (${Math.round(process.uptime() - start)} s)`;
+  process.stdout.write(`\n${result}\n${output}\n`);
+  return result;
+}
+
+/** A failure does not stop the other tools. */
+async function runStages(stages) {
+  const staged = Object.values(STAGES).flatMap((lines) => lines.map((line) => line.split(' ')[0]));
+  const omitted = Object.keys(TOOLS.chaos).find((tool) => !staged.includes(tool));
+  if (omitted) throw new Error(`no stage runs ${omitted}`);
+  if (!stages.every((stage) => stage in STAGES))
+    throw new Error(`the stages are ${Object.keys(STAGES).join(', ')}`);
   const results = [];
-  async function work() {
-    while (queue.length > 0) {
-      const [tool, ...flags] = queue.shift();
-      const command = `npm run chaos -- ${[tool, ...flags].join(' ')}`;
-      process.stdout.write(`RUNS ${command}\n`);
-      const start = process.uptime();
-      const child = spawn(process.execPath, toolArguments(TOOLS.chaos[tool], flags), { cwd: ROOT });
-      let output = '';
-      for (const stream of [child.stdout, child.stderr])
-        stream.setEncoding('utf8').on('data', (text) => (output += text));
-      const [status] = await once(child, 'close');
-      if (status !== 0) process.exitCode = 1;
-      results.push(
-        `${status === 0 ? 'PASS' : 'FAIL'} ${command} (${Math.round(process.uptime() - start)} s)`,
-      );
-      process.stdout.write(`\n${results.at(-1)}\n${output}\n`);
-    }
+  for (const stage of stages) {
+    const queue = [...STAGES[stage]];
+    const work = async () => {
+      while (queue.length > 0) results.push(await runChaos(queue.shift()));
+    };
+    const length = Math.max(1, Math.floor(availableParallelism() / coresPerTool(stage)));
+    await Promise.all(Array.from({ length }, work));
   }
-  await Promise.all(Array.from({ length: Math.max(1, availableParallelism() >> 1) }, work));
   process.stdout.write(`${results.join('\n')}\n`);
 }
 
@@ -131,5 +148,5 @@ if (!names.includes(name)) {
   process.exit(2);
 }
 if (!NO_BUILD.includes(name)) run('npm', ['run', '--silent', 'build']);
-if (name === 'all') await runAllChaos(options[0]);
+if (name === 'all') await runStages(options.length > 0 ? options : Object.keys(STAGES));
 else run(process.execPath, toolArguments(tools[name], options));

@@ -5,6 +5,7 @@
 //
 // The test passes if memory grows only by a certain number of bytes for each event. Its length is
 // in requests, because a run of fixed duration on a slow machine would only show how caches fill.
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { nodeTransport, type NodeTransport } from '../../src/client/transport/transport-node.ts';
 import { formatTilePath } from '../../src/trees/history/tlog-tiles.ts';
@@ -53,7 +54,12 @@ const { values } = parseArgs({
 console.log(describeMachine());
 await withProcesses(async ({ start }, directory) => {
   const ports = ['http', 'mgmt', 'metrics', 'raft'].flatMap((name) => [`--${name}-addr`, '127.0.0.1:0']);
-  const server = start(['start', '-p', directory, ...ports, '--gossip-addr', 'off', '-l', 'error']);
+  const server = start(['start', '-p', directory, ...ports, '--gossip-addr', 'off', '-l', 'error'], {
+    // As users start it: the launcher sets how much freed memory the process keeps.
+    executable: join(import.meta.dirname, '../../dist/bin/qed'),
+    // Smaller caches are full sooner, and then no longer look like a leak.
+    env: { QED_MEMORY: '1G' },
+  });
   const [endpoint, metrics] = await server.waitForOutput(/^ +api +(\S+)/m, /^ +metrics +(\S+)/m);
   process.exitCode = evaluate(await run(endpoint!, metrics!, server.pid)) ? 0 : 1;
   await server.kill('SIGTERM');

@@ -34,7 +34,7 @@ const PATCHES = [
   [String.raw`\bPEER_VERSION = \d+`, `PEER_VERSION = ${NEXT_VERSION}`],
   [
     String.raw`const proposal = \{ payload : encoded`,
-    `if (clusterVersion >= ${NEXT_VERSION}) encoded.payload[0] = ${NEW_TYPE}; $&`,
+    `if (this.#progress.clusterVersion >= ${NEXT_VERSION}) encoded.payload[0] = ${NEW_TYPE}; $&`,
   ],
   [
     String.raw`if \( (type\d*) !== RECORD\d* \)`,

@@ -1,6 +1,6 @@
 // Mutation tests for the simulator: injects bugs seen in real systems, one at a time. Each must be
-// detected. `npm run chaos sim-mutants -- [--seeds 2000] [--trace]` prints the number of seeds
-// needed and the violated invariant.
+// detected. `npm run chaos sim-mutants -- [--seeds 2000] [--trace]` prints a seed that shows each
+// bug, and the violated invariant.
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { AppliedRecords, RECORD_ROW_BYTES } from '../../src/state/applied-records.ts';
@@ -392,22 +392,11 @@ const skipQuietRows = (): (() => void) =>
 
 // --- detection
 
-export interface Found {
-  readonly seeds: number;
-  readonly outcome: Outcome;
-}
-
-export async function isDetectedBy({ make, scenario }: Mutant, seed: number): Promise<boolean> {
-  return (await simulate(seed, make(), false, scenario)).failure !== undefined;
-}
-
-/**
- * Returns how many seeds it takes until a run fails, or undefined if none of the first `most` does.
- */
-export async function find(mutant: Mutant, most: number): Promise<Found | undefined> {
-  for (let seed = 1; seed <= most; seed += 1) {
+/** Returns a failed run, from the mutant's own seed or else one of the first `most`. */
+export async function find(mutant: Mutant, most: number): Promise<Outcome | undefined> {
+  for (const seed of [mutant.seed, ...Array.from({ length: most }, (_, at) => at + 1)]) {
     const outcome = await simulate(seed, mutant.make(), false, mutant.scenario);
-    if (outcome.failure !== undefined) return { seeds: seed, outcome };
+    if (outcome.failure !== undefined) return outcome;
   }
   return undefined;
 }
@@ -420,14 +409,15 @@ async function main(): Promise<void> {
     },
   });
   for (const mutant of mutants) {
-    const found = await find(mutant, Number(values.seeds));
-    if (found === undefined) {
+    const outcome = await find(mutant, Number(values.seeds));
+    if (outcome === undefined) {
       process.exitCode = 1;
       console.log(`NOT FOUND in ${values.seeds} seeds: ${mutant.name}`);
       continue;
     }
-    const { seeds, outcome } = found;
-    console.log(`${String(seeds).padStart(5)} seeds  ${mutant.name}\n             ${outcome.failure ?? ''}`);
+    console.log(
+      `seed ${String(outcome.seed).padEnd(8)}${mutant.name}\n             ${outcome.failure ?? ''}`,
+    );
     if (values.trace) console.log(await describeFailure(outcome, mutant.make()));
   }
 }

@@ -1,6 +1,6 @@
 // Simulates clusters under faults. No seed may violate an invariant, and every mutant must.
 import { changeMembers } from './membership.ts';
-import { find, isDetectedBy, mutants } from './mutants.ts';
+import { find, mutants } from './mutants.ts';
 import { describeFailure, simulate, sumUp, type Outcome } from './simulate.ts';
 import { seedCount } from '../fixtures/seeds.ts';
 
@@ -42,8 +42,6 @@ describe('a simulated cluster', () => {
 
 describe('the simulator finds a member that', () => {
   it.each(mutants.map((mutant) => [mutant.name, mutant] as const))('%s', async (_, mutant) => {
-    expect(
-      (await isDetectedBy(mutant, mutant.seed)) || (await find(mutant, MUTANT_SEEDS)) !== undefined,
-    ).toBe(true);
+    expect(await find(mutant, MUTANT_SEEDS)).toBeDefined();
   });
 });

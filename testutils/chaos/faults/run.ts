@@ -2,7 +2,8 @@
 // a gateway and an archive under load, with tiny segments, eviction, erasure and expiry. `--s3`
 // puts the archive in SeaweedFS. Checks liveness after each fault, and safety at the end. The
 // properties are listed in docs/guides/cluster.md. The seed determines the faults, but not their
-// timing. `--only clock,disk` selects faults by their names in cases.ts.
+// timing. `--only clock,disk` selects faults by their names in cases.ts, and `--faults each`
+// injects each kind once.
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -66,12 +67,12 @@ const { values } = parseArgs({
     'stale-reads': { type: 'boolean', default: false },
   },
 });
+const available = Object.keys(CASES).filter((name): name is CaseName => values.etcd || !(name in ETCD_CASES));
+const selected = z.array(z.enum(available)).parse(values.only?.split(',') ?? available);
 const integer = z.coerce.number().int();
 const { faults, seed, rate } = z
   .object({ faults: integer.min(1), seed: integer.min(0), rate: integer.min(1) })
-  .parse(values);
-const available = Object.keys(CASES).filter((name): name is CaseName => values.etcd || !(name in ETCD_CASES));
-const selected = z.array(z.enum(available)).parse(values.only?.split(',') ?? available);
+  .parse({ ...values, faults: values.faults === 'each' ? selected.length : values.faults });
 
 const startedAt = performance.now();
 const report = (line: string): void =>

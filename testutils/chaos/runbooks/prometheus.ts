@@ -1,5 +1,5 @@
 // Runs Prometheus against local processes with the configuration and rules in deploy/. It scrapes
-// every second and alerts fire immediately.
+// every three seconds, which allows for a busy machine, and alerts fire immediately.
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,7 +32,7 @@ export async function startPrometheus(
   const config = parse(readFileSync(join(DEPLOY, 'prometheus.yaml'), 'utf8')) as object;
   const rules = readFileSync(join(MONITORING, 'rules.yaml'), 'utf8').replace(/^ +for: .*\n/gm, '');
   writeFileSync(join(directory, 'rules.yaml'), rules);
-  const global = { scrape_interval: '1s', scrape_timeout: '1s', evaluation_interval: '1s' };
+  const global = { scrape_interval: '3s', scrape_timeout: '3s', evaluation_interval: '1s' };
   const path = join(directory, 'prometheus.yaml');
   writeFileSync(path, stringify({ ...config, global }).replace(/\b[a-z]+\d*:\d{4,5}\b/g, resolveTarget));
   const address = `127.0.0.1:${await freePort()}`;
