@@ -4,8 +4,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Case } from './cases.ts';
-import { buildSite, LAYOUTS, type Layout, type Site } from './places.ts';
+import { CASES, type Case } from './cases.ts';
+import { buildSite, LAYOUTS, type Layout, type Place, type Site } from './places.ts';
 import { runCase, type Outcome } from './run-case.ts';
 
 export function matrixSuite(cases: readonly Case[], onOutcome?: (one: Case, outcome: Outcome) => void): void {
@@ -23,4 +23,31 @@ export function matrixSuite(cases: readonly Case[], onOutcome?: (one: Case, outc
       expect(outcome.violation).toBeUndefined();
     });
   }
+}
+
+/** Each part of the whole matrix has its own test file, so that they run side by side. */
+const PARTS = {
+  'lone node': 'lone',
+  'node with archive': 'archive',
+  'one of three': 'cluster',
+  eviction: 'eviction',
+  backup: 'lone',
+} as const satisfies Record<Place, string>;
+
+/** Runs every case of a part, and ends with a summary of those that ran. */
+export function partSuite(part: (typeof PARTS)[Place]): void {
+  const cases = CASES.filter(({ place }) => PARTS[place] === part);
+  let [ran, failed] = [0, 0];
+  const losses: string[] = [];
+
+  matrixSuite(cases, ({ name }, { violation, lost = 0, followed }) => {
+    ran += 1;
+    if (violation !== undefined) failed += 1;
+    if (lost > 0) losses.push(`  ${name}: ${lost} events, after ${followed.join(', ')}\n`);
+  });
+
+  afterAll(() => {
+    const summary = `${ran} of ${cases.length} cases ran to a verdict, ${failed} failed, and ${losses.length} ended with a loss`;
+    process.stderr.write(`Damage matrix, ${part}: ${summary}\n${losses.join('')}`);
+  });
 }

@@ -4,7 +4,7 @@
 import Sequencer from '@jest/test-sequencer';
 
 const SLOW =
-  /(?:process|cluster|start|lab|sim|model|adversarial|console|sdks|tour|tutorials|rollback)(?:\.\w+)?\.test\.ts$/;
+  /(?:process|cluster|start|lab|sim|model|adversarial|console|sdks|tour|tutorials|rollback|recovery|upgrade|container|explorer)(?:\.\w+)?\.test\.ts$/;
 
 export default class SlowestFirst extends Sequencer {
   sort(tests) {

@@ -24,9 +24,10 @@ const alertsResponse = z.array(
 );
 
 export async function testDeployments(report: (line: string) => void): Promise<void> {
+  for (const name of ['helm', 'prometheus'])
+    if (!findProgram(name)) throw new Error(`cannot test the deployments: there is no ${name}`);
   await execute('compose.yaml', readCompose(), report);
-  if (findProgram('helm') === undefined) report('the chart: skipped, there is no helm');
-  else await execute('the chart', readPods(renderChart('found=true')), report);
+  await execute('the chart', readPods(renderChart('found=true')), report);
 }
 
 /** How long Prometheus observes the healthy deployment. */
@@ -60,18 +61,17 @@ function execute(name: string, deployed: readonly Workload[], report: (line: str
         );
       await until(`${part} is healthy`, isHealthy, LIMIT_MS);
     }
-    const prometheus =
-      findProgram('prometheus') === undefined ? undefined : await startPrometheus(directory, resolveTarget);
+    const prometheus = await startPrometheus(directory, resolveTarget);
     try {
       await new Promise((resolve) => setTimeout(resolve, QUIET_MS));
       // The disk forecast extrapolates from seconds here, and includes other programs' writes.
-      const early = [...((await prometheus?.alerts()) ?? [])].filter((one) => one !== 'QedDiskNearlyFull');
+      const early = [...(await prometheus.alerts())].filter((one) => one !== 'QedDiskNearlyFull');
       if (early.length > 0) throw new Error(`unexpected Prometheus alerts: ${early.join(', ')}`);
       await Promise.all(nodes.map((one) => one.process.kill('SIGKILL')));
-      const isFiring = async (): Promise<boolean> => (await prometheus?.alerts())?.has('QedDown') ?? true;
+      const isFiring = async (): Promise<boolean> => (await prometheus.alerts()).has('QedDown');
       await until('Prometheus reports that nodes are down', isFiring);
     } finally {
-      await prometheus?.close();
+      await prometheus.close();
     }
     const store = parts.find(({ name: part }) => roleOf(part) === 'store')!;
     const hasAlerts = async (): Promise<boolean> => {

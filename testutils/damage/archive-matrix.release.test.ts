@@ -1,0 +1,3 @@
+import { partSuite } from './matrix.suite.ts';
+
+partSuite('archive');
