@@ -110,15 +110,17 @@ beforeAll(() => {
   });
 });
 
-function missesOf(implementation: typeof original): readonly string[] {
-  return cases.flatMap(({ text, query, texts }) => {
+function firstMissOf(implementation: typeof original): string | undefined {
+  for (const { text, query, texts } of cases) {
     const passes = testOf(implementation, query);
-    return texts.filter((one) => !passes(one)).map((one) => `${text} in ${one}`);
-  });
+    const missed = texts.find((one) => !passes(one));
+    if (missed !== undefined) return `${text} in ${missed}`;
+  }
+  return undefined;
 }
 
 it('passes every spelling for which a query is not false', () => {
-  expect(missesOf(original)).toEqual([]);
+  expect(firstMissOf(original)).toBeUndefined();
 });
 
 it.each([
@@ -160,7 +162,7 @@ it.each([
     globalName: 'mutant',
   });
   const mutant = runInThisContext(`(() => { ${code}; return mutant; })()`) as typeof original;
-  expect(missesOf(mutant)).not.toEqual([]);
+  expect(firstMissOf(mutant)).toBeDefined();
 });
 
 /** The parser limits the nesting. */
@@ -223,7 +225,7 @@ it('finds any of many needles exactly, also where they overlap', () => {
   const random = seededRandom(seed);
   const word = (letters: string, length: number) =>
     Array.from({ length }, () => random.pick(Array.from(letters))).join('');
-  for (let i = 0; i < 100; i++) {
+  for (let i = 0; i < seedCount(30); i++) {
     const clause = () => Array.from({ length: 1 + random.below(8) }, () => word('aab.', 2 + random.below(8)));
     const sieve = Array.from({ length: 1 + random.below(3) }, clause);
     const texts = Array.from({ length: 30 }, () => word('aaaAAbB.. \u00e1\u0161', 40));

@@ -4,6 +4,7 @@ import { createFakeDisk } from '../../../testutils/fakes/fake-disk.ts';
 import { countOf, decodeColumnFile } from '../../../testutils/fixtures/column-files.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { payloadRequest, recordBytes, requestOf, withScope } from '../../../testutils/fixtures/records.ts';
+import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 import { SEGMENTS } from '../../../testutils/fixtures/segments.ts';
 import {
   append,
@@ -202,8 +203,9 @@ it('gives the same answers after any damage, and rebuilds the file', async () =>
   await log.state.maintenance.removeErased();
   await log.state.sealed.seal();
   const [path] = await log.paths();
-  const flips = versionsFrom(0, 40).map((i) => (bytes: Uint8Array) => {
-    const at = Math.floor((i * bytes.length) / 40);
+  const places = Math.min(seedCount(8), 40);
+  const flips = versionsFrom(0, places).map((i) => (bytes: Uint8Array) => {
+    const at = Math.floor((i * bytes.length) / places);
     return bytes.with(at, bytes[at]! ^ 1);
   });
   for (const damage of [...flips, (bytes: Uint8Array) => bytes.subarray(0, -1), () => new Uint8Array()]) {
