@@ -3,6 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
+import { channel } from 'node:diagnostics_channel';
 import { createRequire, isBuiltin } from 'node:module';
 import { join } from 'node:path';
 import process from 'node:process';
@@ -78,6 +79,12 @@ AsyncLocalStorage.prototype.run = function recorded(...args) {
   return run.apply(this, args);
 };
 
+/** The locks of `freePort`. Each would keep its test file in memory, so they end with the file. */
+const portLocks = new Set();
+channel('udp.socket').subscribe(({ socket }) => {
+  portLocks.add(socket.once('close', () => portLocks.delete(socket)));
+});
+
 /**
  * Accepts equal byte arrays without Jest's per-element comparison. Defers all other cases.
  */
@@ -92,8 +99,8 @@ function isolatePins() {
 }
 
 export default class Environment extends TestEnvironment {
-  /** Jest wraps it for each test file. */
-  #exit = process.exit;
+  /** Jest wraps these for each test file. A wrapper that stays would keep the file in memory. */
+  #unwrapped = { exit: process.exit, cwd: process.cwd, chdir: process.chdir };
   #console = globalThis.console;
   #findLeaks;
   #recordCpuTime;
@@ -137,7 +144,8 @@ export default class Environment extends TestEnvironment {
   async teardown() {
     for (const storage of storages) storage.disable();
     storages.clear();
-    process.exit = this.#exit;
+    await Promise.all(Array.from(portLocks, (socket) => socket[Symbol.asyncDispose]()));
+    Object.assign(process, this.#unwrapped);
     globalThis.console = this.#console;
     this.#recordCpuTime();
     await super.teardown();
