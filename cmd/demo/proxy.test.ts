@@ -1,27 +1,27 @@
 import { get } from 'node:http';
-import { createClient } from '../../src/client/client.ts';
+import { createClient } from '../../src/client/index-node.ts';
 import { runQed } from '../../testutils/fixtures/run-client.ts';
-import { API_KEY, withTestServer } from '../../testutils/fixtures/test-server.ts';
+import { API_KEY, useMemoryServer } from '../../testutils/fixtures/memory-server.ts';
 import { readListenAddress } from '../cli/daemon.ts';
 import { startProxy } from './proxy.ts';
 
 const EVENTS = ['{"name":"alice"}', 'alice paid', 'alice left'];
 
-function withProxy(work: (url: string, nodeUrl: string) => Promise<void>): Promise<void> {
-  return withTestServer(
-    async ({ url, vkey }) => {
-      const proxy = await startProxy(url, readListenAddress('--http-addr', undefined, 0));
-      try {
-        const client = createClient({ endpoints: [proxy.url], trust: vkey, apiKey: API_KEY });
-        await client.addBulk(EVENTS, { labels: EVENTS.map(() => ['user:alice']) });
-        await work(proxy.url, url);
-      } finally {
-        await proxy.close();
-      }
-    },
-    { storeEvents: true },
-  );
+const withLog = useMemoryServer();
+
+function withProxy(work: (url: string, nodeUrl: string, vkey: string) => Promise<void>): Promise<void> {
+  return withLog(async ({ url, vkey }) => {
+    const proxy = await startProxy(url, readListenAddress('--http-addr', undefined, 0));
+    await work(proxy.url, url, vkey).finally(() => proxy.close());
+  });
 }
+
+beforeAll(() =>
+  withProxy(async (url, _nodeUrl, vkey) => {
+    const client = createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY });
+    await client.addBulk(EVENTS, { labels: EVENTS.map(() => ['user:alice']) });
+  }),
+);
 
 const tamper = async (url: string, mode: string, init?: RequestInit) =>
   (await fetch(`${url}/tamper/${mode}`, { method: 'POST', ...init })).status;

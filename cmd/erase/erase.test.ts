@@ -181,19 +181,20 @@ it('erases nested encodings, and shows the escape of a name that it does not era
     expect(out).toContain(String.raw`\nAnn (1 event)`);
   }));
 
-it.each([
-  ['--query nobody\tOR\t""', 'names nothing to erase'],
-  ['--query **', 'names nothing to erase'],
-  ['--query=-nobody', 'names nothing to erase'],
-  ['--query alice\tOR\tR', 'the reason contains'],
-  ['--query alice --tenant acmee', 'the tenant "acmee" has no events'],
-])('rejects %s', (flags, cause) =>
+it('rejects a query that names nothing, a reason that matches it, and an unknown tenant', () =>
   withLog(async ({ add, erase }) => {
     await add('alice');
-    const { exitCode, err } = await erase(`${flags} --yes`, 'admin');
-    expect([exitCode, err]).toEqual([64, expect.stringContaining(cause)]);
-  }),
-);
+    for (const [flags, cause] of [
+      ['--query nobody\tOR\t""', 'names nothing to erase'],
+      ['--query **', 'names nothing to erase'],
+      ['--query=-nobody', 'names nothing to erase'],
+      ['--query alice\tOR\tR', 'the reason contains'],
+      ['--query alice --tenant acmee', 'the tenant "acmee" has no events'],
+    ] as const) {
+      const { exitCode, err } = await erase(`${flags} --yes`, 'admin');
+      expect([flags, exitCode, err]).toEqual([flags, 64, expect.stringContaining(cause)]);
+    }
+  }));
 
 it('counts erased payloads in the headline of a report', () =>
   withLog(async ({ api, add, erase, verify, file }) => {

@@ -217,42 +217,32 @@ it.each([
   }),
 );
 
-it(
-  'asks every member, with and without a leader',
-  () =>
-    withTestCluster(async (cluster) => {
-      const a = await cluster.start('a');
-      const b = await cluster.start('b', joining(a));
-      async function status() {
-        const flags = [
-          '--json',
-          '-k',
-          OPERATOR_KEY,
-          '--mgmt-endpoint',
-          `127.0.0.1:1,${b.addresses.mgmtAddr}`,
-        ];
-        const { out, exitCode } = await runCommand(statusCommand, ['status', ...flags]);
-        const { nodes, problems } = JSON.parse(out) as Diagnosis;
-        return { exitCode, states: nodes.map(({ state }) => state), problems };
-      }
-      await until('both nodes are ready', async () => {
-        const { exitCode, states, problems } = await status();
-        // The disk of the test machine may be nearly full.
-        return states.join() === 'ready,ready' && exitCode === Math.min(problems.length, 1);
-      });
-      await until('b votes', () => b.node.cluster.members().every(({ isVoter }) => isVoter));
-      async function fromPeers() {
-        const headers = { 'api-key': OPERATOR_KEY };
-        const response = await fetch(`http://${b.addresses.httpAddr}/status`, { headers });
-        return ((await response.json()) as Diagnosis).nodes.map(({ state }) => state).join();
-      }
-      await until('the console shows the same', async () => (await fromPeers()) === 'ready,ready');
-      await cluster.stop(a);
-      await until('b has no leader', () => !isReady(b) && !b.node.cluster.leader());
+it('asks every member, with and without a leader', () =>
+  withTestCluster(async (cluster) => {
+    const a = await cluster.start('a');
+    const b = await cluster.start('b', joining(a));
+    async function status() {
+      const flags = ['--json', '-k', OPERATOR_KEY, '--mgmt-endpoint', `127.0.0.1:1,${b.addresses.mgmtAddr}`];
+      const { out, exitCode } = await runCommand(statusCommand, ['status', ...flags]);
+      const { nodes, problems } = JSON.parse(out) as Diagnosis;
+      return { exitCode, states: nodes.map(({ state }) => state), problems };
+    }
+    await until('both nodes are ready', async () => {
       const { exitCode, states, problems } = await status();
-      expect([exitCode, ...states]).toEqual([2, 'unreachable', 'not ready']);
-      expect(await fromPeers()).toBe('unreachable,not ready');
-      expect(problems.at(-1)).toMatchObject({ nodeId: null, code: 'no-leader' });
-    }),
-  40_000,
-);
+      // The disk of the test machine may be nearly full.
+      return states.join() === 'ready,ready' && exitCode === Math.min(problems.length, 1);
+    });
+    await until('b votes', () => b.node.cluster.members().every(({ isVoter }) => isVoter));
+    async function fromPeers() {
+      const headers = { 'api-key': OPERATOR_KEY };
+      const response = await fetch(`http://${b.addresses.httpAddr}/status`, { headers });
+      return ((await response.json()) as Diagnosis).nodes.map(({ state }) => state).join();
+    }
+    await until('the console shows the same', async () => (await fromPeers()) === 'ready,ready');
+    await cluster.stop(a);
+    await until('b has no leader', () => !isReady(b) && !b.node.cluster.leader());
+    const { exitCode, states, problems } = await status();
+    expect([exitCode, ...states]).toEqual([2, 'unreachable', 'not ready']);
+    expect(await fromPeers()).toBe('unreachable,not ready');
+    expect(problems.at(-1)).toMatchObject({ nodeId: null, code: 'no-leader' });
+  }));

@@ -101,7 +101,7 @@ it('queues a standard event of the SDK once, despite an outage and a lost respon
     opened.isAway = false;
     await delivered(opened);
     const trust = opened.log.node.identity.signer.vkey;
-    const client = createClient({ endpoints: [endpoint], transport: node, trust });
+    const client = createClient({ endpoints: [endpoint], transport: node, trust, primitives: NATIVE });
     expect(await client.search('actor.id=u1 salt:* occurredAt:*').count()).toBe(1);
 
     await expect(record({ ...event, ...({ tenant: undefined } as object) })).rejects.toThrow('is undefined');

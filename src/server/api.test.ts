@@ -18,6 +18,7 @@ import { parseVkey } from '../crypto/vkey.ts';
 import { QedError } from '../base/errors.ts';
 import { formatTilePath } from '../trees/history/tlog-tiles.ts';
 import { referenceHistory, referenceLeaf } from '../../testutils/reference/history.ts';
+import { NATIVE } from '../../testutils/fixtures/signed-log.ts';
 import { openTestApi, type TestApi, type TestNodeOptions } from '../../testutils/fixtures/test-node.ts';
 import * as schemas from '../http/schemas.ts';
 import { decodeHeader } from '../protocol/header.ts';
@@ -112,7 +113,7 @@ describe('appends', () => {
     const digests = [sha256('héllo 🌍'), sha256(bytes), sha256(bytes), sha256('')];
     expect(responses.map(({ eventDigest }) => eventDigest)).toEqual(digests);
     for (const { signedSnapshot, version } of responses) {
-      expect(verifySignedSnapshot(signedSnapshot, trust()).snapshot.version).toBe(version);
+      expect(verifySignedSnapshot(signedSnapshot, trust(), NATIVE).snapshot.version).toBe(version);
     }
   });
 
@@ -199,7 +200,7 @@ describe('appends', () => {
     expect(api.node.reader.version).toBeUndefined();
   });
 
-  it('limits a request to 100,000 labels', async () => {
+  it('accepts 10,000 events with 100,000 labels, and no further label', async () => {
     const events = Array.from({ length: 10_000 }, (_, at) => ({
       event: `${at}`,
       labels: '0123456789'.split(''),
@@ -212,13 +213,12 @@ describe('appends', () => {
 
   it('limits batches to 10,000 events and events to 1 MiB', async () => {
     const most = Array.from({ length: 10_000 }, (_, at) => `${at}`);
-    expect((await addBulk(most)).versions).toEqual([0, 9_999]);
     expect(await rejection(post('/events/bulk', { events: [...most, 'more'] }), 413)).toMatchObject({
       code: 'batch-too-large',
     });
     const large = new Uint8Array(1024 * 1024);
     expect((await expectResponse(post('/events', large, OCTETS), schemas.addedResponse, 201)).version).toBe(
-      10_000,
+      0,
     );
     const larger = new Uint8Array(1024 * 1024 + 1);
     expect(await rejection(post('/events', larger, OCTETS), 413)).toMatchObject({ code: 'body-too-large' });
@@ -228,7 +228,7 @@ describe('appends', () => {
     expect(await rejection(post('/events/bulk', { events: ['x', text] }), 413)).toMatchObject({
       code: 'body-too-large',
     });
-    expect(api.node.reader.version).toBe(10_000);
+    expect(api.node.reader.version).toBe(0);
   });
 
   it('deduplicates a retry and rejects its key for different events', async () => {
@@ -284,7 +284,7 @@ describe('queries', () => {
         eventDigest: decodeHex(response.eventDigest)!,
         ...(version === undefined ? {} : { version }),
       };
-      expect(verifyMembership(response, query, trust())).toMatchObject(expected);
+      expect(verifyMembership(response, query, trust(), NATIVE)).toMatchObject(expected);
     }
   });
 
@@ -302,8 +302,8 @@ describe('queries', () => {
           schemas.incrementalResponse,
         );
         const query = {
-          start: verifySignedSnapshot(from, trust()).snapshot,
-          end: verifySignedSnapshot(to, trust()).snapshot,
+          start: verifySignedSnapshot(from, trust(), NATIVE).snapshot,
+          end: verifySignedSnapshot(to, trust(), NATIVE).snapshot,
         };
         verifyIncremental(proof, query);
       }
@@ -317,7 +317,7 @@ describe('queries', () => {
       ),
     );
     expect(covering.map(({ snapshot }) => snapshot.version)).toEqual([0, 3, 3, 3, 4]);
-    for (const one of covering) checkSignedSnapshot(parseSignedSnapshot(one), trust());
+    for (const one of covering) checkSignedSnapshot(parseSignedSnapshot(one), trust(), NATIVE);
     expect(await expectResponse({ url: '/snapshots/latest' }, schemas.signedSnapshotResponse)).toEqual(
       covering[4],
     );
@@ -977,7 +977,7 @@ it('returns a matching proof and snapshot during concurrent appends', async () =
         post('/proofs/membership', { event }),
         schemas.membershipResponse,
       );
-      verifyMembership(response, { eventDigest: digestOf(event) }, trust());
+      verifyMembership(response, { eventDigest: digestOf(event) }, trust(), NATIVE);
       queries += 1;
       // `inject` alone never lets the event loop continue.
       await turn();

@@ -1,11 +1,30 @@
-// Cluster formation and guarantees, with three complete servers in one process.
+// Cluster formation and guarantees, with complete servers in one process.
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:https';
 import { join } from 'node:path';
 import { codeOfPromise } from '../../testutils/fixtures/error-code.ts';
+import { isReady, joining, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { witness } from '../../testutils/fixtures/signed-log.ts';
+import { loggerTo } from '../../testutils/fixtures/silent-logger.ts';
 import { until } from '../../testutils/fixtures/wait-until.ts';
-import { joining } from '../../testutils/fixtures/servers.ts';
-import { PEER_PROTOCOLS } from '../base/versions.ts';
-import { withNodes, startThree, send, add, manage, addWithRetry, expectAgreement } from './cluster.suite.ts';
+import { tryParseAddress } from '../base/address.ts';
+import { PEER_PROTOCOLS, peerProtocol } from '../base/versions.ts';
+import { createCredentials } from '../consensus/peers/mutual-tls.ts';
+import { encodeUtf8 } from '../crypto/encoding.ts';
+import { parsePolicy } from '../crypto/policy.ts';
+import {
+  add,
+  addWithRetry,
+  expectAgreement,
+  manage,
+  preparedOnce,
+  send,
+  startThree,
+  withNodes,
+} from './cluster.suite.ts';
+import { expectRejection, rollBackSingleNode } from './disk-rollback.suite.ts';
+import { statusOf } from './node-status.ts';
 
 it('forms a cluster, serves appends and reads on every node, and replicates payloads', () =>
   withNodes(async (cluster) => {
@@ -121,3 +140,84 @@ it('does not set aside other files in the directory of the WAL for a rebuild', (
       'log_key.pem is not part of the WAL',
     );
   }));
+
+// Rolls data directories back. The log must not fork while any party has seen a later state.
+describe('a disk rollback', () => {
+  const rolledBack = preparedOnce(rollBackSingleNode);
+
+  it('does not fork if a store or mirror is reachable', () =>
+    withTestCluster(async (cluster) => {
+      const { checkpoint } = await rolledBack(cluster);
+      const mirror = { name: 'http://store.example', checkpoint: () => Promise.resolve(checkpoint) };
+      await expectRejection(await cluster.start('a', { mirrors: [mirror] }));
+    }));
+
+  it('does not fork if a witness is reachable', () =>
+    withTestCluster(async (cluster) => {
+      const { snapshot } = await rolledBack(cluster);
+      const policy = parsePolicy(`witness w ${witness(3).vkey} http://witness.example\nquorum w\n`);
+      const response = { status: 409, bytes: encodeUtf8(`${snapshot.version + 1}\n`) };
+      const witnesses = { policy, isOpen: true, everyMs: 0, post: () => Promise.resolve(response) };
+      await expectRejection(await cluster.start('a', { witnesses }));
+    }));
+
+  it('resumes after a restart if no source has a newer checkpoint', () =>
+    withTestCluster(async (cluster) => {
+      const a = await cluster.start('a');
+      await add(a, 'one');
+      const { checkpoint } = a.node.reader.latest().signedSnapshot;
+      await cluster.stop(a);
+      const mirrors = [checkpoint, undefined].map((note, at) => ({
+        name: `mirror ${at}`,
+        checkpoint: () => Promise.resolve(note),
+      }));
+      const again = await cluster.start('a', { mirrors });
+      await until('it is ready', () => isReady(again));
+      expect((await add(again, 'two')).status).toBe(201);
+    }));
+});
+
+// A node names a peer that it has lost, or that has come back with another protocol.
+describe('a lost or incompatible peer', () => {
+  it.each([
+    ['no version in common', [peerProtocol(1)]],
+    ['another transport', [...PEER_PROTOCOLS]],
+  ])('names a peer with %s, until it is rolled back', (_name, ALPNProtocols) =>
+    withTestCluster(async (cluster) => {
+      const lines: string[] = [];
+      const a = await cluster.start('a', { logger: loggerTo((line) => lines.push(line)) });
+      const b = await cluster.start('b', joining(a));
+      await until('b votes', () => a.node.cluster.members().every(({ isVoter }) => isVoter));
+      const { raftAddr } = a.node.cluster.members().find(({ nodeId }) => nodeId === 'b')!;
+      const count = (state: string) =>
+        lines.filter((line) => line.startsWith(`peer b at ${raftAddr} is ${state}`)).length;
+      const readiness = async () => (await fetch(`http://${a.addresses.httpAddr}/readyz`)).text();
+      lines.length = 0;
+      await cluster.stop(b);
+      await until('the loss is logged', () => count('unreachable') > 0);
+      expect(await readiness()).not.toContain('incompatible');
+
+      const { cert, key } = createCredentials(b.node.identity.nodeKey);
+      const other = createServer({ cert, key, ALPNProtocols }, (_request, response) => {
+        response.writeHead(404, { connection: 'close' }).end();
+      });
+      let attempts = 0;
+      other.on('connection', () => attempts++);
+      await once(other.listen(tryParseAddress(raftAddr)!.port, '127.0.0.1'), 'listening');
+      try {
+        await until('a has retried', () => count('incompatible') > 0 && attempts > 4 && !isReady(a));
+        expect(count('incompatible')).toBe(1);
+        expect(await readiness()).toContain('incompatible with that of b');
+        expect((await statusOf(a.node, { software: '' })).warnings).toMatchObject([
+          { code: 'peer-incompatible' },
+        ]);
+      } finally {
+        await new Promise((resolve) => other.close(resolve));
+      }
+
+      await cluster.start('b');
+      await until('the return is logged', () => count('connected') > 0);
+      expect(await readiness()).not.toContain('incompatible');
+    }),
+  );
+});

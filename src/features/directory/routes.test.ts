@@ -100,11 +100,11 @@ it('drops the labels of expired events before they are deleted, unless they are 
   ));
 
 it('bounds the work of a request, and continues with the next', () =>
-  withLog(async (client, { node }) => {
+  withLog(async (client, api) => {
     await add(client, undefined, 'oldest');
-    const events = Array.from({ length: SCAN_EVENTS_MAX }, String);
-    await client.addBulk(events, { labels: events.map(() => ['common']) });
-    const { labels, read } = observe(node.reader);
+    const events = Array.from({ length: SCAN_EVENTS_MAX }, () => ({ event: 'a', labels: ['common'] }));
+    await postAs(api, 'root', '/events/bulk', { events });
+    const { labels, read } = observe(api.node.reader);
     expect(await labels(undefined, '', 9)).toEqual(['common']);
     await add(client, undefined, 'newest');
     await until('the scan ends', async () => (await labels(undefined, '', 9)).length === 3);

@@ -2,11 +2,11 @@ import { decodeJwt, SignJWT } from 'jose';
 import { tokenCommand } from '../../../cmd/token/token.ts';
 import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { runCommand } from '../../../testutils/fixtures/run-client.ts';
-import { API_KEY, withTestServer } from '../../../testutils/fixtures/test-server.ts';
+import { API_KEY, withMemoryServer } from '../../../testutils/fixtures/memory-server.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { keyOfSeed } from '../../../testutils/fixtures/signed-log.ts';
 import { testDisks, type TestApi } from '../../../testutils/fixtures/test-node.ts';
-import { createClient } from '../../client/client.ts';
+import { createClient } from '../../client/index-node.ts';
 import { type LabelQuery } from '../../verify/queries/label-run.ts';
 import { parseViewerLink } from '../../client/viewer-token.ts';
 import { nativeDigest } from '../../crypto/hash-node.ts';
@@ -77,24 +77,25 @@ it('returns a link that verifies the trail, if the request has a valid console U
       expect((await issue(api, 'root', { consoleUrl })).statusCode).toBe(400);
   }));
 
-it.each([
-  [{ tenant: 'acme' }, { tenant: 'globex' }],
-  [{ tenant: 'acme' }, {}],
-  [{}, { tenant: 'acme' }],
-  [{ label: 'alice' }, { label: 'bob' }],
-  [{ label: 'alice' }, {}],
-])('rejects the token if a proxy changes the request %j to %j', (requested, forwarded) =>
+it('rejects the token if a proxy changes the tenant or label of the request', () =>
   withLog(async (api) => {
     const inject = injectTransport(api.app);
-    const altered = Buffer.from(JSON.stringify(forwarded));
-    const { createViewerToken } = clientOf(api, {
-      apiKey: 'root',
-      transport: (method, url, headers, body, signal) =>
-        inject(method, url, headers, url.endsWith('/tokens') ? altered : body, signal),
-    });
-    await expect(createViewerToken(requested)).rejects.toThrow('another tenant or label');
-  }),
-);
+    for (const [requested, forwarded] of [
+      [{ tenant: 'acme' }, { tenant: 'globex' }],
+      [{ tenant: 'acme' }, {}],
+      [{}, { tenant: 'acme' }],
+      [{ label: 'alice' }, { label: 'bob' }],
+      [{ label: 'alice' }, {}],
+    ] as const) {
+      const altered = Buffer.from(JSON.stringify(forwarded));
+      const { createViewerToken } = clientOf(api, {
+        apiKey: 'root',
+        transport: (method, url, headers, body, signal) =>
+          inject(method, url, headers, url.endsWith('/tokens') ? altered : body, signal),
+      });
+      await expect(createViewerToken(requested)).rejects.toThrow('another tenant or label');
+    }
+  }));
 
 it('does not take an API key with two dots for a token', () =>
   withLog(async (api) => {
@@ -193,23 +194,20 @@ it('rejects other algorithms, keys, types, claims and lifetimes', () =>
   }));
 
 it('qed token create prints a token or a link', () =>
-  withTestServer(
-    async ({ url, vkey }) => {
-      await createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY }).add('a', { tenant: 'acme' });
-      const run = (...flags: string[]) =>
-        runCommand(tokenCommand, ['token', 'create', '-e', url, '-k', API_KEY, '--tenant', 'acme', ...flags]);
-      for (const ttl of ['61m', '0s', '15']) expect(await run('--ttl', ttl)).toMatchObject({ exitCode: 64 });
-      expect((await run()).out).toMatch(/^eyJ[\w.-]+~YWNtZQ~[0-9a-f]{32}\n$/);
-      const label = 'a+b &c=#é';
-      const link = new URL((await run('--label', label, '--ttl', '1h', '--link')).out);
-      expect(link.href).toBe(`${url}/${link.hash}`);
-      const { token, ...rest } = parseViewerLink(link.hash)!;
-      expect(rest).toEqual({ vkey, label });
-      const whoami = () => fetch(`${url}/whoami`, { headers: { authorization: `Bearer ${token}` } });
-      expect(await (await whoami()).json()).toMatchObject({ scopes: ['read'], tenant: 'acme', label });
-    },
-    { now: Date.now },
-  ));
+  withMemoryServer(async ({ url, vkey }) => {
+    await createClient({ endpoints: [url], trust: vkey, apiKey: API_KEY }).add('a', { tenant: 'acme' });
+    const run = (...flags: string[]) =>
+      runCommand(tokenCommand, ['token', 'create', '-e', url, '-k', API_KEY, '--tenant', 'acme', ...flags]);
+    for (const ttl of ['61m', '0s', '15']) expect(await run('--ttl', ttl)).toMatchObject({ exitCode: 64 });
+    expect((await run()).out).toMatch(/^eyJ[\w.-]+~YWNtZQ~[0-9a-f]{32}\n$/);
+    const label = 'a+b &c=#é';
+    const link = new URL((await run('--label', label, '--ttl', '1h', '--link')).out);
+    expect(link.href).toBe(`${url}/${link.hash}`);
+    const { token, ...rest } = parseViewerLink(link.hash)!;
+    expect(rest).toEqual({ vkey, label });
+    const whoami = () => fetch(`${url}/whoami`, { headers: { authorization: `Bearer ${token}` } });
+    expect(await (await whoami()).json()).toMatchObject({ scopes: ['read'], tenant: 'acme', label });
+  }));
 
 it('issues a token for 15 minutes by default', () =>
   withLog(async (api) => {

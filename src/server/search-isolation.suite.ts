@@ -4,7 +4,6 @@ import { administrators, clientOf, postAs } from '../../testutils/fixtures/api-c
 import { createKey } from '../../testutils/fixtures/logged-keys.ts';
 import { buildColumns } from '../../testutils/fixtures/node-search.ts';
 import { seededRandom, type Random } from '../../testutils/fixtures/random.ts';
-import { seedList } from '../../testutils/fixtures/seeds.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { type PageJson } from '../search/wire.ts';
 
@@ -54,7 +53,14 @@ function forge(cursor: string, random: Random): string {
   return Buffer.from(parts.join()).toString('base64url');
 }
 
-async function responses(seed: number, world: number, isToken: boolean, period: number): Promise<string[]> {
+interface Scenario {
+  readonly seed: number;
+  readonly isToken: boolean;
+  readonly period: number;
+  readonly queriesFor: (hasColumns: boolean) => readonly string[];
+}
+
+async function responses({ seed, isToken, period, queriesFor }: Scenario, world: number): Promise<string[]> {
   const api = await openTestApi({
     storeEvents: true,
     segmentLength: 256,
@@ -76,7 +82,7 @@ async function responses(seed: number, world: number, isToken: boolean, period: 
     };
     for (const hasColumns of [false, true]) {
       if (hasColumns) await buildColumns(api);
-      for (const q of QUERIES) {
+      for (const q of queriesFor(hasColumns)) {
         await ask('/search/stats', {
           q,
           by: ['word', 'secret0'],
@@ -91,9 +97,10 @@ async function responses(seed: number, world: number, isToken: boolean, period: 
           order: random.pick(['asc', 'desc']),
         };
         await ask('/search', page);
+        if (/secret|wort/.test(q)) continue;
         // The cursor of an administrator, who searches all tenants.
         const { next } = (await postAs(api, 'root', '/search', page)).json<PageJson>();
-        if (!/secret|wort/.test(q)) await ask('/search', { ...page, cursor: forge(next!, random) });
+        await ask('/search', { ...page, cursor: forge(next!, random) });
       }
     }
     return bodies;
@@ -102,16 +109,20 @@ async function responses(seed: number, world: number, isToken: boolean, period: 
   }
 }
 
-describe.each(seedList(1))('seed %i', (seed) => {
+/** A sample sends each query either with or without columns, by turns for credentials and seeds. */
+export function testSearchIsolation(seed: number, extent: 'sample' | 'all'): void {
   it.each([
-    ['a bound key', false, 3],
-    ['a token with a label', true, 3],
-    ['a token with so few events that their chain is read', true, 15],
-  ])('responds alike to %s, whatever is outside its scope', async (_name, isToken, period) => {
-    const seen = await responses(seed, 1, isToken, period);
-    expect(await responses(seed, 2, isToken, period)).toEqual(seen);
+    ['a bound key', false, 3, 0],
+    ['a token with a label', true, 3, 1],
+    ['a token with so few events that their chain is read', true, 15, 0],
+  ])('responds alike to %s, whatever is outside its scope', async (_name, isToken, period, turn) => {
+    const queriesFor = (hasColumns: boolean) =>
+      QUERIES.filter((_, at) => extent === 'all' || (at + seed + turn) % 2 === Number(hasColumns));
+    const scenario = { seed, isToken, period, queriesFor };
+    const seen = await responses(scenario, 1);
+    expect(await responses(scenario, 2)).toEqual(seen);
     for (const text of [/"json":/, /"erased":[1-9]/, /"unknown-field"/, /"name":"word"/])
       expect(seen.join()).toMatch(text);
     expect(seen.join()).not.toMatch(/globex|secret\d\d|"x"/);
   });
-});
+}

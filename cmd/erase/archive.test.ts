@@ -1,0 +1,124 @@
+// Erasures on a whole server with an archive.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import pino from 'pino';
+import { openDirectory } from '../../src/archive/store/directory.ts';
+import { createClient } from '../../src/client/index-node.ts';
+import { encodeHex } from '../../src/crypto/encoding.ts';
+import { LOCK_END, memoryObjectStore } from '../../testutils/fakes/memory-object-store.ts';
+import { filesContaining } from '../../testutils/fixtures/files-containing.ts';
+import { runCommand, runQed } from '../../testutils/fixtures/run-client.ts';
+import { add, isReady, OPERATOR_KEY, withTestCluster } from '../../testutils/fixtures/servers.ts';
+import { until } from '../../testutils/fixtures/wait-until.ts';
+import { eraseCommand } from './erase.ts';
+import { expectLocksReported } from './locked-objects.suite.ts';
+
+// Erases a person with the commands of docs/tutorials/privacy-officer.md, and looks for traces.
+describe('a person', () => {
+  const ALICE = { id: 'usr_81', name: 'Alice Ng', email: 'alice@acme.example' };
+  const BOB = { id: 'usr_90', name: 'Bob Roy' };
+  const TENANTS = ['acme', 'globex'];
+  const TRACE = /alice|usr_81/i;
+
+  function documented(command: string, values: Readonly<Record<string, string>>): string[] {
+    const guide = readFileSync(new URL('../../docs/tutorials/privacy-officer.md', import.meta.url), 'utf8');
+    const line = guide.split('\n').findLast((one) => one.startsWith(`$ qed ${command} `))!;
+    const words = Array.from(line.matchAll(/(['"])(.*?)\1|\S+/g), ([word, , quoted]) => quoted ?? word);
+    return words.slice(2).map((word) => values[word] ?? word);
+  }
+
+  async function succeed(...args: string[]) {
+    const result = await runQed(args);
+    expect(result).toEqual({ ...result, exitCode: 0 });
+    return result;
+  }
+
+  it('leaves no trace of a person or of the query, and passes the audit', () =>
+    withTestCluster(async ({ path, start, stopGracefully }) => {
+      const [archive, proof] = [join(path, 'archive'), join(path, 'erased.json')];
+      let serverLog = '';
+      const server = await start('a', {
+        archive: { store: openDirectory(archive), everyMs: 20 },
+        logger: pino({ level: 'trace' }, { write: (line) => void (serverLog += line) }),
+        logsAccess: true,
+      });
+      await until('it is ready', () => isReady(server));
+      const [url, trust] = [`http://${server.addresses.httpAddr}`, server.node.identity.signer.vkey];
+      const qed = (...args: string[]) => succeed(...args, '-e', url, '-k', OPERATOR_KEY, '--trust', trust);
+      const client = createClient({ endpoints: [url], apiKey: OPERATOR_KEY, trust });
+      const filesWith = (text: string) => filesContaining(path, Buffer.from(text));
+      const suggestions = async () =>
+        JSON.stringify(await Promise.all(TENANTS.map((tenant) => client.suggestLabels('', { tenant }))));
+
+      await qed('rules', 'set', '--preset', 'audit');
+      for (const tenant of TENANTS) {
+        await client.record({ tenant, action: 'user.login', actor: ALICE });
+        await client.record({ tenant, action: 'user.login', actor: BOB });
+        await client.record({
+          tenant,
+          action: 'user.invited',
+          actor: BOB,
+          targets: [{ type: 'user', ...ALICE }],
+        });
+      }
+      for (const place of ['/raft/', '/archive/'])
+        await until(`${place} has her`, () => filesWith(ALICE.email).some((file) => file.includes(place)));
+      expect(await suggestions()).toMatch(TRACE);
+
+      const values = { 'erased.json': proof, $QED_TRUST: trust };
+      const { out, err } = await qed(...documented('erase', values));
+      expect(err).toMatch(/4 payloads in 2 tenants.*: action, actor.id, date, targets.id\./s);
+      expect(out).toContain('Erased 4 payloads');
+      // Unlike words, field terms are sent to the node.
+      await qed('erase', '--query', `actor.id:${ALICE.id}`, '--tenant', 'acme', '--reason', 'request 17');
+
+      const everything = (await qed('search', '--system', '--format', 'ndjson')).out;
+      expect(everything.match(/Bob Roy/g)).toHaveLength(2);
+      expect(everything + (await suggestions())).not.toMatch(TRACE);
+
+      expect((await succeed(...documented('verify', values))).out).toContain(
+        'Erasures: 2\nVersions named: 4',
+      );
+      const saved = readFileSync(proof, 'utf8');
+      expect(saved.match(/"header"/g)).toHaveLength(2);
+      for (const tenant of TENANTS)
+        expect(saved).not.toContain(encodeHex((await client.tenantKey(tenant)).key));
+
+      const traces = () => Object.values(ALICE).flatMap(filesWith);
+      await until('no file has her', () => traces().length === 0);
+      // Shutdown appends the pending access counts.
+      await stopGracefully(server);
+      expect(filesWith('"exports"')).not.toEqual([]);
+      expect(filesWith(BOB.name).join()).toMatch(/\.payloads/);
+      expect(traces()).toEqual([]);
+      expect(serverLog).not.toBe('');
+      expect(serverLog).not.toMatch(TRACE);
+
+      const report = join(path, 'report.html');
+      expect((await succeed('audit', archive, '--trust', trust, '--report', report)).out).toContain(
+        '4 erased',
+      );
+      expect(readFileSync(report, 'utf8')).toContain('request 17');
+    }));
+});
+
+it('reports the objects that Object Lock retains, with their date', () => {
+  const store = memoryObjectStore();
+  return expectLocksReported(store, (name) => (store.locked.add(name), LOCK_END));
+});
+
+it('reports a logged erasure that is not in the archive yet', () =>
+  withTestCluster(async ({ start }) => {
+    const server = await start('a', { archive: { store: memoryObjectStore(), everyMs: 3_600_000 } });
+    await until('it is ready', () => isReady(server));
+    await add(server, 'secret');
+    const words = ['erase', '--version', '0', '--reason', 'on request', '--wait', '0', '-k', OPERATOR_KEY];
+    const { out, err, exitCode } = await runCommand(eraseCommand, [
+      ...words,
+      '-e',
+      server.addresses.httpAddr!,
+    ]);
+    expect(err).not.toContain('outcome-unknown');
+    expect(out).toContain('Erased 1 of 1 payloads');
+    expect(exitCode).toBe(2);
+  }));

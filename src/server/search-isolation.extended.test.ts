@@ -1,0 +1,3 @@
+import { testSearchIsolation } from './search-isolation.suite.ts';
+
+testSearchIsolation(1, 'all');
