@@ -54,7 +54,9 @@ const lab = await build({
 
 copyFileSync(join(WEB, 'lab/index.html'), join(OUT, 'lab/index.html'));
 for (const name of COPIED) copyFileSync(join(WEB, 'console', name), join(OUT, name));
-copyFileSync(join(WEB, 'admin/admin.html'), join(OUT, 'admin.html'));
+// The administration pages are the console's document with their own script and styles.
+const consolePage = readFileSync(join(OUT, 'index.html'), 'utf8');
+writeFileSync(join(OUT, 'admin.html'), consolePage.replace(/"console\.(css|js)"/g, '"admin.$1"'));
 copyFileSync(join(WEB, 'docs/docs.html'), join(OUT, 'docs.html'));
 for (const name of SWAGGER_FILES) copyFileSync(join(ROOT, SWAGGER, name), join(OUT, name));
 

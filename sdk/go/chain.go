@@ -2,6 +2,7 @@ package qed
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -109,11 +110,7 @@ func (q chainQuery) request() request {
 		start, _, available := q.span(q.bounds)
 		body["position"], body["limit"] = start, min(q.limit, available)
 	}
-	for name, value := range body {
-		if value == nil {
-			delete(body, name)
-		}
-	}
+	maps.DeleteFunc(body, func(_ string, value any) bool { return value == nil })
 	return post("/proofs/label", body)
 }
 

@@ -233,7 +233,7 @@ func checkErasures(proof *erasuresProof, page Snapshot) (map[int64]*Erasure, err
 		return nil, nil
 	}
 	state := proof.signed.Snapshot
-	if err := checkIncremental(incrementalProof{page.Version, state.Version, proof.consistency}, page, state); err != nil {
+	if err := checkIncremental(proof.consistency, page, state); err != nil {
 		return nil, err
 	}
 	if err := checkEntries(proof.events, proof.history, state); err != nil {

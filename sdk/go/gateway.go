@@ -3,7 +3,6 @@ package qed
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"time"
 )
@@ -67,11 +66,10 @@ func (g *GatewayClient) Record(ctx context.Context, event AuditEvent) (*Queued, 
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
 	response, err := g.caller.call(ctx, req)
+	if CodeOf(err) == "outcome-unknown" {
+		return nil, withHint(err, "The event may be queued. Once the gateway has delivered its spool, search for it before you record it again.")
+	}
 	if err != nil {
-		var failed *Error
-		if errors.As(err, &failed) && failed.Code == "outcome-unknown" {
-			failed.Hint = "The event may be queued. Once the gateway has delivered its spool, search for it before you record it again."
-		}
 		return nil, err
 	}
 	fields, _ := response.(map[string]any)

@@ -97,9 +97,7 @@ func readHead(file string) (saved proofHeader, err error) {
 		err = errors.New("it holds no signed snapshot")
 	}
 	if err != nil {
-		failure := fail("store-failed", "the head in %s cannot be read: %v", file, err)
-		failure.Cause = err
-		return saved, failure
+		return saved, &Error{Code: "store-failed", Message: "the head in " + file + " cannot be read: " + err.Error(), Cause: err}
 	}
 	return saved, nil
 }

@@ -27,6 +27,7 @@ const (
 	KindAccess       Kind = 11
 )
 
+// systemChains maps the name of a system chain to its kind. A label yields KindClient.
 var systemChains = map[string]Kind{
 	"qed:erasure":       KindErasure,
 	"qed:recovery":      KindRecovery,
@@ -38,9 +39,6 @@ var systemChains = map[string]Kind{
 	"qed:membership":    KindMembership,
 	"qed:access":        KindAccess,
 }
-
-// kindOf returns the kind of a system chain's name, or KindClient for a label.
-func kindOf(name string) Kind { return systemChains[name] }
 
 func (k Kind) hasTenant() bool { return k <= KindErasure || k == KindRetention || k == KindRules }
 

@@ -99,7 +99,7 @@ func (f *savedFile) checkInUse(signed SignedSnapshot) {
 func (f *savedFile) connect(other Snapshot, line map[string]any) {
 	start, end := ordered(f.largest.Snapshot, other)
 	hashes := listOf(&f.reader, line["consistency"], 64, f.digest)
-	f.record(checkIncremental(incrementalProof{start.Version, end.Version, hashes}, start, end))
+	f.record(checkIncremental(hashes, start, end))
 }
 
 // acceptFurther verifies that a snapshot in a response is not on a fork.

@@ -71,11 +71,6 @@ type membershipProof struct {
 	history []Digest
 }
 
-type incrementalProof struct {
-	start, end int64
-	hashes     []Digest
-}
-
 // entriesProof is a list of consecutive entries.
 type entriesProof struct {
 	entries  []*logEntry
@@ -216,10 +211,9 @@ func (r *reader) signedSnapshot(value any) SignedSnapshot {
 
 // The fields of each proof. A response has its signed snapshot beside them.
 var (
-	membershipFields  = []string{"eventDigest", "exists", "version", "hyper", "entry", "history"}
-	chainFields       = []string{"index", "heads", "read", "bounds", "events", "erasures", "history"}
-	listFields        = []string{"entries", "erasures", "history"}
-	incrementalFields = []string{"start", "end", "hashes"}
+	membershipFields = []string{"eventDigest", "exists", "version", "hyper", "entry", "history"}
+	chainFields      = []string{"index", "heads", "read", "bounds", "events", "erasures", "history"}
+	listFields       = []string{"entries", "erasures", "history"}
 )
 
 // response reads an object with these fields and a signed snapshot.
@@ -261,14 +255,6 @@ func (r *reader) sibling(value any) Digest {
 		r.malformed("an empty sibling is not written as null")
 	}
 	return digest
-}
-
-func (r *reader) incremental(object map[string]any) incrementalProof {
-	return incrementalProof{
-		start:  r.number(object["start"]),
-		end:    r.number(object["end"]),
-		hashes: listOf(r, object["hashes"], 64, r.digest),
-	}
 }
 
 const (

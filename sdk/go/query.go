@@ -73,7 +73,7 @@ func selectorsOf(clauses [][]string) ([]selector, error) {
 	}
 	chains := make([]selector, max(len(labels), 1))
 	for i, label := range labels {
-		if chains[i].Kind = kindOf(label); chains[i].Kind == KindClient {
+		if chains[i].Kind = systemChains[label]; chains[i].Kind == KindClient {
 			// A misspelled system label would verify as an empty chain.
 			if strings.HasPrefix(label, "qed:") && label != "qed:unparsed" && !strings.HasPrefix(label, "qed:unindexed:") {
 				return nil, fail("option-malformed", "unknown system label %q", label)

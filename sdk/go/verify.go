@@ -66,11 +66,8 @@ func checkMembership(proof membershipProof, queried Digest, state Snapshot) erro
 	return nil
 }
 
-func checkIncremental(proof incrementalProof, start, end Snapshot) error {
-	if proof.start != start.Version || proof.end != end.Version {
-		return fail("query-mismatch", "the proof is about other versions than %d and %d", start.Version, end.Version)
-	}
-	if !isConsistent(start.Version+1, start.HistoryDigest, end.Version+1, end.HistoryDigest, proof.hashes) {
+func checkIncremental(hashes []Digest, start, end Snapshot) error {
+	if !isConsistent(start.Version+1, start.HistoryDigest, end.Version+1, end.HistoryDigest, hashes) {
 		return fail("consistency-mismatch", "version %d is not consistent with version %d", end.Version, start.Version)
 	}
 	return nil
@@ -79,8 +76,12 @@ func checkIncremental(proof incrementalProof, start, end Snapshot) error {
 // verifyIncremental parses and verifies the proof between two verified snapshots.
 func verifyIncremental(value any, start, end Snapshot) ([]Digest, error) {
 	r := reader{}
-	proof := r.incremental(r.fields(value, incrementalFields...))
-	return proof.hashes, cmp.Or(r.err, checkIncremental(proof, start, end))
+	proof := r.fields(value, "start", "end", "hashes")
+	first, last, hashes := r.number(proof["start"]), r.number(proof["end"]), listOf(&r, proof["hashes"], 64, r.digest)
+	if r.err == nil && (first != start.Version || last != end.Version) {
+		return hashes, fail("query-mismatch", "the proof is about other versions than %d and %d", start.Version, end.Version)
+	}
+	return hashes, cmp.Or(r.err, checkIncremental(hashes, start, end))
 }
 
 // lookUp verifies a pruned tree and returns the versions of the queried keys that it contains.

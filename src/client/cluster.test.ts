@@ -13,8 +13,8 @@ import { encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { QedError } from '../base/errors.ts';
 import { createClient, type Client, type ClientOptions } from './client.ts';
 import { type Transport, type TransportResponse } from './transport/transport.ts';
-import { type ListJson } from '../protocol/proofs/list-proof.ts';
 import { seedList } from '../../testutils/fixtures/seeds.ts';
+import { type ListJson } from '../../testutils/fixtures/responses.ts';
 
 const networkError = (code: string): Error => Object.assign(new Error(code), { code });
 const rejection = (status: number, code: string): TransportResponse =>

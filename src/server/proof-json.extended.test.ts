@@ -2,10 +2,11 @@
 import fc from 'fast-check';
 import { compact } from '../../testutils/reference/compact.ts';
 import { formatMembership, formatSignedSnapshot, type MembershipProof } from '../protocol/proofs/proof.ts';
-import { parseChain, type ChainJson } from '../protocol/proofs/chain-proof.ts';
+import { parseChain } from '../protocol/proofs/chain-proof.ts';
 import { parseMemberships } from '../protocol/proofs/multiproof.ts';
 import { chainJson, membershipJson, prunedJson } from './proof-json.ts';
 import { seedCount } from '../../testutils/fixtures/seeds.ts';
+import { type ChainJson } from '../../testutils/fixtures/responses.ts';
 
 const hash = fc.uint8Array({ minLength: 32, maxLength: 32 });
 const number = fc.maxSafeNat();

@@ -115,6 +115,5 @@ export function eventJson({
 }
 
 export function countsCheck(counts: PayloadCounts): Check {
-  const check = payloadsCheck(counts);
-  return { ...check, message: check.message.replace(/^payloads: /, ''), payloads: { ...counts } };
+  return { ...payloadsCheck(counts), payloads: { ...counts } };
 }

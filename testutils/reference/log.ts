@@ -3,14 +3,15 @@
 import { createHmac, hash } from 'node:crypto';
 import { privateKeyFromSeed } from '../../src/crypto/ed25519-node.ts';
 import { createLogSigner, type LogSigner } from '../../src/crypto/signer.ts';
-import type { ChainBounds, ChainJson } from '../../src/protocol/proofs/chain-proof.ts';
+import type { ChainBounds } from '../../src/protocol/proofs/chain-proof.ts';
 import type { ChainRequest, ChainSelector } from '../../src/protocol/proofs/chain-query.ts';
-import type { ListDetail, ListJson } from '../../src/protocol/proofs/list-proof.ts';
+import type { ListDetail } from '../../src/protocol/proofs/list-proof.ts';
 import type { ListedEntryJson } from '../../src/protocol/proofs/listed-entry.ts';
 import type { ErasuresJson } from '../../src/protocol/proofs/payloads.ts';
 import type { SignedSnapshotJson } from '../../src/protocol/proofs/proof.ts';
 import { referenceHistory } from './history.ts';
 import { bitsOf, ReferenceHyper } from './hyper.ts';
+import { type ChainJson, type ListJson } from '../fixtures/responses.ts';
 
 export const SECRET = '5e'.repeat(32);
 export const SEED = '01'.repeat(16);

@@ -1,8 +1,8 @@
 // Vectors for bulk membership proofs.
 import { encodeHex } from '../../src/crypto/encoding.ts';
-import { type MembershipsJson } from '../../src/protocol/proofs/multiproof.ts';
 import { signedLog } from '../fixtures/signed-log.ts';
 import { digestOf } from '../reference/balloon.ts';
+import { type MembershipsJson } from '../fixtures/responses.ts';
 
 export function makeMembershipVectors() {
   const events = Array.from({ length: 30 }, (_, i) => digestOf(`event ${i}`));

@@ -1,7 +1,7 @@
 // Reads trees.json, which `npm run generate vectors` writes.
 import { readFileSync } from 'node:fs';
-import { type ListJson } from '../../src/protocol/proofs/list-proof.ts';
 import { type MembershipProofJson, type SnapshotJson } from '../../src/protocol/proofs/proof.ts';
+import { type ListJson } from '../fixtures/responses.ts';
 
 export interface TreeVectors {
   about: string;

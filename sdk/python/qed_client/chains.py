@@ -81,7 +81,6 @@ class ChainQuery:
     order: Order
     payloads: bool
     match: Sequence[Sequence[str]] = ()
-    read: int | None = None
 
     def chain_id(self, selector: Selector) -> ChainId:
         if selector in SYSTEM_CHAINS:
@@ -137,7 +136,7 @@ class Cursor:
             "match": query.match or None,
         }
         if self._pinned is None:
-            fields |= {"chains": [_selector(one) for one in query.selectors], "read": query.read}
+            fields["chains"] = [_selector(one) for one in query.selectors]
         else:
             head = self.heads[self._read]
             assert head is not None
@@ -169,7 +168,7 @@ class Cursor:
             chains = map(self.query.chain_id, self.query.selectors)
             self.heads = [member(one, chain) if one else None for one, chain in zip(heads, chains)]
             lengths = [length_of(head) for head in self.heads]
-            self._read = lengths.index(min(lengths)) if self.query.read is None else self.query.read
+            self._read = lengths.index(min(lengths))
         is_requested = read == (0 if self._pinned else self._read) and bool(bounds) != bool(
             self._ends
         )

@@ -101,12 +101,6 @@ class SentEvent(NamedTuple):
         return {"payloadDigest": digest, "labels": list(self.labels), "tenant": tenant}
 
 
-class Gateway(NamedTuple):
-    secret: bytes
-    range: int
-    offset: int
-
-
 @dataclass(frozen=True, slots=True)
 class AppendRequest:
     events: Sequence[SentEvent]
@@ -116,7 +110,6 @@ class AppendRequest:
     """When a random idempotency key was generated."""
     writer: str | None = None
     lifetime_min_ms: int = 0
-    gateway: Gateway | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,24 +170,14 @@ def idempotency_key(text: str) -> bytes:
 
 
 def read_append(value: object) -> tuple[dict[str, Any], SignedSnapshot]:
-    names = (
-        ["versions"]
-        if isinstance(value, dict) and "versions" in value
-        else ["version", "eventDigest"]
-    )
-    return read_response(value, ("receipt", *names))
+    return read_response(value, ("receipt", "versions"))
 
 
 def open_append(response: dict[str, Any], request: AppendRequest, state: Snapshot) -> Receipt:
     """Steps 1 to 3."""
     receipt = open_receipt(response["receipt"], request, state)
-    entries = receipt.entries
-    if "versions" in response:
-        versions = read_list(response["versions"], 2, read_number)
-        is_same = versions == [entries[0].version, entries[-1].version]
-    else:
-        claimed = read_number(response["version"]), read_digest(response["eventDigest"])
-        is_same = [claimed] == [(one.version, one.event_digest) for one in entries]
+    versions = read_list(response["versions"], 2, read_number)
+    is_same = versions == [receipt.entries[0].version, receipt.entries[-1].version]
     require(is_same, MISMATCH, "the response differs from its receipt")
     return receipt
 
@@ -206,11 +189,12 @@ def open_receipt(value: object, request: AppendRequest, state: Snapshot) -> Rece
     history = read_list(item["history"], 128, read_digest)
     writer = read_text(item["writer"]).encode()
     reader = Reader(read_base64(item["headers"]), MISMATCH)
-    salt_key, offset = _salt_key(item["seed"], request)
+    require(item["seed"] is not None, MISMATCH, "missing or unexpected seed")
+    salt_key = digest_of(b"qed salt key v2\0", read_digest(item["seed"], 16), request.key or ZERO)
     reader.expect(len(writer) < 256, "invalid writer")
     entries, headers = [], []
     for i, event in enumerate(request.events):
-        salt = digest_of(_SALT_TAG, u64(offset + i), salt_key)
+        salt = digest_of(_SALT_TAG, u64(i), salt_key)
         header = HEADER_TAG + salt + _expand(reader, event, first + i, time, writer)
         headers.append(parse_header(header, MISMATCH))
         digest = blind(event.payload_digest, event.tenant)
@@ -246,14 +230,6 @@ def open_saved_receipt(
     return Receipt(entries, headers, history)
 
 
-def _salt_key(seed: object, request: AppendRequest) -> tuple[bytes, int]:
-    gateway = request.gateway
-    require((seed is None) == (gateway is not None), MISMATCH, "missing or unexpected seed")
-    if gateway is None:
-        return digest_of(b"qed salt key v2\0", read_digest(seed, 16), request.key or ZERO), 0
-    return digest_of(b"qed gateway salt v2\0", gateway.secret, u64(gateway.range)), gateway.offset
-
-
 def _expand(reader: Reader, event: SentEvent, version: int, time: int, writer: bytes) -> bytes:
     """Rebuilds the fields of a header that follow the salt."""
 
@@ -275,19 +251,16 @@ def _expand(reader: Reader, event: SentEvent, version: int, time: int, writer: b
 
 def _check_expectations(request: AppendRequest, headers: list[Header], time: int) -> None:
     name, _, gateway = headers[0].writer.partition("@")
-    expected = "" if request.gateway is None else f"gateway:{request.gateway.range}"
-    is_writer = request.writer in (None, name) and gateway == expected
+    is_writer = request.writer in (None, name) and not gateway
     require(is_writer, MISMATCH, f"the log recorded the writer {headers[0].writer!r}")
-    for event, header in zip(request.events, headers):
+    for header in headers:
         is_retained = header.expires_at == 0 or header.expires_at - time >= request.lifetime_min_ms
         require(is_retained, MISMATCH, "a payload expires earlier than expected")
-        has_label = not gateway or label_digest(gateway, event.tenant) in header.links
-        require(has_label, MISMATCH, "an event lacks the gateway's label")
 
 
 def check_receipt(receipt: Receipt, request: AppendRequest, now: int) -> None:
     """Steps 4 to 6, which can only make the result incomplete."""
-    has_key = request.key != ZERO or request.gateway is not None
+    has_key = request.key != ZERO
     require(has_key, "receipt-keyless", "without an idempotency key, the receipt may be a replay")
     time = max(entry.time for entry in receipt.entries)
     is_timely = (request.created_at or 0) - SKEW_MS <= time <= now + SKEW_MS

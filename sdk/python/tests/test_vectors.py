@@ -47,7 +47,6 @@ from qed_client.proofs import (
 )
 from qed_client.receipts import (
     AppendRequest,
-    Gateway,
     SentEvent,
     check_receipt,
     open_append,
@@ -178,7 +177,6 @@ class VectorsTest(unittest.TestCase):
 
         def check(case: Vectors) -> None:
             query = case["query"]
-            gateway = query.get("gateway")
             events = [
                 SentEvent(
                     unhex(one["payloadDigest"]),
@@ -194,13 +192,14 @@ class VectorsTest(unittest.TestCase):
                 query.get("createdAt"),
                 query.get("credential"),
                 query.get("lifetimeMinMs", 0),
-                gateway and Gateway(unhex(gateway["secret"]), gateway["range"], gateway["offset"]),
             )
             response, signed = read_append(case["response"])
             check_snapshot(signed, read_trust(vectors["vkey"]))
             check_receipt(open_append(response, request, signed.snapshot), request, query["now"])
 
-        self.check(vectors["receipts"], check)
+        # The SDK sends only bulk appends, and is no gateway.
+        bulk = [case for case in vectors["receipts"] if "version" not in case["response"]]
+        self.check([case for case in bulk if "gateway" not in case["query"]], check)
 
     def test_payloads(self) -> None:
         vectors = load("payloads")
@@ -235,7 +234,6 @@ class VectorsTest(unittest.TestCase):
                     query.get("order", "desc"),
                     query.get("payloads", True),
                     query.get("match", ()),
-                    query.get("read"),
                 )
             )
             limit, events = query.get("limit", 100), []
@@ -249,7 +247,8 @@ class VectorsTest(unittest.TestCase):
             result = {"versions": [event.version for event in events], "count": cursor.count}
             self.assertEqual(result, case.get("result"))
 
-        self.check(vectors["chains"], check)
+        # The SDK always reads the shortest chain.
+        self.check([case for case in vectors["chains"] if "read" not in case["query"]], check)
 
 
 class ExampleTest(unittest.TestCase):

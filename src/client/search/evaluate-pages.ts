@@ -8,6 +8,7 @@ import { SearchedEvent } from '../../search/event.ts';
 import { rulesAt } from '../../search/rule-history.ts';
 import { type Progress } from './progress.ts';
 import { type Owner, type Source, type SourcePage } from './source.ts';
+import { CAUSE_BY_STATUS } from './unsearched.ts';
 
 export interface Hit {
   readonly event: VerifiedEvent;
@@ -29,7 +30,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
   const open = createOpener(progress.session.primitives.hash);
 
   function* hitsOf(
-    { events, steps = events, ownerOf, reached }: SourcePage,
+    { events, steps = events, ownerOf }: SourcePage,
     unknown: VerifiedEvent[],
   ): Generator<Hit, void> {
     for (const event of steps) {
@@ -45,7 +46,7 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       if (searched) progress.observe(searched, owner, result === true);
       progress.advance(event.version);
       if (result === undefined) {
-        progress.unknown[event.status ?? 'withheld']++;
+        progress.unsearched[CAUSE_BY_STATUS[event.status ?? 'withheld']]++;
         progress.hasUnknownTenant ||= owner?.isUnknown === true;
         unknown.push(event);
       }
@@ -54,7 +55,6 @@ export async function* evaluatePages(source: Source, progress: Progress): AsyncG
       if (!event.payload) progress.unreadableMatches++;
       yield { event, searched, owner };
     }
-    if (reached !== undefined) progress.reached = reached;
   }
 
   if (progress.mustStop()) return;

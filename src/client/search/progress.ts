@@ -30,6 +30,8 @@ import { type Session } from '../session.ts';
 import { type SearchBounds, type SearchStatus } from './api.ts';
 import { type Exclusion, type Owner, type SearchRequest, type Source } from './source.ts';
 import { strategyChecks } from './strategy.ts';
+import { NOTHING_UNSEARCHED } from '../../search/wire.ts';
+import { describeUnsearched, totalOf } from './unsearched.ts';
 
 const LONG_SCAN_EVENTS = 100_000;
 /** Each tenant can have its own rules. */
@@ -38,15 +40,6 @@ const RULES_NAMED_MAX = 8;
 /** The digests of labels depend on the name of their tenant, which is stored with the payload. */
 const TENANT_HINT =
   'An event without a payload is found by its labels only within its tenant: search with --tenant.';
-
-/** Why an event is unknown, by the status of its payload. */
-const UNKNOWN_CAUSES = [
-  ['erased', 'erased'],
-  ['expired', 'expired'],
-  ['not-stored', 'digest-only'],
-  ['withheld', 'withheld'],
-  ['present', 'truncated or invalid'],
-] as const;
 
 export class Progress {
   matches = 0;
@@ -70,7 +63,7 @@ export class Progress {
   /** `chains` once any part of the result comes from chains. */
   strategy: Source['strategy'] = 'scan';
   readonly payloads = countPayloads();
-  readonly unknown = countPayloads();
+  readonly unsearched = { ...NOTHING_UNSEARCHED };
   readonly request: SearchRequest;
   readonly session: Session;
   readonly #nearMisses: NearMisses | undefined;
@@ -198,12 +191,12 @@ export class Progress {
         ...(advice ? ['the file cannot prove that none is missing'] : []),
         ...(source?.checks ?? []).map(({ message }) => message),
         ...this.#describePlaced(),
-        ...this.#describeUnknown(),
+        ...describeUnsearched(this.unsearched),
       ],
       strategy: this.strategy,
       matches,
       unreadableMatches: this.unreadableMatches,
-      unknown: UNKNOWN_CAUSES.reduce((sum, [status]) => sum + this.unknown[status], 0),
+      unknown: totalOf(this.unsearched),
       placedAtLogTime: this.placedAtLogTime,
       undated: this.undated,
       read,
@@ -233,9 +226,7 @@ export class Progress {
 
   /** A scan by version can find events that the index lacks. */
   get #isScopeEmpty(): boolean {
-    return (
-      this.#source?.isScopeEmpty === true && UNKNOWN_CAUSES.every(([status]) => this.payloads[status] === 0)
-    );
+    return this.#source?.isScopeEmpty === true && Object.values(this.payloads).every((count) => count === 0);
   }
 
   /** A scan checks the chain of rules only against the versions that it reads. */
@@ -277,7 +268,7 @@ export class Progress {
   #headline({ scope }: Source, { verified, verdict }: Checked): string {
     const found = `${this.#found} in ${scope}`;
     if (!verified) return found;
-    if (this.#next || this.#describeUnknown().length > 0) return byIndex(found, verdict);
+    if (this.#next || describeUnsearched(this.unsearched).length > 0) return byIndex(found, verdict);
     return `${found}, complete${verdict.reliesOnIndex ? ` ${BY_INDEX}` : ''}`;
   }
 
@@ -291,7 +282,7 @@ export class Progress {
       ...source.checks.map(({ message }) => message),
       ...this.#rules,
     ];
-    parts.push(...this.#describePlaced(), ...this.#describeUnknown());
+    parts.push(...this.#describePlaced(), ...describeUnsearched(this.unsearched));
     const reliesOnIndex = this.#indexClaim(source);
     if (this.saved === 'completeness')
       parts.push(`the file proves completeness${reliesOnIndex ? `, which ${RELIES_ON_INDEX}` : ''}`);
@@ -306,14 +297,6 @@ export class Progress {
     return [
       placed === 1 ? '1 event was placed at its log time' : `${placed} events were placed at their log time`,
     ];
-  }
-
-  #describeUnknown(): string[] {
-    const noun = (count: number) => (count === 1 ? 'event' : 'events');
-    return UNKNOWN_CAUSES.flatMap(([status, cause]) => {
-      const count = this.unknown[status];
-      return count > 0 ? [`${count} ${cause} ${noun(count)} could not be searched`] : [];
-    });
   }
 
   #notice({ total, owner, equivalent }: Source): string | undefined {

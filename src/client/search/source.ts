@@ -48,8 +48,6 @@ export interface SourcePage extends EventPage {
   readonly steps?: readonly (VerifiedEvent | Exclusion)[];
   /** Undefined for an event outside the scope. */
   readonly ownerOf: (event: VerifiedEvent) => Owner | undefined;
-  /** The version up to which the page covers the search, if it is beyond the last event. */
-  readonly reached?: number;
   /** Together they contain the events. */
   readonly proofs: () => readonly PageProof[];
 }

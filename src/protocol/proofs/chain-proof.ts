@@ -1,13 +1,12 @@
 // The response to a chain query, and its JSON form.
 import { CHAINS_MAX, PAGE_EVENTS_MAX } from './chain-query.ts';
-import { readListedEntry, type ListedEntry, type ListedEntryJson } from './listed-entry.ts';
+import { readListedEntry, type ListedEntry } from './listed-entry.ts';
 import { readTree } from './multiproof.ts';
 import { readPageEvents } from './page-events.ts';
-import { readErasures, type ErasuresJson, type ErasuresProof } from './payloads.ts';
+import { readErasures, type ErasuresProof } from './payloads.ts';
 import {
   malformed,
   readNumber,
-  type SignedSnapshotJson,
   historyProof,
   list,
   nullable,
@@ -24,17 +23,6 @@ import { type PrunedItem } from '../../trees/hyper/multiproof.ts';
 export type ChainBounds<Event = ListedEntry> = Readonly<
   Record<'before' | 'first' | 'last' | 'after', Event | null>
 >;
-
-export interface ChainJson {
-  index: string[] | null;
-  heads: (ListedEntryJson | null)[];
-  read: number;
-  bounds: ChainBounds<ListedEntryJson> | null;
-  events: ListedEntryJson[];
-  erasures: ErasuresJson | null;
-  history: string[];
-  signedSnapshot: SignedSnapshotJson;
-}
 
 /** The events, then the heads and bounds. Versions can repeat. */
 export function entriesOf({

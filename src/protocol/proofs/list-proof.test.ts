@@ -4,7 +4,8 @@ import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { NATIVE, signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
 import { encodeBase64, encodeUtf8 } from '../../crypto/encoding.ts';
-import { LIST_ENTRIES_MAX, verifyList, type ListJson, type ListQuery } from './list-proof.ts';
+import { LIST_ENTRIES_MAX, verifyList, type ListQuery } from './list-proof.ts';
+import { type ListJson } from '../../../testutils/fixtures/responses.ts';
 
 const name = (version: number): string => `event ${version}`;
 const batches = [1, 2, 3, 5, 1, 7].map((count, i, counts) => {

@@ -2,29 +2,16 @@
 import { type Hash } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { KIND } from '../entry-kinds.ts';
-import {
-  checkListedEntries,
-  headerOf,
-  type ListedEntryJson,
-  type OpenedEvent,
-  type ListedEntry,
-} from './listed-entry.ts';
+import { checkListedEntries, headerOf, type OpenedEvent, type ListedEntry } from './listed-entry.ts';
 import { readPageEvents, type PageEncoding } from './page-events.ts';
 import {
   accountPayloads,
   readErasures,
-  type ErasuresJson,
   type PayloadClock,
   type VerifiedEvent,
   type ErasuresProof,
 } from './payloads.ts';
-import {
-  type SignedSnapshotJson,
-  type Snapshot,
-  historyProof,
-  signedProof,
-  type SignedSnapshot,
-} from './proof.ts';
+import { type Snapshot, historyProof, signedProof, type SignedSnapshot } from './proof.ts';
 import { checkSignedSnapshot, PORTABLE, type Primitives, type Trust } from './verify.ts';
 import { checkVersion } from '../arguments.ts';
 
@@ -53,13 +40,6 @@ export interface ListQuery extends Partial<PayloadClock> {
 
 export interface ListRequest extends ListQuery {
   readonly encoding?: PageEncoding | undefined;
-}
-
-export interface ListJson {
-  entries: ListedEntryJson[];
-  erasures: ErasuresJson | null;
-  history: string[];
-  signedSnapshot: SignedSnapshotJson;
 }
 
 /** Validates the query and applies defaults. */

@@ -12,16 +12,10 @@ import {
   type PrunedItem,
   type PrunedTree,
 } from '../../trees/hyper/multiproof.ts';
-import {
-  checkListedEntries,
-  readListedEntry,
-  type ListedEntryJson,
-  type ListedEntry,
-} from './listed-entry.ts';
+import { checkListedEntries, readListedEntry, type ListedEntry } from './listed-entry.ts';
 import {
   malformed,
   readDigest,
-  type SignedSnapshotJson,
   type Snapshot,
   historyProof,
   list,
@@ -49,13 +43,6 @@ export function checkEventsQuery(eventDigests: readonly Uint8Array[]): void {
 }
 
 // --- bytes to JSON
-
-export interface MembershipsJson {
-  tree: string[];
-  events: ListedEntryJson[];
-  history: string[];
-  signedSnapshot: SignedSnapshotJson;
-}
 
 export function formatTree(tree: PrunedTree): string[] {
   return tree.map((item) => {

@@ -112,7 +112,7 @@ export function countPayloads(
 export function payloadsCheck(counts: PayloadCounts): CheckResult<'payloads'> {
   const { present, erased, expired, withheld, 'not-stored': notStored } = counts;
   const rest = notStored > 0 ? `, ${notStored} not stored` : '';
-  const message = `payloads: ${present} present, ${erased} erased, ${expired} expired, ${withheld} withheld${rest}`;
+  const message = `${present} present, ${erased} erased, ${expired} expired, ${withheld} withheld${rest}`;
   return withheld > 0
     ? { name: 'payloads', status: 'incomplete', code: 'payload-withheld', message }
     : { name: 'payloads', status: 'verified', message };

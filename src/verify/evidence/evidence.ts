@@ -33,7 +33,7 @@
 import { encodeBase64, encodeHex, equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { formatVkey, type Verifier } from '../../crypto/vkey.ts';
-import { type ErrorCode } from '../../base/errors.ts';
+import { type ErrorCode, ifValid } from '../../base/errors.ts';
 import { type History } from '../../trees/history/append.ts';
 import { growthFromHalf, startRootOf } from '../../trees/history/verify.ts';
 import { encodeEntry } from '../../trees/history/entry.ts';
@@ -127,7 +127,7 @@ export function contradiction(
   const [older, newer] = one.snapshot.version <= other.snapshot.version ? [one, other] : [other, one];
   const [startSize, endSize] = [older.snapshot.version + 1, newer.snapshot.version + 1];
   if (startSize === endSize) return splitView(log, older.checkpoint, newer.checkpoint);
-  const hashes = hashesOf(incremental);
+  const hashes = ifValid(() => parseIncremental(incremental).hashes) ?? [];
   const startRoot = startRootOf(hash, startSize, endSize, newer.snapshot.historyDigest, hashes);
   const leaf = leafHash(hash, encodeEntry(newer.snapshot));
   const growth = startRoot
@@ -136,14 +136,6 @@ export function contradiction(
   // Without a different start root, this proof is merely invalid. A valid one may exist.
   const isFork = growth && !equalBytes(growth.startRoot, older.snapshot.historyDigest);
   return inconsistent(log, older.checkpoint, newer.checkpoint, isFork ? growth : { startRoot: null, hashes });
-}
-
-function hashesOf(incremental: unknown): readonly Uint8Array[] {
-  try {
-    return parseIncremental(incremental).hashes;
-  } catch {
-    return [];
-  }
 }
 
 export interface FalseBatchInput {

@@ -7,7 +7,7 @@ import { ErrorNotice, saveAs } from '../console/components.tsx';
 import { formatCount } from '../console/format.ts';
 import { useCounter, useQuery } from '../console/hooks.tsx';
 import { useAdmin, type Admin } from './context.tsx';
-import { History, Untrusted, useLogged, Verified } from './page.tsx';
+import { History, useLogged, Verified } from './page.tsx';
 
 /** The index lists erasures by tenant, so finding those of all tenants takes a scan. */
 const FIRST_BUDGET = 20_000;
@@ -39,11 +39,9 @@ export function ErasureHistory() {
           <History
             changes={found?.erasures ?? []}
             whenEmpty={found?.next ? 'No recent erasures.' : 'No erasures yet.'}
-            describe={({ count, tenant, reason }) => (
-              <Untrusted
-                text={`Erasure of ${formatCount(count, 'event')}${tenant === undefined ? '' : ` in ${tenant}`}: ${reason}`}
-              />
-            )}
+            describe={({ count, tenant, reason }) =>
+              `Erasure of ${formatCount(count, 'event')}${tenant === undefined ? '' : ` in ${tenant}`}: ${reason}`
+            }
             actions={({ version, reason }) => (
               <ProofButton
                 key={version}

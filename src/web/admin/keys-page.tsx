@@ -116,10 +116,7 @@ export function KeysPage() {
                   expiresAt === undefined ? <span class="quiet">Never</span> : <Time time={expiresAt} />,
               }}
             />
-            <History
-              changes={found?.history ?? []}
-              describe={(one) => <Untrusted text={describeChange(one)} />}
-            />
+            <History changes={found?.history ?? []} describe={describeChange} />
           </>
         )}
       </Verified>

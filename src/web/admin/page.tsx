@@ -189,7 +189,7 @@ interface LoggedChange {
 
 interface HistoryProps<Row> extends Pick<TableProps<Row>, 'actions' | 'whenEmpty'> {
   readonly changes: readonly Row[];
-  readonly describe: (change: Row) => ComponentChildren;
+  readonly describe: (change: Row) => string;
 }
 
 export function History<Row extends LoggedChange>({ changes, describe, ...table }: HistoryProps<Row>) {
@@ -204,7 +204,7 @@ export function History<Row extends LoggedChange>({ changes, describe, ...table 
         rows={changes.toSorted((a, b) => b.version - a.version).slice(0, shown)}
         columns={{
           Time: ({ time }) => <Time time={time} />,
-          Change: describe,
+          Change: (change) => <Untrusted text={describe(change)} />,
           By: ({ writer }) => (writer ? <Untrusted text={writer} /> : <span class="quiet">No API key</span>),
           Event: ({ version }) => formatNumber(version),
         }}

@@ -8,7 +8,7 @@ import { Facts, fieldOf } from '../console/components.tsx';
 import { formatCount, UNITS } from '../console/format.ts';
 import { ActionDialog, Confirmation, SettingConfirmation } from './action-dialog.tsx';
 import { useAdmin } from './context.tsx';
-import { Heading, History, Untrusted, useLogged, Verified } from './page.tsx';
+import { Heading, History, useLogged, Verified } from './page.tsx';
 import { describeTenant, TenantSwitch } from './tenant-field.tsx';
 
 type Policies = Awaited<ReturnType<typeof readPolicies>>;
@@ -39,10 +39,7 @@ export function RetentionPage() {
         {(found) => (
           <>
             <CurrentPolicy found={found} onOpen={setOpen} />
-            <History
-              changes={found ? changesOf(found) : []}
-              describe={({ text }) => <Untrusted text={text} />}
-            />
+            <History changes={found ? changesOf(found) : []} describe={({ text }) => text} />
           </>
         )}
       </Verified>

@@ -73,10 +73,7 @@ export function RulesPage() {
             {current?.tenant === null && (
               <p class="quiet">This applies to all tenants without rules of their own.</p>
             )}
-            <History
-              changes={found?.history ?? []}
-              describe={(one) => <Untrusted text={describeChange(one)} />}
-            />
+            <History changes={found?.history ?? []} describe={describeChange} />
           </>
         )}
       </Verified>

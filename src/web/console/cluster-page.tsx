@@ -1,6 +1,5 @@
 // The nodes, agents and alerts. The node judges them with the code of qed status; this page only
 // displays the result, and displays none that it could not refresh.
-import { type ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type QedError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
@@ -9,7 +8,7 @@ import type { Diagnosis } from '../../server/status/diagnose.ts';
 import { formatDisk, formatHealth, formatKind, formatState } from '../../server/status/format.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { formatInstant } from '../explorer/time.ts';
-import { ErrorNotice, Facts, needsKey, Note } from './components.tsx';
+import { ErrorNotice, Facts, needsKey, Note, Table } from './components.tsx';
 import { fetchClusterStatus } from './connect.tsx';
 import { formatCount, formatNumber } from './format.ts';
 import { asQedError } from './hooks.tsx';
@@ -177,37 +176,4 @@ function Alerts({ alerts, alertsOmitted }: Diagnosis) {
 
 function State({ tone, text }: { readonly tone: 'warn' | 'bad' | undefined; readonly text: string }) {
   return <span class={`state ${tone ?? ''}`}>{text}</span>;
-}
-
-interface TableProps {
-  readonly label: string;
-  readonly head: readonly string[];
-  readonly rows: readonly (readonly ComponentChildren[])[];
-}
-
-function Table({ label, head, rows }: TableProps) {
-  return (
-    // Focusable, so that the keyboard can scroll it in a narrow window.
-    <div class="wide" role="region" aria-label={label} tabIndex={0}>
-      <table>
-        <thead>
-          <tr>
-            {head.map((name) => (
-              <th scope="col">{name}</th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map(([name, ...cells]) => (
-            <tr>
-              <th scope="row">{name}</th>
-              {cells.map((cell) => (
-                <td>{cell}</td>
-              ))}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
-  );
 }

@@ -1,4 +1,4 @@
-// Shared components: notes, errors, lists of facts and forms.
+// Shared components: notes, errors, lists of facts, tables and forms.
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useLayoutEffect } from 'preact/hooks';
 import { errorDescriptions } from '../../base/error-descriptions.ts';
@@ -82,6 +82,39 @@ export function Facts({ facts }: { readonly facts: Readonly<Record<string, Compo
           ],
       )}
     </dl>
+  );
+}
+
+interface TableProps {
+  readonly label: string;
+  readonly head: readonly string[];
+  readonly rows: readonly (readonly ComponentChildren[])[];
+}
+
+export function Table({ label, head, rows }: TableProps) {
+  return (
+    // Focusable, so that the keyboard can scroll it in a narrow window.
+    <div class="wide" role="region" aria-label={label} tabIndex={0}>
+      <table>
+        <thead>
+          <tr>
+            {head.map((name) => (
+              <th scope="col">{name}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map(([name, ...cells]) => (
+            <tr>
+              <th scope="row">{name}</th>
+              {cells.map((cell) => (
+                <td>{cell}</td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
   );
 }
 

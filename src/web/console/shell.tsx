@@ -123,9 +123,7 @@ export function Shell({ isAdmin = false, isWide, children }: ShellProps) {
           !isOwnPage &&
           children({ log, apiKey, findings, onApiKey: updateApiKey, onRestart: restart })}
         {page === 'sign-in' && <SignIn onApiKey={updateApiKey} />}
-        {log && page === 'trust' && (
-          <TrustPage log={log} onChoice={updatePinnedKey} onForget={() => updatePinnedKey(undefined)} />
-        )}
+        {log && page === 'trust' && <TrustPage log={log} onChoice={updatePinnedKey} />}
       </main>
       <footer>
         {connected?.info.software} ·{' '}

@@ -10,11 +10,11 @@ import { formatInstant } from '../explorer/time.ts';
 
 interface Props {
   readonly log: LogConnection;
-  readonly onChoice: (pinnedKey: PinnedKey) => void;
-  readonly onForget: () => void;
+  /** Undefined forgets the key and the snapshot. */
+  readonly onChoice: (pinnedKey: PinnedKey | undefined) => void;
 }
 
-export function TrustPage({ log, onChoice, onForget }: Props) {
+export function TrustPage({ log, onChoice }: Props) {
   const { pinnedKey, trust } = log;
   const vkey = formatVkey(trust.log);
   const [error, setError] = useState<QedError>();
@@ -83,7 +83,7 @@ export function TrustPage({ log, onChoice, onForget }: Props) {
         {error && <ErrorNotice error={error} />}
         <p class="quiet">
           This browser stores the key and the latest verified snapshot to detect rollbacks.{' '}
-          <button type="button" class="link" onClick={onForget}>
+          <button type="button" class="link" onClick={() => onChoice(undefined)}>
             Forget both
           </button>
         </p>

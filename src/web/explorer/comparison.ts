@@ -4,7 +4,6 @@
 import { QedError } from '../../base/errors.ts';
 import { type Match, type QuickStatus, type SearchStatus } from '../../client/search/api.ts';
 import { byTime, type Timed } from '../../search/time-order.ts';
-import { type Unsearched } from '../../search/wire.ts';
 import { formatCount, formatNumber } from '../console/format.ts';
 
 /** What one page of the node asserts: no readable event matches in its range, except its rows. */
@@ -97,9 +96,6 @@ export interface Remark {
   readonly text: string;
   readonly isWarning: boolean;
 }
-
-export const totalOf = ({ erased, expired, notStored, withheld, undecided }: Unsearched): number =>
-  erased + expired + notStored + withheld + undecided;
 
 /** Undefined if the counts agree, apart from events without a payload that match by label. */
 export function compareCounts(node: NodeCount, proven: ProvenCount): Remark | undefined {

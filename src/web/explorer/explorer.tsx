@@ -15,9 +15,9 @@ import { InvalidQuery, SearchBar } from './search-bar.tsx';
 import { VerdictLine } from './verdict-line.tsx';
 
 interface ExplorerProps extends ExplorationProps {
-  readonly canSwitchTenant?: boolean;
+  readonly canSwitchTenant: boolean;
   /** Replaces the explorer while the log has no events. */
-  readonly whenEmpty?: ComponentChildren;
+  readonly whenEmpty: ComponentChildren;
   /** Returns a link that restores the view. */
   readonly linkTo: (view: View) => string;
   /** Replaces the search bar if the user cannot type a query. */
@@ -33,7 +33,7 @@ export function Explorer(props: ExplorerProps) {
   const fields = useFields(query, results, run.scan.kind === 'quick' ? undefined : askNode, attempt);
 
   if (error?.code === 'unauthorized') return <>{props.renderDenied(error)}</>;
-  if (exploration.isLogEmpty && props.whenEmpty) return <>{props.whenEmpty}</>;
+  if (exploration.isLogEmpty) return <>{props.whenEmpty}</>;
   const hasRows = results !== undefined && results.rows.length > 0;
   return (
     <ExplorationProvider {...exploration}>

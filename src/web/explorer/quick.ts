@@ -10,10 +10,11 @@ import {
 import { EMPTY_TALLY } from '../../search/notes/note.ts';
 import { parseQuery, termsOf } from '../../search/parse.ts';
 import { type StatsParameters } from '../../search/wire.ts';
-import { totalOf, type NodePage } from './comparison.ts';
+import { type NodePage } from './comparison.ts';
 import { countTimes, mergeTimes, withinRange } from './histogram/buckets.ts';
 import { searchOptionsOf, type ExplorerQuery } from './query.ts';
 import { NO_COUNTS, takePage, type Limits, type Move, type Results } from './results.ts';
+import { totalOf } from '../../client/search/unsearched.ts';
 
 type Control = Pick<SearchOptions, 'signal'>;
 

@@ -10,6 +10,7 @@ import {
   type SearchOptions,
   type SearchStatus,
   type TimeCounts,
+  type Search,
 } from '../../client/search/api.ts';
 import { mergeTallies, type Note, type Tally } from '../../search/notes/note.ts';
 import { TopByTime } from '../../search/time-order.ts';
@@ -168,7 +169,7 @@ export async function readPage(
   const { time = 'event' } = options;
   if (!top && options.limit === undefined)
     return { events: [], times: await search.histogram(BUCKETS_MAX), status: search.status };
-  if (top) return readSorted(search, () => search.status, top, time);
+  if (top) return readSorted(search, top, time);
   const { events } = await takePage(search);
   const undated = time === 'event' ? events.filter(isUndated).length : 0;
   return { events, times: chartOf(events, time), status: { ...search.status, undated } };
@@ -186,28 +187,23 @@ export async function takePage(matches: AsyncIterable<Match>) {
   return { events, isCut: false };
 }
 
-export function chartOf(events: readonly Match[], time: ExplorerQuery['time']): TimeCounts {
+function chartOf(events: readonly Match[], time: ExplorerQuery['time']): TimeCounts {
   const charted = events.filter(({ payload }) => isCharted(time, payload));
   return countTimes(charted.map(({ eventTime }) => eventTime));
 }
 
-async function readSorted(
-  matches: AsyncIterable<Match>,
-  statusOf: () => SearchStatus,
-  top: Top,
-  time: ExplorerQuery['time'],
-): Promise<Page> {
+async function readSorted(search: Search, top: Top, time: ExplorerQuery['time']): Promise<Page> {
   const first = new TopByTime<Match>(top.order, top.limit, LIMITS.bytes);
   const histogram = new Histogram(BUCKETS_MAX);
   let [placed, undated] = [0, 0];
-  for await (const event of matches) {
+  for await (const event of search) {
     first.add(event);
     if (isCharted(time, event.payload)) histogram.add(event.eventTime);
     if (time === 'event' && event.kind === KIND.client && event.eventTime === event.time) placed++;
     if (time === 'event' && isUndated(event)) undated++;
   }
   // The search itself counts them only if it has a range.
-  const status = { ...statusOf(), placedAtLogTime: statusOf().placedAtLogTime || placed, undated };
+  const status = { ...search.status, placedAtLogTime: search.status.placedAtLogTime || placed, undated };
   return { events: first.result(), times: histogram.result(), status, top };
 }
 

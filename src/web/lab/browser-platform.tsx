@@ -1,6 +1,6 @@
 // Browser implementations of storage, timers, randomness and the relay connection.
 import type { Clock } from '../../base/clock.ts';
-import { encodeHex } from '../../crypto/encoding.ts';
+import { encodeHex, concat } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { createLifecycle } from '../../storage/store-lifecycle.ts';
 import { openMemoryStore } from '../../storage/memory.ts';
@@ -149,10 +149,7 @@ export function connectRelay(
     return {
       send(connection, bytes) {
         if (socket.readyState !== WebSocket.OPEN) return false;
-        const message = new Uint8Array(1 + bytes.length);
-        message[0] = connection;
-        message.set(bytes, 1);
-        socket.send(message);
+        socket.send(concat(Uint8Array.of(connection), bytes) as Uint8Array<ArrayBuffer>);
         return true;
       },
       close() {

@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { encodeHex } from '../../crypto/encoding.ts';
 import { QedError } from '../../base/errors.ts';
 import { asQedError, useCounter } from '../console/hooks.tsx';
-import { Note, ErrorNotice, Facts } from '../console/components.tsx';
+import { Note, ErrorNotice, Facts, Table } from '../console/components.tsx';
 import { formatCount } from '../console/format.ts';
 import { addressOf, MEMBERS_MAX } from './routing.ts';
 import { connectRelay, openBrowserStore, randomBytes, createWorkerClock } from './browser-platform.tsx';
@@ -202,38 +202,22 @@ function Members({ members, room }: { readonly members: readonly MemberView[]; r
   return (
     <section>
       <h2>{formatCount(members.length, 'member')}</h2>
-      <div class="wide" tabIndex={0} role="region" aria-label="Members of the cluster">
-        <table>
-          <thead>
-            <tr>
-              <th scope="col">Member</th>
-              <th scope="col">Role</th>
-              <th scope="col">Log</th>
-              <th scope="col">Key</th>
-            </tr>
-          </thead>
-          <tbody>
-            {members.map(({ number, isSelf, role, agreement, key }) => (
-              <tr key={number}>
-                <th scope="row">
-                  {isSelf ? (
-                    `${number}, this one`
-                  ) : (
-                    <a href={addressOf(number, room)} target="_blank">
-                      {number}
-                    </a>
-                  )}
-                </th>
-                <td>{role}</td>
-                <td>{isSelf ? '' : agreement}</td>
-                <td>
-                  <code>{key}…</code>
-                </td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
+      <Table
+        label="Members of the cluster"
+        head={['Member', 'Role', 'Log', 'Key']}
+        rows={members.map(({ number, isSelf, role, agreement, key }) => [
+          isSelf ? (
+            `${number}, this one`
+          ) : (
+            <a href={addressOf(number, room)} target="_blank">
+              {number}
+            </a>
+          ),
+          role,
+          isSelf ? '' : agreement,
+          <code>{key}…</code>,
+        ])}
+      />
       {missing[0] !== undefined && (
         <p>
           <a href={addressOf(missing[0], room)} target="_blank">

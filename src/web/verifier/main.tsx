@@ -16,19 +16,10 @@ import { requestOf, type Expectation } from './inputs.ts';
 import { eventTable } from './event-table.ts';
 import { headingOf, TOO_LARGE, verifySavedFile, type FileReport } from './verify-file.ts';
 
-const NO_EXPECTATION: Expectation = {
-  query: '',
-  since: '',
-  until: '',
-  labels: '',
-  tenant: '',
-  tenantKey: '',
-  event: undefined,
-};
 const SNIFF_BYTES = 65_536;
 const SHOWN_EVENTS = 20;
 
-async function verify(file: File, trust: TrustRoot, expectation: Expectation): Promise<FileReport> {
+async function verify(file: File, trust: TrustRoot, expectation?: Expectation): Promise<FileReport> {
   // Choosing the wrong file is not a failed verification.
   if (!/qed-(?:proof|evidence)\/|tlog-proof@/.test(await file.slice(0, SNIFF_BYTES).text())) {
     throw new QedError('bad-request', `the file ${file.name} is not a qed proof, evidence or export file`, {
@@ -39,13 +30,13 @@ async function verify(file: File, trust: TrustRoot, expectation: Expectation): P
     const reader = file.stream().getReader();
     for (let part = await reader.read(); !part.done; part = await reader.read()) yield part.value;
   }
-  return verifySavedFile(parts(), trust, Date.now(), requestOf(expectation));
+  return verifySavedFile(parts(), trust, Date.now(), expectation && requestOf(expectation));
 }
 
 function Verifier() {
   const [keyText, setKeyText] = useState('');
   const [file, setFile] = useState<File>();
-  const [expectation, setExpectation] = useState(NO_EXPECTATION);
+  const [expectation, setExpectation] = useState<Expectation>();
   const { trust, keyError } = useMemo((): { trust?: TrustRoot; keyError?: string } => {
     try {
       return keyText.trim() === '' ? {} : { trust: parseTrust(`${keyText.trim()}\n`) };
@@ -193,7 +184,7 @@ function Events({ events }: { readonly events: readonly LoggedEvent[] }) {
 }
 
 /** A file proves its own query. Only the user knows whether that is the query they requested. */
-function Compare({ onChange }: { readonly onChange: (expectation: Expectation) => void }) {
+function Compare({ onChange }: { readonly onChange: (expectation: Expectation | undefined) => void }) {
   async function submit(form: HTMLFormElement): Promise<void> {
     const [text, file] = [fieldOf(form, 'event'), new FormData(form).get('eventFile')];
     const hasFile = file instanceof File && file.name !== '';
@@ -211,7 +202,7 @@ function Compare({ onChange }: { readonly onChange: (expectation: Expectation) =
   return (
     <details>
       <summary>Compare with the query or event that you expect</summary>
-      <form autoComplete="off" onSubmit={onSubmit(submit)} onReset={() => onChange(NO_EXPECTATION)}>
+      <form autoComplete="off" onSubmit={onSubmit(submit)} onReset={() => onChange(undefined)}>
         <label>
           Search <span class="quiet">as it was typed</span>
           <input name="query" placeholder="action=role.granted" />

@@ -7,11 +7,11 @@ import { codeOfPromise } from '../../fixtures/error-code.ts';
 import { NATIVE, signedLog, type SignedLog } from '../../fixtures/signed-log.ts';
 import { digestOf } from '../../reference/balloon.ts';
 import { startMaliciousServer, type MaliciousServer } from './malicious-server.ts';
-import { type ChainJson } from '../../../src/protocol/proofs/chain-proof.ts';
 import { chainRequest } from '../../../src/protocol/proofs/chain-verify.ts';
 import { QueryRun } from '../../../src/verify/queries/label-run.ts';
 import { LEAF_TAG } from '../../../src/trees/hyper/verify.ts';
 import { inclusionsProof } from '../../../src/trees/history/reader.ts';
+import { type ChainJson } from '../../fixtures/responses.ts';
 
 /** One event per batch. Even versions are alice's, except `hidden`. */
 function logOf(count: number, hidden?: number): SignedLog {

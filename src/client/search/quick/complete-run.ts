@@ -59,9 +59,8 @@ export class CompleteRun implements Run {
   }
 
   get status(): QuickStatus {
-    const { status, unknown, snapshotVersion } = this.#progress;
+    const { status, unsearched, snapshotVersion } = this.#progress;
     const { verified, verdict, strategy, searched, summary, rules, notice, read, total } = status;
-    const { erased, expired, withheld, 'not-stored': notStored, present: undecided } = unknown;
     const { sort, limit, now, cursor } = this.#request;
     const [at, last] = [cursor?.at ?? snapshotVersion, this.#last];
     const hasMore = this.#matches === limit && (sort === 'time' || status.next !== undefined);
@@ -74,7 +73,7 @@ export class CompleteRun implements Run {
       searched: sort === 'time' ? { ...searched, from: searched.to + 1 } : searched,
       snapshotVersion: at,
       isSameLanguage: true,
-      unsearched: { erased, expired, notStored, withheld, undecided },
+      unsearched: { ...unsearched },
       headline: status.headline,
       caveats: status.caveats,
       summary,

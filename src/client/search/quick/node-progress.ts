@@ -16,14 +16,7 @@ import { type ProvenScope } from '../source.ts';
 import { strategyChecks } from '../strategy.ts';
 import { formatCursor, remainingVersions } from './cursor.ts';
 import { type QuickRequest } from './run.ts';
-
-const CAUSES = [
-  ['erased', 'erased'],
-  ['expired', 'expired'],
-  ['notStored', 'digest-only'],
-  ['withheld', 'withheld'],
-  ['undecided', 'truncated or invalid'],
-] as const;
+import { CAUSES, describeUnsearched } from '../unsearched.ts';
 
 const OTHER_LANGUAGE_HINT =
   'The node has another version of the query language, so a complete search can give another result.';
@@ -76,8 +69,7 @@ export class NodeProgress {
     this.#notes ??= notes;
     // Every page by time covers the whole scope.
     const combine = this.#request.sort === 'time' ? Math.max : (a: number, b: number) => a + b;
-    for (const [cause] of CAUSES)
-      this.#unsearched[cause] = combine(this.#unsearched[cause], unsearched[cause]);
+    for (const cause of CAUSES) this.#unsearched[cause] = combine(this.#unsearched[cause], unsearched[cause]);
     requireComplete(this.#session, this.#payloadChecks);
   }
 
@@ -113,7 +105,10 @@ export class NodeProgress {
     const [scope, next] = [this.#scope, this.#next];
     const rules = scope?.owner ? describeRules(query, scope.owner.history) : [];
     const headline = scope ? this.#describeAnswer(scope) : 'nothing was searched';
-    const caveats = [...(scope?.checks ?? []).map(({ message }) => message), ...this.#describeUnsearched()];
+    const caveats = [
+      ...(scope?.checks ?? []).map(({ message }) => message),
+      ...describeUnsearched(this.#unsearched),
+    ];
     const summary = [headline, ...caveats].join('; ');
     const checks = scope
       ? [...scope.pinned.checks, ...strategyChecks('node', summary), ...scope.checks, ...this.#payloadChecks]
@@ -161,14 +156,5 @@ export class NodeProgress {
     if (this.#isCount || matches === 0 || !this.#session.trust)
       return `the node reports ${found}, without proof`;
     return `${found} ${matches === 1 ? 'is' : 'are'} authentic; others may be missing`;
-  }
-
-  #describeUnsearched(): readonly string[] {
-    return CAUSES.flatMap(([cause, adjective]) => {
-      const count = this.#unsearched[cause];
-      return count > 0
-        ? `${count} ${adjective} ${count === 1 ? 'event' : 'events'} could not be searched`
-        : [];
-    });
   }
 }
