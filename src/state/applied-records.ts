@@ -44,6 +44,8 @@ export interface RecordTable {
 }
 
 export const RECORD_WINDOW = 65_536;
+/** The table starts with room for this many rows, and grows once. */
+const FIRST_ROWS = 1024;
 const ID_BYTES = 16;
 const VERSION_AT = ID_BYTES;
 const COUNT_AT = VERSION_AT + U64_BYTES;
@@ -66,13 +68,13 @@ export class AppliedRecords {
   readonly window: number;
   readonly #numbers = new Map<string, number>();
   /** Row n is stored at position n modulo the window. */
-  readonly #rows: Uint8Array;
+  #rows: Uint8Array;
   #count = 0;
 
   constructor(hash: Hash, window = RECORD_WINDOW) {
     this.#hash = hash;
     this.window = window;
-    this.#rows = new Uint8Array(window * RECORD_ROW_BYTES);
+    this.#rows = new Uint8Array(Math.min(window, FIRST_ROWS) * RECORD_ROW_BYTES);
   }
 
   /** How many records were applied. */
@@ -135,6 +137,8 @@ export class AppliedRecords {
 
   add(row: Uint8Array): void {
     this.#count += 1;
+    const missing = this.window * RECORD_ROW_BYTES - this.#rows.length;
+    if (missing > 0 && this.#count >= FIRST_ROWS) this.#rows = concat(this.#rows, new Uint8Array(missing));
     const at = this.#offsetOf(this.#count);
     // Deleted by name, because taking the oldest entry from the front of a large Map gets slow.
     if (this.#count > this.window) this.#numbers.delete(nameOf(this.#rows, at));

@@ -13,7 +13,6 @@ import {
 import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
 import { ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { remoteSegments } from '../../archive/remote-segments.ts';
-import { MEMORY_MIN, setMemoryLimit } from '../../base/memory/budget.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { hyperOnDisk, type OpenHyper } from '../../state/hyper-disk/open-hyper.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
@@ -27,9 +26,6 @@ import { findPayloads } from './missing-payloads.ts';
 import { evictExcess } from './eviction.ts';
 import { PayloadRewriter } from './payload-rewriter.ts';
 import { seededRandom, testSeed } from '../../../testutils/fixtures/random.ts';
-
-// Otherwise, the write buffers of each image cause a full garbage collection.
-setMemoryLimit(MEMORY_MIN);
 
 const random = seededRandom(testSeed());
 

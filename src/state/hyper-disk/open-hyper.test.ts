@@ -2,7 +2,6 @@ import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, truncateSync, wr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { MEMORY_MIN, setMemoryLimit } from '../../base/memory/budget.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
@@ -10,9 +9,6 @@ import { openStateMachine } from '../open-state-machine.ts';
 import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import { TABLES } from '../../features/tables.ts';
 import { add, leafFiles, MEMORY, open, progress, rootOf } from './open-hyper.suite.ts';
-
-// Otherwise, the write buffers of each image cause a full garbage collection.
-setMemoryLimit(MEMORY_MIN);
 
 const SMALL = { events: 100 };
 

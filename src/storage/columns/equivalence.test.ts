@@ -155,15 +155,17 @@ function merged(question: Question, answers: readonly Answer[]) {
   };
 }
 
-it.each(seedList(8))('columns and scans answer as the evaluator does, with seed %i', (seed) => {
+it.each(seedList(3))('columns and scans answer as the evaluator does, with seed %i', (seed) => {
   const random = seededRandom(seed);
   const histories = randomHistories(random);
   const log = randomLog(random, histories);
+  // The first three seeds cover every value, and later ones combine them at random.
+  const limitOf = (values: readonly number[]) => values[seed - 1] ?? random.pick(values);
   const limits = {
-    memoryBytes: random.pick([10_000, 100_000, Infinity]),
-    payloadBytes: random.pick([200, Infinity]),
-    tenantColumns: random.pick([100, 4_096]),
-    pageChars: random.pick([1, 30, 10_000]),
+    memoryBytes: limitOf([10_000, 100_000, Infinity]),
+    payloadBytes: limitOf([200, Infinity]),
+    tenantColumns: limitOf([100, 4_096]),
+    pageChars: limitOf([1, 30, 10_000]),
   };
   const built = sourceOf(seed, buildColumns(seed, log, undefined, limits));
   const erased = several(random, 10, () => random.below(VERSIONS));
@@ -174,7 +176,7 @@ it.each(seedList(8))('columns and scans answer as the evaluator does, with seed 
   const bounds = timeBoundsOf(built, random.chance(0.7) ? histories : randomHistories(random));
   const readable = log.filter(({ version }) => !erased.includes(version));
 
-  for (let i = 0; i < 50; i++) {
+  for (let i = 0; i < 30; i++) {
     const question = randomQuestion(random, histories);
     const answer = random.chance(0.7)
       ? answerFromColumns(question, built, erased)

@@ -15,7 +15,7 @@ const CHUNK_MASK = CHUNK - 1;
  * The first chunk starts with this many records and grows once, because tests make many small
  * trees.
  */
-const FIRST = 1 << 8;
+const FIRST = 1 << 12;
 /** Records in a piece. Copying one takes about a millisecond. */
 const PIECE = 1 << 13;
 
