@@ -9,6 +9,7 @@ import { QedError, type ErrorCode } from '../../src/base/errors.ts';
 import { type LogClient } from '../runtime/log/log-client.ts';
 import { type WatchContext } from '../runtime/log/watch-context.ts';
 import { type RunCheck } from './checks.ts';
+import { DIGEST_BYTES } from '../../src/crypto/hash.ts';
 
 export type ProbeKind = 'presence' | 'absence';
 export type ProbeOutcome = 'verified' | 'refused';
@@ -29,7 +30,6 @@ interface Picked {
   readonly version: number;
 }
 
-const DIGEST_BYTES = 32;
 /** Larger responses are not kept as evidence. */
 const RESPONSE_CHARS_MAX = 64 * 1024;
 /** Nor are deeper ones, which could overflow the stack when they are serialised. */

@@ -23,7 +23,7 @@ import { nativePrimitives as primitives } from '../../src/crypto/primitives-node
 import { ifValid, QedError } from '../../src/base/errors.ts';
 import { formatLine } from '../../src/gossip/snapshots.ts';
 import { rowKey, rowsOf } from '../../src/storage/numbered-rows.ts';
-import { type Store, type Write } from '../../src/storage/store.ts';
+import { del, put, type Store, type Write } from '../../src/storage/store.ts';
 import { openQueue } from '../runtime/delivery/queue.ts';
 import { openSnapshotIndex, textOf } from '../runtime/snapshots/snapshot-index.ts';
 import { originOf, requireOrigin } from '../runtime/snapshots/signatures.ts';
@@ -109,11 +109,11 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
     if (isGap && missing.size < GAPS_MAX) {
       const { version } = first.snapshot;
       noteGap(missing, previous, version);
-      writes.push({ type: 'put', key: gapKey(previous, version), value: new Uint8Array(0) });
+      writes.push(put(gapKey(previous, version), new Uint8Array(0)));
     }
     for (const { snapshot } of added) {
       for (const later of missing.get(snapshot.version) ?? [])
-        writes.push({ type: 'del', key: gapKey(snapshot.version, later) });
+        writes.push(del(gapKey(snapshot.version, later)));
     }
     return writes;
   }
@@ -127,7 +127,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
         if (store.get(key) !== undefined || conflictCount + refused.size >= CONFLICTS_MAX) continue;
         refused.add(encodeHex(key));
         // Both sides, because the stored snapshot may be evicted.
-        also.push({ type: 'put', key, value: encodeUtf8(`${formatLine(known)}\n${formatLine(other)}`) });
+        also.push(put(key, encodeUtf8(`${formatLine(known)}\n${formatLine(other)}`)));
       }
       also.push(...writes, ...gapWrites(list, inserted.added, previous));
       if (also.length > 0) await store.write(also);
@@ -183,7 +183,7 @@ export async function openSnapshotDatabase(options: SnapshotDatabaseOptions) {
         const value = encodeUtf8(json);
         const evidence = proofs.size < PROOFS_MAX ? evidenceOf(json, trust) : undefined;
         const isKept = evidence !== undefined && !proofs.has(evidence);
-        await alerts.append([value], isKept ? [{ type: 'put', key: rowKey(PROOF, alerts.next), value }] : []);
+        await alerts.append([value], isKept ? [put(rowKey(PROOF, alerts.next), value)] : []);
         if (isKept) proofs.add(evidence);
       }),
     /** Newest last. */
@@ -219,7 +219,7 @@ async function claim({ store, trust }: SnapshotDatabaseOptions): Promise<void> {
   const owner = concat(log.publicKey, encodeUtf8(log.name));
   const before = store.get(OWNER);
   if (before === undefined) {
-    await store.write([{ type: 'put', key: OWNER, value: owner }]);
+    await store.write([put(OWNER, owner)]);
   } else if (!equalBytes(before, owner)) {
     throw new QedError('node-mismatch', `the store belongs to another log or key, not ${log.name}`, {
       hint: 'Each origin needs its own store: use another --path. To serve this one, pass its original vkey.',

@@ -26,7 +26,7 @@ import { type Cosigner } from '../../src/crypto/signer.ts';
 import { type Verifier } from '../../src/crypto/vkey.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { checkConsistency, startRootOf } from '../../src/trees/history/verify.ts';
-import { type Store } from '../../src/storage/store.ts';
+import { put, type Store } from '../../src/storage/store.ts';
 
 /** A checkpoint that the log has signed, with its note. Other signatures are removed. */
 export interface SignedCheckpoint extends Checkpoint {
@@ -133,7 +133,7 @@ export function openWitness(options: WitnessOptions): Witness {
     const verdict = fork ? 'never' : await approve(signed);
     if (verdict === 'later') return rejected(503, 'checkpoint not verified yet');
     if (verdict === 'never') return rejected(422, 'checkpoint failed verification');
-    await store.write([{ type: 'put', key: keyOf(log), value: encodeUtf8(signed.note) }]);
+    await store.write([put(keyOf(log), encodeUtf8(signed.note))]);
     const lines = options.cosigner.cosign(signed, timeOf(signed));
     return { status: 200, lines } as const;
   }

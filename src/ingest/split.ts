@@ -39,15 +39,15 @@ const ENVELOPE_MEMBERS = ['Records', 'kind', 'apiVersion', 'metadata', 'items'].
 type Emit = (start: number, end: number) => void;
 
 /**
- * Throws for the first invalid record, numbered from `before` + 1. Without `truncate`, an oversized
- * record is invalid.
+ * Throws for the first invalid record, numbered from `before` + 1. An oversized record is invalid
+ * unless `acceptsOversized`.
  */
 export function splitRecords(
   bytes: Uint8Array,
   format: RecordFormat,
   recordsMax = Infinity,
   before = 0,
-  truncate?: (record: Uint8Array) => Uint8Array,
+  acceptsOversized = false,
 ): Uint8Array[] {
   const records: Uint8Array[] = [];
   const emit: Emit = (start, end) => {
@@ -55,14 +55,12 @@ export function splitRecords(
     if (end === INVALID) throw new QedError('bad-request', `record ${number}: invalid JSON`);
     if (number > recordsMax)
       throw new QedError('batch-too-large', `record ${number}: the limit is ${recordsMax} records`);
-    const record = bytes.subarray(start, end);
-    if (record.length <= EVENT_BYTES_MAX) records.push(record);
-    else if (truncate) records.push(truncate(record));
-    else
+    if (end - start > EVENT_BYTES_MAX && !acceptsOversized)
       throw new QedError(
         'body-too-large',
         `record ${number}: ${end - start} bytes; the limit is ${EVENT_BYTES_MAX}`,
       );
+    records.push(bytes.subarray(start, end));
   };
   if (format === 'auto') checkNotBinary(bytes);
   const afterBom = Math.max(0, scanLiteral(bytes, 0, BOM));

@@ -3,7 +3,7 @@
 import { type QedError } from '../base/errors.ts';
 import { logThrottled, withHint, type Logger } from '../base/logger.ts';
 import { backoffMs } from '../base/retry.ts';
-import { repeat, sleep } from '../base/sleep.ts';
+import { repeat, stopAll, sleep } from '../base/sleep.ts';
 import { deliverBatch, isViolation, THROTTLE_MS, toQedError } from './delivery.ts';
 import { createLogClient, createNodeCheck, type Connection, type LogClient } from './log-client.ts';
 import { type Backlog, type Outbox } from './outbox.ts';
@@ -67,7 +67,7 @@ export class Relay {
 
   /** Finishes the current batch, so that its rows need not wait for their lease to end. */
   async stop(): Promise<void> {
-    await Promise.all(this.#loops.map((stop) => stop()));
+    await stopAll(this.#loops);
   }
 
   /** Returns the delay before the next step. */

@@ -1,10 +1,10 @@
 // The custom serializer must match `JSON.stringify` or the strict parser for every proof shape.
 import fc from 'fast-check';
 import { compact } from '../../testutils/reference/compact.ts';
-import { formatMembership, formatSignedSnapshot, type MembershipProof } from '../protocol/proofs/proof.ts';
+import { formatSignedSnapshot } from '../protocol/proofs/proof.ts';
 import { parseChain } from '../protocol/proofs/chain-proof.ts';
 import { parseMemberships } from '../protocol/proofs/multiproof.ts';
-import { chainJson, membershipJson, prunedJson } from './proof-json.ts';
+import { chainJson, prunedJson } from './proof-json.ts';
 import { seedCount } from '../../testutils/fixtures/seeds.ts';
 import { type ChainJson } from '../../testutils/fixtures/responses.ts';
 
@@ -26,18 +26,6 @@ const signedSnapshot = fc.record({
   checkpoint: fc.string({ unit: 'binary' }),
 });
 
-const membership: fc.Arbitrary<MembershipProof> = fc.record({
-  eventDigest: hash,
-  exists: fc.boolean(),
-  version: orNull(number),
-  hyper: fc.record({
-    path: fc.array(orNull(hash), { maxLength: 256, size: 'max' }),
-    leaf: orNull(fc.record({ eventDigest: hash, version: number })),
-  }),
-  entry: orNull(fc.record({ ...rest })),
-  history: orNull(hashes),
-});
-
 const pruned = fc.record({
   tree: fc.array(
     fc.oneof(
@@ -52,16 +40,6 @@ const pruned = fc.record({
 });
 
 const textOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
-
-it('writes a membership proof as JSON.stringify does', () => {
-  fc.assert(
-    fc.property(membership, signedSnapshot, (proof, signed) => {
-      const json = JSON.stringify(formatSignedSnapshot(signed));
-      const expected = JSON.stringify(formatMembership({ proof, signedSnapshot: signed }));
-      expect(membershipJson(proof, { json })).toBe(expected);
-    }),
-  );
-});
 
 it('writes a pruned tree that parses back', () => {
   fc.assert(

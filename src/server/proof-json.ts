@@ -1,35 +1,25 @@
-// Serializes proof responses. The output equals `JSON.stringify` of the formatted proof, but its
-// bulk, the compact events and the lists of hashes, is written directly into the output buffer.
+// Serializes proofs of many events. The output equals `JSON.stringify` of the formatted proof, but
+// its bulk, the compact events and the history proof, is written directly into the output buffer.
 //
-// Gain: half the CPU time or less, which is 14 µs per membership proof and 1.4 ms per 1,000 events.
+// Gain: half the CPU time of serializing, and about a sixth of a request for 50 scattered events.
 import { viewOf } from '../base/bytes.ts';
 import { type ChainProof, mapBounds } from '../protocol/proofs/chain-proof.ts';
 import { type ListProof } from '../protocol/proofs/list-proof.ts';
 import { encodePageEvents, type PageEncoding } from '../protocol/proofs/page-events.ts';
 import { formatErasures } from '../protocol/proofs/payloads.ts';
 import { type ListedEntry, formatListedEntry } from '../protocol/proofs/listed-entry.ts';
-import { type MembershipProof, formatEntryRest } from '../protocol/proofs/proof.ts';
 import { type MembershipsProof, formatTree } from '../protocol/proofs/multiproof.ts';
 import { type Signed } from '../node/read/snapshot-signer.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
-import { encodeHex } from '../crypto/encoding.ts';
 
 type Snapshot = Pick<Signed, 'json'>;
 
 /** JSON text, bytes to write in base64, or a list of hashes. */
 type Part = string | Uint8Array | Hashes;
-type Hashes = readonly (Uint8Array | null)[];
+type Hashes = readonly Uint8Array[];
 
 /** The members of a JSON object, without its braces. */
 const members = (fields: object): string => JSON.stringify(fields).slice(1, -1);
-
-export function membershipJson(proof: MembershipProof, signed: Snapshot): string {
-  const { exists, version, hyper, entry, history } = proof;
-  const event = members({ eventDigest: encodeHex(proof.eventDigest), exists, version });
-  const leaf = hyper.leaf && { eventDigest: encodeHex(hyper.leaf.eventDigest), version: hyper.leaf.version };
-  const rest = `,${members({ leaf })}},${members({ entry: entry && formatEntryRest(entry) })}`;
-  return finish([`{${event},"hyper":{"path":`, hyper.path, rest], history, signed).toString();
-}
 
 export function prunedJson({ tree, events, history }: MembershipsProof, signed: Snapshot): Uint8Array {
   const fields = { tree: formatTree(tree), events: events.map(formatListedEntry) };
@@ -67,8 +57,8 @@ function startPage(name: string, events: readonly ListedEntry[], rest: object, e
     : [`{${members({ [name]: events.map(formatListedEntry), ...rest })}`];
 }
 
-function finish(start: readonly Part[], history: Hashes | null, { json }: Snapshot): Buffer {
-  const parts = [...start, ',"history":', history ?? 'null', `,"signedSnapshot":${json}}`];
+function finish(start: readonly Part[], history: Hashes, { json }: Snapshot): Buffer {
+  const parts = [...start, ',"history":', history, `,"signedSnapshot":${json}}`];
   const out = Buffer.allocUnsafe(parts.reduce((sum, part) => sum + bytesMax(part), 0));
   let at = 0;
   for (const part of parts) {
@@ -107,12 +97,10 @@ function writeHashes(out: Buffer, start: number, hashes: Hashes): number {
   let at = start + out.write('[', start);
   for (const hash of hashes) {
     if (at > start + 1) out[at++] = COMMA;
-    if (hash) {
-      out[at++] = QUOTE;
-      for (let i = 0; i < DIGEST_BYTES; i += 2, at += 4)
-        view.setInt32(at, (HEX_PAIRS[hash[i]!]! << 16) | HEX_PAIRS[hash[i + 1]!]!);
-      out[at++] = QUOTE;
-    } else at += out.write('null', at);
+    out[at++] = QUOTE;
+    for (let i = 0; i < DIGEST_BYTES; i += 2, at += 4)
+      view.setInt32(at, (HEX_PAIRS[hash[i]!]! << 16) | HEX_PAIRS[hash[i + 1]!]!);
+    out[at++] = QUOTE;
   }
   return at + out.write(']', at);
 }

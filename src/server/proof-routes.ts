@@ -1,14 +1,13 @@
 // Routes for proofs and snapshots. Each response reflects a single committed state.
 import { type FastifyReply } from 'fastify';
 import type { z } from 'zod';
-import { formatIncremental } from '../protocol/proofs/proof.ts';
+import { formatMembershipProof, formatIncremental } from '../protocol/proofs/proof.ts';
 import { decodeHex } from '../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { base64Bytes, checkText } from '../ingest/http/append-bodies.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
 import { sendBatched } from '../http/response-batcher.ts';
-import { membershipJson } from './proof-json.ts';
 import {
   byVersion,
   incrementalResponse,
@@ -22,6 +21,7 @@ import { jsonBody } from '../http/request-body.ts';
 import { checkUnusableBinding } from '../http/tenant-access.ts';
 import { type ScheduleRead } from './scheduled-reads.ts';
 import { nativeDigest } from '../crypto/hash-node.ts';
+import { withSnapshot } from '../node/read/snapshot-signer.ts';
 
 const config = { scope: 'membership' } as const;
 
@@ -54,7 +54,7 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
       const eventDigest = queriedDigest(query);
       const first = reader.firstVersion(eventDigest);
       load(reply, first === undefined ? [] : [first], () => reader.membership(eventDigest, query.version))
-        .then(({ proof, signed }) => sendBatched(reply, membershipJson(proof, signed)))
+        .then(({ proof, signed }) => sendBatched(reply, withSnapshot(formatMembershipProof(proof), signed)))
         .catch((error: unknown) => void reply.send(error));
     },
   );

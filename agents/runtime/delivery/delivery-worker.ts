@@ -5,7 +5,7 @@ import { sleep } from '../../../src/base/sleep.ts';
 import { backoffMs } from '../../../src/base/retry.ts';
 import { encodeU64, encodeUtf8, concat, readU64 } from '../../../src/crypto/encoding.ts';
 import { type Row } from '../../../src/storage/numbered-rows.ts';
-import { type Store } from '../../../src/storage/store.ts';
+import { put, type Store } from '../../../src/storage/store.ts';
 import { type Queue } from './queue.ts';
 
 export interface DeliveryWorkerOptions {
@@ -64,7 +64,7 @@ export function startDeliveryWorker(options: DeliveryWorkerOptions): DeliveryWor
     // A retry must not count the gap again.
     cursor += lost;
     await options.send(items, stop.signal);
-    await store.write([{ type: 'put', key, value: encodeU64(last.number) }]);
+    await store.write([put(key, encodeU64(last.number))]);
     cursor = last.number;
     counts.delivered += items.length;
     if (failure === undefined) return;

@@ -3,7 +3,7 @@
 import { EventEmitter, once } from 'node:events';
 import { Mutex } from '../../../src/base/mutex.ts';
 import { edgeOf, rowKey, rowsOf, type Row } from '../../../src/storage/numbered-rows.ts';
-import { type Store, type Write } from '../../../src/storage/store.ts';
+import { del, put, type Store, type Write } from '../../../src/storage/store.ts';
 
 export interface Queue {
   /** The number of the next item. There are no gaps. */
@@ -42,10 +42,7 @@ export async function openQueue(options: QueueOptions): Promise<Queue> {
     const count = next - first - itemsMax;
     if (count < Math.min(DROP_AT_ONCE, itemsMax)) return;
     const items = await read(first - 1, count);
-    const writes = items.flatMap(({ number, value }): Write[] => [
-      { type: 'del', key: rowKey(prefix, number) },
-      ...alsoDrop(value),
-    ]);
+    const writes = items.flatMap(({ number, value }) => [del(rowKey(prefix, number)), ...alsoDrop(value)]);
     await store.write(writes, { durable: false });
     first += items.length;
   }
@@ -67,9 +64,7 @@ export async function openQueue(options: QueueOptions): Promise<Queue> {
     },
     append: (values: readonly Uint8Array[], also: readonly Write[] = []) =>
       mutex.run(async () => {
-        const writes = values.map((value, at): Write => {
-          return { type: 'put', key: rowKey(prefix, next + at), value };
-        });
+        const writes = values.map((value, at) => put(rowKey(prefix, next + at), value));
         await store.write([...writes, ...also], { durable: isDurable });
         next += values.length;
         await drop();

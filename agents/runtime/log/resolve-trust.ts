@@ -4,7 +4,7 @@
 import { isSameKey, parseVkey, formatVkey, LOG_KEY, type Verifier } from '../../../src/crypto/vkey.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { ifValid, QedError } from '../../../src/base/errors.ts';
-import { type Store } from '../../../src/storage/store.ts';
+import { put, type Store } from '../../../src/storage/store.ts';
 import { trustKey, type TrustRoot } from '../../../src/verify/trust.ts';
 import { clearJournal } from '../snapshots/journal.ts';
 import { type Conditions } from '../alerts/conditions.ts';
@@ -41,8 +41,7 @@ export async function openTrustResolver({
   given,
   onLearned,
 }: TrustResolverOptions): Promise<TrustResolver> {
-  const pin = (vkey: string): Promise<void> =>
-    store.write([{ type: 'put', key: PINNED, value: encodeUtf8(vkey) }]);
+  const pin = (vkey: string): Promise<void> => store.write([put(PINNED, encodeUtf8(vkey))]);
   const bytes = store.get(PINNED);
   const pinned = bytes && decodeUtf8(bytes);
   if (pinned !== undefined && given && !isSameKey(given.log, parseVkey(pinned))) {

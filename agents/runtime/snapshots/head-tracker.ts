@@ -5,7 +5,7 @@
 import { QedError } from '../../../src/base/errors.ts';
 import { Mutex } from '../../../src/base/mutex.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
-import { type Store } from '../../../src/storage/store.ts';
+import { del, type Store } from '../../../src/storage/store.ts';
 import { inconsistent, splitView } from '../../../src/verify/evidence/evidence.ts';
 import { headOf, openSnapshot, type SnapshotHead } from '../../../src/verify/snapshot-head.ts';
 import {
@@ -156,7 +156,7 @@ export class HeadTracker {
         conditions.set('inconsistent', 'past', { code: error.code, message: error.message });
       if (error) continue;
       conditions.set('inconsistent', 'past');
-      await state.write(earlier.map(({ key }) => ({ type: 'del', key })));
+      await state.write(earlier.map(({ key }) => del(key)));
       this.unlinked = undefined;
       this.options.onVerified?.();
       return;

@@ -5,7 +5,7 @@ import { encodeU64, encodeUtf8, readU64 } from '../../../src/crypto/encoding.ts'
 import { assert } from '../../../src/base/errors.ts';
 import { parseLine } from '../../../src/gossip/snapshots.ts';
 import { type Row } from '../../../src/storage/numbered-rows.ts';
-import { type Store, type Write } from '../../../src/storage/store.ts';
+import { del, put, type Store, type Write } from '../../../src/storage/store.ts';
 import { openQueue, type Queue } from '../delivery/queue.ts';
 import { openSnapshotIndex, type InsertResult } from './snapshot-index.ts';
 
@@ -41,8 +41,7 @@ export async function clearJournal(store: Store): Promise<void> {
   const writes: Write[] = [];
   for (const prefix of ['c', 'j', 'v', 'ksink ', 'kverification']) {
     const from = encodeUtf8(prefix);
-    for await (const [key] of store.range({ from, to: Uint8Array.of(...from, 0xff) }))
-      writes.push({ type: 'del', key });
+    for await (const [key] of store.range({ from, to: Uint8Array.of(...from, 0xff) })) writes.push(del(key));
   }
   await store.write(writes);
 }
@@ -58,7 +57,7 @@ export async function openJournal(store: Store, itemsMax: number): Promise<Journ
     alsoDrop(value) {
       const version = readU64(value)!;
       evicted = Math.max(evicted, version);
-      return [index.evict(version), { type: 'put', key: EVICTED, value: encodeU64(evicted + 1) }];
+      return [index.evict(version), put(EVICTED, encodeU64(evicted + 1))];
     },
   });
 
@@ -98,8 +97,7 @@ export async function openJournal(store: Store, itemsMax: number): Promise<Journ
     add: (list: readonly SignedSnapshot[], completeNow = -1) =>
       index.insert(list, async ({ added }, writes) => {
         const also: Write[] = [...writes];
-        if (completeNow > complete)
-          also.push({ type: 'put', key: COMPLETE, value: encodeU64(completeNow + 1) });
+        if (completeNow > complete) also.push(put(COMPLETE, encodeU64(completeNow + 1)));
         const items = added.map(({ snapshot }) => encodeU64(snapshot.version));
         const { first } = queue;
         if (also.length > 0) await queue.append(items, also);

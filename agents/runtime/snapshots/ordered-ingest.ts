@@ -3,7 +3,7 @@
 // gaps are backfilled later.
 //
 // The journal has no gaps up to `complete`. The next snapshot is ingested without a backfill.
-import { QedError } from '../../../src/base/errors.ts';
+import { hasCode, QedError } from '../../../src/base/errors.ts';
 import { sleep } from '../../../src/base/sleep.ts';
 import { type SignedSnapshot } from '../../../src/protocol/proofs/proof.ts';
 import { type Primitives } from '../../../src/protocol/proofs/verify.ts';
@@ -50,7 +50,6 @@ const FETCH_TIMEOUT_MS = 1_000;
 /** Window for batching gossiped snapshots into one request, to reduce load on the log. */
 const GATHER_MS = 250;
 const RECHECK_MS = 10_000;
-const WRITE_FAILURES = new Set(['store-full', 'store-failed', 'store-closed']);
 
 export function startIngester(options: IngesterOptions): Ingester {
   const { journal, source, trust, primitives, onAdded = () => undefined } = options;
@@ -127,7 +126,7 @@ export function startIngester(options: IngesterOptions): Ingester {
         await ingest([one], 'gossip', version === journal.complete + 1 ? version : undefined);
       } catch (error) {
         // The agent must keep running to report the failed disk and any tampering.
-        if (!(error instanceof QedError && WRITE_FAILURES.has(error.code))) throw error;
+        if (!hasCode(error, 'store-full', 'store-failed', 'store-closed')) throw error;
         drop();
       }
     }

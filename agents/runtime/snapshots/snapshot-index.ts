@@ -10,7 +10,7 @@ import { decodeUtf8, encodeUtf8 } from '../../../src/crypto/encoding.ts';
 import { QedError } from '../../../src/base/errors.ts';
 import { formatLine, parseLine } from '../../../src/gossip/snapshots.ts';
 import { edgeOf, rowKey, rowsOf } from '../../../src/storage/numbered-rows.ts';
-import { type Store, type Write } from '../../../src/storage/store.ts';
+import { del, put, type Store, type Write } from '../../../src/storage/store.ts';
 
 /** Two snapshots of one version with different roots. */
 export interface Contradiction {
@@ -63,7 +63,7 @@ export async function openSnapshotIndex(store: Store, kind: number) {
       yield { version: number, line: textOf(value) };
   }
 
-  const evict = (version: number): Write => ({ type: 'del', key: rowKey(kind, version) });
+  const evict = (version: number): Write => del(rowKey(kind, version));
 
   return {
     get versionFirst() {
@@ -81,9 +81,9 @@ export async function openSnapshotIndex(store: Store, kind: number) {
     ) =>
       mutex.run(async () => {
         const inserted = compare(list);
-        const writes = inserted.added.map((one): Write => {
-          return { type: 'put', key: rowKey(kind, one.snapshot.version), value: encodeUtf8(formatLine(one)) };
-        });
+        const writes = inserted.added.map((one) =>
+          put(rowKey(kind, one.snapshot.version), encodeUtf8(formatLine(one))),
+        );
         await write(inserted, writes);
         for (const { snapshot } of inserted.added) {
           versionFirst = Math.min(versionFirst ?? snapshot.version, snapshot.version);

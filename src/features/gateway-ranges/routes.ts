@@ -135,8 +135,7 @@ export function gatewayRoutes(app: App, node: Node, { archivedSize }: ArchivePro
       const requested = rangeIn(request);
       const unknown = { range: requested, owner: null, next: 0 };
       const row = node.reader.table(RangeTable).get(requested);
-      const position = { ...(row ? formatRow(row) : unknown), archivedSize: archivedSize?.() };
-      return position;
+      return { ...(row ? formatRow(row) : unknown), archivedSize: archivedSize?.() };
     },
   );
   claimRoute(app, node, freeForBound);

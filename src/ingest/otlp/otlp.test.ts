@@ -347,7 +347,7 @@ describe('the readers', () => {
 });
 
 it('encodes protobuf responses', () => {
-  expect(encodeHex(writeProtobuf({ 1: 300, 2: 'ab' }))).toBe('08ac0212026162');
+  expect(encodeHex(writeProtobuf({ 1: Uint8Array.of(7), 2: 'ab' }))).toBe('0a010712026162');
 });
 
 describe('the text of a JSON export', () => {

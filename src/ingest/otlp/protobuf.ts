@@ -129,18 +129,13 @@ function malformed(why: string): QedError {
   return new QedError('bad-request', `cannot decode the OTLP protobuf message: ${why}`);
 }
 
-/** Field number to value. Texts are written in UTF-8, and numbers must not be negative. */
-export function writeProtobuf(fields: Readonly<Record<number, string | number | Uint8Array>>): Uint8Array {
+/** Field number to value. Texts are written in UTF-8. */
+export function writeProtobuf(fields: Readonly<Record<number, string | Uint8Array>>): Uint8Array {
   const out = new ByteWriter();
   for (const [number, value] of Object.entries(fields)) {
     const encoded = typeof value === 'string' ? encodeUtf8(value) : value;
-    const tag = Number(number) * 8;
-    if (typeof encoded === 'number') out.varint(tag).varint(encoded);
-    else
-      out
-        .varint(tag + 2)
-        .varint(encoded.length)
-        .bytes(encoded);
+    const tag = Number(number) * 8 + 2;
+    out.varint(tag).varint(encoded.length).bytes(encoded);
   }
   return out.finish();
 }

@@ -3,7 +3,7 @@
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { evaluate, matcher } from '../evaluate.ts';
 import { aliasOf, isPathOnly, type SearchedEvent, type Truth } from '../event.ts';
-import { anyValue, mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../parse.ts';
+import { anyValue, mapTerms, parseQuery, termsOf, type Term } from '../parse.ts';
 import { needleOf, type Needle } from '../pattern.ts';
 import { type PlanRequest } from '../plan.ts';
 import { formatQuery } from '../print.ts';
@@ -11,6 +11,7 @@ import { ALTERNATIVES_MAX, keyOf, type Alternative, type NoteKind, type Tally } 
 import { eitherValue, renameField, requiringField } from './rewrites.ts';
 import { similarFields } from './similar-fields.ts';
 import { spelledAs, variantsOf, type Variant, type Variants } from './variants.ts';
+import { unless } from '../../base/errors.ts';
 
 // Each alternative costs up to one more evaluation of the query for an event.
 const TERMS_MAX = 8;
@@ -231,7 +232,9 @@ export class NearMisses {
   #add(alternative: Alternative, isWitness?: Counter['isWitness']): Counter | undefined {
     const key = keyOf(alternative);
     if (this.#counters.has(key) || !this.#hasRoom(this.#counters, ALTERNATIVES_MAX)) return undefined;
-    const query = alternative.query === undefined ? this.#request.query : tryParse(alternative.query);
+    const { query: text } = alternative;
+    const query =
+      text === undefined ? this.#request.query : unless('option-malformed', () => parseQuery(text));
     if (!query) return undefined;
     const matches = matcher({ ...this.#request, query, time: alternative.time ?? this.#request.time });
     const counter = {
@@ -267,13 +270,4 @@ function count(counter: Counter, event: SearchedEvent, isMatch: boolean): void {
   // These notes are only about the events whose result changes.
   else if (counter.alternative.kind === 'in-line' || counter.alternative.kind === 'literal') return;
   if (counter.isWitness?.(event) ?? true) counter.holders++;
-}
-
-function tryParse(text: string): Query | undefined {
-  try {
-    return parseQuery(text);
-  } catch (error) {
-    if (error instanceof QueryError) return undefined;
-    throw error;
-  }
 }

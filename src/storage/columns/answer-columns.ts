@@ -20,7 +20,7 @@ import {
 import { type RowSet } from './row-set.ts';
 import { rowTimes, type RowTimes } from './row-times.ts';
 import { TENANT } from './schema.ts';
-import { select } from './select.ts';
+import { Selector } from './select.ts';
 
 /** The `masked` versions, such as erased ones, influence nothing. Throws `DamagedColumns`. */
 export function answerFromColumns(
@@ -63,7 +63,7 @@ function answerGroup(
   let rows = candidates.without(group.opaqueRows()).without(times.unknown);
   const sought = soughtFields.filter((field) => !merger.foundFields.has(field));
   for (const field of [...by, ...sought]) rows = rows.without(fields.unknownRows(field));
-  const { yes: matches, ask } = select(question.query, group, fields, rows);
+  const { yes: matches, ask } = new Selector(group, fields).select(question.query, rows);
   rows = rows.without(ask);
 
   if (question.listsFields) countFieldNames(group, rows, merger.fields);

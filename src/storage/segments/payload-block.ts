@@ -82,15 +82,12 @@ export function compressRows(codec: BlockCodec, rows: readonly StoredPayload[]):
   return splitIntoBlocks(ascending).map((block) => compressBlock(codec, block));
 }
 
-/** Checks the checksum, and returns the block before compression. */
-function plainOf(codec: BlockCodec, { bytes, plainBytes, versions }: CompressedRows): Uint8Array {
+/** Checks the checksum first. */
+function decompress(codec: BlockCodec, { bytes, plainBytes, versions }: CompressedRows): RowOf {
   const body = parserOf(unframe(codec, bytes, versions[0]!));
   if (plainBytes > PLAIN_BYTES_MAX) throw new Error('a block is too large');
-  return body.flag() ? codec.decompress(body.rest(), plainBytes) : body.rest();
-}
-
-function decompress(codec: BlockCodec, block: CompressedRows): RowOf {
-  return decodePayloads(plainOf(codec, block), block.versions);
+  const plain = body.flag() ? codec.decompress(body.rest(), plainBytes) : body.rest();
+  return decodePayloads(plain, versions);
 }
 
 /** Reads a block without decompressing it. Only its checksum is verified. */

@@ -19,7 +19,6 @@ import { QedError, hasCode } from '../../../base/errors.ts';
 import { backoffMs } from '../../../base/retry.ts';
 import { sleep } from '../../../base/sleep.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
-import { split } from '../../../storage/segments/layout.ts';
 import {
   acceptedParts,
   findEvictedLosses,
@@ -29,7 +28,7 @@ import {
   snapshotAfterGaps,
   type ArchiveContext,
 } from './archive-repair.ts';
-import { checkFiles, repairFiles, refillFromAnywhere } from './local-repair.ts';
+import { splitRange, checkFiles, repairFiles, refillFromAnywhere } from './local-repair.ts';
 import { lossesOf, missingIn } from './losses.ts';
 import { type ScrubberOptions } from './scrubber.ts';
 import { within, type RepairContext } from './sources.ts';
@@ -84,10 +83,7 @@ export async function repairAll(
   const onLoss = acceptDataLoss ? (losses: readonly Loss[]) => tally.add(losses) : undefined;
   const listed = [...(archive ? await listObjects(archive.store) : []), ...spare];
   const context = { ...options, onLoss, listed };
-  const local = Array.from(split(sealed.evictedEnd, entries.size, sealed.segmentLength), ([first, end]) => ({
-    first,
-    end,
-  }));
+  const local = splitRange({ first: sealed.evictedEnd, end: entries.size }, sealed.segmentLength);
   progress.total = local.length + (archive ? sealed.all().length : 0);
 
   const errors = await repairEach(local, run, (segment) => repairSegment(context, segment, tally));

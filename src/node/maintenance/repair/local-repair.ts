@@ -25,8 +25,9 @@ export function segmentOf({ sealed, entries }: StateReader, version: number): Ve
   return { first, end: Math.min(first + sealed.segmentLength, entries.size) };
 }
 
-function bundlesOf(range: VersionRange): VersionRange[] {
-  return Array.from(split(range.first, range.end, TILE_WIDTH), ([first, end]) => ({ first, end }));
+/** Splits a range at the multiples of `step`. */
+export function splitRange(range: VersionRange, step: number): VersionRange[] {
+  return Array.from(split(range.first, range.end, step), ([first, end]) => ({ first, end }));
 }
 
 /** Reads the segment from disk, and returns the first damage. */
@@ -37,7 +38,7 @@ export async function checkFiles(state: StateReader, range: VersionRange): Promi
     if (segment)
       for (const file of filesOf(segment))
         checkGaps(sealed.codec, file.name, await readObject(sealed.codec, file), segment.lost);
-    else for (const bundle of bundlesOf(range)) await sealed.checkUnsealed(bundle);
+    else for (const bundle of splitRange(range, TILE_WIDTH)) await sealed.checkUnsealed(bundle);
   });
   // A rewrite deletes the files that it replaces.
   return sealed.at(range.first) === segment ? damage : checkFiles(state, range);
@@ -88,7 +89,7 @@ async function repairUnsealed(
   const check = (bundle: VersionRange) => damageOf(() => sealed.checkUnsealed(bundle));
   const damaged: VersionRange[] = [];
   const lost: number[] = [];
-  for (const bundle of bundlesOf(range)) {
+  for (const bundle of splitRange(range, TILE_WIDTH)) {
     let damage = await check(bundle);
     if (damage) damaged.push(bundle);
     for (let end = 0; damage?.kind === 'entries' && damage.end > end; damage = await check(bundle)) {

@@ -11,10 +11,9 @@ import { assert } from '../../../base/errors.ts';
 import { backoffMs } from '../../../base/retry.ts';
 import { type Damage } from '../../../storage/sealed/damage.ts';
 import { type VersionRange } from '../../../storage/sealed/object.ts';
-import { split } from '../../../storage/segments/layout.ts';
 import { type NodeContext } from '../../node.ts';
 import { checkObjects, repairDerived, repairObjects, type ArchiveContext } from './archive-repair.ts';
-import { checkFiles, repairFiles, refillFromAnywhere, segmentOf } from './local-repair.ts';
+import { splitRange, checkFiles, repairFiles, refillFromAnywhere, segmentOf } from './local-repair.ts';
 import { dueSegment, readScrubState, scrubState, type ScrubState } from './scrub-state.ts';
 import { type RepairContext } from './sources.ts';
 import { call } from '../../../consensus/peers/peer-call.ts';
@@ -44,10 +43,7 @@ export class Scrubber {
   constructor(options: ScrubberOptions) {
     this.#options = options;
     const { sealed, entries } = options.state;
-    this.#unchecked = Array.from(split(sealed.end, entries.size, sealed.segmentLength), ([first, end]) => ({
-      first,
-      end,
-    }));
+    this.#unchecked = splitRange({ first: sealed.end, end: entries.size }, sealed.segmentLength);
   }
 
   /** Never rejects. */
