@@ -1,5 +1,6 @@
 // A node's reads of evicted segments. They are cached only in memory, so a scan displaces no local
 // segment. The manifest serves only to find objects: the node verifies what it reads from them.
+import { createSemaphore } from '../base/concurrency-limit.ts';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { QedError, hasCode, reasonOf } from '../base/errors.ts';
 import { Lru, shared } from '../base/lru.ts';
@@ -130,19 +131,10 @@ export function remoteSegments(
 }
 
 function limited(getRange: ObjectStore['getRange']): ObjectStore['getRange'] {
-  const waiting: (() => void)[] = [];
-  let running = 0;
+  const gets = createSemaphore(() => GETS_MAX);
   return async (...range) => {
-    if (waiting.length === QUEUED_GETS_MAX)
+    if (gets.waiting() === QUEUED_GETS_MAX)
       throw new QedError('busy', 'too many queued reads of the archive', { hint: 'Retry later.' });
-    if (running < GETS_MAX) running += 1;
-    else await new Promise<void>((resolve) => waiting.push(resolve));
-    try {
-      return await getRange(...range);
-    } finally {
-      const next = waiting.shift();
-      if (next) next();
-      else running -= 1;
-    }
+    return gets.run(() => getRange(...range));
   };
 }

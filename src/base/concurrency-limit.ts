@@ -32,3 +32,21 @@ export function createConcurrencyLimiter(concurrency: number) {
     },
   };
 }
+
+/** Runs at most `size()` tasks at a time. The others wait in order. */
+export function createSemaphore(size: () => number) {
+  const waiting: (() => void)[] = [];
+  let running = 0;
+  async function run<Result>(task: () => Promise<Result>): Promise<Result> {
+    if (running < size()) running += 1;
+    else await new Promise<void>((resolve) => waiting.push(resolve));
+    try {
+      return await task();
+    } finally {
+      const next = waiting.shift();
+      if (next) next();
+      else running -= 1;
+    }
+  }
+  return { run, waiting: () => waiting.length };
+}

@@ -227,6 +227,11 @@ export function usage(
   return new QedError('option-malformed', message, details);
 }
 
+/** Creates the error for invalid input in a request. */
+export function badRequest(message: string): QedError {
+  return new QedError('bad-request', message);
+}
+
 /** Descriptions of common system error codes. */
 const REASONS: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',

@@ -65,6 +65,7 @@ const LANE_BYTES = PADDED_BLOCKS_MAX * BLOCK_BYTES;
 /** Each number of blocks has room for one group of messages. */
 const groupAt = (blocks: number): number => DATA_AT + (blocks - 1) * LANES * LANE_BYTES;
 
+/** Without it, bulk appends of labelled events lose about a quarter of their rate. */
 export function createHashMany(digestTo: Hash['digestTo']): NonNullable<Hash['many']> {
   const { hash, view, bytes } = instantiate(paddedCode());
   /** By number of blocks: how many messages wait, and the offsets of their digests. */

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { type FastifyRequest } from 'fastify';
 import { type z } from 'zod';
-import { QedError } from '../base/errors.ts';
+import { badRequest, QedError } from '../base/errors.ts';
 import { stringEnd } from '../base/json.ts';
 import { countKeys } from '../crypto/canonical.ts';
 import { JSON_TYPE } from './create-server.ts';
@@ -87,8 +87,4 @@ function checkStructure(bytes: Uint8Array, { depthMax, valuesMax, onValues }: Js
   }
   onValues?.(values);
   return keys;
-}
-
-export function badRequest(message: string): QedError {
-  return new QedError('bad-request', message);
 }

@@ -350,7 +350,7 @@ function openNodePipeline(
   isAwaited: () => boolean,
   onApplied: () => void,
 ): Promise<Pipeline> {
-  const { identity, state, engine, hash, health, signed, metrics, logger } = context;
+  const { identity, state, engine, hash, health, metrics, logger } = context;
 
   async function fetchUpTo(index: number, signal: AbortSignal): Promise<number> {
     logThrottled(logger, 'info', 'too far behind for WAL replication: fetching entries from peers');
@@ -375,7 +375,6 @@ function openNodePipeline(
     clock: nodeClock,
     random: pooledRandom,
     now: context.now,
-    onPrepared: signed.prepare,
     countLabels: (request) =>
       countLabels({ hash: context.hash, view: state.view, tenantOf: state.tenantOf }, request),
     async admit(requests) {

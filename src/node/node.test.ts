@@ -215,7 +215,7 @@ it('does not expose a speculative record when the fsync fails', async () => {
   isHeld = true;
   const adding = codeOfPromise(add(node, 'lost'));
   await until('the record is prepared', () => planned !== undefined);
-  expect(planned).toMatchObject({ snapshot: { version: 1 } });
+  expect(planned).toMatchObject({ version: 1 });
   expect(await view()).toEqual(before);
   expect((await app.inject({ url: '/tile/0/000.p/2' })).statusCode).toBe(404);
   expect(node.reader.membership(nativeDigest('lost')).proof.exists).toBe(false);

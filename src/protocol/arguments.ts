@@ -1,7 +1,7 @@
 // Validates the digests and versions that callers pass to provers and verifiers.
-import { isSize } from '../base/bytes.ts';
 import { QedError } from '../base/errors.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
+import { checkPosition } from '../trees/history/position.ts';
 
 export function checkDigest(eventDigest: Uint8Array): void {
   if (eventDigest.length === DIGEST_BYTES) return;
@@ -9,9 +9,5 @@ export function checkDigest(eventDigest: Uint8Array): void {
 }
 
 export function checkVersion(version: number): void {
-  if (isSize(version)) return;
-  throw new QedError(
-    'version-malformed',
-    `${String(version)} is not a valid version: expected an integer from 0 to 2^53 - 1`,
-  );
+  checkPosition('version', version);
 }

@@ -1,7 +1,7 @@
 // Labels are strings that index events. The events of one kind, tenant and label form a chain, and
 // the label index maps each chain's key to its latest version.
 import { copyWords, viewOf } from '../base/bytes.ts';
-import { QedError } from '../base/errors.ts';
+import { badRequest } from '../base/errors.ts';
 import { concat, encodeUtf8, equalBytes, isUnicode } from '../crypto/encoding.ts';
 import { DIGEST_BYTES, digestMany, type Hash } from '../crypto/hash.ts';
 import { blind, blindAll, TENANT_ID_BYTES, type TenantKey } from './tenant.ts';
@@ -34,19 +34,6 @@ export interface ChainId {
 export function labelDigest(hash: Hash, label: string, tenant: TenantKey | undefined): Uint8Array {
   hash.digestTo(labelInput(label), labelHash, 0);
   return blind(hash, labelHash, tenant).slice(0, LABEL_DIGEST_BYTES);
-}
-
-/** Compares with `labelDigest`, without allocating one. */
-export function hasLabelDigest(
-  hash: Hash,
-  label: string,
-  tenant: TenantKey | undefined,
-  digest: Uint8Array,
-): boolean {
-  hash.digestTo(labelInput(label), labelHash, 0);
-  const full = blind(hash, labelHash, tenant);
-  for (let i = 0; i < LABEL_DIGEST_BYTES; i++) if (full[i] !== digest[i]) return false;
-  return true;
 }
 
 /** Like `labelDigest` for many labels, each with its tenant. A digest starts every 32 bytes. */
@@ -145,8 +132,4 @@ export function reservedPrefix(label: string): string | undefined {
 
 export function gatewayLabel(range: number): string {
   return `${GATEWAY_LABELS}${range}`;
-}
-
-function badRequest(message: string): QedError {
-  return new QedError('bad-request', message);
 }

@@ -2,7 +2,7 @@
 import { equalBytes } from '../crypto/encoding.ts';
 import { type Hash } from '../crypto/hash.ts';
 import { type Header } from './header.ts';
-import { hasLabelDigest } from './labels.ts';
+import { labelDigest } from './labels.ts';
 import { eventDigestOf, tenantIdOf, type Tenant } from './tenant.ts';
 
 export function payloadProblem(
@@ -20,7 +20,7 @@ export function payloadProblem(
   if (!equalBytes(eventDigestOf(hash, item.payload, tenant), eventDigest)) return 'does not match its entry';
   const { given, derived } = header;
   const isLabel = (name: string, at: number) =>
-    hasLabelDigest(hash, name, tenant, (given[at] ?? derived[at - given.length]!).labelDigest);
+    equalBytes(labelDigest(hash, name, tenant), (given[at] ?? derived[at - given.length]!).labelDigest);
   return item.labels.length === given.length + derived.length && item.labels.every(isLabel)
     ? undefined
     : 'has label names that do not match its header';

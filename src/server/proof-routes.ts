@@ -7,7 +7,6 @@ import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { base64Bytes, checkText } from '../ingest/http/append-bodies.ts';
 import { sendJson, type App } from '../http/create-server.ts';
 import { type Node } from '../node/node.ts';
-import { sendBatched } from '../http/response-batcher.ts';
 import {
   byVersion,
   incrementalResponse,
@@ -48,14 +47,14 @@ export function proofRoutes(app: App, { reader }: Pick<Node, 'reader'>, schedule
         response: { 200: membershipResponse },
       },
     },
-    (request, reply) => {
+    async (request, reply) => {
       checkUnusableBinding(request.credential, request.headers);
       const query = jsonBody(membershipBody, request);
       const eventDigest = queriedDigest(query);
       const first = reader.firstVersion(eventDigest);
-      load(reply, first === undefined ? [] : [first], () => reader.membership(eventDigest, query.version))
-        .then(({ proof, signed }) => sendBatched(reply, withSnapshot(formatMembershipProof(proof), signed)))
-        .catch((error: unknown) => void reply.send(error));
+      const prove = () => reader.membership(eventDigest, query.version);
+      const { proof, signed } = await load(reply, first === undefined ? [] : [first], prove);
+      return sendJson(reply, withSnapshot(formatMembershipProof(proof), signed));
     },
   );
   app.post(

@@ -26,7 +26,7 @@ import {
 } from '../trees/history/reader.ts';
 import { checkConsistency, checkInclusion } from '../trees/history/verify.ts';
 import { leafHash } from '../trees/history/merkle.ts';
-import { TILE_WIDTH, checkPosition } from '../trees/history/position.ts';
+import { checkPosition } from '../trees/history/position.ts';
 import type { HyperTree } from '../trees/hyper/tree.ts';
 import { keysQuery, leavesOf } from '../trees/hyper/multiproof.ts';
 import { type IncrementalProof, type MembershipProof, type Snapshot } from '../protocol/proofs/proof.ts';
@@ -223,15 +223,6 @@ export class Balloon {
     rows.push(stateRow(state));
     this.#planned = state;
     return { snapshot, versionFirst, entries, headers, writes: rows, state };
-  }
-
-  /**
-   * The planned snapshot and its audit proof, for signing in advance. Undefined if the batch
-   * completes a tile, because the proof would be read from a tile that is not stored yet.
-   */
-  plannedSnapshot({ snapshot, state: { history } }: Plan): AuditedSnapshot | undefined {
-    if (history.size % TILE_WIDTH === 0) return undefined;
-    return { snapshot, audit: inclusionProof({ ...this.view, history }, snapshot.version, history.size) };
   }
 
   /** Makes the last plan the current state. */

@@ -386,13 +386,8 @@ describe('a prepared record', () => {
           expect(viewOf(log)).toEqual(before);
         } else if (isNext && isThis) {
           await log.applyAll(group.slice(0, 1));
-          // No proof is available in advance if the batch completes a tile.
-          if (log.balloon.size % 256 === 0) expect(planned).toBeUndefined();
-          else {
-            expect(log.balloon.snapshot).toBe(planned?.snapshot);
-            expect(log.balloon.snapshotAt(log.balloon.size - 1)).toEqual(planned);
-            taken += 1;
-          }
+          expect(log.balloon.snapshot).toBe(planned);
+          taken += 1;
         }
       }
       for (const one of [log, reference])

@@ -6,7 +6,7 @@
 // of the history tree are replaced a few records later. A crash may lose the latest writes, but
 // never a part in the middle: each flush is atomic and includes the position. After a failed flush,
 // later writes are rejected until the log is reopened.
-import { type AuditedSnapshot, type TreeReader } from './balloon.ts';
+import { type Plan, type TreeReader } from './balloon.ts';
 import { type AppliedRecords } from './applied-records.ts';
 import { type Comparison, type AppendRequest, type LogRecord } from './record.ts';
 import { type IdempotencyTable, type Outcome } from './idempotency.ts';
@@ -188,10 +188,10 @@ export interface StateMachine extends ImportingState, Pick<OpenedHyper, 'prefetc
   ) => { readonly payload: Uint8Array; readonly id: string };
   /**
    * Speculatively plans a record while it is being replicated, with no visible effect. `applyAll`
-   * reuses the plan if this record is next, and discards it otherwise. Returns the snapshot for
-   * signing in advance, if available.
+   * reuses the plan if this record is next, and discards it otherwise. Returns the planned
+   * snapshot, if the record adds events.
    */
-  readonly prepare: (payload: Uint8Array) => AuditedSnapshot | undefined;
+  readonly prepare: (payload: Uint8Array) => Plan['snapshot'] | undefined;
   /** Registers a listener for malformed records. It must not throw. */
   readonly onMalformed: (listener: (error: QedError) => void) => void;
   /**

@@ -1,4 +1,4 @@
-// A in-memory store, for tests and for measuring everything except the disk. If it is given a
+// An in-memory store, for tests and for measuring everything except the disk. If it is given a
 // `MemoryDisk`, it can be closed, crashed and reopened, and loses what a real disk would lose
 // in a power failure.
 //
@@ -10,8 +10,8 @@ import { checkRange, checkWrites, type KeyRange, type Store, type Write, del, ke
 import { bisect } from '../base/bisect.ts';
 
 /**
- * The part of a in-memory store that survives a crash. Keys are strings with one character for each
- * byte, so they sort like the bytes.
+ * The part of an in-memory store that survives a crash. Keys are strings with one character for
+ * each byte, so they sort like the bytes.
  */
 export interface MemoryDisk {
   readonly values: Map<string, Uint8Array>;

@@ -10,11 +10,11 @@ import { CANONICAL_DEPTH_MAX, canonicalJson } from '../../crypto/canonical.ts';
 import { isUnicode } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES, digestEach } from '../../crypto/hash.ts';
 import { nativeHash } from '../../crypto/hash-node.ts';
-import { QedError } from '../../base/errors.ts';
+import { badRequest, QedError } from '../../base/errors.ts';
 import { validate } from '../../http/validation.ts';
 import { EVENT_BYTES_MAX, BATCH_EVENTS_MAX, REQUEST_LABELS_MAX } from '../../protocol/limits.ts';
 import { eventBody } from '../../http/schemas.ts';
-import { badRequest, parseJson, type JsonLimits } from '../../http/request-body.ts';
+import { parseJson, type JsonLimits } from '../../http/request-body.ts';
 import { checkTenantName } from '../../protocol/tenant.ts';
 import { isObject } from '../../base/json.ts';
 import { RequestBudget } from '../request-budget.ts';
@@ -65,7 +65,7 @@ export function emptyEvent(what: string): QedError {
 type Plain = Pick<ReadEvent, 'labels' | 'tenant'> &
   ({ readonly event: string } | { readonly eventBase64: string } | { readonly eventDigest: string });
 
-/** Fast path for common shapes. Schema validation of 10,000 items costs more than hashing them. */
+/** Fast path for common shapes. With the schema, bulk appends lose up to a quarter. */
 function isPlain(json: unknown): json is Plain {
   if (!isObject(json)) return false;
   let encodings = 0;

@@ -10,7 +10,8 @@ import { JsonText, readJsonText } from '../otlp/json-text.ts';
 import { readProtobuf, writeProtobuf } from '../otlp/protobuf.ts';
 import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 import { octets } from '../../http/schemas.ts';
-import { badRequest, bytesOf, checkMedia } from '../../http/request-body.ts';
+import { badRequest } from '../../base/errors.ts';
+import { bytesOf, checkMedia } from '../../http/request-body.ts';
 import {
   acceptGzip,
   createAppendRecords,

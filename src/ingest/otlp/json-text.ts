@@ -1,7 +1,7 @@
 // Reads OTLP messages from the bytes of JSON. As with protobuf, the records, resources and scopes
 // of a request stay encoded until each is read, because parsing a whole body at once can take
 // seconds and twenty times its size. Unlike JSON.parse alone, this keeps all digits of an integer.
-import { QedError } from '../../base/errors.ts';
+import { badRequest, type QedError } from '../../base/errors.ts';
 import { stringEnd } from '../../base/json.ts';
 import { countKeys } from '../../crypto/canonical.ts';
 import { decodeUtf8 } from '../../crypto/encoding.ts';
@@ -118,7 +118,6 @@ function checked(end: number): number {
   return end;
 }
 
-const badRequest = (message: string): QedError => new QedError('bad-request', message);
 const notJson = (): QedError => badRequest('the body is not JSON');
 /** A parser keeps only the last value, so the others would be acknowledged and dropped. */
 const duplicateKey = (): QedError => badRequest('an object in the JSON has a duplicate key');

@@ -1,5 +1,5 @@
 // Signs snapshots and caches the latest one with its JSON.
-import { type AuditedSnapshot, type Balloon } from '../../state/balloon.ts';
+import { type Balloon } from '../../state/balloon.ts';
 import { formatSignedSnapshot, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { signSnapshot } from '../../protocol/proofs/sign-snapshot.ts';
 import { withLines } from '../publish/cosigning.ts';
@@ -26,8 +26,6 @@ export function withSnapshot(fields: object, { json }: Signed): string {
 }
 
 export interface SnapshotSigner {
-  /** Signs a planned snapshot speculatively. `at` exposes it only after it is committed. */
-  readonly prepare: (planned: AuditedSnapshot) => void;
   /** The signed snapshot of the record that ends with the version. */
   readonly at: (version: number) => Signed;
   /** Adds these cosignatures to the snapshot, if it is still the current one. */
@@ -39,30 +37,21 @@ export interface SnapshotSigner {
  * the only place where a node signs with the log key. `check` throws if signing is disabled.
  */
 export function createSnapshotSigner(
-  balloon: Pick<Balloon, 'size' | 'snapshot' | 'snapshotAt'>,
+  balloon: Pick<Balloon, 'size' | 'snapshotAt'>,
   { signer }: Pick<Identity, 'signer'>,
   check: () => void,
 ): SnapshotSigner {
   let latest: Signed | undefined;
-  let ahead: Signed | undefined;
-
-  const sign = (source: Pick<Balloon, 'snapshotAt'>, version: number): Signed =>
-    signedOf(signSnapshot(source, version, signer));
 
   function at(version: number): Signed {
     check();
     if (latest?.signedSnapshot.snapshot.version === version) return latest;
-    if (version !== balloon.size - 1) return sign(balloon, version);
-    // Object identity guarantees that the speculatively signed snapshot is the committed one.
-    const isAhead = ahead?.signedSnapshot.snapshot === balloon.snapshot;
-    latest = ahead && isAhead ? ahead : sign(balloon, version);
-    return latest;
+    const signed = signedOf(signSnapshot(balloon, version, signer));
+    if (version === balloon.size - 1) latest = signed;
+    return signed;
   }
 
   return {
-    prepare: (planned: AuditedSnapshot) => {
-      ahead = sign({ snapshotAt: () => planned }, planned.snapshot.version);
-    },
     at,
     cosigned: (version: number, lines: string) => {
       if (version !== balloon.size - 1) return;

@@ -1,7 +1,6 @@
 // The write pipeline: requests are batched into records (proposer.ts), ordered by the engine and
 // applied (applier.ts). Shared by real nodes, the simulator and the lab.
 import { NONCE_BYTES } from '../../state/record.ts';
-import { type AuditedSnapshot } from '../../state/balloon.ts';
 import { type StateMachine } from '../../state/state-machine.ts';
 import { proposerLimits, Proposer, type ProposerLimits, type ProposerOptions } from './proposer.ts';
 import { openApplier, type Applier, type ApplierOptions } from './applier.ts';
@@ -14,8 +13,6 @@ export interface PipelineOptions
   /** Unix time in milliseconds, for new records. */
   readonly now: () => number;
   readonly limits?: Partial<ProposerLimits> | undefined;
-  /** Called with the speculative snapshot of a local proposal. */
-  readonly onPrepared?: (next: AuditedSnapshot) => void;
 }
 
 export interface Pipeline {
@@ -25,7 +22,7 @@ export interface Pipeline {
 
 /** Resolves when `openApplier` does. */
 export async function openPipeline(options: PipelineOptions): Promise<Pipeline> {
-  const { state, random, now, onPrepared, ...rest } = options;
+  const { state, random, now, ...rest } = options;
   let applier: Applier | undefined = undefined;
   const proposer = new Proposer({
     ...rest,
@@ -36,10 +33,7 @@ export async function openPipeline(options: PipelineOptions): Promise<Pipeline> 
       get count() {
         return state.count;
       },
-      prepare(payload) {
-        const next = state.prepare(payload);
-        if (next) onPrepared?.(next);
-      },
+      prepare: (payload) => state.prepare(payload),
     },
     limits: { ...proposerLimits, ...options.limits },
     makeRecord(requests) {

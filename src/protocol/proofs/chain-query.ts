@@ -1,5 +1,5 @@
 // Chain queries (POST /proofs/label): the request, and the rules that prover and verifier share.
-import { QedError } from '../../base/errors.ts';
+import { badRequest, QedError } from '../../base/errors.ts';
 import { equalBytes, isSize } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { labelLinksOf, type Header, type LabelLink } from '../header.ts';
@@ -160,8 +160,4 @@ function createLabelTest(digests: readonly Uint8Array[]): (link: LabelLink) => b
   for (const digest of digests) (groups[digest[0]!] ??= []).push(digest);
   return ({ labelDigest: sought }) =>
     groups[sought[0]!]?.some((digest) => equalBytes(digest, sought)) ?? false;
-}
-
-function badRequest(message: string): QedError {
-  return new QedError('bad-request', message);
 }

@@ -9,7 +9,7 @@ import { checkInclusions, type IndexedLeaf } from '../../trees/history/verify.ts
 import { decodeHeader, DERIVED_LABELS_MAX, fitsKind, labelLinksOf, type Header } from '../header.ts';
 import { KIND } from '../entry-kinds.ts';
 import { RULES_MAX } from '../label-rules/rule.ts';
-import { hasLabelDigest, LABELS_MAX } from '../labels.ts';
+import { labelDigest, LABELS_MAX } from '../labels.ts';
 import { NAMES_REQUIRED_BYTES } from '../limits.ts';
 import {
   blind,
@@ -170,7 +170,7 @@ class VerifiedNames {
     const known = this.#labels[slot];
     if (known && known.tenant === tenant && equalBytes(known.digest, digest) && known.label === label)
       return true;
-    if (!hasLabelDigest(this.#hash, label, tenant, digest)) return false;
+    if (!equalBytes(labelDigest(this.#hash, label, tenant), digest)) return false;
     this.#labels[slot] = { label, tenant, digest };
     return true;
   }

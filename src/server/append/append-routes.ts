@@ -11,7 +11,6 @@ import { JSON_TYPE, NDJSON, OCTETS, sendJson, type App } from '../../http/create
 import { gatewayHeaders, appendAsGateway } from '../../features/gateway-ranges/routes.ts';
 import { type Node } from '../../node/node.ts';
 import { addedResponse, addedBulkResponse, bulkBody, eventBody, octets } from '../../http/schemas.ts';
-import { sendBatched } from '../../http/response-batcher.ts';
 import { bindEvents } from '../../http/tenant-access.ts';
 import {
   bulkReceiptJson,
@@ -91,12 +90,7 @@ export function appendRoutes(app: App, node: Node): void {
         response: { 201: addedResponse },
       },
     },
-    (request, reply) => {
-      addOne(request).then(
-        (json) => sendBatched(reply.code(201), json),
-        (error: unknown) => void reply.send(error),
-      );
-    },
+    async (request, reply) => created(reply, await addOne(request)),
   );
   app.post(
     '/events/bulk',

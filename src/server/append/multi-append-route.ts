@@ -2,10 +2,10 @@
 // key and outcome. Those that are logged together share a receipt.
 import { type FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { errorTable } from '../../base/errors.ts';
+import { badRequest, errorTable } from '../../base/errors.ts';
 import { fieldOf, isObject } from '../../base/json.ts';
 import { errorBody, JSON_TYPE, sendJson, toPublicError, type App } from '../../http/create-server.ts';
-import { badRequest, bytesOf, checkMedia, parseJson } from '../../http/request-body.ts';
+import { bytesOf, checkMedia, parseJson } from '../../http/request-body.ts';
 import { addedMultiResponse, eventBody } from '../../http/schemas.ts';
 import { bindEvents } from '../../http/tenant-access.ts';
 import { type Node } from '../../node/node.ts';

@@ -6,7 +6,7 @@ import { equalBytes } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { admit, type Admitted } from '../admission.ts';
 import { recordId, type Effect } from '../applied-records.ts';
-import { type AuditedSnapshot, type Plan } from '../balloon.ts';
+import { type Plan } from '../balloon.ts';
 import { type LogStorage } from '../open-storage.ts';
 import {
   checkEvents,
@@ -116,7 +116,7 @@ export class Executor {
     return proposal;
   };
 
-  readonly prepare = (payload: Uint8Array): AuditedSnapshot | undefined => {
+  readonly prepare = (payload: Uint8Array): Plan['snapshot'] | undefined => {
     this.#discardPrepared();
     if (this.#progress.isImporting || this.#progress.divergence || this.#storage.hasFailed())
       return undefined;
@@ -124,7 +124,7 @@ export class Executor {
     try {
       const step = this.#stepOf(next);
       this.#prepared = { index: next.index, payload, step };
-      return step.plan && this.#storage.balloon.plannedSnapshot(step.plan);
+      return step.plan?.snapshot;
     } catch {
       // `applyAll` will hit the same error and report it.
       return undefined;

@@ -1,6 +1,7 @@
 // The threads that answer searches and build columns, and the brake that lets appends come first.
 import { availableParallelism } from 'node:os';
 import { performance } from 'node:perf_hooks';
+import { createSemaphore } from '../../base/concurrency-limit.ts';
 import { QedError } from '../../base/errors.ts';
 import { memoryBudget, MIB } from '../../base/memory/budget.ts';
 import { createPool, HAS_THREADS, startWorker, type Pool } from '../../base/workers.ts';
@@ -48,19 +49,8 @@ function poolOf(size: () => number, isBackground: boolean): Pool<ThreadJob, Thre
 /** Holds each job back until a thread is idle. In a thread's queue, it could follow a long one. */
 function unqueued(size: () => number): Pool<ThreadJob, ThreadResult> {
   const pool = poolOf(size, false);
-  const waiting: (() => void)[] = [];
-  let running = 0;
-  return async (job, bytes) => {
-    if (running < size()) running += 1;
-    else await new Promise<void>((resolve) => waiting.push(resolve));
-    try {
-      return await pool(job, bytes);
-    } finally {
-      const next = waiting.shift();
-      if (next) next();
-      else running -= 1;
-    }
-  };
+  const threads = createSemaphore(size);
+  return (job, bytes) => threads.run(() => pool(job, bytes));
 }
 
 /** One more than a tenant may use, so that a short search need not wait for a long step. */

@@ -4,7 +4,7 @@
 // forged costs time, but hides nothing: its events are then requested and verified one by one.
 import { ByteReader, tryDecode } from '../../../base/bytes.ts';
 import { QedError } from '../../../base/errors.ts';
-import { decodeJson, encodeHex } from '../../../crypto/encoding.ts';
+import { decodeJson, encodeHex, equalBytes } from '../../../crypto/encoding.ts';
 import { DIGEST_BYTES, type Hash } from '../../../crypto/hash.ts';
 import { KIND } from '../../../protocol/entry-kinds.ts';
 import {
@@ -13,7 +13,7 @@ import {
   HEADER_WRITER_AT,
   LINK_BYTES,
 } from '../../../protocol/header.ts';
-import { hasLabelDigest, LABEL_DIGEST_BYTES } from '../../../protocol/labels.ts';
+import { labelDigest, LABEL_DIGEST_BYTES } from '../../../protocol/labels.ts';
 import { guarded, malformed } from '../../../protocol/proofs/proof.ts';
 import { createTenantCache, type TenantOf } from '../../../protocol/tenant-cache.ts';
 import { blind, isTenantName, TENANT_ID_BYTES, tenantIdOf, type Tenant } from '../../../protocol/tenant.ts';
@@ -77,7 +77,7 @@ export class NameCache {
     if (this.#labels[slot] === label && this.#owners[slot] === tenant)
       return isSame(header, at, this.#digests, start, LABEL_DIGEST_BYTES);
     const digest = header.subarray(at, at + LABEL_DIGEST_BYTES);
-    if (!hasLabelDigest(this.hash, label, tenant, digest)) return false;
+    if (!equalBytes(labelDigest(this.hash, label, tenant), digest)) return false;
     if (label.length <= CACHED_LABEL_CHARS_MAX) {
       this.#labels[slot] = label;
       this.#owners[slot] = tenant;
