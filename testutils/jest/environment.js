@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
-import { channel } from 'node:diagnostics_channel';
+import { subscribe } from 'node:diagnostics_channel';
 import { createRequire, isBuiltin } from 'node:module';
 import { join } from 'node:path';
 import process from 'node:process';
@@ -81,7 +81,7 @@ AsyncLocalStorage.prototype.run = function recorded(...args) {
 
 /** The locks of `freePort`. Each would keep its test file in memory, so they end with the file. */
 const portLocks = new Set();
-channel('udp.socket').subscribe(({ socket }) => {
+subscribe('udp.socket', ({ socket }) => {
   portLocks.add(socket.once('close', () => portLocks.delete(socket)));
 });
 
