@@ -63,7 +63,7 @@ const REWRITES = [
     ([name, low = '*', high = '*']) => `${name}:[${low} TO ${high}]`,
   ),
   rewrite(String.raw`'([^']*)'`, ([phrase]) => quote(phrase!)),
-  rewrite(String.raw`${NAME}(:|!?=)(?:any|contains_any)?[[(]([^\])]*,[^\])]*)[\])]`, (groups) =>
+  rewrite(String.raw`${NAME}(:|!?=)(?:any|contains_any)?[[(]([^\]),]*,[^\])]*)[\])]`, (groups) =>
     list(...groups),
   ),
   rewrite(String.raw`${NAME}(:|!?=)([\d.]+(?:, ?[\d.]+)+)`, (groups) => list(...groups)),

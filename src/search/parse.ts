@@ -59,7 +59,7 @@ const COMPARISON = /[<>]=?/y;
 const OPERATOR = /\s*(?::=|==?|:?!=|[<>]=?)|:|\s+:(?!:)/y;
 const LIST = /(?:\s+(?:not\s+)?in\s*|:in)\(/iy;
 /** Lucene's range. A brace excludes its bound, and a star omits it. */
-const INTERVAL = /([[{])\s*("[^"]*"|[^\s\]}]+)\s+TO\s+("[^"]*"|[^\s\]}]+)\s*([\]}])/iy;
+const INTERVAL = /([[{])\s*("[^"]*"|[^\s[\]}]+)\s+TO\s+("[^"]*"|[^\s\]}]+)\s*([\]}])/iy;
 /** Anything that starts like a date, so that an invalid one is refused instead of read as text. */
 const DATE = String.raw`(?:"\d{4}-\d[^"]*"|\d{4}-\d(?:[\w:+-]|\.\d)*)`;
 const DATE_RANGE = new RegExp(String.raw`(${DATE})\.\.("[^"]*"|[^\s),&|]*)|\*?\.\.(${DATE})`, 'y');
@@ -67,12 +67,15 @@ const DATE_RANGE = new RegExp(String.raw`(${DATE})\.\.("[^"]*"|[^\s),&|]*)|\*?\.
 const END_OF_VALUE = /[\s")]|&&|\|\||\\?$/y;
 const END_OF_NAME = new RegExp(`${END_OF_VALUE.source}|[:=<>]|!=`, 'y');
 const END_OF_ITEM = new RegExp(`${END_OF_VALUE.source}|,`, 'y');
-/** The start of pasted text that cannot be meant as a field, although it has a colon or `=`. */
+/**
+ * The start of pasted text that cannot be meant as a field, although it has a colon or `=`. It is
+ * tried at every term, so the parts that can read past the end of one are bounded.
+ */
 const PASTED = new RegExp(
   [
-    String.raw`arn:(?:aws[\w-]*|\*):|urn:(?!urn:)[\w-]+:|mailto:[^\s"]+@`,
+    String.raw`arn:(?:aws[\w-]*|\*):|urn:(?!urn:)[\w-]+:|mailto:[^\s"]{1,${PATTERN_CHARS_MAX}}@`,
     // A URL, with or without its scheme and host, and a Windows path.
-    String.raw`(?:jdbc:)?[a-z][a-z\d+]*://|[\w.-]*/[^\s"=:?]*\?|[a-z]:\\[\w$\\]`,
+    String.raw`(?:jdbc:)?[a-z][a-z\d+]*://|[\w.-]*/[^\s"=:?]{0,${PATTERN_CHARS_MAX}}\?|[a-z]:\\[\w$\\]`,
     // An IPv4 address and its port, a time, a MAC address, and some forms of IPv6.
     String.raw`(?:\d+(?:\.\d+){3}|localhost):[\d*]|(?:\d{4}-\d\d-\d\dT)?\d\d?:\d\d`,
     String.raw`(?:[\da-f]{2}:){5}[\da-f]{2}(?![^\s)])|\[[\da-f:.]+\]:\d`,
@@ -98,16 +101,16 @@ const RANGE_HINT = 'Write a range as size>=1 size<=9, and a path without array i
 const PIPE_HINT: Advice = (spell) =>
   `There are no pipes. Put filters side by side, and count with ${spell('countBy', 'NAME')}.`;
 const UNSUPPORTED: readonly (readonly [RegExp, Advice])[] = [
-  [/^\/(?=.*(?:\.[*+]|[|[($^]|\\[dsw]).*\/$)|\[\w-\w|[~^]/, REGEX_HINT],
+  [/^\/(?=.*\/$)(?=.*(?:\.[*+]|[|[($^]|\\[dsw]))|\[\w-\w|[~^]/, REGEX_HINT],
   [/\|/, PIPE_HINT],
   [/[{}]/, 'Write name=value without braces.'],
-  [/^(?:in|any|contains_any)\(|[[(](?=[^\])]*,)/i, LIST_HINT],
+  [/^(?:in|any|contains_any)\(|[[(](?=[^[\]()]*,)/i, LIST_HINT],
   [
     /^(?:i|re|seq|exact|exists|range|\w+_range|contains\w*|count|like|match|regexp?|cidrmatch|is(?:not)?null|term|case)\(/i,
     'There are no functions. Write name:text, name=value, name:*, name>=1 or name:10.0.0.0/8.',
   ],
   // After a slash, a question mark belongs to a URL.
-  [/(?<!\/.*)\?/, 'The only wildcard is *.'],
+  [/\?(?<=^[^/?]*\?)/, 'The only wildcard is *.'],
   [/^[!&]/, 'The operators are AND, OR and NOT.'],
   [/[<>]|^=/, 'Compare as in status=404 or status>=400.'],
   [/^'/, 'Single quotes do not form a phrase.'],
@@ -418,7 +421,7 @@ function fieldOf(token: Token): string | undefined {
   if (!isQuoted) {
     if (raw === 'label') return undefined;
     if (TIME_NAMES.includes(raw)) throw unsupported(start, raw, TIME_HINT, `For a field, write "${raw}".`);
-    const index = /^\[|(?<!\\)\[(?:\d{0,2}\]|\*|[^\]]*\][.[])/.exec(raw);
+    const index = /^\[|(?<!\\)\[(?:\d{0,2}\]|\*|(?:[^[\]]|(?<=\\)\[)*\][.[])/.exec(raw);
     if (index) throw unsupported(start + index.index, '[', RANGE_HINT);
   }
   // Splunk marks an array with {}, but a path traverses arrays anyway.
