@@ -11,6 +11,7 @@ import { until } from '../../testutils/fixtures/wait-until.ts';
 import { QedError } from '../base/errors.ts';
 import { RESPONSE_BYTES_MAX } from '../base/http/transport.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
+import { ReadScheduler } from '../node/read/read-scheduler.ts';
 import { checkListedEntries } from '../protocol/proofs/listed-entry.ts';
 import { NOTHING_UNSEARCHED, parseProvenPage } from '../search/wire.ts';
 import { type VersionRange } from '../storage/sealed/object.ts';
@@ -271,6 +272,27 @@ it('refuses what it would otherwise ignore or misread', async () => {
   }
   expect((await postAs(api, 'k', '/search?tenant=acme', {})).statusCode).toBe(400);
   expect((await postAs(api, 'k', '/search', { query: 'a' })).statusCode).toBe(400);
+});
+
+it.each([
+  ['GET', '/search'],
+  ['POST', '/search'],
+  ['GET', '/search/stats'],
+  ['POST', '/search/stats'],
+])("%s %s parses a query in its tenant's turn", async (method, url) => {
+  await add({ event: 'a', tenant: 'acme' });
+  const { token } = (await postAs(api, 'k', '/tokens', { tenant: 'acme' })).json<{ token: string }>();
+  const turns = jest.spyOn(ReadScheduler.prototype, 'schedule');
+  try {
+    const response = await (method === 'GET'
+      ? api.app.inject({ url: `${url}?q=(a`, headers: { 'api-key': token } })
+      : postAs(api, token, url, { q: '(a' }));
+    expect(response.statusCode).toBe(400);
+    expect(turns.mock.calls.map(([owner]) => owner)).toEqual(['tenant acme']);
+    await expect(turns.mock.results[0]!.value).rejects.toThrow('unmatched "("');
+  } finally {
+    turns.mockRestore();
+  }
 });
 
 describe('at the timeout', () => {

@@ -42,12 +42,15 @@ export class FieldNotes {
     const listed = topValues(names.answer().fields, FIELD_NAMES_MAX).map(({ value }) => value);
     // In a scope without events, every field would look like a mistake.
     if (this.#found.size + listed.length === 0) return [];
-    const notes = queryNotes(this.#run.question.query, {
+    const known = {
       names: [...this.#found, ...listed],
       isComplete: isSurveyed || (isFinished && !this.#isNarrowed),
       hasMatches: hasMatches || !isFinished,
-    });
-    const { since, until } = this.#run.question.range.bounds;
+    };
+    // The cost depends on the query, so its sender is charged.
+    const { question, schedule, cancelled } = this.#run;
+    const notes = await schedule(() => queryNotes(question.query, known), { signal: cancelled });
+    const { since, until } = question.range.bounds;
     const where = (since ?? until) === undefined ? '' : 'in this time range, ';
     return notes
       .slice(0, NOTES_MAX)

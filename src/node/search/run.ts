@@ -44,7 +44,7 @@ export interface SearchRequest {
 /** The time that a search may use. */
 export interface SearchControl {
   /** Runs a part of the search when the caller is next. */
-  readonly schedule: <Result>(read: () => Promise<Result>, options: ReadOptions) => Promise<Result>;
+  readonly schedule: <Result>(read: () => Result | Promise<Result>, options: ReadOptions) => Promise<Result>;
   /** Aborts when nobody waits for the result. */
   readonly cancelled: AbortSignal;
   /** Aborts with `cancelled`, and at the timeout with a `searchTimeout`. */
