@@ -8,6 +8,7 @@ import { NDJSON, OCTETS } from '../../../src/http/create-server.ts';
 import { VALUES_MAX } from '../../../src/ingest/otlp/messages.ts';
 import { writeProtobuf } from '../../../src/ingest/otlp/protobuf.ts';
 import { BATCH_EVENTS_MAX, DISTINCT_LABELS_MAX } from '../../../src/protocol/limits.ts';
+import { QUERY_CHARS_MAX } from '../../../src/search/parse.ts';
 import { BUCKETS_MAX, PAGE_EVENTS_MAX, TOP_MAX } from '../../../src/search/wire.ts';
 
 export interface HttpRequest {
@@ -107,6 +108,17 @@ export function preparations(): HttpRequest[] {
 const FEW = { connections: 3 };
 const MANY = { connections: 256 };
 const UNBOUND = { isUnbound: true };
+
+/** A line of 62 KB, whose 7,800 fields all repeat one long name in their paths. */
+function wideLine(): string {
+  const fields = Object.fromEntries(times(7_800, (at) => [at.toString(36), 1]));
+  return `x ${JSON.stringify({ [`k${serial++}${'語'.repeat(490)}`]: fields })}`;
+}
+
+/** Each has a wide line and an event that is too large for the columns: 3 MB in total. */
+export function wideLines(): HttpRequest[] {
+  return times(24, () => ({ path: '/events/bulk', body: { events: [wideLine(), 'x'.repeat(66_000)] } }));
+}
 
 const APPENDS = [
   same('POST /events', 'values', () => ({ body: { json: empties(9_990) } }), MANY),
@@ -224,6 +236,7 @@ const APPENDS = [
 const SEARCH = { q: times(100, (at) => `*x*${at}*y*`).join(' OR '), timeoutMs: 2_000 };
 const PAGE = { sort: 'time', limit: PAGE_EVENTS_MAX, proofs: true, timeoutMs: 2_000 };
 const STATS = { top: TOP_MAX, buckets: BUCKETS_MAX, fields: true, timeoutMs: 2_000 };
+const BRACKETS = { q: `/${'['.repeat(QUERY_CHARS_MAX - 1)}` };
 
 function query(path: string, parameters: object): HttpRequest {
   const pairs = Object.entries(parameters).map(
@@ -239,6 +252,8 @@ const READS = [
   same('POST /search/stats', 'distinct values', () => ({
     body: { ...STATS, by: ['action', 'actor.id', 'targets.id'] },
   })),
+  same('POST /search', 'open brackets', () => ({ body: BRACKETS }), { ...MANY, refusal: 400 }),
+  same('POST /search/stats', 'open brackets', () => ({ body: BRACKETS }), { ...MANY, refusal: 400 }),
   same('POST /proofs/label', 'chains', () => ({
     body: { chains: times(256, (at) => ({ label: `l${at}` })), read: 0, limit: 1_000 },
   })),
@@ -263,6 +278,12 @@ const READS = [
   fresh('GET /events/:version', 'a large event', () => ({ path: `/events/${serial++ % 8}` }), UNBOUND),
   same('GET /private/*', 'a large event', () => ({ path: '/private/payloads/000/0' }), UNBOUND),
   same('GET /tile/*', 'entries', () => ({ path: '/tile/entries/000' }), UNBOUND),
+  same(
+    'GET /tile/*',
+    'spaces in a header',
+    () => ({ path: '/tile/entries/000', headers: { 'accept-encoding': `a${' '.repeat(15_000)}b` } }),
+    { ...MANY, ...UNBOUND },
+  ),
   same('GET /snapshots', 'a full page', () => ({}), MANY),
   fresh(
     'GET /snapshots/:version',

@@ -1,6 +1,7 @@
 // One tenant floods each route of a leader with its most expensive legal requests. The three nodes
 // have the minimum memory. There must be no election, no node may exceed --memory, and every small
-// append must succeed: those of another tenant, and those with the flooding key.
+// append must succeed: those of another tenant, and those with the flooding key. Nor may the
+// lines that one tenant logs slow down the searches of another.
 //
 //   npm run chaos expensive -- --routes 'bulk|/v1/logs' --seconds 5
 import assert from 'node:assert/strict';
@@ -16,8 +17,9 @@ import { peakBytesOf, report } from '../../bench/machine.ts';
 import { API_KEY, leaderOf, startQedCluster, type Qed } from '../../bench/servers.ts';
 import { withProcesses } from '../../e2e/harness/processes.ts';
 import { openTestApi } from '../../fixtures/test-node.ts';
+import { until } from '../../fixtures/wait-until.ts';
 import { unknownRoutes } from './coverage.ts';
-import { ATTACKS, encodeBody, preparations, type Attack, type HttpRequest } from './requests.ts';
+import { ATTACKS, encodeBody, preparations, wideLines, type Attack, type HttpRequest } from './requests.ts';
 
 const { values } = parseArgs({
   options: {
@@ -30,6 +32,7 @@ const { values } = parseArgs({
 
 /** Enough to count against the limit for bodies in flight. */
 const SMALL_APPEND = { path: '/events', body: { event: 'x'.repeat(5_000) } };
+const WIDE_LINES = 'POST /events/bulk: lines with thousands of fields';
 
 interface Keys {
   readonly flooding: string;
@@ -70,20 +73,55 @@ async function send(
   }
 }
 
+async function post(leader: Qed, key: string, request: HttpRequest): Promise<string> {
+  const { ok, text } = await send(leader, key, request);
+  assert(ok, `${request.path}: ${text}`);
+  return text;
+}
+
 async function prepare(leader: Qed): Promise<Keys> {
-  async function post(key: string, request: HttpRequest): Promise<string> {
-    const { ok, text } = await send(leader, key, request);
-    assert(ok, `${request.path}: ${text}`);
-    return text;
-  }
   async function createKey(tenant: string): Promise<string> {
     const body = { name: tenant, tenant, scopes: ['append', 'read', 'erase'] };
-    return (JSON.parse(await post(API_KEY, { path: '/keys', body })) as { key: string }).key;
+    return (JSON.parse(await post(leader, API_KEY, { path: '/keys', body })) as { key: string }).key;
   }
-  await post(API_KEY, { path: '/rules', body: { rules: PRESETS.audit } });
+  await post(leader, API_KEY, { path: '/rules', body: { rules: PRESETS.audit } });
   const keys = { flooding: await createKey('flooding'), other: await createKey('other') };
-  for (const request of preparations()) await post(keys.flooding, request);
+  for (const request of preparations()) await post(leader, keys.flooding, request);
   return keys;
+}
+
+/** The fastest of three counts, once the columns cover all earlier events. */
+async function searchMs(leader: Qed, key: string): Promise<number> {
+  const columnBytes = () => leader.metric('qed_column_bytes');
+  const before = await columnBytes();
+  // Enough events to start a build.
+  await post(leader, key, { path: '/events/bulk', body: { events: Array<string>(256).fill('a') } });
+  const isBuilt = async () =>
+    (await columnBytes()) !== before && (await leader.metric('qed_column_backlog_files')) === 0;
+  await until('the columns are built', isBuilt, 120_000);
+  let fastest = Infinity;
+  for (let attempt = 0; attempt < 3; attempt++) {
+    const begin = performance.now();
+    await post(leader, key, { path: '/search/stats', body: { timeoutMs: 60_000 } });
+    fastest = Math.min(fastest, performance.now() - begin);
+  }
+  return Math.round(fastest);
+}
+
+/** Interleaves the events of both tenants, so that they share column files. */
+async function checkWideLines(leader: Qed, keys: Keys): Promise<void> {
+  const before = await searchMs(leader, keys.other);
+  for (const request of wideLines()) {
+    await post(leader, keys.flooding, request);
+    await post(leader, keys.other, SMALL_APPEND);
+  }
+  const after = await searchMs(leader, keys.other);
+  const limit = 5 * before + 100;
+  report(
+    `another tenant's search: ${before} ms, and ${after} ms after the wide lines`,
+    `at most ${limit} ms`,
+    after <= limit,
+  );
 }
 
 /** Returns how many requests got the expected response. Others may only be told to retry. */
@@ -144,8 +182,9 @@ async function runAttack(nodes: readonly Qed[], keys: Keys, attack: Attack) {
 const api = await openTestApi({});
 const unknown = unknownRoutes(api.app);
 await api.close();
-const attacks = ATTACKS.filter((attack) => new RegExp(values.routes).test(titleOf(attack)));
-assert(attacks.length > 0, '--routes matches nothing');
+const selected = new RegExp(values.routes);
+const attacks = ATTACKS.filter((attack) => selected.test(titleOf(attack)));
+assert(attacks.length > 0 || selected.test(WIDE_LINES), '--routes matches nothing');
 
 await withProcesses(async (processes, directory) => {
   const limit = MEMORY_MIN / MIB;
@@ -159,6 +198,7 @@ await withProcesses(async (processes, directory) => {
     console.log(title.padEnd(48) + cells.map((cell) => String(cell).padStart(13)).join(''));
   const firstTerm = await term();
   const keys = await prepare(firstLeader);
+  if (selected.test(WIDE_LINES)) await checkWideLines(firstLeader, keys);
   const worst = { other: 0, own: 0, problems: 0 };
   printRow('flood', ['served', 'other, ms', 'same key, ms', 'peak MiB', 'elections']);
   for (const attack of attacks) {
