@@ -1,5 +1,6 @@
 // Delivers to a snapshot store with POST /batch. A conflicting snapshot in the store is reported as
 // a fork, and delivery continues. A conflict that the store does not show is a failed delivery.
+import { trimTrailingSlashes } from '../../src/base/address.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { fieldsOf } from '../../src/base/json.ts';
 import { httpRequest, requireSuccess } from '../../src/base/http/http-client.ts';
@@ -27,7 +28,7 @@ export interface StoreSinkOptions {
 export function openStoreSink(options: StoreSinkOptions): Sink {
   const { trust, primitives, onContradiction } = options;
   const { transport, apiKey } = options;
-  const base = options.url.replace(/\/+$/, '');
+  const base = trimTrailingSlashes(options.url);
 
   /** Returns false if the store shows no conflicting snapshot. */
   async function reportConflicts(entries: readonly SnapshotLine[], signal: AbortSignal): Promise<boolean> {

@@ -1,6 +1,7 @@
 // Parses flag values. Errors name the flag and are raised before any resource is opened.
 import { type Options } from 'yargs';
 import { readFileSync } from 'node:fs';
+import { trimTrailingSlashes } from '../../src/base/address.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { reasonOf, usage } from '../../src/base/errors.ts';
 
@@ -29,7 +30,7 @@ export function readUrls(given: string | readonly string[] | undefined, flag: st
   return splitList(given).map((text) => {
     const url = multiaddrUrl(text) ?? (/^(?:[a-z]+:\/|https?\/)/i.test(text) ? text : `http://${text}`);
     // The URL parser alone would repair missing or extra slashes, and find a host in a path.
-    if (/^https?:\/\/[^/\s]\S*$/i.test(url) && URL.canParse(url)) return url.replace(/\/+$/, '');
+    if (/^https?:\/\/[^/\s]\S*$/i.test(url) && URL.canParse(url)) return trimTrailingSlashes(url);
     throw usage(`${flag}: ${JSON.stringify(text.slice(0, 120))} is not an HTTP URL`, {
       hint: 'Example: http://127.0.0.1:8800.',
     });

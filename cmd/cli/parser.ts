@@ -94,10 +94,10 @@ interface Command {
 
 function readHelp(help: Help): Command {
   const [usage = '$0'] = help.getUsage()[0] ?? [];
-  const [, name = '', positionals = ''] = /^(.*?)\s*([<[].*)?$/m.exec(usage.replace('$0', 'qed')) ?? [];
+  const [, name = '', positionals = ''] = /^([^<[\n]*)(.*)/.exec(usage.replace('$0', 'qed')) ?? [];
   const commands = help.getCommands().map(([command]) => command.split(' ')[0]!);
   const flags = Object.entries(help.getDescriptions()).flatMap(([flag, text]) => (text ? [flag] : []));
-  return { name, positionals, flags, commands };
+  return { name: name.trimEnd(), positionals, flags, commands };
 }
 
 interface Problem {
@@ -118,12 +118,13 @@ function explain(message: string, args: readonly string[], command: Command): Pr
     return { what: `${list.split(', ').map(dashed).join(' and ')} must be given` };
   if (problem === 'Not enough arguments following') return { what: `${dashed(list)} needs a value` };
   if (problem === 'Not enough non-option arguments') {
-    const missing = positionals.replace(/ *\[.*/, '');
+    const missing = positionals.split('[', 1)[0]!.trimEnd();
     return {
       what: commands.length > 0 ? `specify a command: ${commands.join(', ')}` : `${missing} must be given`,
     };
   }
-  const [, flag = '', given, choices] = /Argument: (.*), Given: (.*), Choices: (.*)/.exec(message) ?? [];
+  const [, flag = '', given, choices] =
+    /^ *Argument: ([^\s,]*), Given: (.*), Choices: (.*)/m.exec(message) ?? [];
   if (flag === '') return { what: message };
   const where = positionals.includes(`<${flag}>`) ? `<${flag}>` : dashed(flag);
   return { what: `${where}: ${given} is not one of ${choices}` };

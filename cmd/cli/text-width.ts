@@ -38,7 +38,7 @@ export function pad(text: string, width: number): string {
 /** Breaks a line between words, and indents its continuation. A longer word stays whole. */
 export function wrap(line: string, width = LINE_WIDTH): string {
   const lines = [''];
-  for (const word of line.match(/ *[^ ]+/g) ?? []) {
+  for (const word of line.match(/ *[^ ]+/gy) ?? []) {
     const last = lines.pop()!;
     if (last === '' || widthOf(last + word) <= width) lines.push(last + word);
     else lines.push(last, `    ${word.trimStart()}`);

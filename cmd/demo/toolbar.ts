@@ -30,5 +30,5 @@ export function addToolbar(html: string, current: TamperMode): string {
   const toolbar = `<link rel="stylesheet" href="tamper.css" />
     <script src="tamper.js" type="module"></script>
     <aside id="tamper"><span><b>Demo:</b> ${TEXTS[current].status}</span>${buttons.join('')}</aside>`;
-  return html.replace(/<body[^>]*>/, `$&${toolbar}`);
+  return html.replace(/<body[^<>]*>/, `$&${toolbar}`);
 }

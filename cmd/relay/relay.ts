@@ -84,7 +84,7 @@ export const relayCommand: Command<typeof options> = {
 /** Errors omit the URL, which may contain a password. */
 function readDatabaseUrl(url = ''): string {
   // These characters end the host part. The driver would take the password's start for a port.
-  if (/^\w+:\/\/[^/?#@:[]*:(?!\d+[/?].*=)[^@]*[/?#][^@]*@/.test(url))
+  if (/^\w+:\/\/[^/?#@:[]*:(?!\d+[/?].*=)[^@/?#]*[/?#][^@]*@/.test(url))
     throw usage('the password in the database URL contains #, / or ?', {
       hint: 'Percent-encode them as %23, %2F and %3F, or move the password to PGPASSWORD.',
     });

@@ -20,6 +20,11 @@ export function isLoopbackUrl(url: string): boolean {
   return hostname === 'localhost' || hostname === '[::1]' || /^127(?:\.[0-9]+){3}$/.test(hostname);
 }
 
+export function trimTrailingSlashes(url: string): string {
+  // Without the lookbehind, every slash of a run would start another attempt.
+  return url.replace(/(?<!\/)\/+$/, '');
+}
+
 /** Undefined unless the server listens on a TCP port. */
 export function boundPort(server: Server): number | undefined {
   const address = server.address();

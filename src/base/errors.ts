@@ -241,7 +241,7 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /** What OpenSSL makes of a plain HTTP response, depending on its version. */
-const PLAIN_HTTP = /SSL routines.*(?:wrong version number|packet length too long)/;
+const PLAIN_HTTP = /SSL routines.{0,100}(?:wrong version number|packet length too long)/;
 
 /** The cause of a system or network error, for a message that already names the file or address. */
 export function reasonOf(thrown: unknown): string {
@@ -251,7 +251,7 @@ export function reasonOf(thrown: unknown): string {
   if (PLAIN_HTTP.test(message)) return 'the server does not use TLS';
   const reason = REASONS[String(code)];
   if (reason !== undefined) return `${reason} (${String(code)})`;
-  return /^E[A-Z]+: (.*?), [a-z]+(?: '.*')?$/s.exec(message)?.[1] ?? message;
+  return /^E[A-Z]+: (.*?), [a-z]+(?: '|$)/s.exec(message)?.[1] ?? message;
 }
 
 /** The codes of a proxy's errors, before the request is sent. Only a refusal is permanent. */

@@ -6,6 +6,7 @@
 //
 // Retried appends are logged once. A withheld payload, an inconclusive receipt or a denied tenant
 // check makes a result incomplete. It is returned only with `allowIncomplete`.
+import { trimTrailingSlashes } from '../base/address.ts';
 import { sleep as defaultSleep, startTimer } from '../base/sleep.ts';
 import { type SignedSnapshotJson } from '../protocol/proofs/proof.ts';
 import { PORTABLE } from '../protocol/proofs/verify.ts';
@@ -417,6 +418,6 @@ function checkEndpoints(endpoints: readonly string[]): readonly string[] {
         hint: 'Use a URL such as http://127.0.0.1:8800.',
       });
     }
-    return endpoint.replace(/\/+$/, '');
+    return trimTrailingSlashes(endpoint);
   });
 }

@@ -8,7 +8,7 @@ import { tenantSelector } from '../client/tenants.ts';
 import { checkTenantName } from '../protocol/tenant.ts';
 import { RANGE_MAX } from '../protocol/writer-identity.ts';
 import { parseTrust, type TrustRoot } from '../verify/trust.ts';
-import { isLoopbackUrl } from '../base/address.ts';
+import { isLoopbackUrl, trimTrailingSlashes } from '../base/address.ts';
 import { backoffMs } from '../base/retry.ts';
 import { isBaseUrl } from '../client/client.ts';
 import { bytesOf, type Content } from '../client/session.ts';
@@ -166,7 +166,7 @@ export async function createGateway(options: GatewayOptions): Promise<Gateway> {
   const { range, bytesMax = BYTES_MAX, onEvent = () => undefined } = options;
   if (range !== undefined && (!Number.isInteger(range) || range < 0 || range > RANGE_MAX))
     throw new QedError('bad-request', `the range of a gateway is a number from 0 to ${RANGE_MAX}`);
-  const to = options.to.map((url) => url.replace(/\/+$/, ''));
+  const to = options.to.map(trimTrailingSlashes);
   if (to.length === 0 || !to.every((url) => isBaseUrl(url) && URL.canParse(url))) {
     throw new QedError('option-malformed', 'cannot start the gateway: missing or invalid node URL', {
       hint: 'Use URLs such as http://127.0.0.1:8800, without credentials or a query.',

@@ -92,7 +92,7 @@ function nameOf(path: Path): string {
 
 /** Strips zod's description of the received value, which `describe` replaces. */
 function expectation(message: string): string {
-  return message.replace(/^Invalid (?:input|string): /, '').replace(/, received .*$/, '');
+  return message.replace(/^Invalid (?:input|string): /, '').replace(/, received .*/s, '');
 }
 
 function valueAt(value: unknown, path: Path): unknown {

@@ -1,4 +1,5 @@
 // How nodes and clients hand out a credential: with its tenant attached, and in a viewer link.
+import { trimTrailingSlashes } from '../base/address.ts';
 import { encodeBase64, encodeHex, encodeUtf8 } from '../crypto/encoding.ts';
 import { type TenantKey } from './tenant.ts';
 
@@ -16,5 +17,5 @@ export function formatBoundCredential(secret: string, tenant: TenantKey | undefi
 export function formatViewerLink(consoleUrl: string, token: string, vkey: string, label?: string): string {
   const fields = new URLSearchParams({ vkey });
   if (label !== undefined) fields.set('label', label);
-  return `${consoleUrl.replace(/(?<!\/)\/+$/, '')}/#token=${token}&${fields.toString()}`;
+  return `${trimTrailingSlashes(consoleUrl)}/#token=${token}&${fields.toString()}`;
 }

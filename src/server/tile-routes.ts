@@ -136,6 +136,6 @@ export function rawAddRoute(app: App, node: Node): void {
 export function acceptsGzip(accepted: string | string[] | undefined): boolean {
   const codings = String(accepted ?? '')
     .split(',')
-    .map((coding) => coding.trim().split(/\s*;\s*/));
+    .map((coding) => coding.split(';', 2).map((part) => part.trim()));
   return codings.some(([name, quality]) => name === 'gzip' && !/^q=0(\.0*)?$/.test(quality ?? ''));
 }

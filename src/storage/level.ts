@@ -331,7 +331,10 @@ interface Table {
 function liveTables(db: Level): Table[] {
   const listing = db.getProperty('leveldb.sstables');
   return Array.from(listing.matchAll(/^ (\d+):\d+\[(.*)$/gm), ([, number, rest = '']) => {
-    const [, first, last] = /^'(.*?)' @ .* \.\. '(.*)' @ \d+ : \d\]$/.exec(rest) ?? [];
+    // The range has the form 'first' @ 1 : 1 .. 'last' @ 2 : 1].
+    const [, first, afterFirst = ''] = /^'(.*?)' @ (.*)/.exec(rest) ?? [];
+    const [, end = ''] = /^.* \.\. ('.*)/.exec(afterFirst) ?? [];
+    const [, last] = /^'(.*)' @ \d+ : \d\]$/.exec(end) ?? [];
     return {
       number: Number(number),
       keys: first !== undefined && last !== undefined ? [first, last] : undefined,

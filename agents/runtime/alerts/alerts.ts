@@ -11,6 +11,7 @@
 // The request body is { alert, note }. `note` is a signed note containing "qed alert v1", a newline
 // and the alert as one line of JSON. `alert` is an unsigned copy for receivers that do not verify.
 import { type KeyObject } from 'node:crypto';
+import { trimTrailingSlashes } from '../../../src/base/address.ts';
 import { httpRequest, requireSuccess } from '../../../src/base/http/http-client.ts';
 import { Mutex } from '../../../src/base/mutex.ts';
 import { sign } from '../../../src/crypto/ed25519-node.ts';
@@ -234,7 +235,7 @@ function truncateEvidence(evidence: unknown, charsMax: number): unknown {
 
 /** A URL without a path is a snapshot store. A URL with a path is a webhook and used unchanged. */
 export function alertUrl(url: string): string {
-  return isStore(url) ? `${url.replace(/\/+$/, '')}/alert` : url;
+  return isStore(url) ? `${trimTrailingSlashes(url)}/alert` : url;
 }
 
 function isStore(url: string): boolean {

@@ -3,7 +3,7 @@ import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { getProfileName, parseKnownFiles } from '@smithy/core/config';
 import { Readable } from 'node:stream';
 import { QedError, reasonOf, usage } from '../../base/errors.ts';
-import { isLoopbackUrl } from '../../base/address.ts';
+import { isLoopbackUrl, trimTrailingSlashes } from '../../base/address.ts';
 import { parseDuration } from '../../base/duration.ts';
 import { createOutbound } from '../../http/outbound.ts';
 import { type LockClass } from './object-store.ts';
@@ -48,8 +48,8 @@ const CREDENTIALS_TIMEOUT_MS = 30_000;
 
 /** Resolves `s3://bucket/prefix` using the process environment and the files in ~/.aws. */
 export async function resolveBucket(url: string): Promise<Bucket> {
-  const [, bucket = '', path = '', query = ''] = /^s3:\/\/([^/?]*)\/?([^?]*)(.*)$/.exec(url) ?? [];
-  const prefix = path.replace(/\/+$/, '');
+  const [, bucket = '', path = '', query = ''] = /^s3:\/\/([^/?]*)(?:\/([^?]*))?(\?.*)?$/.exec(url) ?? [];
+  const prefix = trimTrailingSlashes(path);
   if (!BUCKET.test(bucket) || !/^[A-Za-z0-9._/-]*$/.test(prefix) || /(^|\/)(\/|\.{1,2}(\/|$))/.test(prefix))
     throw usage(`invalid S3 URL ${JSON.stringify(url.slice(0, 200))}`, {
       hint: 'Use s3://bucket/prefix, with letters, digits, dots, dashes and underscores.',
@@ -61,7 +61,14 @@ export async function resolveBucket(url: string): Promise<Bucket> {
   if (endpoint !== undefined) checkEndpoint(endpoint);
   const region = env['AWS_REGION'] ?? env['AWS_DEFAULT_REGION'] ?? profile['region'] ?? 'us-east-1';
   const credentials = credentialProvider(url, region);
-  return { bucket, prefix, ...parameters, region, endpoint: endpoint?.replace(/\/+$/, ''), credentials };
+  return {
+    bucket,
+    prefix,
+    ...parameters,
+    region,
+    endpoint: endpoint && trimTrailingSlashes(endpoint),
+    credentials,
+  };
 }
 
 function parseParameters(query: string): Pick<Bucket, 'lockMs' | 'kmsKey'> {

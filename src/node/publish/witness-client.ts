@@ -11,6 +11,7 @@
 // A witness that has cosigned a larger tree (409) or an inconsistent one (422) indicates a rollback
 // or fork. That response is not signed by the log, so it stops signing only if the remaining
 // witnesses cannot form a quorum. A malicious witness thus gains nothing over not responding.
+import { trimTrailingSlashes } from '../../base/address.ts';
 import { sleep } from '../../base/sleep.ts';
 import { backoffMs, isTransientStatus } from '../../base/retry.ts';
 import { type IncrementalProof, type SignedSnapshot } from '../../protocol/proofs/proof.ts';
@@ -135,7 +136,7 @@ export function createWitnessClient(options: WitnessClientOptions) {
   async function submit(witness: Witness, submission: SizedCheckpoint): Promise<string> {
     const { checkpoint } = submission;
     const { verifier } = witness;
-    const url = `${witness.url.replace(/\/+$/, '')}/add-checkpoint`;
+    const url = `${trimTrailingSlashes(witness.url)}/add-checkpoint`;
     // A startup query can overlap a publication, which changes the cached size.
     let oldSize = Math.min(witness.size, submission.size);
     for (let tries = 1; ; tries++) {
