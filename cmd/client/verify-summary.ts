@@ -2,7 +2,7 @@
 // stated even without --verbose.
 import { hasPassed, type Brief } from '../../src/base/verdict.ts';
 import { shellQuote } from '../../src/crypto/private-key.ts';
-import { OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
+import { HOLDS_NOT_CHECKED, OPTIONAL_CHECKS } from '../../src/verify/checks.ts';
 import { BY_INDEX, INDEX_NOT_CHECKED } from '../../src/verify/index-reliance.ts';
 import { COMPLETENESS_HINT, describeAuthentic, type SavedMatches } from '../../src/verify/queries/matches.ts';
 import { type CheckedFile, type FileContent } from '../../src/verify/saved/file.ts';
@@ -11,7 +11,7 @@ import { counted, visible } from './print-events.ts';
 import { COMPLETE_EXPORT, notCheckedCaveats } from './print.ts';
 
 /** True of every file, or already said by the headline. */
-const USUAL_LIMITS = [...Object.values<string>(OPTIONAL_CHECKS), INDEX_NOT_CHECKED];
+const USUAL_LIMITS = [...Object.values<string>(OPTIONAL_CHECKS), INDEX_NOT_CHECKED, HOLDS_NOT_CHECKED];
 
 export function briefOf({ content, verdict }: CheckedFile): Required<Brief> {
   if (!hasPassed(verdict.status))

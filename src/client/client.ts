@@ -39,6 +39,7 @@ import { type QuickSearch, type QuickSearchOptions, type Search, type SearchOpti
 import { quickSearch } from './search/quick/quick.ts';
 import { search } from './search/search.ts';
 import { findByLabel, type FindOptions, type LabelResult } from './find.ts';
+import { readHolds } from './holds.ts';
 import { createVerifiedHead, type HeadStore } from './verified-head.ts';
 import { list, type ListOptions, event, type EventFound, type Selection } from './list.ts';
 import { type ReadFrom } from './transport/node-pool.ts';
@@ -361,6 +362,7 @@ export function openSession(options: ClientOptions): Session {
     stale: options.stale,
     discover: options.discover ?? true,
   });
+  const token = tokenScope(secret);
   const session: Session = {
     caller,
     head: trust && createVerifiedHead({ trust, primitives, store: options.headStore, onEvidence }),
@@ -379,9 +381,10 @@ export function openSession(options: ClientOptions): Session {
     writer: options.writer,
     payloadsAsOf: options.payloadsAsOf,
     tenant,
-    token: tokenScope(secret),
+    token,
     isBound: isBoundCredential(options.apiKey),
     resolveTenant: createTenantResolver(() => session),
+    readHolds: token?.label === undefined ? (...request) => readHolds(session, ...request) : undefined,
   };
   return session;
 }

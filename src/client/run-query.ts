@@ -66,7 +66,10 @@ export async function* runPages<Result, Page>(
     let step = query.next();
     while (step.done !== true) {
       const { value } = step;
-      if ('page' in value) yield { ...value.page, pinned: pinned!, inputs: inputs.splice(0) };
+      let answer: object | undefined;
+      if ('request' in value) answer = await receive(value.request);
+      else if ('holds' in value) answer = await session.readHolds?.(value.holds, pinned!, signal);
+      else if ('page' in value) yield { ...value.page, pinned: pinned!, inputs: inputs.splice(0) };
       else if ('further' in value)
         inputs.push({ further: await acceptSnapshot(session, value.further, -1, deadline(session)) });
       else if ('ahead' in value) {
@@ -74,7 +77,7 @@ export async function* runPages<Result, Page>(
         // The requests must leave before verification occupies the thread.
         await new Promise<void>((resolve) => session.defer(resolve));
       }
-      step = query.next('request' in value ? await receive(value.request) : undefined);
+      step = query.next(answer);
     }
     return { result: step.value, pinned: pinned!, inputs };
   } finally {

@@ -11,6 +11,7 @@ import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
 import { hasCode, QedError } from '../base/errors.ts';
 import { type ApiRequest, type Caller } from './transport/request-retry.ts';
 import { passed, QUORUM_CHECK, signatureCheck, type Check } from '../verify/checks.ts';
+import { type HoldStarts, type TenantReference } from '../verify/queries/query.ts';
 import { type ScanBlocks } from './search/scan/block-scan.ts';
 import { toJsonValue } from '../protocol/json-value.ts';
 import { rolledBack, type HeadSource, type VerifiedHead, isSameState, type Prefix } from './verified-head.ts';
@@ -57,6 +58,14 @@ export interface Session {
     tenant?: TenantOption | null,
     options?: { readonly refetch: boolean },
   ) => Promise<Tenant | undefined>;
+  /** The legal holds in a snapshot. Undefined for a label token, which may not read policies. */
+  readonly readHolds:
+    | ((
+        tenants: readonly TenantReference[],
+        pinned: AcceptedSnapshot,
+        signal: AbortSignal | undefined,
+      ) => Promise<HoldStarts>)
+    | undefined;
 }
 
 /** A name requires an unbound credential, which can fetch the tenant secret. */

@@ -45,8 +45,8 @@ export function bindEvents<Events extends Pick<AppendRequest, 'eventDigests' | '
  */
 export function authorizeChains(access: Access, credential: Credential, query: ChainRequest): ChainRequest {
   const chains = query.chains ?? [query];
-  for (const { kind = KIND.client, label } of chains) {
-    checkAccess(access, permissionFor(kind), credential);
+  for (const { kind = KIND.client, label, tenantId } of chains) {
+    checkAccess(access, tenantId === undefined ? permissionFor(kind) : 'read-private', credential);
     if (credential.label !== undefined && label !== credential.label && kind !== KIND.rules)
       throw new QedError('forbidden', 'the token is bound to another label');
   }

@@ -42,6 +42,12 @@ const labelBody = z
         z.strictObject({
           ...selector,
           inherited: z.boolean().optional().describe('with kind 6: the rules of the default tenant'),
+          tenantId: z
+            .string(TEXT_EXPECTED)
+            .optional()
+            .describe(
+              'with kind 5 and an unbound credential: the policies of the tenant with this ID, in hex',
+            ),
         }),
       )
       .min(1)

@@ -46,6 +46,8 @@ export interface Checked {
 export interface Requirements {
   readonly trust: { readonly policy?: Policy | undefined } | undefined;
   readonly maxAgeMs?: number | undefined;
+  /** Set if the reader checks expired payloads against the logged holds. */
+  readonly readHolds?: object | undefined;
 }
 
 export function needsQuorum(policy: Policy | undefined): boolean {
@@ -56,6 +58,8 @@ export function needsQuorum(policy: Policy | undefined): boolean {
 export const OPTIONAL_CHECKS = { quorum: 'witness quorum', freshness: 'freshness' } as const;
 
 export const TENANT_KEY_NOT_CHECKED = 'tenant key';
+
+export const HOLDS_NOT_CHECKED = 'legal holds on expired payloads';
 
 /** For a trail without events, under a tenant key that does not derive from the proven secret. */
 export const UNCONFIRMED_KEY: Check = {
@@ -70,7 +74,7 @@ export const UNCONFIRMED_KEY: Check = {
  * `caveats` are only for what the caller did not request: a denied check is an incomplete result.
  */
 export function conclude(
-  { trust, maxAgeMs }: Requirements,
+  { trust, maxAgeMs, readHolds }: Requirements,
   requested: readonly CheckName[],
   results: readonly Check[],
   caveats: readonly string[] = [],
@@ -84,6 +88,7 @@ export function conclude(
   const payloads = results.find((check) => check.payloads)?.payloads;
   const missing = payloads?.labelsMissing;
   if (missing) notChecked.push(`label names of ${missing} large ${missing === 1 ? 'event' : 'events'}`);
+  if (payloads?.expired && !readHolds) notChecked.push(HOLDS_NOT_CHECKED);
   const checks = trust ? results : [];
   const reliesOnIndex = checks.find((check) => check.reliesOnIndex)?.reliesOnIndex;
   if (reliesOnIndex) notChecked.push(INDEX_NOT_CHECKED);

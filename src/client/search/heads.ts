@@ -11,9 +11,8 @@ import { formatSignedSnapshot } from '../../protocol/proofs/proof.ts';
 import { rulesEvent } from '../../protocol/system-events/label-rules.ts';
 import { tenantIdOf, type Tenant } from '../../protocol/tenant.ts';
 import { effectiveHistory, type RuleChange, type RuleHistory } from '../../search/rule-history.ts';
-import { chainPage } from '../../verify/queries/chain.ts';
+import { chainPage, chainPages } from '../../verify/queries/chain.ts';
 import { type PageProof } from '../../verify/queries/matches.ts';
-import { type Query, type QueryContext } from '../../verify/queries/query.ts';
 import { queryContext, runPages, runQuery, type Recorded } from '../run-query.ts';
 import { type Session } from '../session.ts';
 
@@ -122,18 +121,6 @@ export class Heads {
   #keyOf({ tenant }: ChainQuery, subject: object): string {
     const [origin] = this.first.pinned.signedSnapshot.checkpoint.split('\n', 1);
     return JSON.stringify([origin, encodeHex(tenantIdOf(tenant)), subject]);
-  }
-}
-
-function* chainPages(
-  first: ChainQuery | undefined,
-  limit: number,
-  context: QueryContext,
-): Query<void, VerifiedChain> {
-  for (let query = first; query;) {
-    const page: VerifiedChain = yield* chainPage(query, context);
-    yield { page };
-    query = page.next && { ...page.next, limit };
   }
 }
 

@@ -53,7 +53,7 @@ export async function rangeSource(
 ): Promise<Source> {
   const { bounds, time, order, signal, kinds } = request;
   const { pinned, snapshot } = heads.first;
-  const context = { ...queryContext(session), snapshot };
+  const context = { ...queryContext(session), snapshot, owner: only?.owner };
   const versionAt = async (at: number) =>
     (await runQuery(session, timeQuery(at, context), { pinned, signal })).result;
   const { since, until } = bounds;
@@ -78,7 +78,7 @@ export async function rangeSource(
       termsOf(request.query).some((term) => 'field' in term);
     const openFilter = () =>
       readsAll ? Promise.resolve(undefined) : filterOf(session, request, heads, only?.owner);
-    const scan = { session, pinned, order, signal, readAll, openFilter };
+    const scan = { session, pinned, order, signal, readAll, openFilter, owner: only?.owner };
     for await (const page of sievedPages(scan, { from, to })) {
       const ownerOf = await openPage(page.events);
       yield {

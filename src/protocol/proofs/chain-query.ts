@@ -1,11 +1,11 @@
 // Chain queries (POST /proofs/label): the request, and the rules that prover and verifier share.
 import { badRequest, QedError } from '../../base/errors.ts';
-import { equalBytes, isSize } from '../../crypto/encoding.ts';
+import { decodeHex, equalBytes, isSize } from '../../crypto/encoding.ts';
 import { type Hash } from '../../crypto/hash.ts';
 import { labelLinksOf, type Header, type LabelLink } from '../header.ts';
 import { KIND, kindName } from '../entry-kinds.ts';
 import { checkLabelText, labelDigest, NO_LABEL, type ChainId } from '../labels.ts';
-import { checkTenantName, tenantIdOf, type Tenant } from '../tenant.ts';
+import { checkTenantName, TENANT_ID_BYTES, tenantIdOf, type Tenant } from '../tenant.ts';
 import { type PageEncoding } from './page-events.ts';
 
 export const PAGE_EVENTS_MAX = 1_000;
@@ -19,6 +19,11 @@ export interface ChainSelector {
   readonly kind?: number | undefined;
   /** Selects the rules of the default tenant. Only for rules, in `chains`. */
   readonly inherited?: boolean | undefined;
+  /**
+   * Selects a tenant by its ID in hex, because its name expires with a payload. Only for retention
+   * policies, in `chains`.
+   */
+  readonly tenantId?: string | undefined;
 }
 
 /** Versions and times in milliseconds. All are inclusive, and they are intersected. */
@@ -29,7 +34,7 @@ export interface Interval {
   readonly until?: number | undefined;
 }
 
-export interface ChainOptions extends Omit<ChainSelector, 'inherited'>, Interval {
+export interface ChainOptions extends Omit<ChainSelector, 'inherited' | 'tenantId'>, Interval {
   /** Proves the heads of several chains, instead of `label` or `kind`. */
   readonly chains?: readonly ChainSelector[] | undefined;
   /** The index of the chain to read. Default: the shortest. */
@@ -92,7 +97,9 @@ export function resolveChainRequest({ label, kind, ...request }: ChainRequest): 
   return { ...request, chains, order, limit, payloads, match };
 }
 
-function checkSelector({ label, kind, inherited }: ChainSelector): void {
+function checkSelector({ label, kind, inherited, tenantId }: ChainSelector): void {
+  if (tenantId !== undefined && (kind !== KIND.retention || !decodeHex(tenantId, TENANT_ID_BYTES)))
+    throw badRequest(`tenantId needs ${TENANT_ID_BYTES} bytes in hex, and a chain of retention policies`);
   if (inherited === true && kind !== KIND.rules) throw badRequest('only a chain of rules can be inherited');
   if (label !== undefined) checkLabelText(label);
   if (kind === undefined) return;
@@ -113,9 +120,11 @@ function checkNumbers(request: ChainRequest): void {
 
 export function chainIdOf(
   hash: Hash,
-  { label, kind = KIND.client, inherited }: ChainSelector,
+  { label, kind = KIND.client, inherited, tenantId }: ChainSelector,
   tenant: Tenant | undefined,
 ): ChainId {
+  if (tenantId !== undefined)
+    return { kind, tenantId: decodeHex(tenantId, TENANT_ID_BYTES)!, labelDigest: NO_LABEL };
   return {
     kind,
     tenantId: tenantIdOf(inherited === true ? undefined : tenant),

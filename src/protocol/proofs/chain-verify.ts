@@ -110,10 +110,12 @@ export function pinnedQuery(
 ): (ChainQuery & { readonly pin: ChainPin }) | undefined {
   const head = heads[index];
   if (!head) return undefined;
-  const { label, kind, inherited }: ChainSelector = query.chains?.[index] ?? query;
+  const { label, kind, inherited, tenantId }: ChainSelector = query.chains?.[index] ?? query;
   const tenant = inherited === true ? undefined : query.tenant;
   const pin = { snapshot, head };
-  return { ...query, tenant, label, kind, chains: undefined, read: undefined, among: undefined, pin };
+  const selector =
+    tenantId === undefined ? { label, kind, chains: undefined } : { chains: [{ kind, tenantId }] };
+  return { ...query, tenant, ...selector, read: undefined, among: undefined, pin };
 }
 
 /** The caller must have verified the signed snapshots of the page and its erasures. */

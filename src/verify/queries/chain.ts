@@ -1,4 +1,4 @@
-// One page of a chain.
+// The pages of a chain.
 import { parseChain } from '../../protocol/proofs/chain-proof.ts';
 import {
   PAGE_EVENTS_MAX,
@@ -12,6 +12,7 @@ import {
   type ChainQuery,
   type VerifiedChain,
 } from '../../protocol/proofs/chain-verify.ts';
+import { applyHolds } from './holds.ts';
 import { pagesAhead, type Query, type QueryContext, type QueryRequest } from './query.ts';
 
 export function* chainPage(query: ChainQuery, { hash, clock }: QueryContext): Query<VerifiedChain> {
@@ -28,7 +29,24 @@ export function* chainPage(query: ChainQuery, { hash, clock }: QueryContext): Qu
     };
   }
   if (signed.proof.erasures) yield { further: signed.proof.erasures.signedSnapshot };
-  return accountChain(signed, { ...query, ...clock() }, hash);
+  const page = accountChain(signed, { ...query, ...clock() }, hash);
+  const events = yield* applyHolds(page.events, { hash, clock, owner: { tenant: query.tenant } });
+  if (events === page.events) return page;
+  const matched = new Set(page.matches.map(({ version }) => version));
+  return { ...page, events, matches: events.filter(({ version }) => matched.has(version)) };
+}
+
+/** `limit` applies from the second page on. */
+export function* chainPages(
+  first: ChainQuery | undefined,
+  limit: number,
+  context: QueryContext,
+): Query<void, VerifiedChain> {
+  for (let query = first; query;) {
+    const page: VerifiedChain = yield* chainPage(query, context);
+    yield { page };
+    query = page.next && { ...page.next, limit };
+  }
 }
 
 function post(request: ChainRequest): QueryRequest {

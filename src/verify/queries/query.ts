@@ -3,6 +3,7 @@
 import { type Hash } from '../../crypto/hash.ts';
 import { type PayloadClock, type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type SignedSnapshot } from '../../protocol/proofs/proof.ts';
+import { type Tenant } from '../../protocol/tenant.ts';
 
 /** A POST if it has a body. */
 export interface QueryRequest {
@@ -10,18 +11,31 @@ export interface QueryRequest {
   readonly body?: object;
 }
 
+export interface TenantReference {
+  /** In hex. */
+  readonly id: string;
+  /** Undefined for the default tenant, and if only the ID is known. */
+  readonly tenant: Tenant | undefined;
+}
+
+/** When the legal hold on each tenant began, by its ID in hex. Null without a hold. */
+export type HoldStarts = ReadonlyMap<string, number | null>;
+
 /**
  * - `request`: the driver returns the response. It has verified only its `signedSnapshot`, which
  *   is the same throughout a query.
  * - `further`: the last response relies on a second snapshot. The driver throws unless that is
  *   trusted and consistent with all others, or the log could show an erasure on a fork.
  * - `ahead`: the requests that will probably follow. The driver may send them early.
+ * - `holds`: these tenants have expired payloads. The driver returns their `HoldStarts`, or
+ *   undefined if it cannot read policies, which the verdict then says.
  * - `page`: a verified part of the result.
  */
 export type Step<Page> =
   | { readonly request: QueryRequest }
   | { readonly further: SignedSnapshot }
   | { readonly ahead: readonly QueryRequest[] }
+  | { readonly holds: readonly TenantReference[] }
   | { readonly page: Page };
 
 export type Query<Result, Page = never> = Generator<Step<Page>, Result, unknown>;
@@ -33,6 +47,8 @@ export interface EventPage {
 export interface QueryContext {
   readonly hash: Hash;
   readonly clock: () => PayloadClock;
+  /** Set if the reader uses the events of only one tenant. Holds on others are then not checked. */
+  readonly owner?: { readonly tenant: Tenant | undefined } | undefined;
 }
 
 /**

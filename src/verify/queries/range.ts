@@ -16,6 +16,7 @@ import { malformed, readNumber, type Snapshot, object } from '../../protocol/pro
 import { rangeCheck } from '../checks.ts';
 import { countsCheck } from '../logged-event.ts';
 import { type SavedContext, type SavedEvents, type SavedQuery } from '../saved/kind.ts';
+import { applyHolds } from './holds.ts';
 import { pagesAhead, type EventPage, type Query, type QueryContext, type QueryRequest } from './query.ts';
 
 export interface PageRequest {
@@ -42,13 +43,19 @@ export const listPath = ({ from, limit, detail, order }: PageRequest): string =>
 export function* pageQuery(
   path: string,
   request: PageRequest,
-  { hash, clock }: QueryContext,
+  context: QueryContext,
   predict?: (received: number) => readonly QueryRequest[],
 ): Query<readonly VerifiedEvent[]> {
   const { proof, signedSnapshot } = parseList(yield { request: { path } });
   if (predict) yield { ahead: predict(proof.entries.length) };
   if (proof.erasures) yield { further: proof.erasures.signedSnapshot };
-  return accountList(proof, { ...request, ...clock() }, signedSnapshot.snapshot, hash);
+  const events = accountList(
+    proof,
+    { ...request, ...context.clock() },
+    signedSnapshot.snapshot,
+    context.hash,
+  );
+  return yield* applyHolds(events, context);
 }
 
 const pinnedPath = (request: PageRequest, { snapshot }: PinnedContext): string =>
@@ -93,8 +100,9 @@ export function* rangeQuery(
 /** The events at a non-empty prefix of these versions, with the status of each payload. */
 export function* selectionQuery(
   versions: readonly number[],
-  { hash, clock, snapshot }: PinnedContext,
+  context: PinnedContext,
 ): Query<EventPage & { readonly proof: ListProof }> {
+  const { hash, clock, snapshot } = context;
   const body = { versions, at: snapshot.version };
   const { proof } = parseSelection(yield { request: { path: '/proofs/events', body } });
   const { entries, erasures, history } = proof;
@@ -104,7 +112,7 @@ export function* selectionQuery(
   const events = checkListedEntries(hash, entries, history, snapshot);
   events.forEach(headerOf);
   const page = { events, erasures, snapshot, isRequested: ({ kind }: VerifiedEvent) => listsPayload(kind) };
-  return { events: accountPayloads(page, clock(), hash), proof };
+  return { events: yield* applyHolds(accountPayloads(page, clock(), hash), context), proof };
 }
 
 /** The first version at or after a time, by binary search: entry times never decrease. */

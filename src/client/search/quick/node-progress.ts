@@ -9,7 +9,7 @@ import {
   type SearchResponse,
   type Unsearched,
 } from '../../../search/wire.ts';
-import { conclude, requireComplete, type Check } from '../../../verify/checks.ts';
+import { conclude, HOLDS_NOT_CHECKED, requireComplete, type Check } from '../../../verify/checks.ts';
 import { type Session } from '../../session.ts';
 import { type QuickStatus } from '../api.ts';
 import { type ProvenScope } from '../source.ts';
@@ -113,8 +113,10 @@ export class NodeProgress {
     const checks = scope
       ? [...scope.pinned.checks, ...strategyChecks('node', summary), ...scope.checks, ...this.#payloadChecks]
       : [];
+    // The node only counts expired payloads, so their tenants and dates are unknown.
+    const notChecked = this.#unsearched.expired > 0 ? [HOLDS_NOT_CHECKED] : [];
     return {
-      ...conclude(this.#session, ['search'], checks.concat(this.#failure ?? [])),
+      ...conclude(this.#session, ['search'], checks.concat(this.#failure ?? []), notChecked),
       strategy: 'node',
       matches,
       cursor: last && typeof next === 'string' ? formatCursor({ at, now, last, next }) : undefined,

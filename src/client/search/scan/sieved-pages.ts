@@ -4,6 +4,7 @@ import { QedError } from '../../../base/errors.ts';
 import { type VerifiedEvent } from '../../../protocol/proofs/payloads.ts';
 import { RANGE_EVENTS_MAX } from '../../../storage/stored-range.ts';
 import { type PageProof } from '../../../verify/queries/matches.ts';
+import { type QueryContext } from '../../../verify/queries/query.ts';
 import { selectionQuery, type InclusiveRange } from '../../../verify/queries/range.ts';
 import { queryContext, runQuery } from '../../run-query.ts';
 import { deadline, postJson, type AcceptedSnapshot, type Session } from '../../session.ts';
@@ -21,7 +22,7 @@ const SELECTED_MAX = 500;
 export type ScanPage = Omit<SourcePage, 'ownerOf'>;
 export type Filter = Pick<ScanJob, 'sieve' | 'secret' | 'tenant'>;
 
-export interface Scan extends Pick<SearchRequest, 'order' | 'signal'> {
+export interface Scan extends Pick<SearchRequest, 'order' | 'signal'>, Pick<QueryContext, 'owner'> {
   readonly session: Session;
   readonly pinned: AcceptedSnapshot;
   /** Reads every event of a range, in the order of the search. */
@@ -125,12 +126,12 @@ function createMarker({ session, pinned, signal }: Scan, filter: Filter) {
 
 /** Each page covers the versions up to the first candidate that it lacks. */
 async function* pagesOf(
-  { session, pinned, signal }: Scan,
+  { session, pinned, signal, owner }: Scan,
   versions: readonly number[],
   candidates: readonly number[],
   markOf: (version: number) => number,
 ): AsyncGenerator<ScanPage, void> {
-  const context = { ...queryContext(session), snapshot: pinned.signedSnapshot.snapshot };
+  const context = { ...queryContext(session), snapshot: pinned.signedSnapshot.snapshot, owner };
   for (let [covered, done] = [0, 0]; covered < versions.length;) {
     const wanted = candidates.slice(done, done + SELECTED_MAX);
     const { events, proof }: { events: readonly VerifiedEvent[]; proof?: PageProof } =

@@ -1,0 +1,150 @@
+// A node that omits an expired payload, against every read that returns payloads.
+import { text as readText } from 'node:stream/consumers';
+import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
+import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
+import { administrators, clientOf, postAs } from '../../testutils/fixtures/api-client.ts';
+import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
+import { editPages } from '../../testutils/reference/compact.ts';
+import { KIND } from '../protocol/entry-kinds.ts';
+import { HOLDS_NOT_CHECKED } from '../verify/checks.ts';
+import { verifyFile, type Client, type ClientOptions } from './index.ts';
+import { type Transport } from './transport/transport.ts';
+
+const LIFETIME_MS = 1_000;
+const [ACME, ALL] = [{ tenant: 'acme' }, { allTenants: true }];
+let api: TestApi;
+let time: number;
+let version: number;
+let policyReads: number;
+
+const setHold = (hold: boolean, scope = {}) => postAs(api, 'k', '/retention', { hold, ...scope });
+const expire = () => Promise.resolve((time += 2 * LIFETIME_MS));
+
+function omitPayload(text: string): string {
+  return JSON.stringify(JSON.parse(text), (_name, value: { event?: unknown } | null) =>
+    value?.event === 'kickback'
+      ? { ...value, event: undefined, labels: undefined, tenant: undefined, tenantKey: undefined }
+      : value,
+  );
+}
+
+function connect(options: Partial<ClientOptions> = {}, readPolicies = injectTransport(api.app)): Client {
+  const transport: Transport = async (...request) => {
+    if (Buffer.from(request[3] ?? []).includes(`"kind":${KIND.retention}`)) {
+      policyReads++;
+      return readPolicies(...request);
+    }
+    const response = await injectTransport(api.app)(...request);
+    if (request[1].endsWith('/proofs/blocks')) return response;
+    return {
+      ...response,
+      bytes: Buffer.from(editPages(Buffer.from(response.bytes).toString(), omitPayload)),
+    };
+  };
+  return clientOf(api, { apiKey: 'k', allowIncomplete: false, now: () => time, transport, ...options });
+}
+
+const withToken = async (scope = {}) =>
+  connect({ apiKey: (await connect().createViewerToken({ ...ACME, ...scope })).token });
+
+async function drain(items: AsyncIterable<unknown>): Promise<void> {
+  for await (const item of items) expect(item).toBeDefined();
+}
+
+beforeEach(async () => {
+  [time, policyReads] = [Date.now(), 0];
+  api = await openTestApi({ storeEvents: true, now: () => time, api: { access: administrators('k') } });
+  await postAs(api, 'k', '/retention', { lifetimeMs: LIFETIME_MS });
+  ({ version } = await connect().add('kickback', { ...ACME, labels: ['a', 'b'] }));
+});
+afterEach(() => api.close());
+
+const READS: Record<string, (client: Client) => Promise<unknown>> = {
+  event: (client) => client.event(version),
+  'event of a tenant': (client) => client.event(version, ACME),
+  list: (client) => drain(client.list(ALL)),
+  'list of a tenant': (client) => drain(client.list(ACME)),
+  findByLabel: (client) => drain(client.findByLabel(['a', 'b'], ACME)),
+  scan: (client) => client.search('kickback', ALL).count(),
+  'scan of a tenant': (client) => client.search('kickback', ACME).count(),
+  'indexed search': (client) => drain(client.search('label:a', ACME)),
+  'search with a token': async () => (await withToken()).search('kickback').count(),
+  'saved range': (client) => drain(client.search('', ALL).save()),
+  'saved label': (client) => drain(client.search('label:a', ACME).save()),
+  follow: (client) => drain(client.search('kickback', { ...ALL, from: 0, to: version }).follow()),
+  previewErasure: (client) => client.previewErasure('kickback', ACME),
+};
+
+const hold = (scope?: object) => () => setHold(true, scope);
+const lift = (scope?: object) => () => setHold(false, scope);
+
+it.each([
+  ["the tenant's hold", 'payload-withheld', [hold(ACME), expire]],
+  ["a log-wide hold beside the tenant's policy", 'payload-withheld', [lift(ACME), hold(), expire]],
+  ['a hold that continues another', 'payload-withheld', [hold(), expire, hold(ACME), lift()]],
+  ["another tenant's hold", 'accepted', [hold({ tenant: 'globex' }), expire]],
+  ['a hold after the expiry', 'accepted', [expire, hold(ACME)]],
+  ['a lifted hold', 'accepted', [hold(ACME), expire, lift(ACME)]],
+])('with %s, every read ends as %s', async (_name, expected, steps) => {
+  for (const step of steps) await step();
+  for (const [name, read] of Object.entries(READS)) {
+    const outcome = await read(connect()).then(
+      () => 'accepted',
+      (error: { code: string }) => error.code,
+    );
+    expect([name, outcome]).toEqual([name, expected]);
+  }
+});
+
+it('finds a hold on a later page of policies, for a payload that passes the sieve', async () => {
+  for (let lifetimeMs = 0; lifetimeMs <= 100; lifetimeMs++) {
+    await postAs(api, 'k', '/retention', { ...ACME, hold: true, lifetimeMs });
+    if (lifetimeMs === 0) await expire();
+  }
+  await connect().addBulk(Array.from({ length: 1_000 }, (_, i) => `${i}`));
+  const search = connect({ allowIncomplete: true }).search('kickback', ALL);
+  await search.count();
+  const { status, payloads, notChecked } = search.status.verdict;
+  expect([status, payloads]).toMatchObject(['incomplete', { expired: 0, withheld: 1 }]);
+  expect(notChecked).not.toContain(HOLDS_NOT_CHECKED);
+});
+
+it('reads no policies unless a payload of its scope has expired', async () => {
+  await setHold(true);
+  await expire();
+  await connect().search('kickback', { tenant: 'globex' }).count();
+  expect(policyReads).toBe(0);
+});
+
+it('is incomplete if the node refuses the policies', async () => {
+  await expire();
+  const refusal = jsonResponse(400, { code: 'bad-request', message: 'unknown field' });
+  const search = connect({}, () => Promise.resolve(refusal)).search('kickback', ALL);
+  await expect(search.count()).rejects.toMatchObject({ code: 'result-incomplete', kind: 'unavailable' });
+});
+
+it('says that a label token and a saved file cannot check holds', async () => {
+  await expire();
+  const [byLabel, byTenant] = [(await withToken({ label: 'a' })).search(''), connect().search('', ACME)];
+  await drain(byLabel);
+  const file = await readText(byTenant.save());
+  const clock = jest.spyOn(Date, 'now').mockReturnValue(time);
+  const saved = await verifyFile(file, {}, connect().trust!).finally(() => clock.mockRestore());
+  expect(byLabel.status.verdict.notChecked).toContain(HOLDS_NOT_CHECKED);
+  expect(saved.verdict.notChecked).toContain(HOLDS_NOT_CHECKED);
+  expect(byTenant.status.verdict.notChecked).not.toContain(HOLDS_NOT_CHECKED);
+});
+
+it('selects by tenant ID only policies, and only with an unbound credential', async () => {
+  const { token } = await connect().createViewerToken(ACME);
+  async function statusOf(key: string, selector: object): Promise<number> {
+    const payload = { chains: [{ kind: KIND.retention, tenantId: 'ab'.repeat(16), ...selector }] };
+    return (
+      await api.app.inject({ method: 'POST', url: '/proofs/label', headers: { 'api-key': key }, payload })
+    ).statusCode;
+  }
+  expect(await statusOf('k', {})).toBe(200);
+  expect(await statusOf(token.split('~')[0]!, {})).toBe(403);
+  expect(await statusOf('k', { kind: undefined })).toBe(400);
+  expect(await statusOf('k', { tenantId: 'ab' })).toBe(400);
+});
