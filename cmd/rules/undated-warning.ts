@@ -31,8 +31,7 @@ export async function warnOfUndated(
         counter.add(event);
   } catch (error) {
     if (!(error instanceof QedError) || error.kind === 'verification') throw error;
-    if (error.code !== 'log-empty')
-      context.err(`qed: warning: cannot compare the date rule with recent events: ${error.message}`);
+    context.err(`qed: warning: cannot compare the date rule with recent events: ${error.message}`);
     return;
   }
   const { count, total, pointer } = counter.result(rules);

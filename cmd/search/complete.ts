@@ -3,7 +3,7 @@ import { type FieldCounts, type Search, type TimeCounts } from '../../src/client
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted } from '../client/print-events.ts';
 import { type Flags } from './flags.ts';
-import { collect, countLines, matchLines, noSuchField, type Answer } from './output.ts';
+import { collect, countLines, matchLines, type Answer } from './output.ts';
 import { writeOutputParts } from '../cli/output-file.ts';
 import { HISTOGRAM_BUCKETS, histogramLines } from './histogram.ts';
 
@@ -17,13 +17,12 @@ export function completeAnswer(search: Search, flags: Flags, context: ProcessCon
 
   async function* valueLines(name: string): AsyncGenerator<string> {
     const counts = await topValues(name);
-    const { values, overflow, unreadable } = counts;
+    const { overflow, unreadable } = counts;
     yield* countLines(counts, format);
     if (unreadable > 0)
       context.err(`Not listed: ${counted(unreadable, 'event')} whose payload is absent or truncated.`);
     if (overflow > 0)
       context.err(`Too many distinct values: ${overflow} occurrences are not listed. Narrow the query.`);
-    else if (values.length + unreadable === 0 && limit !== 0) context.err(noSuchField(name));
   }
 
   async function histogram(): Promise<TimeCounts> {

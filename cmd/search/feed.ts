@@ -32,7 +32,7 @@ async function feedTo<Item>(
   const { time, system, strict } = flags;
   const tenant = scope.tenant === null ? null : client.tenant;
   const position = cursor?.bind(trust, { query, tenant, time, system, strict });
-  if (position?.next === undefined) await checkVersions(client, scope);
+  if (position?.next === undefined) await checkVersions(client, scope, context);
   let unknown = 0;
   let hasNotedIndex = false;
   function onProgress(status: SearchStatus): void {

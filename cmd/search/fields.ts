@@ -7,7 +7,7 @@ import { SearchedEvent } from '../../src/search/event.ts';
 /** What the log states. A payload's member of the same name is written with a leading dot. */
 const ATTRIBUTES = new Map<string, (match: Match) => string | number | undefined>([
   ['version', ({ version }) => version],
-  [CSV_TIMES.event, ({ eventTime, occurredAt = eventTime }) => new Date(occurredAt).toJSON()],
+  [CSV_TIMES.event, ({ eventTime }) => new Date(eventTime).toJSON()],
   [CSV_TIMES.log, ({ time }) => new Date(time).toJSON()],
   ['tenant', ({ tenant }) => tenant],
   ['writer', ({ writer }) => writer],

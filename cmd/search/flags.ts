@@ -1,10 +1,12 @@
 // The flags of `qed search`, and the search that they describe.
 import { type InferredOptionTypes } from 'yargs';
+import { EmptyLogError } from '../../src/client/session.ts';
 import { type Client } from '../../src/client/client.ts';
 import { tenantOrAll } from '../../src/client/read-scope.ts';
 import { type SearchOptions } from '../../src/client/search/api.ts';
 import { isSize } from '../../src/crypto/encoding.ts';
 import { listOption, usage, inGroup } from '../cli/flags.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
 import { readQuery, readTime } from '../cli/query-flags.ts';
 import { connectionOptions, payloadOptions, readOptions, tenantOptions } from '../client/connect.ts';
 import { verboseOption } from '../client/print.ts';
@@ -166,16 +168,35 @@ export function readRequest(flags: Flags, now: number): SearchRequest {
 /** From here on, a number could be meant as a year, a day such as 20260302, or a Unix time. */
 const TIME_LIKE_MIN = 1970;
 
-/** Rejects a version beyond the log that was probably meant as a time. */
-export async function checkVersions(client: Client, { from = 0, to = 0 }: SearchOptions): Promise<void> {
-  const largest = Math.max(from, to);
-  if (largest < TIME_LIKE_MIN) return;
-  const { version } = (await client.snapshot()).snapshot;
-  if (largest <= version + 1) return;
-  const flag = largest === from ? '--since' : '--until';
-  throw usage(`${flag}: ${largest} is read as a version, but the log ends at version ${version}`, {
-    hint: 'Write a time as 2026-03-02, 2026-03-02T12:00:00Z or 1h.',
-  });
+const TIME_HINT = 'Write a time as 2026-03-02, 2026-03-02T12:00:00Z or 1h.';
+
+/** Notes a version that may be meant as a time, and rejects it if it is beyond the log. */
+export async function checkVersions(
+  client: Client,
+  { from = 0, to = 0 }: SearchOptions,
+  context: ProcessContext,
+): Promise<void> {
+  const timeLike = Object.entries({ '--since': from, '--until': to }).filter(
+    ([, version]) => version >= TIME_LIKE_MIN,
+  );
+  if (timeLike.length === 0) return;
+  const last = await lastVersion(client);
+  const end = last < 0 ? 'is empty' : `ends at version ${last}`;
+  for (const [flag, version] of timeLike) {
+    const reading = `${flag}: ${version} is read as a version`;
+    if (version > last + 1) throw usage(`${reading}, but the log ${end}`, { hint: TIME_HINT });
+    context.err(`Note: ${reading}. ${TIME_HINT}`);
+  }
+}
+
+/** -1 for an empty log. */
+async function lastVersion(client: Client): Promise<number> {
+  try {
+    return (await client.snapshot()).snapshot.version;
+  } catch (error) {
+    if (error instanceof EmptyLogError) return -1;
+    throw error;
+  }
 }
 
 function readBound(

@@ -231,3 +231,42 @@ describe('notes on meaning', () => {
       expect(negated).toMatch(/^Selected: 1 event .* not as a field \(version 1\)/m);
     }));
 });
+
+it.each(['', ' --json', ' --quick', ' --quick --json', ' --quick --strict'])(
+  'notes a field to count by that no match has%s',
+  (flags) =>
+    withLog(async (log) => {
+      const notesOn = async (field: string) => (await qed(log, `search --count-by ${field}${flags}`)).err;
+      expect(await notesOn('vreb')).toContain('Note: no match has the field "vreb"');
+      expect(await notesOn('verb,n')).toContain('count by each field separately');
+      expect(await notesOn('verb')).not.toContain('Note');
+    }),
+);
+
+it('says how it reads a year', () =>
+  withMemoryServer(async (log) => {
+    expect((await qed(log, 'search --since 2024')).err).toContain(
+      'is read as a version, but the log is empty',
+    );
+    for (let i = 0; i < 3; i++) await clientOf(log).addBulk(new Array<string>(675).fill('a'));
+    for (const flags of ['--since 2024 --json', '--until 2024 --count', '--since 2024 --cursor FILE'])
+      expect((await qed(log, `search ${flags}`)).err).toMatch(/^Note: --\w+: 2024 is read as a version/m);
+    for (const path of ['/search', '/search/stats']) {
+      const headers = { 'api-key': API_KEY, 'content-type': 'application/json' };
+      const response = await fetch(log.url + path, { method: 'POST', headers, body: '{"until":2024}' });
+      expect(await response.text()).toContain('until: 2024 is read as milliseconds');
+    }
+  }));
+
+it('finds nothing in an empty log, with the verdict PARTIAL', () =>
+  withMemoryServer(async (log) => {
+    const outputs = ['--tenant acme', '--count', '--count-by a', '--histogram', '--sort time'];
+    for (const flags of [...outputs, ...outputs.map((one) => `${one} --quick`), '--cursor FILE']) {
+      const { err, exitCode } = await qed(log, `search login ${flags}`);
+      expect([flags, err, exitCode]).toEqual([
+        flags,
+        expect.stringContaining('PARTIAL: the node reports that the log is empty'),
+        0,
+      ]);
+    }
+  }));

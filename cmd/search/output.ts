@@ -50,7 +50,7 @@ export function matchFormat(flags: Flags): {
       ? { header: [csvLine(fields)], encode: (match) => csvLine(cellsOf(match, fields)) }
       : { header: [CSV_HEADER], encode: (match) => csvLine(csvCells(match)) };
   if (fields.length === 0)
-    return { header: [], encode: (match) => eventLine({ ...match, time: match.eventTime }) };
+    return { header: [], encode: (match) => eventLine({ ...match, time: match.searchTime }) };
   const shown = (cell: string | number = '') => visible(String(cell));
   return { header: [], encode: (match) => cellsOf(match, fields).map(shown).join('\t') };
 }
@@ -89,7 +89,7 @@ async function* reportingUnseen(
     unseen = unseen.filter((_, i) => cells[i] === undefined);
     yield match;
   }
-  for (const field of unseen ?? []) context.err(noSuchField(field));
+  for (const field of unseen ?? []) context.err(`No match has the field ${JSON.stringify(field)}.`);
 }
 
 export async function collect(search: AsyncIterable<Match>): Promise<object[]> {
@@ -119,7 +119,7 @@ function csvCells(match: Match): readonly (string | number | undefined)[] {
     content?.event,
     content?.eventBase64,
     encodeHex(eventDigest),
-    new Date(match.occurredAt ?? match.eventTime).toJSON(),
+    new Date(match.eventTime).toJSON(),
   ];
 }
 
@@ -128,8 +128,6 @@ function csvPayload(payload: Uint8Array): ReturnType<typeof formatPayload> {
   const content = formatPayload(payload);
   return hasControls(content.event ?? '') ? { eventBase64: encodeBase64(payload) } : content;
 }
-
-export const noSuchField = (field: string): string => `No match has the field ${JSON.stringify(field)}.`;
 
 const MISSING = '(missing)';
 

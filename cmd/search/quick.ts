@@ -6,7 +6,7 @@ import { TOP_MAX, type TopValues } from '../../src/search/wire.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { counted } from '../client/print-events.ts';
 import { type Flags } from './flags.ts';
-import { collect, countLines, matchLines, noSuchField, type Answer } from './output.ts';
+import { collect, countLines, matchLines, type Answer } from './output.ts';
 import { HISTOGRAM_BUCKETS, histogramLines } from './histogram.ts';
 
 const SAMPLE_EVENTS = 100;
@@ -46,7 +46,6 @@ export function quickAnswer(
       context.err('Too many distinct values: counts may be too low, and values absent. Narrow the query.');
     else if (other > 0 && values.length < limit)
       context.err(`Too many distinct values: ${other} occurrences are not listed. Narrow the query.`);
-    else if (values.length === 0 && limit > 0) context.err(noSuchField(name));
   }
 
   /** It has no `count`, so that a script cannot take the node's word for a proven number. */

@@ -274,7 +274,13 @@ describe('output', () => {
     async function* matches() {
       for (let version = 0; version < 300; version++) {
         const tenant = version === 250 ? 'acme' : undefined;
-        yield await Promise.resolve({ version, kind: 0, eventTime: 0, text: `n${version}`, tenant } as Match);
+        yield await Promise.resolve({
+          version,
+          kind: 0,
+          searchTime: 0,
+          text: `n${version}`,
+          tenant,
+        } as Match);
       }
     }
     let text = '';
@@ -398,6 +404,15 @@ describe('output', () => {
       const { out } = await qed(log, `search v7 --time log --format csv${flag}`);
       expect(out).toMatch(/"2020-03-01T10:00:00.000Z"\r\n$/);
     }),
+  );
+
+  it.each(['--json', '--json --quick', '--format ndjson'])(
+    'keeps the event time with --time log %s',
+    (flags) =>
+      withLog(async (log) => {
+        const { out } = await qed(log, `search v7 --time log ${flags}`);
+        expect(Number(/"eventTime": ?(\d+)/.exec(out)?.[1])).toBe(Date.parse('2020-03-01T10:00:00Z'));
+      }),
   );
 
   it('says that the advice for an empty export covers all tenants', () =>

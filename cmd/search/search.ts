@@ -62,7 +62,7 @@ async function searchOnce(
   context: ProcessContext,
   uncompared: readonly string[] = [],
 ): Promise<void> {
-  await checkVersions(client, scope);
+  await checkVersions(client, scope, context);
   const output = new Batches(printer(context));
   let isLong = false;
   function onProgress(scan: ScanProgress | undefined): void {

@@ -132,7 +132,7 @@ export const formatTime = (time: number): string =>
 function attributeColumns(sample: readonly Match[], options: TableOptions): readonly Column[] {
   const fixed = { widthMax: Infinity, isFixed: true };
   const columns: Column[] = [
-    { ...fixed, title: 'Time (UTC)', cellOf: ({ eventTime }) => formatTime(eventTime) },
+    { ...fixed, title: 'Time (UTC)', cellOf: ({ searchTime }) => formatTime(searchTime) },
   ];
   if (options.width >= WIDE_TERMINAL)
     columns.push({

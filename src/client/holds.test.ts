@@ -5,6 +5,7 @@ import { jsonResponse } from '../../testutils/fakes/log-transport.ts';
 import { administrators, clientOf, postAs } from '../../testutils/fixtures/api-client.ts';
 import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { editPages } from '../../testutils/reference/compact.ts';
+import { fieldOf } from '../base/json.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { HOLDS_NOT_CHECKED } from '../verify/checks.ts';
 import { verifyFile, type Client, type ClientOptions } from './index.ts';
@@ -90,7 +91,7 @@ it.each([
   for (const [name, read] of Object.entries(READS)) {
     const outcome = await read(connect()).then(
       () => 'accepted',
-      (error: { code: string }) => error.code,
+      (error: unknown) => fieldOf(error, 'code'),
     );
     expect([name, outcome]).toEqual([name, expected]);
   }

@@ -8,7 +8,7 @@ import { canonicalJson } from '../crypto/canonical.ts';
 import { originHeader } from '../protocol/origin-header.ts';
 import { type TrustRoot } from '../verify/trust.ts';
 import { encodeHex, encodeUtf8, isUnicode } from '../crypto/encoding.ts';
-import { hasCode, QedError } from '../base/errors.ts';
+import { hasCode, QedError, reasonOf } from '../base/errors.ts';
 import { type ApiRequest, type Caller } from './transport/request-retry.ts';
 import { passed, QUORUM_CHECK, signatureCheck, type Check } from '../verify/checks.ts';
 import { type HoldStarts, type TenantReference } from '../verify/queries/query.ts';
@@ -131,6 +131,9 @@ function linearizableSession(session: Session): Session {
   return { ...session, caller };
 }
 
+/** The node reports an empty log, and no verified head contradicts it. */
+export class EmptyLogError extends QedError {}
+
 /**
  * Runs a request for the current state. The response must not be older than the head at the start
  * of the request, nor exceed the maximum age.
@@ -146,7 +149,9 @@ export async function notRolledBack<Result>(
     try {
       return await send(tries === 1 ? session : linearizableSession(session), Math.max(since, 0));
     } catch (caught) {
-      const error = since >= 0 && hasCode(caught, 'log-empty') ? rolledBack('no events', since) : caught;
+      if (since < 0 && hasCode(caught, 'log-empty'))
+        throw new EmptyLogError('log-empty', reasonOf(caught), { hint: 'Add an event first.' });
+      const error = hasCode(caught, 'log-empty') ? rolledBack('no events', since) : caught;
       if (!mayBeLag(error) || tries === ROLLBACK_TRIES) throw error;
       session.caller.rotate();
       await session.sleep(backoffMs(tries - 1, ROLLBACK_BACKOFF));

@@ -11,6 +11,7 @@ function matchOf(payload: string | Uint8Array | undefined, fields: Partial<Match
     version: 300,
     time: 1_770_000_000_123,
     eventTime: 1_760_000_000_456,
+    searchTime: 1_760_000_000_456,
     kind: 0,
     eventDigest: Uint8Array.of(0xab),
     event,
@@ -84,7 +85,7 @@ describe('an OTLP record', () => {
       },
       resource: { attributes: { 'service.name': 'qed' } },
     });
-    expect(decode(matchOf('old', { eventTime: -5 }))).toMatchObject({ timeUnixNano: '1770000000123000000' });
+    expect(decode(matchOf('old', { searchTime: -5 }))).toMatchObject({ timeUnixNano: '1770000000123000000' });
   });
 
   it('has the members of a JSON object, and rounds no number', () => {

@@ -39,7 +39,7 @@ export const OTLP: Protocol = {
 };
 
 function logRecord(match: Match): readonly Uint8Array[] {
-  const { version, time, eventTime, kind, labels, erasure } = match;
+  const { version, time, searchTime, kind, labels, erasure } = match;
   const integer = (value: number): JsonValue => ({ number: String(value) });
   const attributes: Record<string, JsonValue | undefined> = {
     version: integer(version),
@@ -55,7 +55,7 @@ function logRecord(match: Match): readonly Uint8Array[] {
   };
   return [
     // OTLP has no times before 1970.
-    nanoseconds(LogRecord.timeUnixNano, eventTime > 0 ? eventTime : time),
+    nanoseconds(LogRecord.timeUnixNano, searchTime > 0 ? searchTime : time),
     sized(LogRecord.body, body(match)),
     ...Object.entries(attributes).flatMap(([name, value]) =>
       value === undefined ? [] : [pair(LogRecord.attributes, `qed.${name}`, value)],

@@ -4,7 +4,7 @@ import { type IncomingHttpHeaders } from 'node:http';
 import { QedError } from '../base/errors.ts';
 import { DIGEST_BYTES } from '../crypto/hash.ts';
 import { isTenantKind, KIND } from '../protocol/entry-kinds.ts';
-import { type ChainRequest } from '../protocol/proofs/chain-query.ts';
+import { type ChainRequest, type ChainSelector } from '../protocol/proofs/chain-query.ts';
 import { BOUND_KEY_PREFIX, TOKEN_PREFIX, UNBOUND_HEADER } from '../protocol/tenant.ts';
 import { type AppendRequest } from '../state/request.ts';
 import {
@@ -44,7 +44,7 @@ export function bindEvents<Events extends Pick<AppendRequest, 'eventDigests' | '
  * A query for only policies or rules keeps the default tenant, whose settings all tenants inherit.
  */
 export function authorizeChains(access: Access, credential: Credential, query: ChainRequest): ChainRequest {
-  const chains = query.chains ?? [query];
+  const chains: readonly ChainSelector[] = query.chains ?? [query];
   for (const { kind = KIND.client, label, tenantId } of chains) {
     checkAccess(access, tenantId === undefined ? permissionFor(kind) : 'read-private', credential);
     if (credential.label !== undefined && label !== credential.label && kind !== KIND.rules)

@@ -3,7 +3,7 @@ import { usage } from '../base/errors.ts';
 
 export interface Timed {
   readonly version: number;
-  readonly eventTime: number;
+  readonly searchTime: number;
   readonly event?: Uint8Array | undefined;
 }
 
@@ -19,7 +19,7 @@ const sizeOf = ({ event }: Timed) => MATCH_BYTES + (event?.length ?? 0);
 export const byTime =
   (order: Order) =>
   (a: Timed, b: Timed): number =>
-    (order === 'asc' ? 1 : -1) * (a.eventTime - b.eventTime || a.version - b.version);
+    (order === 'asc' ? 1 : -1) * (a.searchTime - b.searchTime || a.version - b.version);
 
 /** Holds at most twice its limit, and throws instead of exceeding twice `bytesMax`. */
 export class TopByTime<Item extends Timed> {

@@ -172,7 +172,7 @@ async function compareOne(random: Random, { url, reader, client }: Log, stage: s
   );
   const { values } = await client.search(q, options).countBy(field);
   const histogram = new Histogram(buckets);
-  for (const { eventTime } of expected) histogram.add(eventTime);
+  for (const { searchTime } of expected) histogram.add(searchTime);
 
   const node = nodeSearch(url, OPERATOR_KEY);
   const limit = 1 + (expected.length >> 2) + random.below(expected.length);
@@ -181,9 +181,7 @@ async function compareOne(random: Random, { url, reader, client }: Log, stage: s
   const asked = { stage, ...question, ...sorting, field };
   expect({
     [JSON.stringify(asked)]: {
-      rows: events.map((one) =>
-        [one.version, one.tenant, question.time ? one.time : one.eventTime, one.event].join(),
-      ),
+      rows: events.map((one) => [one.version, one.tenant, one.eventTime, one.event].join()),
       shortPages: pages.slice(0, -1).filter((page) => page.events.length < limit),
       count: stats.count,
       values: stats.by[field]!.values,

@@ -1,10 +1,12 @@
-// Scenarios for commands. Exit code 0 is a success, whatever the output says.
+// Scenarios for commands. Exit code 0 is a success, unless a search reports an unproven empty log.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { decodeJson, encodeUtf8 } from '../../src/crypto/encoding.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { rangesOf } from '../../src/client/erasure/ranges.ts';
+import { EMPTY_LOG } from '../../src/client/search/empty-log.ts';
+import { fieldOf } from '../../src/base/json.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { eventJson, exportedEvents } from './exported.ts';
 import { LABEL, TENANTS_API_KEY } from './logs.ts';
@@ -63,7 +65,11 @@ function search(line: string, claim: z.ZodType<object>, truth: Scenario['truth']
     operation: 'qed search',
     variant: line,
     profiles: ['key'],
-    run: async (c) => claim.parse(decodeJson(await qedClient(c, line.split(' '), 'search'))),
+    async run(c) {
+      const out = await qedClient(c, line.split(' '), 'search');
+      const json = decodeJson(out);
+      return fieldOf(json, 'verified') === false && out.includes(EMPTY_LOG) ? undefined : claim.parse(json);
+    },
     truth,
   };
 }

@@ -1,4 +1,6 @@
 // Scenarios for the methods of Client.
+import { type Search } from '../../src/client/search/api.ts';
+import { EMPTY_LOG } from '../../src/client/search/empty-log.ts';
 import {
   createClient,
   parsePolicy,
@@ -92,6 +94,13 @@ async function stream({ streamed }: Context, events: AsyncIterable<LoggedEvent>,
   return { events: streamed };
 }
 
+/** A forged empty log gives a client without a head an empty result, which it does not verify. */
+async function streamSearch(context: Context, found: Search) {
+  const claim = await stream(context, found);
+  const { verified, headline } = found.status;
+  return !verified && headline === EMPTY_LOG ? undefined : claim;
+}
+
 const ALL = ['key', 'pinned', 'fresh'] as const;
 const SINCE = NOW - HOUR_MS;
 
@@ -117,7 +126,8 @@ const search = (query: string, isMatch: (event: TrueEvent) => boolean, apiKey?: 
   operation: 'client.search',
   variant: query,
   profiles: ['key'],
-  run: (c) => stream(c, clientOf(c, { apiKey, allowIncomplete: false }).search(query, { allTenants: true })),
+  run: (c) =>
+    streamSearch(c, clientOf(c, { apiKey, allowIncomplete: false }).search(query, { allTenants: true })),
   truth: (state) => ({ events: eventsOf(state, isMatch).toReversed() }),
 });
 
@@ -171,7 +181,7 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     operation: 'client.search',
     variant: 'sieved',
     profiles: ['key'],
-    run: (c) => stream(c, clientOf(c, { allowIncomplete: false }).search('account', { order: 'asc' })),
+    run: (c) => streamSearch(c, clientOf(c, { allowIncomplete: false }).search('account', { order: 'asc' })),
     truth: (state) => ({ events: eventsOf(state, ({ hasLabel, payload }) => hasLabel && payload !== null) }),
   },
   {

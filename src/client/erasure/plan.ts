@@ -1,5 +1,5 @@
 // Decides which matches of a search can be erased. It changes nothing.
-import { usage } from '../../base/errors.ts';
+import { QedError, usage } from '../../base/errors.ts';
 import { fieldsOf } from '../../search/display.ts';
 import { ValueCounter, type ValueCounts } from '../../search/folds.ts';
 import { requireComplete, type Requirements } from '../../verify/checks.ts';
@@ -102,6 +102,9 @@ export async function planErasure(selection: Selection): Promise<Plan> {
   }
   signal?.throwIfAborted();
   requireComplete({ trust: client.trust }, search.status.verdict.checks, INCOMPLETE_HINT);
+  // An unproven empty result must not pass for a completed erasure.
+  if (search.status.verdict.checks.some(({ code }) => code === 'log-empty'))
+    throw new QedError('log-empty', `cannot erase: ${search.status.headline}`);
   if (tenant !== undefined && search.status.isScopeEmpty)
     throw usage(`the tenant ${JSON.stringify(tenantName(tenant))} has no events`, {
       hint: 'Check the name of the tenant.',

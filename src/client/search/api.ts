@@ -71,10 +71,10 @@ export interface SearchOptions extends SearchBounds, WideScope {
 }
 
 export interface Match extends LoggedEvent {
-  /** Unix time in milliseconds, of the kind that the option `time` selects. */
+  /** The time that the event states, or else its log time. In Unix milliseconds. */
   readonly eventTime: number;
-  /** Only with `time: 'log'`: what `eventTime` is without that option. */
-  readonly occurredAt?: number;
+  /** The time by which the search filters and sorts: `eventTime`, or `time` with `time: 'log'`. */
+  readonly searchTime: number;
 }
 
 /** A search that stops early is verified for the versions in `searched`. */

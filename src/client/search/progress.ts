@@ -6,7 +6,8 @@ import { type SearchedEvent } from '../../search/event.ts';
 import { dependsOnRules, describeRules, fasterForms } from '../../search/explain.ts';
 import { type ExportAdvice } from '../../search/label-form.ts';
 import { NearMisses } from '../../search/notes/near-misses.ts';
-import { EMPTY_TALLY, notesOf } from '../../search/notes/note.ts';
+import { EMPTY_TALLY, notesOf, type Note } from '../../search/notes/note.ts';
+import { countByNotes } from '../../search/notes/option-notes.ts';
 import { rulesAt } from '../../search/rule-history.ts';
 import { isByEventTime } from '../../search/time.ts';
 import {
@@ -27,7 +28,8 @@ import {
 import { countsCheck } from '../../verify/logged-event.ts';
 import { COMPLETENESS_HINT, INCLUSION_ONLY } from '../../verify/queries/matches.ts';
 import { type Session } from '../session.ts';
-import { type SearchBounds, type SearchStatus } from './api.ts';
+import { type FieldCounts, type SearchBounds, type SearchStatus } from './api.ts';
+import { acceptEmptyLog, EMPTY_LOG, EMPTY_LOG_CHECKS } from './empty-log.ts';
 import { type Exclusion, type Owner, type SearchRequest, type Source } from './source.ts';
 import { strategyChecks } from './strategy.ts';
 import { NOTHING_UNSEARCHED } from '../../search/wire.ts';
@@ -71,10 +73,12 @@ export class Progress {
   readonly #rules = new Set<string>();
   readonly #owners = new WeakSet<Owner>();
   #source: Source | undefined;
+  readonly #countNotes: Note[] = [];
   #total = 0;
   /** The events of the scope that the sieve has excluded. */
   #excluded = 0;
   #rulesChangedAt: number | undefined;
+  #isLogEmpty = false;
   #failure: Check | undefined;
 
   constructor(session: Session, request: SearchRequest) {
@@ -142,6 +146,17 @@ export class Progress {
     this.reached = this.request.order === 'asc' ? to : from;
   }
 
+  /** Call it after counting by a field, with the matches that gave no value. */
+  noteCount(field: string, { missing, unreadable }: Pick<FieldCounts, 'missing' | 'unreadable'>): void {
+    for (const note of countByNotes(field, this.matches - unreadable, missing))
+      this.#countNotes.push({ ...note, added: 0, removed: 0, isPartial: unreadable > 0 });
+  }
+
+  finishEmptyLog(): void {
+    this.#isLogEmpty = true;
+    acceptEmptyLog(this.session);
+  }
+
   fail(error: unknown): void {
     this.#failure = checkFromError('search', error);
   }
@@ -169,7 +184,8 @@ export class Progress {
   get status(): SearchStatus {
     const { matches, read, searched } = this;
     const [source, next] = [this.#source, this.#next];
-    const summary = source ? this.#summarize(source) : 'nothing was searched';
+    const withoutSource = this.#isLogEmpty ? EMPTY_LOG : 'nothing was searched';
+    const summary = source ? this.#summarize(source) : withoutSource;
     const advice = this.saved === 'inclusion' ? this.exportAdvice : undefined;
     const checks = source
       ? [
@@ -181,6 +197,7 @@ export class Progress {
           ...(advice ? [INCLUSION_ONLY] : []),
         ]
       : [];
+    if (this.#isLogEmpty) checks.push(...EMPTY_LOG_CHECKS);
     const checked = conclude(this.session, ['search'], checks.concat(this.#failure ?? []));
     const tally = this.#nearMisses?.tally() ?? EMPTY_TALLY;
     const isBounded = Object.values(this.request.bounds).some((bound) => bound !== undefined);
@@ -206,7 +223,7 @@ export class Progress {
       isScopeEmpty: this.#isScopeEmpty,
       summary,
       notice: source && next && this.#notice(source),
-      notes: notesOf(tally, { isFinished: !next, isBounded }),
+      notes: [...notesOf(tally, { isFinished: !next, isBounded }), ...this.#countNotes],
       tally,
       rules: [...this.#rules],
       rulesChangedAt: this.#rulesChangedAt,
@@ -226,6 +243,7 @@ export class Progress {
 
   /** A scan by version can find events that the index lacks. */
   get #isScopeEmpty(): boolean {
+    if (this.#isLogEmpty) return true;
     return this.#source?.isScopeEmpty === true && Object.values(this.payloads).every((count) => count === 0);
   }
 
@@ -249,6 +267,7 @@ export class Progress {
   }
 
   get #next(): SearchBounds | undefined {
+    if (this.#isLogEmpty) return undefined;
     const { bounds, order } = this.request;
     // An age such as 1h must not move between the parts of a search.
     const [since, until] = [bounds.since, bounds.until].map((at) => (at === undefined ? at : new Date(at)));

@@ -208,3 +208,30 @@ it('rejects rules and derived labels that contradict the rule history in a conti
   expect(check(0)).toThrow('missing from their chain');
   expect(check(1)).toThrow('do not follow its rules');
 });
+
+describe.each(['search', 'quickSearch'] as const)('%s of an empty log', (method) => {
+  it('is partial, and incomplete if the caller requires a recent snapshot', async () => {
+    const search = client[method]('a');
+    expect([await versionsOf(search), search.status.verdict.status]).toEqual([[], 'partial']);
+    await expect(versionsOf(connect({ maxAgeMs: 1_000 })[method]('a'))).rejects.toMatchObject({
+      code: 'result-incomplete',
+    });
+  });
+
+  it('fails against a verified head', async () => {
+    const reader = connect({
+      transport: (...request) => injectTransport(api.app)(...request),
+    });
+    await reader.add('a');
+    await api.close();
+    api = await openTestApi({ api: { access: administrators('k') } });
+    await expect(versionsOf(reader[method]('a'))).rejects.toMatchObject({ code: 'head-rollback' });
+  });
+});
+
+it('bases no file and no erasure on the claim that the log is empty', async () => {
+  await expect(readText(client.search('a').save())).rejects.toMatchObject({ code: 'log-empty' });
+  await expect(client.previewErasure('alice', { allTenants: true })).rejects.toMatchObject({
+    code: 'log-empty',
+  });
+});

@@ -9,7 +9,7 @@ import { IncompleteError } from '../../verify/checks.ts';
 import { asLogged } from '../../verify/logged-event.ts';
 import { listPath } from '../../verify/queries/range.ts';
 import { proofLines } from '../save.ts';
-import { deadline, get, selectTenant, type Session } from '../session.ts';
+import { deadline, EmptyLogError, get, selectTenant, type Session } from '../session.ts';
 import { type Match, type Search, type SearchOptions } from './api.ts';
 import { openSource } from './chain-source.ts';
 import { evaluatePages, type Hit } from './evaluate-pages.ts';
@@ -49,13 +49,14 @@ export function search(session: Session, text: string, options: SearchOptions): 
     async countBy(field) {
       const counter = new ValueCounter();
       const without = { missing: 0, unreadable: 0 };
-      await fold(start(), (source, progress) =>
+      const run = await fold(start(), (source, progress) =>
         forEachHit(source, progress, ({ searched }) => {
           const values = searched.values(field);
           counter.add(values);
           if (values.length === 0) without[searched.isWhole() ? 'missing' : 'unreadable']++;
         }),
       );
+      run.noteCount(field, without);
       return { ...counter.result(), ...without };
     },
     async histogram(bucketsMax = BUCKETS_DEFAULT) {
@@ -95,8 +96,12 @@ async function open(progress: Progress, wantsEvents: boolean): Promise<Source> {
   return source;
 }
 
-/** Rethrows the error, unless cancellation has caused it. */
+/** Rethrows the error, unless an empty log or cancellation has caused it. */
 function rethrow(progress: Progress, error: unknown): void {
+  if (error instanceof EmptyLogError && progress.snapshotVersion < 0) {
+    progress.finishEmptyLog();
+    return;
+  }
   const isFinding = error instanceof QedError && error.kind === 'verification';
   if (progress.request.signal?.aborted && !isFinding) return;
   progress.fail(error);
@@ -135,7 +140,7 @@ export async function* sortMatches(
   if (!signal?.aborted) yield* top.result();
 }
 
-/** `shown` selects the kind of time that a match has. */
+/** `shown` selects the `searchTime` of a match. */
 async function* matchesOf(
   source: Source,
   progress: Progress,
@@ -147,9 +152,9 @@ async function* matchesOf(
 
 export function matchOf({ trust }: Session, hit: Hit, request: SearchRequest): Match {
   return Object.assign(asLogged(hit.event, trust !== undefined), {
-    eventTime: timeOfHit(hit, request),
+    eventTime: hit.searched.time(),
+    searchTime: timeOfHit(hit, request),
     tenant: tenantOf(hit),
-    ...(request.time === 'log' && { occurredAt: hit.searched.time() }),
   });
 }
 

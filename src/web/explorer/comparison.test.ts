@@ -15,8 +15,8 @@ const STATUS = {
   isSameLanguage: true,
   unsearched: NOTHING_UNSEARCHED,
 };
-const PAGE: NodePage = { events: [{ version: 6, eventTime: 50 }], isLast: false, status: STATUS };
-const MATCH = { version: 5, eventTime: 0, payload: 'present', expiresAt: 0 } as const;
+const PAGE: NodePage = { events: [{ version: 6, searchTime: 50 }], isLast: false, status: STATUS };
+const MATCH = { version: 5, searchTime: 0, payload: 'present', expiresAt: 0 } as const;
 
 const lacking = (unsearched: Partial<Unsearched>) => ({
   unsearched: { ...NOTHING_UNSEARCHED, ...unsearched },
@@ -52,8 +52,8 @@ it.each([
     [2, 51],
     [10, 50],
   ]);
-  const denied = [...times].filter(([version, eventTime]) =>
-    contradicts(claim, { ...MATCH, version, eventTime }, NOW),
+  const denied = [...times].filter(([version, searchTime]) =>
+    contradicts(claim, { ...MATCH, version, searchTime }, NOW),
   );
   expect(denied.map(([version]) => version)).toEqual(expected);
 });

@@ -18,7 +18,7 @@ export interface Claim {
   readonly versions: ReadonlySet<number>;
 }
 
-type Row = Pick<Match, 'version' | 'eventTime' | 'payload' | 'expiresAt'>;
+type Row = Pick<Match, 'version' | 'searchTime' | 'payload' | 'expiresAt'>;
 
 export interface NodePage {
   /** In the order of the request. */
@@ -45,7 +45,7 @@ export function claimOf(
   if (!order) return { at, ...searched, versions };
   const [all, last] = [{ at, from: 0, to: at, versions }, rows.at(-1)];
   if (isLast) return all;
-  return last && { ...all, end: { version: last.version, eventTime: last.eventTime, order } };
+  return last && { ...all, end: { version: last.version, searchTime: last.searchTime, order } };
 }
 
 /** True if the claim denies this match. That is no proof yet: see `rejectOmission`. */

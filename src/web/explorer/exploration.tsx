@@ -15,11 +15,10 @@ import { readQuery } from './query-text.ts';
 import { type View } from './query.ts';
 import { awaitsFirstEvent, type Move, type Results, type ShownNote } from './results.ts';
 import { type SearchRun } from './search-run.ts';
-import { isUnused, notesOfResults, summarize, type Summary } from './summary.ts';
+import { LOG_EMPTY, isUnused, notesOfResults, summarize, type Summary } from './summary.ts';
 import { useSearchRun } from './use-search-run.tsx';
 
 const CONTRADICTION = new QedError('log-invalid', 'the log has signed conflicting statements');
-const EMPTY = new QedError('log-empty', 'the node reports that the log is empty');
 
 export interface ExplorationProps {
   readonly log: Pick<LogConnection, 'client' | 'runJob'> & { readonly info?: Info };
@@ -70,7 +69,7 @@ function useErrors({ evidence }: Findings, searchError: QedError | undefined, he
   const failure = errors.find((one) => one?.kind === 'verification');
   useEffect(() => setFailure((before) => before ?? failure), [failure]);
   const error =
-    failure ?? errors.find(needsKey) ?? searchError ?? head.error ?? (head.isEmpty ? EMPTY : undefined);
+    failure ?? errors.find(needsKey) ?? searchError ?? head.error ?? (head.isEmpty ? LOG_EMPTY : undefined);
   return { failure, error, setFailure };
 }
 

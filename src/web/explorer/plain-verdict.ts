@@ -2,7 +2,7 @@
 import { type QedError } from '../../base/errors.ts';
 import { formatCount, INCOMPLETE } from '../console/format.ts';
 import { type Results } from './results.ts';
-import { describeCount, isUnused, type Summary } from './summary.ts';
+import { describeCount, isUnused, LOG_EMPTY, type Summary } from './summary.ts';
 
 export interface PlainVerdict {
   /** The count, or else why there is none. */
@@ -17,6 +17,7 @@ export interface PlainVerdict {
 const UNCHANGED = 'Your browser has checked that the events shown are unchanged since they were recorded';
 const RELIANCE =
   'This relies on the public key that this page was given, and on the page itself, which comes from the same server. It cannot show that everything was recorded, or recorded truthfully.';
+const UNUSED = 'An empty audit trail cannot be checked. Checking starts with the first event.';
 const INDEX = "That none is missing also relies on the server's index, which an auditor can check.";
 
 /** `isRunning` is true while the search is still adding to what is proven. */
@@ -48,6 +49,8 @@ export function plainVerdict(
     };
   }
   const badge = isRunning ? 'Checking…' : 'Not fully checked';
+  if (error === LOG_EMPTY)
+    return { answer: formatCount(0, 'event'), badge, caveats: [], explanation: [UNUSED] };
   if (!results) {
     const explanation = ['Your browser checks each event before it shows it.'];
     return { answer: isRunning ? 'Loading…' : 'No result yet', badge, caveats: [], explanation };
@@ -75,7 +78,7 @@ export function plainVerdict(
       answer,
       badge,
       caveats,
-      explanation: ['An empty audit trail cannot be checked. Checking starts with the first event.'],
+      explanation: [UNUSED],
     };
   return {
     answer,

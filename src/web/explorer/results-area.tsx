@@ -4,7 +4,7 @@ import { sentence } from '../console/format.ts';
 import { revealControls } from '../../client/display/reveal-controls.ts';
 import { type Exploration, type PartProps } from './exploration.tsx';
 import { hasRange, UNFILTERED } from './query.ts';
-import { isUnused } from './summary.ts';
+import { LOG_EMPTY, isUnused } from './summary.ts';
 
 export function ResultsArea({ children, ...exploration }: PartProps) {
   return (
@@ -21,14 +21,14 @@ function NoRows({ state: { query, search }, results, summary, error, unfinished 
     const text = `The server's response contradicts the signed record, so events may have been changed or hidden. None are shown. Report this to ${isViewer ? 'your provider' : 'the operator'} and to your auditor.`;
     return <Notice title="Do not trust this result" text={text} />;
   }
+  if (error === LOG_EMPTY) return <NoEventsYet />;
   if (error) {
     const text = error.kind === 'unavailable' ? 'This page keeps trying.' : 'Refresh to try again.';
     return <Notice title="The events could not be loaded" text={text} />;
   }
   if (!results || (!results.quick && results.scan.next))
     return <div class={`panel rows ${unfinished?.scan.state === 'running' ? 'loading' : ''}`} />;
-  if (isUnused(results))
-    return <Notice title="No events yet" text="Events appear here as soon as they are recorded." />;
+  if (isUnused(results)) return <NoEventsYet />;
   return (
     <Notice
       title={summary.status === 'verified' ? 'No events match' : 'No events to show'}
@@ -50,6 +50,10 @@ function NoRows({ state: { query, search }, results, summary, error, unfinished 
       )}
     </Notice>
   );
+}
+
+function NoEventsYet() {
+  return <Notice title="No events yet" text="Events appear here as soon as they are recorded." />;
 }
 
 interface NoticeProps {

@@ -2,12 +2,12 @@ import { Readable } from 'node:stream';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { QedError } from '../../base/errors.ts';
 import { EMPTY_TALLY } from '../../search/notes/note.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
+import { HOLDS_NOT_CHECKED, type ClientVerdict } from '../../verify/checks.ts';
 import { type Client } from '../../client/client.ts';
 import { plainVerdict } from './plain-verdict.ts';
 import { parseView } from './query.ts';
 import { addPage, hasOlder, pageRequest, readPage, type Results, type Step } from './results.ts';
-import { summarize } from './summary.ts';
+import { LOG_EMPTY, summarize } from './summary.ts';
 import { type Match, type SearchStatus } from '../../client/search/api.ts';
 import { countTimes } from './histogram/buckets.ts';
 import { seedList } from '../../../testutils/fixtures/seeds.ts';
@@ -23,7 +23,7 @@ const WITHHELD: ClientVerdict = {
 };
 
 const eventAt = (i: number, bytes = 1) =>
-  ({ version: 2 * i, eventTime: 1_000 * i, event: new Uint8Array(bytes) }) as Match;
+  ({ version: 2 * i, searchTime: 1_000 * i, event: new Uint8Array(bytes) }) as Match;
 const logOf = (length: number) => Array.from({ length }, (_, i) => eventAt(i));
 
 /** Simulates one step on a log whose even versions match. */
@@ -54,7 +54,7 @@ function load(
   const next = rest.from <= rest.to ? rest : undefined;
   const notes: Partial<SearchStatus> = { tally: EMPTY_TALLY, rules: [] };
   const status = { ...notes, matches: found.length, unknown, read, searched, next, verdict } as SearchStatus;
-  const times = countTimes(found.map(({ eventTime }) => eventTime));
+  const times = countTimes(found.map(({ searchTime }) => searchTime));
   return addPage(before, { events: limit === undefined ? [] : found, times, status }, step, 5_000, LIMITS);
 }
 
@@ -133,7 +133,7 @@ it.each([0, 1, 2])('says that the totals rely on the index if step %i did', (ind
 it.each(['asc', 'desc'] as const)(
   'keeps the first rows by time (%s) across the steps of a scan',
   async (sort) => {
-    const log = logOf(40).map((event, i) => ({ ...event, eventTime: 1_000 * ((7 * i) % 40) }));
+    const log = logOf(40).map((event, i) => ({ ...event, searchTime: 1_000 * ((7 * i) % 40) }));
     let results: Results | undefined;
     for (const [step, part] of [
       ['scan', log.slice(15, 30)],
@@ -146,7 +146,20 @@ it.each(['asc', 'desc'] as const)(
       results = addPage(results, page, step, 0, LIMITS);
       expect(hasOlder(results)).toBe(false);
     }
-    const seconds = results!.rows.map(({ eventTime }) => eventTime / 1_000);
+    const seconds = results!.rows.map(({ searchTime }) => searchTime / 1_000);
     expect([results!.count, seconds]).toEqual([40, sort === 'asc' ? [0, 1, 2, 3] : [39, 38, 37, 36]]);
   },
 );
+
+it('keeps saying that an earlier page was not checked for holds', () => {
+  const [log, verdict] = [logOf(100), { ...VERIFIED, notChecked: [HOLDS_NOT_CHECKED] }];
+  expect(load(log, load(log, undefined, 'scan', { verdict }), 'older').verdict).toBe(verdict);
+});
+
+it('shows an empty log as a partial result', () => {
+  const { status } = summarize(ALL_EVENTS, undefined, LOG_EMPTY, true, 0);
+  expect(plainVerdict(status, undefined, LOG_EMPTY, false)).toMatchObject({
+    answer: '0 events',
+    badge: 'Not fully checked',
+  });
+});

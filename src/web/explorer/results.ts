@@ -15,7 +15,7 @@ import {
 import { mergeTallies, type Note, type Tally } from '../../search/notes/note.ts';
 import { TopByTime } from '../../search/time-order.ts';
 import { isCharted } from '../../search/time.ts';
-import { type ClientVerdict } from '../../verify/checks.ts';
+import { HOLDS_NOT_CHECKED, type ClientVerdict } from '../../verify/checks.ts';
 import { BUCKETS_MAX, countTimes, mergeTimes } from './histogram/buckets.ts';
 import { type ProvenCount } from './comparison.ts';
 import { hasRange, searchOptionsOf, type ExplorerQuery } from './query.ts';
@@ -189,7 +189,7 @@ export async function takePage(matches: AsyncIterable<Match>) {
 
 function chartOf(events: readonly Match[], time: ExplorerQuery['time']): TimeCounts {
   const charted = events.filter(({ payload }) => isCharted(time, payload));
-  return countTimes(charted.map(({ eventTime }) => eventTime));
+  return countTimes(charted.map(({ searchTime }) => searchTime));
 }
 
 async function readSorted(search: Search, top: Top, time: ExplorerQuery['time']): Promise<Page> {
@@ -198,7 +198,7 @@ async function readSorted(search: Search, top: Top, time: ExplorerQuery['time'])
   let [placed, undated] = [0, 0];
   for await (const event of search) {
     first.add(event);
-    if (isCharted(time, event.payload)) histogram.add(event.eventTime);
+    if (isCharted(time, event.payload)) histogram.add(event.searchTime);
     if (time === 'event' && event.kind === KIND.client && event.eventTime === event.time) placed++;
     if (time === 'event' && isUndated(event)) undated++;
   }
@@ -289,11 +289,14 @@ export function moveWindow(
   return { ...prepend(results, events, limits), skipped };
 }
 
-/** A later success never replaces a weaker verdict, nor hides that a step relies on the index. */
+/** A later success never replaces a weaker verdict, nor hides what an earlier step relies on. */
 export function addVerdict(results: Results, verdict: ClientVerdict): Results {
   if (isGap(results.verdict)) return results;
   const { status, reliesOnIndex } = results.verdict;
-  const isStronger = verdict.status === 'verified' && reliesOnIndex && !verdict.reliesOnIndex;
+  const ignoresHolds = ({ notChecked }: ClientVerdict) => notChecked.includes(HOLDS_NOT_CHECKED);
+  const dropsIndex = reliesOnIndex !== undefined && !verdict.reliesOnIndex;
+  const dropsHolds = ignoresHolds(results.verdict) && !ignoresHolds(verdict);
+  const isStronger = verdict.status === 'verified' && (dropsIndex || dropsHolds);
   return isGap(verdict) || (status === 'verified' && !isStronger) ? { ...results, verdict } : results;
 }
 

@@ -1,5 +1,6 @@
 // Exactly what is proven about a result. The status comes from the client's verdict or error.
-import { type QedError } from '../../base/errors.ts';
+import { QedError } from '../../base/errors.ts';
+import { EMPTY_LOG } from '../../client/search/empty-log.ts';
 import { checkFromError, type VerdictStatus } from '../../base/verdict.ts';
 import { lacksLabels } from '../../protocol/proofs/payloads.ts';
 import { notesOf } from '../../search/notes/note.ts';
@@ -18,6 +19,9 @@ export interface Summary {
 
 const QUERY_CHARS = 60;
 const SORTED = { asc: 'earliest', desc: 'latest' };
+
+/** Why a page that has never seen a snapshot does not search. */
+export const LOG_EMPTY = new QedError('log-empty', EMPTY_LOG);
 
 /** What "none missing" does not cover. */
 export function limitsOf(unknown: number): readonly string[] {
@@ -56,6 +60,7 @@ export function summarize(
   utc: boolean,
   now: number,
 ): Summary {
+  if (error === LOG_EMPTY) return { status: 'partial', title: formatCount(0, 'event'), text: EMPTY_LOG };
   if (error) {
     const { status, message } = checkFromError('query', error);
     const reason = error.code === 'unreachable' ? 'the node is not responding' : message;

@@ -55,7 +55,10 @@ export class CompleteRun implements Run {
     );
     request.signal?.throwIfAborted();
     this.#matches = matches;
-    return counter.result();
+    const stats = counter.result();
+    for (const [field, { missing }] of Object.entries(stats.by))
+      this.#progress.noteCount(field, { missing, unreadable: 0 });
+    return stats;
   }
 
   get status(): QuickStatus {

@@ -16,7 +16,7 @@ export interface Cursor {
 }
 
 export function formatCursor({ at, now, last, next = '' }: Cursor): string {
-  return [at, now, last.version, last.eventTime, next].join('_');
+  return [at, now, last.version, last.searchTime, next].join('_');
 }
 
 export function parseCursor(text: string): Cursor {
@@ -25,15 +25,15 @@ export function parseCursor(text: string): Cursor {
     throw new QedError('bad-request', 'quickSearch: the cursor is malformed', {
       hint: 'Pass status.cursor of the previous page.',
     });
-  const [, at, now, version, eventTime, next] = parts;
-  const last = { version: Number(version), eventTime: Number(eventTime) };
+  const [, at, now, version, searchTime, next] = parts;
+  const last = { version: Number(version), searchTime: Number(searchTime) };
   return { at: Number(at), now: Number(now), last, next: next === '' ? undefined : next };
 }
 
 /** True if `match` comes after `last` in the order of the search. */
 export function follows(match: Timed, last: Timed | undefined, { sort, order }: SearchRequest): boolean {
   if (!last) return true;
-  const distance = (sort === 'time' && match.eventTime - last.eventTime) || match.version - last.version;
+  const distance = (sort === 'time' && match.searchTime - last.searchTime) || match.version - last.version;
   return order === 'asc' ? distance > 0 : distance < 0;
 }
 

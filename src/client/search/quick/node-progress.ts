@@ -12,6 +12,7 @@ import {
 import { conclude, HOLDS_NOT_CHECKED, requireComplete, type Check } from '../../../verify/checks.ts';
 import { type Session } from '../../session.ts';
 import { type QuickStatus } from '../api.ts';
+import { acceptEmptyLog, EMPTY_LOG, EMPTY_LOG_CHECKS } from '../empty-log.ts';
 import { type ProvenScope } from '../source.ts';
 import { strategyChecks } from '../strategy.ts';
 import { formatCursor, remainingVersions } from './cursor.ts';
@@ -38,6 +39,7 @@ export class NodeProgress {
   /** The node's cursor after `last`: null at the end, and undefined within a page. */
   #next: string | null | undefined;
   #isCount = false;
+  #isLogEmpty = false;
   #failure: Check | undefined;
 
   constructor(session: Session, request: QuickRequest) {
@@ -79,9 +81,9 @@ export class NodeProgress {
     requireComplete(this.#session, this.#payloadChecks);
   }
 
-  advance({ version, eventTime }: Timed): void {
+  advance({ version, searchTime }: Timed): void {
     this.matches++;
-    this.last = { version, eventTime };
+    this.last = { version, searchTime };
     this.#next = undefined;
   }
 
@@ -95,6 +97,11 @@ export class NodeProgress {
     this.#next = null;
   }
 
+  finishEmptyLog(): void {
+    this.#isLogEmpty = true;
+    acceptEmptyLog(this.#session);
+  }
+
   fail(error: unknown): void {
     this.#failure = checkFromError('search', error);
   }
@@ -104,7 +111,8 @@ export class NodeProgress {
     const { query, now } = this.#request;
     const [scope, next] = [this.#scope, this.#next];
     const rules = scope?.owner ? describeRules(query, scope.owner.history) : [];
-    const headline = scope ? this.#describeAnswer(scope) : 'nothing was searched';
+    const withoutScope = this.#isLogEmpty ? EMPTY_LOG : 'nothing was searched';
+    const headline = scope ? this.#describeAnswer(scope) : withoutScope;
     const caveats = [
       ...(scope?.checks ?? []).map(({ message }) => message),
       ...describeUnsearched(this.#unsearched),
@@ -113,6 +121,7 @@ export class NodeProgress {
     const checks = scope
       ? [...scope.pinned.checks, ...strategyChecks('node', summary), ...scope.checks, ...this.#payloadChecks]
       : [];
+    if (this.#isLogEmpty) checks.push(...EMPTY_LOG_CHECKS);
     // The node only counts expired payloads, so their tenants and dates are unknown.
     const notChecked = this.#unsearched.expired > 0 ? [HOLDS_NOT_CHECKED] : [];
     return {

@@ -18,7 +18,14 @@ import {
   type StatsParameters,
   type StatsOptions,
 } from '../../../search/wire.ts';
-import { acceptSnapshot, checkPinned, deadline, postJson, type Session } from '../../session.ts';
+import {
+  acceptSnapshot,
+  checkPinned,
+  deadline,
+  EmptyLogError,
+  postJson,
+  type Session,
+} from '../../session.ts';
 import { type Match, type QuickStatus, type Statistics } from '../api.ts';
 import { createOpener } from '../evaluate-pages.ts';
 import { matchOf } from '../search.ts';
@@ -76,7 +83,15 @@ export class NodeRun implements Run {
    * and the node's honest answer would then look forged.
    */
   async #open(): Promise<NodeScope | undefined> {
-    const scope = await openNodeScope(this.#session, this.#request);
+    let scope: NodeScope;
+    try {
+      scope = await openNodeScope(this.#session, this.#request);
+    } catch (error) {
+      // A cursor shows that the log had events.
+      if (!(error instanceof EmptyLogError) || this.#request.cursor) throw error;
+      this.#progress.finishEmptyLog();
+      return undefined;
+    }
     this.#progress.begin(scope);
     const { from, to } = this.#progress.versions;
     return scope.isScopeEmpty || from > to ? undefined : scope;

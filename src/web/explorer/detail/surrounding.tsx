@@ -62,7 +62,7 @@ function ColumnsLine({ event }: LineProps) {
   return (
     <>
       <span class="surrounding-values ellipsis">
-        <span class="quiet">{formatTimestamp(event.eventTime, utc)}</span>
+        <span class="quiet">{formatTimestamp(event.searchTime, utc)}</span>
         {columns.map((column) => (
           <Marked key={column} name={column} value={textOf(event, column)} chars={VALUE_CHARS} />
         ))}

@@ -72,7 +72,7 @@ export async function exportCsv(
     const { version, time, eventTime, writer, labels, payload, text, event: bytes, eventDigest } = event;
     rows.add(
       formatCsvRow([
-        ...[version, new Date(event.occurredAt ?? eventTime).toJSON(), new Date(time).toJSON()],
+        ...[version, new Date(eventTime).toJSON(), new Date(time).toJSON()],
         ...[...columns.map((column) => textOf(event, column)), writer],
         ...[lacksLabels(event) ? '(label names missing)' : labels && JSON.stringify(labels), payload, text],
         ...[text === undefined && bytes ? encodeBase64(bytes) : undefined, encodeHex(eventDigest)],

@@ -44,9 +44,9 @@ const CellsWithTenant = (props: CellsProps) => <Cells {...props} hasTenant />;
 
 function Cells({ event, tabIndex, hasTenant }: CellsProps & { readonly hasTenant?: boolean }) {
   const { columns, utc } = useExplorer();
-  const { version, eventTime, payload } = event;
+  const { version, searchTime, payload } = event;
   const cells = useMemo(() => columns.map((name) => cellFields(event, name)), [event, columns.join('\n')]);
-  const timestamp = formatTimestamp(eventTime, utc);
+  const timestamp = formatTimestamp(searchTime, utc);
   const tenant = event.tenant && revealControls(event.tenant);
   return (
     <>

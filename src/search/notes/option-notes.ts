@@ -1,0 +1,25 @@
+// Notes on the options of a search that may not mean what their author thinks.
+import { type Note } from './note.ts';
+
+export type OptionNote = Pick<Note, 'kind' | 'message'>;
+
+/** For a field that all `matches` lack. A comma is no error, because a name can have one. */
+export function countByNotes(field: string, matches: number, missing: number): readonly OptionNote[] {
+  if (matches === 0 || missing < matches) return [];
+  const advice = field.includes(',')
+    ? 'the comma is read as part of the name, so count by each field separately'
+    : 'check its spelling';
+  return [{ kind: 'unknown-field', message: `no match has the field ${JSON.stringify(field)}; ${advice}` }];
+}
+
+/** In 1973. A smaller number is more likely a year, a date or seconds. */
+const MILLISECONDS_MIN = 1e11;
+
+export function timeNotes(bounds: Partial<Record<'since' | 'until', unknown>>): readonly OptionNote[] {
+  return (['since', 'until'] as const).flatMap((side) => {
+    const time = bounds[side];
+    if (typeof time !== 'number' || time <= 0 || time >= MILLISECONDS_MIN) return [];
+    const message = `${side}: ${time} is read as milliseconds, which is ${new Date(time).toISOString()}`;
+    return { kind: 'literal', message };
+  });
+}
