@@ -281,10 +281,19 @@ describe('an outage', () => {
     ['refused', false],
     ['response lost', false],
     ['request lost', true],
-  ])('resends with an append-only key, and warns if that may duplicate: %s', async (fault, warns) => {
-    const { err, ...result } = await importThrough(fault, { mayRead: false });
-    expect(result).toMatchObject({ exitCode: 0, events: 7 });
-    expect(err.includes('versions 3 to 5 may be duplicated')).toBe(warns);
+  ])(
+    'resends with an append-only key, and is incomplete if that may duplicate: %s',
+    async (fault, mayDuplicate) => {
+      const { err, ...result } = await importThrough(fault, { mayRead: false });
+      expect(result).toMatchObject({ exitCode: mayDuplicate ? 2 : 0, events: 7 });
+      expect(err.includes('Warning: versions 3 to 5 may be duplicated')).toBe(mayDuplicate);
+      expect(result.out + err).toMatch(mayDuplicate ? /Verify: INCOMPLETE/ : /Verify: OK/);
+    },
+  );
+
+  it('exits with 2 after a possible duplicate, even with --no-verify', async () => {
+    const result = await importThrough('request lost', { mayRead: false, flags: ['--no-verify'] });
+    expect(result).toMatchObject({ exitCode: 2, events: 7 });
   });
 
   it('gives up after an explicit --timeout', async () => {

@@ -147,6 +147,11 @@ async function runBulk(flags: Flags, context: ProcessContext, source: BulkInput)
       resend: flags.resend,
       waitOut,
       warn: context.err,
+      onPossibleDuplicate(message) {
+        context.err(`Warning: ${message}.`);
+        // With --no-verify, no verdict sets the exit code.
+        context.exit(EXIT_INCOMPLETE);
+      },
     });
     if (reader.wasInterrupted()) {
       context.err('qed: interrupted before the end of the input; all complete lines read so far were added');

@@ -4,7 +4,7 @@ import { describeVersions } from '../base/describe-versions.ts';
 import { hasCode } from '../base/errors.ts';
 import { mayBeLogged, type AddedBulk } from '../client/append/send.ts';
 import { type Client } from '../client/client.ts';
-import { findChunk, type SentChunk } from './find-chunk.ts';
+import { findChunk, withDoubt, type SentChunk } from './find-chunk.ts';
 import { type WaitOut } from './wait-out.ts';
 
 /** Half of the time for which a log retains idempotency keys, which leaves time for retries. */
@@ -22,6 +22,8 @@ export interface DeliveryOptions {
   /** Without it, an outage ends the run. */
   readonly waitOut: WaitOut | undefined;
   readonly warn: (text: string) => void;
+  /** Called at once, because a pipe may run for months before its verdict. */
+  readonly onPossibleDuplicate: (message: string) => void;
 }
 
 export interface Delivered extends Pick<
@@ -34,7 +36,7 @@ export interface Delivered extends Pick<
 
 export function deliverChunk(
   chunk: Chunk,
-  { client, now, waitOut, warn }: DeliveryOptions,
+  { client, now, waitOut, warn, onPossibleDuplicate }: DeliveryOptions,
 ): Promise<Delivered> {
   const { payloads, labels, tenants, idempotencyKey, sentAt, earlierRunAt } = chunk;
   const isResumed = earlierRunAt !== undefined;
@@ -65,11 +67,11 @@ export function deliverChunk(
         throw error;
       });
     // An earlier time shows that the log has recognized the request.
-    if (wasLookupInconclusive && added.time - unknownSince >= RESEND_MS)
-      warn(
-        `Warning: ${describeVersions(added.versionFirst, added.versionLast)} may be duplicated: the request was first sent before the outage, and the outcome could not be looked up.`,
-      );
-    return { ...added, isFromEarlierRun: false };
+    if (!wasLookupInconclusive || added.time - unknownSince < RESEND_MS)
+      return { ...added, isFromEarlierRun: false };
+    const message = `${describeVersions(added.versionFirst, added.versionLast)} may be duplicated: the request was first sent before the outage, and the outcome could not be looked up`;
+    onPossibleDuplicate(message);
+    return { ...added, verdict: withDoubt(added.verdict, message), isFromEarlierRun: false };
   }
 
   return waitOut ? waitOut(attempt) : attempt();

@@ -66,8 +66,13 @@ export async function findChunk(client: Client, chunk: SentChunk) {
 
 /** The log's clock may be ahead, so a time after the request does not exclude an earlier run. */
 function unattributed(verdict: ClientVerdict, from: number, to: number): ClientVerdict {
-  if (verdict.status !== 'verified') return verdict;
   const message = `the first request was not repeated: it matches ${describeVersions(from, to)}, which may be from an earlier run`;
+  return withDoubt(verdict, message);
+}
+
+/** The verdict of a chunk that is logged, but perhaps not exactly once. `message` says why. */
+export function withDoubt(verdict: ClientVerdict, message: string): ClientVerdict {
+  if (verdict.status !== 'verified') return verdict;
   const checks = [...verdict.checks, { name: 'append', status: 'incomplete', message } as const];
   return { ...verdict, status: 'incomplete', checks };
 }
