@@ -10,7 +10,7 @@ import { QedError } from '../../src/base/errors.ts';
 import { formatLine, parseLine, SNAPSHOT_BYTES_MAX } from '../../src/gossip/snapshots.ts';
 import { type Access } from '../../src/http/auth.ts';
 import { refuseUnknownParameters, validate } from '../../src/http/validation.ts';
-import { createApp, sendJson, type App, type HttpLimits } from '../../src/http/create-server.ts';
+import { createApp, sendJson, type App, type HttpLimits, type Tls } from '../../src/http/create-server.ts';
 import { requestSeconds } from '../../src/http/metrics.ts';
 import { decimal } from '../../src/http/schemas.ts';
 import { gauge } from '../../src/base/metrics.ts';
@@ -28,6 +28,7 @@ export interface StoreApiOptions {
   readonly database: SnapshotDatabase;
   readonly access: () => Access;
   readonly logger: FastifyBaseLogger;
+  readonly tls?: Tls | undefined;
   readonly limits?: Partial<HttpLimits>;
 }
 

@@ -24,12 +24,17 @@ export async function serveStore(options: ServeOptions) {
     const api = await buildStoreApi({ ...options, database }, metrics);
     defer(() => api.close());
     const httpAddr = formatAddress(await listen(api, options.http));
-    const metricsServer = await buildMetricsServer({ ...options, metrics }, metrics.registry, {
-      health: () => health,
-    });
+    // As on a node, probes and scrapers need no certificate.
+    const metricsServer = await buildMetricsServer(
+      { ...options, metrics, tls: undefined },
+      metrics.registry,
+      {
+        health: () => health,
+      },
+    );
     defer(() => metricsServer.close());
     const metricsAddr = formatAddress(await listen(metricsServer, options.metrics));
-    return { httpAddr, metricsAddr, close };
+    return { httpAddr, metricsAddr, server: api.server, close };
   } catch (error) {
     await close();
     throw error;

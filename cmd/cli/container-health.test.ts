@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { Registry } from 'prom-client';
 import { buildMetricsServer, type Health } from '../../agents/runtime/metrics-server.ts';
 import { Cleanup } from '../../src/base/cleanup.ts';
+import { makeCertificates } from '../../src/http/certificates.ts';
 import { formatAddress, listen } from '../../src/http/listen.ts';
 import { itUnless, optional } from '../../testutils/fixtures/prerequisites.ts';
 import { silent } from '../../testutils/fixtures/silent-logger.ts';
@@ -54,4 +55,15 @@ itOnLinux('is healthy only between the start and the end of a server without che
 itOnLinux('is unhealthy once the port is closed', async () => {
   cleanup.defer(offerHealthCheck(`127.0.0.1:${await freePort()}`));
   expect(await probeHealth()).toEqual(report(false, 'ECONNREFUSED'));
+});
+
+itOnLinux('reaches a server whose certificate has a private CA and no local name', async () => {
+  const { server } = await makeCertificates({ hosts: ['gateway.example'], days: 1, now: Date.now() });
+  const tls = { cert: server.certificate, key: server.key };
+  const options = { access: () => ({ keys: [] }), logger: silent, tls };
+  const app = await buildMetricsServer(options, new Registry(), { health: () => 'ready' });
+  cleanup.defer(() => app.close());
+  const { host } = new URL(await app.listen({ host: '127.0.0.1', port: 0 }));
+  cleanup.defer(offerHealthCheck(host, 'https'));
+  expect(await probeHealth()).toEqual(report(true, '200'));
 });

@@ -4,7 +4,7 @@
 // and disappears with its process. This file loads little, because every probe loads it.
 import { once } from 'node:events';
 import { readlinkSync } from 'node:fs';
-import { Agent, get, type IncomingMessage } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { reasonOf } from '../../src/base/errors.ts';
@@ -22,14 +22,16 @@ function socketPath(): string | undefined {
 }
 
 /**
- * Declares that the server has started. `address` serves /healthcheck without TLS or a key; a
- * server without that route is healthy while it responds. Returns a function that withdraws it.
+ * Declares that the server has started. `address` serves /healthcheck without a key; a server
+ * without that route is healthy while it responds. Returns a function that withdraws it.
  */
-export function offerHealthCheck(address = ''): () => void {
+export function offerHealthCheck(address?: string, scheme: 'http' | 'https' = 'http'): () => void {
   const path = socketPath();
   if (path === undefined) return () => undefined;
+  const local = address?.replace(/^(?:0\.0\.0\.0|\[::\])?:/, '127.0.0.1:');
+  const url = local === undefined ? '' : `${scheme}://${local}/healthcheck`;
   const server = createServer((socket) => {
-    socket.on('error', () => undefined).end(address, () => socket.destroy());
+    socket.on('error', () => undefined).end(url, () => socket.destroy());
   });
   // The first server of a container keeps the socket if `docker exec` starts another.
   server.on('error', () => undefined);
@@ -41,17 +43,25 @@ export function offerHealthCheck(address = ''): () => void {
 export async function probeHealth(): Promise<HealthReport> {
   const path = socketPath();
   if (path === undefined) return { isHealthy: false, detail: 'QED_HEALTH_SOCKET is not set' };
-  const address = await text(connect(path)).catch(() => undefined);
-  if (address === undefined) return { isHealthy: false, detail: 'no server has finished starting' };
-  if (address === '') return { isHealthy: true, detail: 'the server responds; it has no other checks' };
-  const url = `http://${address.replace(/^(?:0\.0\.0\.0|\[::\])?:/, '127.0.0.1:')}/healthcheck`;
+  const url = await text(connect(path)).catch(() => undefined);
+  if (url === undefined) return { isHealthy: false, detail: 'no server has finished starting' };
+  if (url === '') return { isHealthy: true, detail: 'the server responds; it has no other checks' };
   try {
-    // A new agent ignores proxy settings. Servers without an API key reject other host names.
-    const request = get(url, { agent: new Agent(), headers: { host: 'localhost' } });
-    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    const response = await request(url);
     const { statusCode } = response;
     return { isHealthy: statusCode === 200, detail: `${url}: ${statusCode} ${await text(response)}` };
   } catch (error) {
     return { isHealthy: false, detail: `${url}: ${reasonOf(error)}` };
   }
+}
+
+async function request(url: string): Promise<IncomingMessage> {
+  const { Agent, get } = url.startsWith('https:') ? await import('node:https') : await import('node:http');
+  // A new agent ignores proxy settings. It accepts any CA and any host name, because
+  // the server itself has named this local address, and the request carries no secret.
+  const agent = new Agent({ rejectUnauthorized: false });
+  // Servers without an API key reject other host names.
+  const sent = get(url, { agent, headers: { host: 'localhost' } });
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  return response;
 }

@@ -96,3 +96,17 @@ export function readListenAddress(
     hint: `Set ${keyFlag}, or pass --allow-unauthenticated to accept writes from anyone.`,
   });
 }
+
+/** A failed step does not prevent the others. */
+export function reloadEach(logger: Logger, steps: Readonly<Record<string, () => unknown>>): void {
+  let hasFailed = false;
+  for (const [name, step] of Object.entries(steps)) {
+    try {
+      step();
+    } catch (error) {
+      hasFailed = true;
+      logger.error({ err: error }, `cannot reload the ${name}; keeping the previous ones`);
+    }
+  }
+  if (!hasFailed) logger.info('reloaded keys and certificates');
+}

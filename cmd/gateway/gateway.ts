@@ -14,6 +14,7 @@ import { createLogger, restrictNewFiles, logOption, waitForShutdown } from '../c
 import { EXIT_FAILED, EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { readUrls, usage, listOption, readCa } from '../cli/flags.ts';
 import { formatTable } from '../cli/table.ts';
+import { tlsOptions, watchTls } from '../cli/tls-flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import {
   printUnverified,
@@ -64,6 +65,7 @@ const options = {
     describe: 'Once, after a failed receipt: deliver the unproven events again in a new range',
   },
   trust: { ...trustOption, describe: `${trustOption.describe}; a file is reloaded when it changes` },
+  ...tlsOptions,
   'tls-ca': { type: 'string', describe: 'CA certificates for the nodes, PEM' },
   ...logOption,
 } as const;
@@ -215,6 +217,7 @@ const serve: Command<typeof options> = {
   async run(flags, context) {
     restrictNewFiles();
     const logger = createLogger(flags.log);
+    const tls = watchTls(flags, logger, context);
     const key = flags['api-key'];
     const wanted = readListen(flags.listen, key !== undefined);
     const to = readUrls(
@@ -249,11 +252,12 @@ const serve: Command<typeof options> = {
     context.defer(gateway.close);
     // Applications may send a bound key with or without its tenant suffix.
     const keys = key === undefined ? [] : [singleKey(key), singleKey(parseBoundCredential(key).secret)];
-    const app = await buildGatewayApi(gateway, { access: () => ({ keys }), logger });
+    const app = await buildGatewayApi(gateway, { access: () => ({ keys }), logger, tls: tls.current() });
+    tls.attach(app.server);
     context.defer(() => app.close());
     const address = formatAddress(await listen(app, wanted));
-    console.log(`${software} takes events for ${to.join(', ')} at http://${address}`);
-    offerHealthCheck(address);
+    console.log(`${software} takes events for ${to.join(', ')} at ${tls.scheme}://${address}`);
+    offerHealthCheck(address, tls.scheme);
     const failure = await Promise.race([waitForShutdown(), gateway.drained, failed]);
     if (failure) process.exitCode = EXIT_FAILED;
   },

@@ -19,9 +19,9 @@ export const notifierstoreCommand: Command<typeof options> = {
   examples: [['$0 notifierstore', 'for demos; data is lost on exit']],
   epilogue: 'For production use qed store, which is persistent and always verifies signatures.',
   hasVerdict: false,
-  async run(flags) {
+  async run(flags, context) {
     const { openMemoryStore } = await import('../../src/storage/memory.ts');
-    await runStore(flags, 'memory', {
+    await runStore(flags, context, 'memory', {
       store: openMemoryStore(),
       trust: flags.trust === undefined ? undefined : { log: readTrust(flags.trust).log },
       snapshotsMax: SNAPSHOTS_MAX,

@@ -1,13 +1,10 @@
 // The flags of qed start. They are checked before anything is opened.
-import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, join as joinPath, relative, resolve, sep } from 'node:path';
-import { createSecureContext } from 'node:tls';
 import type { Logger } from 'pino';
 import { type InferredOptionTypes } from 'yargs';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { isEmbedOrigin, isLoopbackUrl } from '../../src/base/address.ts';
-import { reasonOf } from '../../src/base/errors.ts';
 import { memoryOption } from '../cli/memory-flag.ts';
 import { dialAddress } from '../../src/gossip/address.ts';
 import {
@@ -18,7 +15,6 @@ import {
   singleKey,
   type Access,
 } from '../../src/http/auth.ts';
-import type { Tls } from '../../src/http/create-server.ts';
 import { formatAddress, parseAddress, urlOf } from '../../src/http/listen.ts';
 import { checkProxyFor } from '../../src/http/proxy-settings.ts';
 import type { ServerOptions } from '../../src/server/server.ts';
@@ -36,6 +32,7 @@ import {
   readCa,
   inGroup,
 } from '../cli/flags.ts';
+import { tlsOptions } from '../cli/tls-flags.ts';
 import { openMirrors } from './mirrors.ts';
 import { oidcOptions } from './oidc-flags.ts';
 
@@ -177,9 +174,8 @@ export const startOptions = {
     'etcd-key': { type: 'string', describe: 'Client key for etcd, PEM' },
   }),
   ...inGroup('TLS:', {
-    'tls-cert': { type: 'string', describe: 'Certificate, PEM; read again on SIGHUP' },
-    'tls-key': { type: 'string', describe: 'Key of the certificate, PEM' },
-    'tls-ca': { type: 'string', describe: 'CA certificates for --join-addr, PEM' },
+    ...tlsOptions,
+    'tls-ca': { type: 'string', describe: 'CA certificates for --join-addr and --mirror-url, PEM' },
   }),
   ...inGroup('Archive:', {
     archive: {
@@ -261,7 +257,7 @@ export async function readNodeOptions(flags: StartFlags) {
     cacheBytes: readCacheSize(flags),
     etcd: readEtcd(flags),
     witnesses: await readWitnesses(flags),
-    mirrors: await openMirrors(readUrls(flags['mirror-url'], '--mirror-url')),
+    mirrors: await openMirrors(readUrls(flags['mirror-url'], '--mirror-url'), readCa(flags['tls-ca'])),
     archive: await readArchive(flags),
     isArchiveDisabled: flags.archive === 'none',
   };
@@ -446,31 +442,4 @@ export function readEmbedOrigins({ 'embed-origin': lists = [] }: StartFlags): re
 
 function isOrigin(text: string): boolean {
   return URL.canParse(text) && new URL(text).origin === text;
-}
-
-export function readTls(flags: StartFlags): Tls | undefined {
-  const { 'tls-cert': certPath, 'tls-key': keyPath } = flags;
-  if (certPath === undefined && keyPath === undefined) return undefined;
-  if (certPath === undefined || keyPath === undefined) {
-    throw usage('--tls-cert and --tls-key must be used together', {
-      hint: 'Make both with: qed generate certs',
-    });
-  }
-  const tls = { cert: readPem(certPath, '--tls-cert'), key: readPem(keyPath, '--tls-key') };
-  const hint = 'Pass a PEM certificate and its unencrypted key, such as server.pem and server_key.pem.';
-  try {
-    // A secure context accepts a key of another algorithm, and then fails every handshake.
-    const isPair = new X509Certificate(tls.cert).checkPrivateKey(
-      createPrivateKey({ key: tls.key, passphrase: '' }),
-    );
-    if (!isPair) throw new Error(`${keyPath} does not match ${certPath}`);
-    createSecureContext(tls);
-  } catch (cause) {
-    throw usage(`--tls-cert and --tls-key: not a certificate and its key: ${reasonOf(cause)}`, { hint });
-  }
-  return tls;
-}
-
-function readPem(path: string, flag: string): string {
-  return readText(path, flag, 'Make certificates with: qed generate certs');
 }

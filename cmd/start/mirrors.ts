@@ -4,11 +4,11 @@ import { decodeUtf8 } from '../../src/crypto/encoding.ts';
 import { checkProxyFor } from '../../src/http/proxy-settings.ts';
 import type { ServerOptions } from '../../src/server/server.ts';
 
-export async function openMirrors(urls: readonly string[]): Promise<ServerOptions['mirrors']> {
+export async function openMirrors(urls: readonly string[], ca?: string): Promise<ServerOptions['mirrors']> {
   if (urls.length === 0) return undefined;
   checkProxyFor(urls);
-  const { createOutbound } = await import('../../src/http/outbound.ts');
-  const { transport } = createOutbound({ connections: 2 });
+  const { createOutbound, withPublicCas } = await import('../../src/http/outbound.ts');
+  const { transport } = createOutbound({ connections: 2, ca: withPublicCas(ca) });
   async function read(url: string, signal: AbortSignal): Promise<string | undefined> {
     const { status, bytes } = await transport('GET', url, {}, undefined, signal);
     if (status === 404) return undefined;

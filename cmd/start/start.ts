@@ -1,10 +1,10 @@
 // qed start: runs a node until it is stopped.
 import { setFlagsFromString } from 'node:v8';
-import { type Logger } from 'pino';
 import { offerHealthCheck } from '../cli/container-health.ts';
-import { createLogger, restrictNewFiles, waitForShutdown } from '../cli/daemon.ts';
+import { createLogger, reloadEach, restrictNewFiles, waitForShutdown } from '../cli/daemon.ts';
 import { usage } from '../cli/flags.ts';
 import { checkAvailable, limitMemory, readMemory } from '../cli/memory-flag.ts';
+import { readTls } from '../cli/tls-flags.ts';
 import {
   readAccess,
   readAllowedHosts,
@@ -17,7 +17,6 @@ import {
   readOrigins,
   readRateLimit,
   readTenantRateLimit,
-  readTls,
   readTrace,
   startOptions,
   type StartFlags,
@@ -155,18 +154,4 @@ async function runServer(flags: StartFlags, context: ProcessContext): Promise<vo
   await stopped;
   logger.info('stopping: draining in-flight requests');
   await server.close();
-}
-
-/** A failed step does not prevent the others. */
-function reloadEach(logger: Logger, steps: Readonly<Record<string, () => unknown>>): void {
-  let hasFailed = false;
-  for (const [name, step] of Object.entries(steps)) {
-    try {
-      step();
-    } catch (error) {
-      hasFailed = true;
-      logger.error({ err: error }, `cannot reload the ${name}; keeping the previous ones`);
-    }
-  }
-  if (!hasFailed) logger.info('reloaded keys and certificates');
 }

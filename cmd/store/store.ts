@@ -11,6 +11,8 @@ import {
   readListenAddress,
   waitForShutdown,
 } from '../cli/daemon.ts';
+import { type ProcessContext } from '../cli/process-context.ts';
+import { tlsOptions, watchTls } from '../cli/tls-flags.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { software } from '../version/version.ts';
 import { type Command } from '../cli/command.ts';
@@ -22,6 +24,7 @@ export const serveOptions = {
     describe: 'Metrics listen address',
     defaultDescription: '127.0.0.1:18888, or a free port',
   },
+  ...tlsOptions,
   ...logOption,
 } as const;
 
@@ -44,11 +47,11 @@ export const storeCommand: Command<typeof options> = {
     ['$0 store -p /var/lib/qed-store --trust log_key.pem.pub', 'accept only snapshots signed by this log'],
   ],
   hasVerdict: false,
-  async run(flags) {
+  async run(flags, context) {
     restrictNewFiles();
     const { openLevelStore } = await import('../../src/storage/level.ts');
     const key = flags['store-key'];
-    await runStore(flags, resolve(flags.path), {
+    await runStore(flags, context, resolve(flags.path), {
       store: await openLevelStore(flags.path),
       trust: { log: readTrust(flags.trust).log },
       keys: key === undefined ? [] : [singleKey(key)],
@@ -60,6 +63,7 @@ export const storeCommand: Command<typeof options> = {
 /** Runs a store until shutdown. `where` is the data location shown in the banner. */
 export async function runStore(
   flags: InferredOptionTypes<typeof serveOptions>,
+  context: ProcessContext,
   where: string,
   {
     keys = [],
@@ -70,6 +74,8 @@ export async function runStore(
     readonly isGuarded?: boolean;
   },
 ): Promise<void> {
+  const logger = createLogger(flags.log);
+  const tls = watchTls(flags, logger, context);
   const { serveStore } = await import('../../agents/store/serve.ts');
   const store = await serveStore({
     ...rest,
@@ -79,9 +85,11 @@ export async function runStore(
     }),
     metrics: readListenAddress('--metrics-addr', flags['metrics-addr'], 18_888, { allowPortFallback: true }),
     access: () => ({ keys }),
-    logger: createLogger(flags.log),
+    tls: tls.current(),
+    logger,
   });
-  console.log(`${software} keeps snapshots and alerts in ${where} at http://${store.httpAddr}`);
+  tls.attach(store.server);
+  console.log(`${software} keeps snapshots and alerts in ${where} at ${tls.scheme}://${store.httpAddr}`);
   offerHealthCheck(store.metricsAddr);
   await waitForShutdown();
   await store.close();

@@ -346,13 +346,15 @@ export async function createApp(options: AppOptions): Promise<App> {
  * enforces its request timeouts, so it would wait forever for a client that has vanished.
  */
 function drain(server: Server, drainMs: number, logger: FastifyBaseLogger): void {
-  const idle = setInterval(() => server.closeIdleConnections(), 20);
+  let closing = setInterval(() => server.closeIdleConnections(), 20);
   const deadline = setTimeout(() => {
     logger.warn(`stopping: closing the connections with unfinished requests after ${drainMs / 1000} s`);
-    server.closeAllConnections();
+    clearInterval(closing);
+    // Repeated, because it misses a connection that is still in its TLS handshake.
+    closing = setInterval(() => server.closeAllConnections(), 20);
   }, drainMs);
   server.once('close', () => {
-    clearInterval(idle);
+    clearInterval(closing);
     clearTimeout(deadline);
   });
 }

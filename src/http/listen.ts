@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { Server as TlsServer, type SecureContextOptions } from 'node:tls';
 import type { FastifyInstance } from 'fastify';
 import { fieldOf } from '../base/json.ts';
 import { QedError, usage } from '../base/errors.ts';
@@ -145,6 +146,11 @@ export async function listen(
       return listenAt(app, { ...address, port: 0 });
     throw listenError(address, flag, cause);
   }
+}
+
+/** Applies to new connections, and closes none. Has no effect on a server without TLS. */
+export function setCertificate(server: Server, tls: Pick<SecureContextOptions, 'cert' | 'key'>): void {
+  if (server instanceof TlsServer) server.setSecureContext(tls);
 }
 
 /** Node's default of 511 overflows when many clients reconnect at once, which resets some. */

@@ -3,6 +3,7 @@
 //
 // undici is loaded by the first request, because most commands send none. Its ProxyAgent is not
 // used: that reconnects forever if a proxy drops a CONNECT, and its errors do not name the proxy.
+import { rootCertificates } from 'node:tls';
 import { Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import type { buildConnector, Dispatcher } from 'undici';
@@ -194,4 +195,9 @@ export function readBody(
   bytesMax = RESPONSE_BYTES_MAX,
 ): Promise<Uint8Array> {
   return readLimited(body, bytesMax, () => responseTooLarge(url, bytesMax));
+}
+
+/** For a client of both private and public servers: `ca` alone would replace the public CAs. */
+export function withPublicCas(ca: string | undefined): string | undefined {
+  return ca === undefined ? undefined : [ca, ...rootCertificates].join('\n');
 }

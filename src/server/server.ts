@@ -2,7 +2,6 @@
 // components already started. Shutdown stops accepting connections, finishes in-flight requests,
 // then closes the node.
 import { type Server as HttpServer } from 'node:http';
-import { Server as HttpsServer } from 'node:https';
 import { type FastifyBaseLogger } from 'fastify';
 import { buildApi, type ApiOptions } from './api.ts';
 import { type App, type HttpLimits, type Tls } from '../http/create-server.ts';
@@ -11,6 +10,7 @@ import {
   formatAddress,
   listen,
   reserve,
+  setCertificate,
   type Address,
   type ReservedPort,
   type ListenConfig,
@@ -239,7 +239,7 @@ async function composeServer(options: ServerOptions, { defer, close }: Cleanup):
     addresses,
     renewTls(renewed) {
       certificate = renewed.cert;
-      for (const { server } of apps) if (server instanceof HttpsServer) server.setSecureContext(renewed);
+      for (const { server } of apps) setCertificate(server, renewed);
     },
     async close(graceMs) {
       const disconnect = (): void => apps.forEach(({ server }) => server.closeAllConnections());
