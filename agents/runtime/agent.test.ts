@@ -145,6 +145,26 @@ it('sends an alert for a case that an earlier run did not report', () =>
     await closeAll();
   }));
 
+it('raises a delayed alert although it keeps crashing, and reports the crashes', () =>
+  withTempDir(async (statePath) => {
+    const url = `http://${(await storeOf()).httpAddr}`;
+    const start = () => agentOf({ statePath, alertsUrls: [url], storeKey: 'key of the store' });
+    const fail = ({ conditions }: Agent) => conditions.set('outage', 'log', { message: 'no response' }, 100);
+    for (let run = 0; run < 3; run++) {
+      const agent = await start();
+      if (run === 0) fail(agent);
+      const saved = () => Buffer.from(agent.state.get(Buffer.from('r')) ?? []).toString();
+      await until('the delay is saved', () => saved().includes('"outage log":100'));
+      // As in a crash, nothing more is written.
+      await agent.state.close();
+      await agent.close();
+    }
+    fail(await start());
+    await until('the alert', async () => (await textAt(`${url}/alert`)).includes('no response'));
+    expect(await textAt(`${url}/alert`)).toContain('crashed 3 times');
+    await closeAll();
+  }));
+
 const textAt = async (url: string): Promise<string> => (await fetch(url)).text();
 const snapshotOf = (of: SignedLog, version: number) => parseSignedSnapshot(of.signedSnapshot(version));
 

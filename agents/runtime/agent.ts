@@ -2,7 +2,6 @@
 // alerts, metrics and status. Each role starts once the log's vkey is resolved.
 //
 // Agents and nodes can start in any order; connections are retried in the background.
-import { rootCertificates } from 'node:tls';
 import { join } from 'node:path';
 import { type FastifyBaseLogger } from 'fastify';
 import { Registry } from 'prom-client';
@@ -18,6 +17,7 @@ import { joinSnapshots, subscribeHeads, type Heads, type Received } from '../../
 import { proxyAwareTransport } from '../../src/client/transport/proxy-node.ts';
 import { formatAddress, listen, type ListenConfig } from '../../src/http/listen.ts';
 import { registerProcessMetrics } from '../../src/http/metrics.ts';
+import { withPublicCas } from '../../src/http/outbound.ts';
 import { checkProxyFor } from '../../src/http/proxy-settings.ts';
 import { openLevelStore } from '../../src/storage/level.ts';
 import { QedError, reasonOf } from '../../src/base/errors.ts';
@@ -27,6 +27,7 @@ import { reportUnmet, trackReadiness, type Readiness } from './readiness.ts';
 import { watchWrites } from './watch-writes.ts';
 import { openAlerts, type Alert, type AlertInput, type AlertKind, type Alerts } from './alerts/alerts.ts';
 import { watchConditions, type Conditions } from './alerts/conditions.ts';
+import { openRunRecord } from './alerts/run-record.ts';
 import { repeat } from '../../src/base/sleep.ts';
 import { openEvidence, type EvidenceFiles } from './alerts/evidence-files.ts';
 import { buildMetricsServer, type Health } from './metrics-server.ts';
@@ -73,7 +74,7 @@ export interface Agent {
   readonly source: SnapshotSource;
   readonly transport: Transport;
   /**
-   * The agent's private store. Key prefixes: a, c, j, k, p, u and v for the runtime, x for the
+   * The agent's private store. Key prefixes: a, c, j, k, p, r, u and v for the runtime, x for the
    * role, w for the witness.
    */
   readonly state: Store;
@@ -133,8 +134,7 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Pro
   const identity = openAgentIdentity(options.identityPath, name, options.passphrase);
   const registry = new Registry();
   registerProcessMetrics(registry);
-  const ca = options.ca === undefined ? undefined : [options.ca, ...rootCertificates].join('\n');
-  const { transport, close: closeTransport } = proxyAwareTransport({ ca });
+  const { transport, close: closeTransport } = proxyAwareTransport({ ca: withPublicCas(options.ca) });
   defer(closeTransport);
   const clock = { now: Date.now, jitter: Math.random };
   const source = createSnapshotSource({
@@ -175,7 +175,9 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Pro
     alerts.raise({ kind: 'outage', subject: 'state', message });
   };
   defer(() => void (onWriteFailed = undefined));
+  const runRecord = await openRunRecord(state, alerts, () => performance.now());
   const conditions = watchConditions({
+    waited: runRecord.waited,
     raise: alerts.raise,
     clear(kind, subject) {
       alerts.clear(kind, subject);
@@ -183,6 +185,9 @@ async function composeAgent(options: AgentOptions, defer: Cleanup['defer']): Pro
     },
     now: () => performance.now(),
   });
+  defer(() => runRecord.close(conditions.waited()));
+  // A separate loop, so that a stalled disk delays no alert.
+  defer(repeat(WATCH_MS, () => runRecord.save(conditions.waited())));
   const { bind } = options;
   const gossip = await openGossip({ ...bind, ...bind.address, privateKey: identity.privateKey });
   defer(gossip.close);

@@ -5,7 +5,12 @@ import { type AlertInput, type AlertKind } from './alerts.ts';
 /** An older unverified snapshot is an outage: a slow log could postpone its check forever. */
 export const BACKLOG_MS = 300_000;
 
+/** How much of its delay each failing condition has waited, in milliseconds. */
+export type Waited = Readonly<Record<string, number>>;
+
 export interface ConditionsOptions {
+  /** From the previous run. A condition that still fails continues its delay from there. */
+  readonly waited?: Waited;
   readonly raise: (input: AlertInput) => void;
   readonly clear: (kind: AlertKind, subject: string) => void;
   readonly now: () => number;
@@ -21,6 +26,8 @@ export interface Conditions {
   readonly set: (kind: AlertKind, subject: string, failure?: Failure, afterMs?: number) => void;
   /** The messages of all firing conditions. */
   readonly open: () => string[];
+  /** What the next run must know. The time between two runs does not count. */
+  readonly waited: () => Waited;
 }
 
 /** Anyone can flood gossip, so the alert for dropped snapshots ends by itself. */
@@ -45,12 +52,22 @@ export function trackDrops(conditions: Pick<Conditions, 'set'>, now: () => numbe
   return { add, watch, total: () => total };
 }
 
-export function watchConditions({ raise, clear, now }: ConditionsOptions): Conditions {
-  const active = new Map<string, { readonly since: number; lastMessage: string | undefined }>();
+interface Condition {
+  readonly since: number;
+  readonly afterMs: number;
+  lastMessage?: string;
+}
+
+export function watchConditions({ raise, clear, now, waited = {} }: ConditionsOptions): Conditions {
+  const active = new Map<string, Condition>();
+  /** The conditions of the previous run that this one has not checked yet. */
+  const inherited = new Map(Object.entries(waited));
+  const startedAt = now();
   return {
     set: (kind: AlertKind, subject: string, failure?: Failure, afterMs = 0) => {
       const key = `${kind} ${subject}`;
-      const condition = active.get(key) ?? { since: now(), lastMessage: undefined };
+      const condition = active.get(key) ?? { since: now() - (inherited.get(key) ?? 0), afterMs };
+      inherited.delete(key);
       if (failure === undefined) {
         active.delete(key);
         if (condition.lastMessage !== undefined) clear(kind, subject);
@@ -65,5 +82,13 @@ export function watchConditions({ raise, clear, now }: ConditionsOptions): Condi
       raise({ kind, subject, ...failure, message });
     },
     open: () => [...active.values()].flatMap(({ lastMessage }) => lastMessage ?? []),
+    waited() {
+      // By now, their subjects are no longer watched.
+      if (now() - startedAt > BACKLOG_MS) inherited.clear();
+      const all = new Map(inherited);
+      for (const [key, { since, afterMs }] of active)
+        if (afterMs > 0) all.set(key, Math.min(Math.round(now() - since), afterMs));
+      return Object.fromEntries(all);
+    },
   };
 }

@@ -49,7 +49,7 @@ function createWorld(random: Random) {
           fails() ? Promise.reject(new QedError('store-closed', 'injected')) : store.write(...args),
       },
       raise: (alert) => void alerts.push(alert),
-      conditions: { set: () => undefined, open: () => [] },
+      conditions: { set: () => undefined, open: () => [], waited: () => ({}) },
       now: () => 0,
       provers: () => clients.map((client, at) => ({ url: `node${at}`, client })),
       onFailure: () => undefined,
