@@ -1,9 +1,18 @@
 // Starts the HTTP server of an archive, for qed archive serve and qed search --from.
+import { type Server } from 'node:http';
 import { join } from 'node:path';
 import { buildMirror, mirrorAccess, type MirrorOptions } from '../../src/archive/mirror-server.ts';
 import { signedArchiveFiles } from '../../src/archive/open-archive.ts';
 import { readHead } from '../../src/archive/signed-notes.ts';
-import { formatAddress, listen, ownHost, reachableHost, type ListenConfig } from '../../src/http/listen.ts';
+import {
+  formatAddress,
+  listen,
+  ownHost,
+  reachableHost,
+  type Address,
+  type ListenConfig,
+} from '../../src/http/listen.ts';
+import { type Snapshot } from '../../src/protocol/proofs/proof.ts';
 import { type CheckHistory } from '../../src/replay/stored-head.ts';
 import { openTree } from '../../src/replay/tile-reader.ts';
 import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
@@ -16,14 +25,22 @@ import { openFiles, isUrl, openStoreAt } from './locations.ts';
 import { software } from '../version/version.ts';
 import { describeGaps } from '../../src/storage/sealed/gaps.ts';
 
-interface Options extends MirrorOptions {
+export interface ArchiveServerOptions extends MirrorOptions {
   readonly checkHistory: CheckHistory;
   readonly eventKeys: NonNullable<MirrorOptions['eventKeys']>;
   readonly trust: TrustRoot;
   readonly listener: ListenConfig;
+  /** Frees the port, if it was reserved while the archive was opened. */
+  readonly beforeListen?: () => Promise<void>;
+  /** Refuses a request by throwing. Not called if only tiles are served. */
+  readonly admit?: () => void;
 }
 
-interface ArchiveServer {
+export interface ArchiveServer {
+  readonly server: Server;
+  readonly address: Address;
+  /** The last snapshot of the local copy. Undefined if only tiles are served, which need none. */
+  readonly snapshot: Snapshot | undefined;
   readonly url: string;
   /** Says where the served events end, and which are lost. Undefined if only tiles are served. */
   readonly extent: string | undefined;
@@ -45,7 +62,10 @@ export async function openServedFiles(
 }
 
 /** Runs until the command ends. Events are served only with a key. */
-export async function startArchiveServer(options: Options, context: ProcessContext): Promise<ArchiveServer> {
+export async function startArchiveServer(
+  options: ArchiveServerOptions,
+  context: ProcessContext,
+): Promise<ArchiveServer> {
   const { files, trust, listener, eventKeys, checkHistory } = options;
   const scratch = await temporaryDirectory(context);
   const app = await buildMirror(options);
@@ -63,12 +83,24 @@ export async function startArchiveServer(options: Options, context: ProcessConte
       now: context.now,
       onProgress: ({ events, of }) => context.progress(events, of),
     });
+    app.addHook('preHandler', (_request, _reply, done) => {
+      options.admit?.();
+      done();
+    });
     archived.addRoutes(app, () => mirrorAccess(options));
     consoleRoutes(app, readConsole() ?? new Map());
   } else await checkHistory({ target, tree: await openTree({ files, hash, checkpoint: target }) });
+  await options.beforeListen?.();
   const address = await listen(app, listener);
-  const url = `http://${formatAddress({ ...address, host: reachableHost(address, ownHost()) })}`;
-  return { url, scratch, extent: archived && extentOf(archived) };
+  const url = `${options.tls ? 'https' : 'http'}://${formatAddress({ ...address, host: reachableHost(address, ownHost()) })}`;
+  return {
+    server: app.server,
+    address,
+    snapshot: archived?.snapshot,
+    url,
+    scratch,
+    extent: archived && extentOf(archived),
+  };
 }
 
 function extentOf({ snapshot: { version, time }, lost }: ArchivedLog): string {

@@ -2,14 +2,17 @@
 import { randomUUID } from 'node:crypto';
 import { isLoopback } from '../../src/http/listen.ts';
 import { parseBoundCredential, tokenClaims } from '../../src/client/bound-credential.ts';
+import { shellQuote } from '../../src/crypto/private-key.ts';
 import { type ApiKey, singleKey } from '../../src/http/auth.ts';
-import { type Command } from '../cli/command.ts';
+import { ARCHIVE_HEADS, type Command } from '../cli/command.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { listOption, usage } from '../cli/flags.ts';
+import { tlsOptions, watchTls } from '../cli/tls-flags.ts';
 import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
 import { readAllowedHosts, readOrigins } from '../start/flags.ts';
 import { software } from '../version/version.ts';
+import type { ArchiveServer } from './archive-server.ts';
 
 const options = {
   archive: { type: 'string', demandOption: true, describe: 'A directory, or s3://bucket/prefix' },
@@ -37,6 +40,7 @@ const options = {
     describe: 'Host headers accepted besides localhost without an API key, comma-separated, or * for all',
     defaultDescription: 'none',
   },
+  ...tlsOptions,
   ...logOption,
 } as const;
 
@@ -56,14 +60,16 @@ export const serve: Command<typeof options> = {
     // Other users of this machine can reach the port too.
     const generated =
       flags['api-key'] === undefined && isLoopback(listener.address) ? randomUUID() : undefined;
-    const fragment = generated === undefined ? '' : `#api-key=${generated}`;
     const eventKeys = readEventKeys(flags['api-key'] ?? generated);
     if (eventKeys.length === 0 && !flags['public-proofs'])
       throw usage('--http-addr is not a loopback address, and requires an API key or --public-proofs', {
         hint: 'Set QED_API_KEY to serve events to its holders, or pass --public-proofs to serve tiles to anyone.',
       });
     const trust = readTrust(flags.trust);
-    const { openServedFiles, startArchiveServer } = await import('./archive-server.ts');
+    const logger = createLogger(flags.log);
+    const tls = watchTls(flags, logger, context);
+    const { serveFollowingErasures } = await import('./follow-erasures.ts');
+    const { openServedFiles } = await import('./archive-server.ts');
     const { openStoredHeads } = await import('./stored-heads.ts');
     const heads = openStoredHeads(flags.archive, trust, flags, context);
     const settings = {
@@ -74,21 +80,37 @@ export const serve: Command<typeof options> = {
       allowedHosts: readAllowedHosts(flags),
       trust,
       checkHistory: heads.checkForQueries,
-      logger: createLogger(flags.log),
+      logger,
+      tls,
       files: await openServedFiles(flags.archive, 'ARCHIVE', trust, context),
     };
-    const { url, extent } = await startArchiveServer(settings, context);
-    context.out(`${software} serves the archive ${settings.files.name} at ${url}`);
-    context.out(
-      extent === undefined
-        ? 'Only tiles are served. To serve events at this address, set QED_API_KEY.'
-        : `${extent} Restart for later events and erasures.\nOpen the explorer: ${url}/${fragment}`,
-    );
-    for (const limit of heads.notChecked()) context.err(`Not checked: ${limit}.`);
-    offerHealthCheck();
-    await waitForShutdown();
+    const stopping = new AbortController();
+    function onStarted(server: ArchiveServer): void {
+      context.out(`${software} serves the archive ${settings.files.name} at ${server.url}`);
+      context.out(describeUse(server, flags.trust, generated));
+      for (const limit of heads.notChecked()) context.err(`Not checked: ${limit}.`);
+      offerHealthCheck();
+      void waitForShutdown().then(() => stopping.abort());
+    }
+    await serveFollowingErasures({ ...settings, onStarted, stop: stopping.signal }, context);
   },
 };
+
+function describeUse(
+  { url, extent }: ArchiveServer,
+  trust: string,
+  generatedKey: string | undefined,
+): string {
+  if (extent === undefined) return 'Only tiles are served. To serve events at this address, set QED_API_KEY.';
+  const fragment = generatedKey === undefined ? '' : `#api-key=${generatedKey}`;
+  const variable = generatedKey === undefined ? '' : `QED_API_KEY=${generatedKey} `;
+  return [
+    `${extent} Restart for later events.`,
+    `Open the explorer: ${url}/${fragment}`,
+    'An archive lags behind its log, so search it with its own stored head:',
+    `  ${variable}qed search -e ${shellQuote(url)} --trust ${shellQuote(trust)} ${ARCHIVE_HEADS}`,
+  ].join('\n');
+}
 
 function readEventKeys(key: string | undefined): readonly ApiKey[] {
   if (key === undefined) return [];

@@ -104,14 +104,21 @@ function reportError(thrown: unknown, { _: words, json, forget }: Invocation, co
   if (hint !== undefined) context.err(`     ${hint}`);
 }
 
+/** Keeps the head of a served archive apart from the newer one of its log. */
+export const ARCHIVE_HEADS = '--heads archive-heads.json';
+
 /** CLI hints for errors that carry none. Only commands that store heads have --forget. */
 function hintFor(code: ErrorCode, hasForget: boolean): string | undefined {
   if (code === 'note-unsigned') return 'The vkey does not match this log. Contact the log operator.';
   if (code === 'payload-mismatch' || code === 'chain-broken')
     return 'Do not trust this result. Report it to the log operator and your auditor.';
   if (code !== 'head-rollback') return undefined;
-  const forget = ' If the log was recreated on purpose, clear the saved head with --forget.';
-  return `Contact the log operator.${hasForget ? forget : ''}`;
+  if (!hasForget) return 'Contact the log operator.';
+  // Only the user knows which case applies: a rolled-back log could claim to be an archive.
+  return [
+    'Contact the log operator. If the log was recreated on purpose, clear the saved head with --forget.',
+    `If the endpoint is your own qed archive serve, which lags behind the log, give it its own stored head: qed search -e URL --trust FILE ${ARCHIVE_HEADS}`,
+  ].join(' ');
 }
 
 export function formatJson(json: unknown): string {

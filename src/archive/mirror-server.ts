@@ -7,7 +7,7 @@ import { type Files } from '../storage/archive-files.ts';
 import { PRIVATE } from './chunks.ts';
 import { CHECKPOINT } from './signed-notes.ts';
 
-export interface MirrorOptions extends Pick<AppOptions, 'allowedHosts' | 'corsOrigins'> {
+export interface MirrorOptions extends Pick<AppOptions, 'allowedHosts' | 'corsOrigins' | 'tls' | 'limits'> {
   readonly files: Files;
   /** API keys that may read the private files. Without one, these are not served. */
   readonly eventKeys?: readonly ApiKey[] | undefined;
@@ -28,9 +28,18 @@ export function mirrorAccess({
 }
 
 export async function buildMirror(options: MirrorOptions): Promise<App> {
-  const { files, eventKeys = [], publicProofs, logger, allowedHosts, corsOrigins } = options;
+  const {
+    files,
+    eventKeys = [],
+    publicProofs,
+    logger,
+    allowedHosts,
+    corsOrigins,
+    tls,
+    limits = {},
+  } = options;
   const access = mirrorAccess(options);
-  const app = await createApp({ access: () => access, logger, allowedHosts, corsOrigins });
+  const app = await createApp({ access: () => access, logger, allowedHosts, corsOrigins, tls, limits });
 
   function serve(route: string, scope: Permission, type: string, caching: string): void {
     app.get(route, { config: { scope } }, async (request, reply) => {
