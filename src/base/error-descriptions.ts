@@ -17,7 +17,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'time-backwards': 'A record has an earlier timestamp than the previous record.',
   'record-out-of-order': 'A record does not follow the last applied one.',
   'upgrade-required':
-    'The cluster uses a version or record that this release does not support. Upgrade this node.',
+    'The cluster uses a version or record that this release does not support, or the request needs a higher cluster version. Upgrade the older nodes.',
   'record-malformed': 'A node sent a record that cannot be decoded, so it was not proposed.',
   'key-missing':
     'The key file does not exist. Create one with qed generate keypair or ssh-keygen -t ed25519.',
@@ -125,6 +125,8 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'not-found': 'No resource matches that path and method. The API and the management API use separate ports.',
   'key-reused':
     'The idempotency key was already used for different events. Nothing was appended; use a new key.',
+  'digest-present':
+    'The append has `ifAbsent`, and the log already has its digest. Nothing was appended; request a membership proof.',
   'range-taken':
     'The range belongs to another gateway, or a bound key cannot claim it, and nothing was logged. Start with --range auto to get a free one.',
   'offset-mismatch':

@@ -120,6 +120,7 @@ const rows = {
   'media-unsupported': { kind: 'caller', status: 415 },
   'not-found': { kind: 'caller', status: 404 },
   'key-reused': { kind: 'caller', status: 409 },
+  'digest-present': { kind: 'caller', status: 409 },
   'range-taken': { kind: 'caller', status: 409 },
   'offset-mismatch': { kind: 'caller', status: 409 },
   'spool-full': { kind: 'unavailable', status: 503 },

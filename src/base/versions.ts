@@ -10,12 +10,12 @@ export const STORAGE_VERSION = 2;
  * this number, and uses the change only once the cluster version has reached it
  * (node/cluster-version.ts).
  */
-export const PEER_VERSION = 3;
+export const PEER_VERSION = 4;
 /** The oldest supported peer version, and the cluster version of a new log. */
 export const PEER_VERSION_MIN = 2;
 
 /** The cluster version from which each later addition may be used. */
-export const SINCE_VERSION = { keyExpiry: 3, conditionalRevocation: 3 } as const;
+export const SINCE_VERSION = { keyExpiry: 3, conditionalRevocation: 3, conditionalAppend: 4 } as const;
 
 export const peerProtocol = (version: number): string => `qed peer v${version}`;
 
@@ -36,6 +36,16 @@ export function upgradeRequired(unsupported: string): QedError {
 
 export function checkClusterVersion(version: number): void {
   if (version > PEER_VERSION) throw upgradeRequired(`cluster version ${version}`);
+}
+
+/** Throws unless every member of a cluster with this version checks the condition of an append. */
+export function checkConditionalAppends(clusterVersion: number): void {
+  if (clusterVersion >= SINCE_VERSION.conditionalAppend) return;
+  throw new QedError(
+    'upgrade-required',
+    `conditional appends need cluster version ${SINCE_VERSION.conditionalAppend}, which the log has not reached`,
+    { hint: 'Upgrade and start every node. qed status shows the progress.' },
+  );
 }
 
 export function formatTag(kind: 'store' | 'node' | 'etcd'): string {

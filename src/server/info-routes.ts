@@ -60,6 +60,7 @@ export function infoRoutes(app: App, node: Node, options: InfoOptions): void {
         embedOrigins,
         singleSignOn,
         software,
+        clusterVersion: node.cluster.version(),
       };
     },
   );

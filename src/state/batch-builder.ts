@@ -138,10 +138,9 @@ export class BatchBuilder {
     writer: string,
   ): void {
     const { hash, time, versionFirst } = this.#context;
-    const { kind, gateway, events } = request;
+    const { kind, events } = request;
     const { bytes, view, ends } = out;
-    const saltKey = gateway?.saltKey ?? requestSaltKey(hash, request.seed, request.key);
-    const salts = viewOf(saltsOf(hash, saltKey, gateway?.offset ?? 0, names.length));
+    const salts = viewOf(requestSalts(hash, request, names.length));
     for (let i = 0, at = ends.at(-1) ?? 0, label = 0; i < names.length; i++) {
       const { id, expiresAt } = tenants[i]!;
       const payload = events?.[i];
@@ -205,6 +204,12 @@ export class BatchBuilder {
     if (!tenant) this.#tenants.set(name, (tenant = tenantContext(this.#context, name)));
     return tenant;
   }
+}
+
+/** The salts of a request's first `count` events, concatenated. */
+export function requestSalts(hash: Hash, { gateway, seed, key }: AppendRequest, count: number): Uint8Array {
+  const saltKey = gateway?.saltKey ?? requestSaltKey(hash, seed, key);
+  return saltsOf(hash, saltKey, gateway?.offset ?? 0, count);
 }
 
 function tenantContext(

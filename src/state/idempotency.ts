@@ -18,7 +18,6 @@ import { concat, encodeU64, encodeUtf8, equalBytes, readU64, U64_BYTES } from '.
 import { DIGEST_BYTES, type Hash } from '../crypto/hash.ts';
 import { type HistoryReader, type Write } from '../trees/history/store-layout.ts';
 import { IdempotencyIndex } from './idempotency-index.ts';
-import { type Effect } from './applied-records.ts';
 import { SEED_BYTES } from '../protocol/salt.ts';
 import { encodeContent, entryCountOf } from './request-codec.ts';
 import { REQUEST_KEY_BYTES, type AppendRequest, type Outcome } from './request.ts';
@@ -39,8 +38,16 @@ const ROW_REQUESTS = 256;
  */
 const EXPIRED_ROWS_MAX = 64;
 
+type Rejection = Pick<Outcome, 'kind' | 'reason'>;
+
 /** For each request that was not admitted, the reason. */
-export type Rejections = readonly (Pick<Outcome, 'kind' | 'reason'> | undefined)[];
+export type Rejections = readonly (Rejection | undefined)[];
+
+/**
+ * Called in order for each admitted request that is not a retry. Unless it returns a rejection, the
+ * request is appended at `version`. A rejected request leaves its key unused.
+ */
+export type FinalCheck = (request: AppendRequest, version: number) => Rejection | undefined;
 
 export interface Deduplicated {
   readonly outcomes: readonly Outcome[];
@@ -133,37 +140,20 @@ export class IdempotencyTable {
     versionNext: number,
     time: number,
     rejections?: Rejections,
+    check?: FinalCheck,
   ): Deduplicated {
-    const { outcomes, count, keyHashes, fresh } = this.#classify(requests, versionNext, rejections);
+    const { outcomes, count, keyHashes, fresh } = this.classify(requests, versionNext, rejections, check);
     const { table, writes } = this.#write(fresh, time);
     return { outcomes, count, keyHashes, table, writes };
   }
 
-  /**
-   * The outcomes of a record that was applied earlier. They are recomputed, ignoring everything
-   * logged later. Undefined if a key that the record repeated is no longer retained.
-   * `rejections` are those that are known to have applied at the time.
-   */
-  recomputeOutcomes(
+  /** Only requests logged before `versionNext` count as known, so this also serves past records. */
+  classify(
     requests: readonly AppendRequest[],
-    { versionFirst, count }: Effect,
-    rejections: Rejections = [],
-  ): readonly Outcome[] | undefined {
-    // Gateway offsets and the configuration may have changed since. The entry count shows whether
-    // such requests were accepted, unless the record had several with mixed outcomes.
-    const ifRejected: Rejections = requests.map(({ gateway, kind }, i) => {
-      if (kind) return { kind: 'rejected', reason: 'the event violated a rule of the log' };
-      return rejections[i] ?? (gateway && { kind: 'conflict' });
-    });
-    for (const assumed of [rejections, ifRejected]) {
-      const classified = this.#classify(requests, versionFirst, assumed);
-      if (classified.count === count) return classified.outcomes;
-    }
-    return undefined;
-  }
-
-  /** Only requests logged before `versionNext` count as known. */
-  #classify(requests: readonly AppendRequest[], versionNext: number, rejections?: Rejections): Classified {
+    versionNext: number,
+    rejections?: Rejections,
+    check?: FinalCheck,
+  ): Classified {
     const outcomes: Outcome[] = [];
     const fresh: KeyEntry[] = [];
     const keyHashes: number[] = [];
@@ -177,21 +167,24 @@ export class IdempotencyTable {
         outcomes.push({ versionFirst: next, count: 0, ...rejection });
         continue;
       }
-      if (request.key) {
-        const key = scopedKey(this.#hash, request.key, request.writer);
-        const content = this.#hash.digest(encodeContent(request));
-        const keyHash = this.#index.hashOf(key);
+      const keyed = this.#keyOf(request);
+      if (keyed) {
+        const { key, keyHash, content } = keyed;
         const before =
           (seen.has(keyHash) ? fresh.find((one) => equalBytes(one.key, key)) : undefined) ??
           this.#find(key, keyHash, versionNext);
         if (before) {
-          const range = { versionFirst: before.versionFirst, count: before.count };
-          const isSame = equalBytes(before.content, content);
-          outcomes.push(
-            isSame ? { ...range, kind: 'repeated', seed: before.seed } : { ...range, kind: 'conflict' },
-          );
+          outcomes.push(outcomeOfRetry(before, content));
           continue;
         }
+      }
+      const refusal = check?.(request, next);
+      if (refusal) {
+        outcomes.push({ versionFirst: next, count: 0, ...refusal });
+        continue;
+      }
+      if (keyed) {
+        const { key, keyHash, content } = keyed;
         seen.add(keyHash);
         keyHashes.push(keyHash);
         fresh.push({ key, versionFirst: next, count, content, seed });
@@ -200,6 +193,12 @@ export class IdempotencyTable {
       next += count;
     }
     return { outcomes, count: next - versionNext, keyHashes, fresh };
+  }
+
+  #keyOf(request: AppendRequest) {
+    if (!request.key) return undefined;
+    const key = scopedKey(this.#hash, request.key, request.writer);
+    return { key, keyHash: this.#index.hashOf(key), content: this.#hash.digest(encodeContent(request)) };
   }
 
   commit({ table, keyHashes }: Deduplicated): void {
@@ -262,6 +261,13 @@ export class IdempotencyTable {
     this.#oldest = { row, ...head };
     return head;
   }
+}
+
+function outcomeOfRetry(original: KeyEntry, content: Uint8Array): Outcome {
+  const { versionFirst, count, seed } = original;
+  return equalBytes(original.content, content)
+    ? { versionFirst, count, kind: 'repeated', seed }
+    : { versionFirst, count, kind: 'conflict' };
 }
 
 function scopedKey(hash: Hash, key: Uint8Array, writer: string): Uint8Array {

@@ -32,8 +32,9 @@ function randomRequest(random: Random): AppendRequest {
     owner: random.bytes(16),
     saltKey: random.bytes(32),
   };
+  const ifAbsent = (events.length === 1 && random.chance(0.5)) || undefined;
   return payloadRequest(events, {
-    ...random.pick([{ key: random.bytes(16) }, { gateway }, {}]),
+    ...random.pick([{ key: random.bytes(16), ifAbsent }, { gateway }, { ifAbsent }]),
     seed: random.bytes(16),
     writer: random.pick(['', 'local:default']),
     labels: random.chance(0.5) && labels.some(({ length }) => length > 0) ? labels : undefined,

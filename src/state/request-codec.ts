@@ -6,6 +6,7 @@
 //   source    0 ‖ idempotency key[16], zeros if none
 //           | 1 ‖ u64 range ‖ u64 offset ‖ salt key[32] ‖ u8 length ‖ owner
 //           | 2 ‖ u64 readAtSize, for a credential event, from cluster version 3
+//           | 3 ‖ idempotency key[16], for a client event with `ifAbsent`, from cluster version 4
 //   content   u16 number of events ‖ digests ‖ flags(payload was sent)
 //             ‖ (0 | 1 ‖ names(tenants)) ‖ (0 | 1 ‖ u8 number of labels per event ‖ names(labels))
 //   flags     0 if none is set | 1 ‖ u8 per event
@@ -35,7 +36,7 @@ const LENGTH_BYTES = 4;
 /** Kind, writer length, seed, type of source, number of events and four optional sections. */
 const FIXED_BYTES = 1 + 1 + SEED_BYTES + 1 + 2 + 4;
 const GATEWAY_BYTES = 2 * U64_BYTES + DIGEST_BYTES + 1;
-const SOURCE = { client: 0, gateway: 1, conditional: 2 } as const;
+const SOURCE = { client: 0, gateway: 1, readAtSize: 2, ifAbsent: 3 } as const;
 
 type Payload = Uint8Array | null | undefined;
 const isSent = (payload: Payload): boolean => payload !== undefined;
@@ -104,12 +105,15 @@ export function writeRequest(out: ByteWriter, request: AppendRequest): void {
   if (request.readAtSize !== undefined) out.u64(request.readAtSize);
 }
 
-function writeSource(out: ByteWriter, { kind, key = NO_KEY, gateway, readAtSize }: AppendRequest): void {
+function writeSource(
+  out: ByteWriter,
+  { kind, key = NO_KEY, gateway, readAtSize, ifAbsent }: AppendRequest,
+): void {
   if (gateway) {
     const { range, offset, saltKey, owner } = gateway;
     out.u8(SOURCE.gateway).u64(range).u64(offset).bytes(saltKey).u8(owner.length).bytes(owner);
-  } else if (kind === KIND.credential && readAtSize !== undefined) out.u8(SOURCE.conditional).u64(readAtSize);
-  else out.u8(SOURCE.client).bytes(key);
+  } else if (kind === KIND.credential && readAtSize !== undefined) out.u8(SOURCE.readAtSize).u64(readAtSize);
+  else out.u8(ifAbsent ? SOURCE.ifAbsent : SOURCE.client).bytes(key);
 }
 
 function writeScope(out: ByteWriter, scope: ErasureScope | undefined): void {
@@ -179,11 +183,12 @@ export function readRequest(reader: ByteReader): () => AppendRequest {
   const writer = String.fromCharCode(...reader.bytes(reader.u8()));
   const seed = reader.bytes(SEED_BYTES);
   const source = reader.u8();
-  if (source > (kind === KIND.credential ? SOURCE.conditional : SOURCE.gateway))
+  if (source > SOURCE.ifAbsent || (source === SOURCE.readAtSize && kind !== KIND.credential))
     reader.fail('unknown source');
   const gateway = source === SOURCE.gateway ? readGateway(reader) : undefined;
-  const condition = source === SOURCE.conditional ? reader.u64() : undefined;
-  const keyBytes = source === SOURCE.client ? reader.bytes(REQUEST_KEY_BYTES) : NO_KEY;
+  const condition = source === SOURCE.readAtSize ? reader.u64() : undefined;
+  const ifAbsent = source === SOURCE.ifAbsent || undefined;
+  const keyBytes = source === SOURCE.client || ifAbsent ? reader.bytes(REQUEST_KEY_BYTES) : NO_KEY;
   const key = equalBytes(keyBytes, NO_KEY) ? undefined : keyBytes;
   const count = reader.u16();
   const eventDigests = reader.bytes(count * DIGEST_BYTES);
@@ -196,7 +201,20 @@ export function readRequest(reader: ByteReader): () => AppendRequest {
   const scope = kind === KIND.erasure && reader.flag() ? readScope(reader) : undefined;
   return () => {
     const events = sent?.map((isSet, i) => (stored?.[i] ? reader.sized() : isSet ? null : undefined));
-    return { kind, writer, seed, key, gateway, eventDigests, tenants, labels, events, readAtSize, scope };
+    return {
+      kind,
+      writer,
+      seed,
+      key,
+      ifAbsent,
+      gateway,
+      eventDigests,
+      tenants,
+      labels,
+      events,
+      readAtSize,
+      scope,
+    };
   };
 }
 
@@ -247,10 +265,14 @@ export function requestViolation(request: AppendRequest): string | undefined {
     return `a payload exceeds ${EVENT_BYTES_MAX} bytes`;
   if (gateway && (key || !isDelivery(gateway, count))) return 'invalid gateway delivery';
   if (request.kind && !isSystemRequest(request.kind, request)) return 'invalid system event';
-  const mayBeConditional = request.kind === KIND.retention || request.kind === KIND.credential;
-  if (request.readAtSize !== undefined && (!mayBeConditional || !isSize(request.readAtSize)))
-    return 'invalid precondition';
-  return namesViolation(request);
+  return isConditionValid(request) ? namesViolation(request) : 'invalid precondition';
+}
+
+function isConditionValid(request: AppendRequest): boolean {
+  const { kind, gateway, ifAbsent, readAtSize } = request;
+  if (ifAbsent && (kind || gateway || entryCountOf(request) > 1)) return false;
+  if (readAtSize === undefined) return true;
+  return (kind === KIND.retention || kind === KIND.credential) && isSize(readAtSize);
 }
 
 function isDelivery({ range, offset, saltKey, owner }: GatewayDelivery, count: number): boolean {

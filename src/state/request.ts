@@ -21,6 +21,11 @@ export interface AppendRequest {
   readonly labels?: readonly (readonly string[])[] | undefined;
   /** Payloads to store. Undefined: only a digest was sent. Null: sent, but not to be stored. */
   readonly events?: readonly (Uint8Array | null | undefined)[] | undefined;
+  /**
+   * Appends the request's only event unless an earlier entry has its digest. A retry may add or
+   * drop this condition: it is not part of what `key` is bound to.
+   */
+  readonly ifAbsent?: true | undefined;
   /** The place of the events in a gateway's range. It replaces `key` and `seed`. */
   readonly gateway?: GatewayDelivery | undefined;
   /** The kind of a system event, which must be alone in its record. Undefined for client events. */
@@ -80,8 +85,9 @@ export interface Outcome {
   /**
    * `repeated`: appended by an earlier request. `conflict`: the key was used for different events,
    * or a table did not admit the request. `rejected`: it violates a rule of the log.
+   * `present`: the request has `ifAbsent`, and the log has its digest.
    */
-  readonly kind: 'logged' | 'repeated' | 'conflict' | 'rejected';
+  readonly kind: 'logged' | 'repeated' | 'conflict' | 'rejected' | 'present';
   /** Seed of the request that appended the events. Undefined for gateways and failures. */
   readonly seed?: Uint8Array | undefined;
   /** The violated rule, if rejected. */

@@ -11,6 +11,7 @@ import { type Server } from '../../src/server/server.ts';
 import { isReady, joining, OPERATOR_KEY, type TestCluster } from '../fixtures/servers.ts';
 import { newKey, recoverIn } from '../fixtures/recovery.ts';
 import { NATIVE } from '../fixtures/signed-log.ts';
+import { untilUpgraded } from '../fixtures/test-node.ts';
 import { until } from '../fixtures/wait-until.ts';
 
 export const NODES = ['a', 'b', 'c'] as const;
@@ -122,6 +123,7 @@ export class Deployment {
       () => cluster.members().filter(({ isVoter }) => isVoter).length === NODES.length,
       TIMEOUT_MS,
     );
+    for (const name of NODES) await untilUpgraded(this.server(name).node);
   }
 
   async start(...names: NodeName[]): Promise<void> {

@@ -60,6 +60,13 @@ export class Model {
     });
   }
 
+  /** An earlier event counts even if it is erased, expired or only a digest. True if appended. */
+  appendIfAbsent(event: ClientEvent): boolean {
+    const isAbsent = !this.events.some(({ text, tenant }) => text === event.text && tenant === event.tenant);
+    if (isAbsent) this.append([event]);
+    return isAbsent;
+  }
+
   appendSystem(kind: ModelEvent['kind'], writer: string, tenant?: string): number {
     this.#useTenant(tenant, writer);
     return this.#push({ text: '', tenant, labels: [], isStored: true, writer }, kind, 0);

@@ -7,7 +7,7 @@ import { OPERATOR_KEY } from '../fixtures/servers.ts';
 import { runCommand } from '../fixtures/run-client.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { anyNode, LABELS, TENANTS, WRITER, type Context } from './context.ts';
-import { EVICTING, NODES, SEGMENT_LENGTH, TIMEOUT_MS } from './deployment.ts';
+import { EVICTING, NODES, SEGMENT_LENGTH, send, TIMEOUT_MS } from './deployment.ts';
 import { changeKeys, checkKeys } from './key-operations.ts';
 import { type ClientEvent, type Policy, type Tenant } from './model.ts';
 import { type CommandNode } from '../../cmd/cli/command.ts';
@@ -24,6 +24,7 @@ export interface Operation {
 export const OPERATIONS: readonly Operation[] = [
   { run: changeKeys, count: 1, whileDegraded: true },
   { run: append, count: 3, whileDegraded: true },
+  { run: appendIfAbsent, count: 1, whileDegraded: true },
   { run: erase, count: 2, whileDegraded: true },
   { run: setRetention, count: 2, whileDegraded: true },
   { run: advanceClock, count: 1 },
@@ -77,6 +78,22 @@ export async function append(context: Context, count?: number): Promise<void> {
     const client = deployment.client(anyNode(context), key?.secret, isStored);
     const { versions, verified } = await client.addBulk(texts, options);
     assertSame({ versions, verified }, expected);
+  }
+}
+
+/** Sends each event through two nodes at once. At most one of them may append it. */
+async function appendIfAbsent(context: Context): Promise<void> {
+  const { random, model, deployment } = context;
+  const erased = random.pick(model.events.filter(({ erasure }) => erasure));
+  for (const event of [erased, ...randomEvents(context, 4)]) {
+    const body = { event: event.text, tenant: event.tenant, labels: event.labels, ifAbsent: true };
+    const responses = await Promise.all(
+      [anyNode(context), anyNode(context)].map((name) =>
+        send(`${deployment.url(name)}/events`, OPERATOR_KEY, body),
+      ),
+    );
+    const statuses = responses.map(({ status }) => status).sort((a, b) => a - b);
+    assertSame(statuses, [model.appendIfAbsent(event) ? 201 : 409, 409]);
   }
 }
 

@@ -46,16 +46,22 @@ export interface BulkOptions extends Omit<AddOptions, 'labels'> {
   readonly tenants?: readonly (TenantOption | undefined)[] | undefined;
 }
 
-type CallOptions = Omit<BulkOptions, 'tenant'> & { readonly tenant?: TenantOption | undefined };
+/** For the relay. The public client does not accept it. */
+interface Condition {
+  /** Fails with `digest-present` if the log has the event's digest. That refusal is not proven. */
+  readonly ifAbsent?: boolean | undefined;
+}
+
+type CallOptions = Omit<BulkOptions, 'tenant'> & Condition & { readonly tenant?: TenantOption | undefined };
 
 export async function add(
   session: Session,
   coalesce: Coalesce,
   event: Content,
-  { idempotencyKey, labels, tenant, keyCreatedAt }: AddOptions = {},
+  { idempotencyKey, labels, tenant, keyCreatedAt, ifAbsent }: AddOptions & Condition = {},
 ): Promise<Added> {
   // Rest and spread syntax would take a twentieth of the call.
-  const options = { idempotencyKey, labels: labels && [labels], tenant, keyCreatedAt };
+  const options = { idempotencyKey, labels: labels && [labels], tenant, keyCreatedAt, ifAbsent };
   const call = callOf(session, eventItems(session, [event], options), options);
   const added = await (call.item !== undefined ? coalesce(call) : sendAlone(session, call));
   const { included, writer, time, signedSnapshot, save, verified, verdict } = added;
@@ -92,7 +98,7 @@ function itemsOf(
   session: Session,
   digests: readonly Uint8Array[],
   payloads: readonly Uint8Array[],
-  { labels, tenants, tenant = session.tenant }: CallOptions,
+  { labels, tenants, tenant = session.tenant, ifAbsent }: CallOptions,
 ): readonly Item[] {
   const count = digests.length;
   if (count === 0) throw new QedError('batch-empty', 'there is no event to add');
@@ -114,11 +120,15 @@ function itemsOf(
     payload: payloads[i],
     labels: labels?.[i]?.length ? [...labels[i]] : undefined,
     tenant: tenants?.[i] ?? tenant,
+    ifAbsent: ifAbsent ? true : undefined,
   }));
 }
 
 /** Uses a binary body if the events need no other fields. */
 function requestOf(items: readonly Item[], key: IdempotencyKey, itemsJson: () => string): ApiRequest {
+  // The bulk routes take no condition.
+  if (items[0]!.ifAbsent)
+    return post('/events', 'application/json', encodeUtf8(itemsJson().slice(1, -1)), key);
   if (items.every(({ labels, tenant }) => !labels && tenant === undefined)) {
     const first = items[0]!.payload;
     if (!first)
@@ -129,7 +139,7 @@ function requestOf(items: readonly Item[], key: IdempotencyKey, itemsJson: () =>
   return post('/events/bulk', 'application/json', encodeUtf8(`{"events":${itemsJson()}}`), key);
 }
 
-function formatItem({ payload, payloadDigest, labels, tenant }: Item): object {
+function formatItem({ payload, payloadDigest, labels, tenant, ifAbsent }: Item): object {
   // Spreading would cost as much as hashing the event.
   const { event, eventBase64 } = payload ? formatPayload(payload) : {};
   return {
@@ -139,6 +149,7 @@ function formatItem({ payload, payloadDigest, labels, tenant }: Item): object {
     empty: payload?.length === 0 ? true : undefined,
     labels,
     tenant: tenantName(tenant),
+    ifAbsent,
   };
 }
 

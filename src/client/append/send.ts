@@ -51,6 +51,8 @@ export interface Item {
   readonly payload: Uint8Array | undefined;
   readonly labels: readonly string[] | undefined;
   readonly tenant: TenantOption | undefined;
+  /** Only for the single event of a call. */
+  readonly ifAbsent: true | undefined;
 }
 
 export interface Call {

@@ -39,6 +39,8 @@ export interface ReadEvent {
   readonly event: string | Uint8Array | { readonly eventDigest: Uint8Array };
   readonly labels?: readonly string[] | undefined;
   readonly tenant?: string | undefined;
+  /** Only a node's routes for single events accept this condition. `readEvent` rejects it. */
+  readonly ifAbsent?: true;
 }
 
 /** One event as JSON. */

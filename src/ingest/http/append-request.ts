@@ -35,11 +35,11 @@ const parsers = createPool<BulkBody, Uint8Array>(
   () => startWorker('parsing-thread', import.meta.url, { resourceLimits: { maxYoungGenerationSizeMb: 12 } }),
 );
 
-export function eventOf(request: FastifyRequest): ReadEvent {
+export function eventOf(request: FastifyRequest, readJson = readEvent): ReadEvent {
   rejectRequestTenant(request);
   checkMedia(request.mediaType, [JSON_TYPE, OCTETS]);
   const event = bytesOf(request.body);
-  if (request.mediaType === JSON_TYPE) return readEvent(parseJson(event, EVENT_LIMITS));
+  if (request.mediaType === JSON_TYPE) return readJson(parseJson(event, EVENT_LIMITS));
   if (event.length > 0) return { event };
   throw emptyEvent('the body is empty');
 }

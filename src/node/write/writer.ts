@@ -4,6 +4,7 @@ import { loadScope, namedVersions } from '../../state/erasure-scope.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
+import { checkConditionalAppends } from '../../base/versions.ts';
 import { type Added } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Writer } from '../node.ts';
@@ -91,8 +92,10 @@ export function createWriter(context: NodeContext): Writer {
       labels,
       events: sent,
       gateway,
+      ifAbsent,
     }) {
       try {
+        if (ifAbsent) checkConditionalAppends(state.clusterVersion);
         const isDropped = !identity.keepsEvents && sent?.some(Boolean);
         const events = isDropped ? sent?.map((payload) => payload && null) : sent;
         const count = eventDigests.length / DIGEST_BYTES;
@@ -106,7 +109,9 @@ export function createWriter(context: NodeContext): Writer {
           labels,
           events,
           gateway,
+          ifAbsent,
         });
+        if (added.kind === 'present') throw digestPresent();
         if (added.kind === 'rejected')
           throw new QedError('bad-request', `cannot append: ${reasonFor(added)}`);
         if (added.kind === 'logged') metrics.added.inc(count);
@@ -124,6 +129,12 @@ export function createWriter(context: NodeContext): Writer {
       throw new QedError('system-event-rejected', reasonFor(added));
     },
   };
+}
+
+function digestPresent(): QedError {
+  return new QedError('digest-present', 'cannot append: the log already has the digest of this event', {
+    hint: 'Request a membership proof to find its version.',
+  });
 }
 
 function reasonFor({ reason = 'the request conflicts with the state of the log' }: Added): string {

@@ -10,7 +10,8 @@ import { type AddPart } from '../../ingest/http/shipper-requests.ts';
 import { JSON_TYPE, NDJSON, OCTETS, sendJson, type App } from '../../http/create-server.ts';
 import { gatewayHeaders, appendAsGateway } from '../../features/gateway-ranges/routes.ts';
 import { type Node } from '../../node/node.ts';
-import { addedResponse, addedBulkResponse, bulkBody, eventBody, octets } from '../../http/schemas.ts';
+import { addedResponse, addedBulkResponse, bulkBody, octets } from '../../http/schemas.ts';
+import { type Access } from '../../http/auth.ts';
 import { bindEvents } from '../../http/tenant-access.ts';
 import {
   bulkReceiptJson,
@@ -18,6 +19,7 @@ import {
   singleReceiptJson,
   withIncremental,
 } from '../../node/read/receipt-json.ts';
+import { conditionalEventBody, readConditionalEvent } from './conditional-event.ts';
 import { explainConflict, keyReused } from './key-conflict.ts';
 
 const VERIFIED_HEADER = 'qed-verified-version';
@@ -41,25 +43,34 @@ export const keyHeader = z.object({
 });
 const headers = verifiedHeader.extend(keyHeader.shape);
 
-export function appendRoutes(app: App, node: Node): void {
+export function appendRoutes(app: App, node: Node, access: () => Access): void {
   const { reader } = node;
 
-  async function add(request: FastifyRequest, events: Events): Promise<Added> {
+  async function add(request: FastifyRequest, events: Events, ifAbsent?: true): Promise<Added> {
     const { eventDigests, events: payloads, labels, tenants } = events;
     const [key, writer] = [requestKey(request), request.credential.name];
-    const added = await node.writer.add({ key, writer, eventDigests, events: payloads, labels, tenants });
+    const added = await node.writer.add({
+      key,
+      writer,
+      eventDigests,
+      events: payloads,
+      labels,
+      tenants,
+      ifAbsent,
+    });
     if (added.kind === 'conflict')
       throw await app.turns.exclusive(request, () => explainConflict(request, reader, added, events));
     return added;
   }
 
   async function addOne(request: FastifyRequest): Promise<string> {
+    const event = eventOf(request, (json) => readConditionalEvent(json, access, request.credential));
     const events = bindEvents(
       request.credential,
-      readAll(1, reader, () => eventOf(request)),
+      readAll(1, reader, () => event),
     );
     const verified = verifiedVersion(request);
-    const added = await add(request, events);
+    const added = await add(request, events, event.ifAbsent);
     return loadReceipt(reader, added, () => {
       const eventDigest = events.tenants ? reader.entry(added.versionFirst).eventDigest : events.eventDigests;
       return withIncremental(singleReceiptJson(reader, added, eventDigest), reader, added, verified);
@@ -86,7 +97,7 @@ export function appendRoutes(app: App, node: Node): void {
         summary: 'Add an event',
         description: 'Accepts JSON or raw bytes. Responds once the event is durable and provable.',
         headers,
-        body: { content: { [JSON_TYPE]: { schema: eventBody }, [OCTETS]: { schema: octets } } },
+        body: { content: { [JSON_TYPE]: { schema: conditionalEventBody }, [OCTETS]: { schema: octets } } },
         response: { 201: addedResponse },
       },
     },

@@ -6,16 +6,18 @@ import { badRequest, errorTable } from '../../base/errors.ts';
 import { fieldOf, isObject } from '../../base/json.ts';
 import { errorBody, JSON_TYPE, sendJson, toPublicError, type App } from '../../http/create-server.ts';
 import { bytesOf, checkMedia, parseJson } from '../../http/request-body.ts';
-import { addedMultiResponse, eventBody } from '../../http/schemas.ts';
+import { addedMultiResponse } from '../../http/schemas.ts';
+import { type Access } from '../../http/auth.ts';
 import { bindEvents } from '../../http/tenant-access.ts';
 import { type Node } from '../../node/node.ts';
 import { bulkReceiptJson, loadReceipt, withIncremental } from '../../node/read/receipt-json.ts';
 import { type Added } from '../../node/write/proposer.ts';
 import { randomSeed } from '../../state/request.ts';
-import { BULK_LIMITS, readAll, readEvent } from '../../ingest/http/append-bodies.ts';
+import { BULK_LIMITS, readAll } from '../../ingest/http/append-bodies.ts';
 import { keyOf, rejectRequestTenant } from '../../ingest/http/append-request.ts';
 import { RequestBudget } from '../../ingest/request-budget.ts';
 import { verifiedHeader, verifiedVersion } from './append-routes.ts';
+import { conditionalEventBody, readConditionalEvent } from './conditional-event.ts';
 import { explainConflict } from './key-conflict.ts';
 
 const REQUESTS_MAX = 256;
@@ -23,7 +25,7 @@ const REQUESTS_MAX = 256;
 const multiBody = z
   .strictObject({
     requests: z
-      .array(z.strictObject({ idempotencyKey: z.string(), event: eventBody }))
+      .array(z.strictObject({ idempotencyKey: z.string(), event: conditionalEventBody }))
       .min(1)
       .max(REQUESTS_MAX),
   })
@@ -32,18 +34,25 @@ const multiBody = z
     examples: [{ requests: [{ idempotencyKey: 'order-1', event: { event: 'paid' } }] }],
   });
 
-export function multiAppendRoute(app: App, { reader, writer }: Node): void {
+export function multiAppendRoute(app: App, { reader, writer }: Node, access: () => Access): void {
   async function append(request: FastifyRequest, item: unknown, seed: Uint8Array, budget: RequestBudget) {
     const { credential } = request;
     const text = fieldOf(item, 'idempotencyKey');
     if (!isObject(item) || typeof text !== 'string' || !text.isWellFormed() || Object.keys(item).length !== 2)
       throw badRequest('a request must be {"idempotencyKey":"…","event":{…}} with no other fields');
     const key = keyOf(Buffer.from(text));
+    const event = readConditionalEvent(item['event'], access, credential);
     const events = bindEvents(
       credential,
-      readAll(1, reader, () => readEvent(item['event'])),
+      readAll(1, reader, () => event),
     );
-    const added = await writer.add({ key, seed, writer: credential.name, ...events });
+    const added = await writer.add({
+      key,
+      seed,
+      writer: credential.name,
+      ifAbsent: event.ifAbsent,
+      ...events,
+    });
     if (added.kind === 'conflict')
       throw await app.turns.exclusive(request, () => explainConflict(request, reader, added, events, budget));
     return added;

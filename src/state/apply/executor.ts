@@ -20,6 +20,8 @@ import {
 } from '../record.ts';
 import { type Applied, type NextRecord } from '../state-machine.ts';
 import { planTables } from '../table.ts';
+import { conditionCheck } from './conditions.ts';
+import { recomputeOutcomes } from './past-outcomes.ts';
 import { type Progress } from './progress.ts';
 
 /**
@@ -142,7 +144,7 @@ export class Executor {
     const known = this.#admitNext(submitted).rejections.map((rejection, i) =>
       rejection?.kind === 'rejected' && (!submitted[i]!.kind || effect.count === 0) ? rejection : undefined,
     );
-    const outcomes = requests.recomputeOutcomes(submitted, effect, known);
+    const outcomes = recomputeOutcomes(this.#storage, requests, submitted, effect, known);
     return outcomes && { outcomes, snapshot: { version: lastVersionOf(effect) } };
   };
 
@@ -217,7 +219,8 @@ export class Executor {
     const { requests, records } = this.#progress.seen;
     const versionFirst = balloon.size;
     const { time, rejections, builder, systemEvent } = this.#admitNext(record.requests, record.time);
-    const deduplicated = requests.deduplicate(record.requests, versionFirst, time, rejections);
+    const check = conditionCheck(this.#storage, record.requests);
+    const deduplicated = requests.deduplicate(record.requests, versionFirst, time, rejections, check);
     const { count, outcomes } = deduplicated;
     const batch = builder.build(record.requests.filter((_, i) => outcomes[i]!.kind === 'logged'));
     const update = planTables(count > 0 ? tables : [], { runs: batch.runs, systemEvent });
