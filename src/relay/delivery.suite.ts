@@ -3,7 +3,7 @@ import { injectTransport } from '../../testutils/fakes/inject-transport.ts';
 import { type TestOutbox } from '../../testutils/fakes/memory-outbox.ts';
 import { administrators, clientOf, postAs } from '../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../testutils/fixtures/bound-key.ts';
-import { openTestApi, type TestApi } from '../../testutils/fixtures/test-node.ts';
+import { openTestApi, untilUpgraded, type TestApi } from '../../testutils/fixtures/test-node.ts';
 import { Cleanup } from '../base/cleanup.ts';
 import { QedError } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
@@ -30,7 +30,7 @@ let skippedMs = 0;
 
 const now = (): number => Date.now() + skippedMs;
 const admin = (): Client => clientOf(api, { apiKey: 'admin', now });
-const deliver = (log = logClient(), excluded?: string[]) => deliverBatch(outbox, log, now, excluded);
+const deliver = (log = logClient(), excluded?: string[]) => deliverBatch(outbox, log, excluded);
 const claim = (leaseMs = LEASE_MS) => outbox.claim({ leaseMs, tenant: undefined, excludedTenants: [] });
 const EMPTY = { waiting: 0, retained: 0, oldestSeconds: 0 };
 
@@ -38,6 +38,7 @@ async function openLog(options: Parameters<typeof openTestApi>[0] = {}): Promise
   const access = administrators('admin', 'other');
   api = await openTestApi({ storeEvents: true, now, ...options, api: { access, ...options.api } });
   cleanup.defer(api.close);
+  await untilUpgraded(api.node);
 }
 
 function logClient(apiKey = 'admin', transport = injectTransport(api.app)): LogClient {
@@ -59,6 +60,7 @@ export function describeDelivery(open: () => TestOutbox): void {
   afterEach(() => cleanup.close());
   describe('delivery', normalDelivery);
   describe('duplicates', duplicates);
+  describe('conditional appends', conditionalAppends);
   describe('errors', errors);
 }
 
@@ -181,15 +183,65 @@ function duplicates(): void {
       expect(await deliver(logClient('other'))).toEqual({ claimed: 1, appended: 0, throttled: [] });
     },
   );
+}
 
-  it('keeps the lease of a row whose append may still be in progress', async () => {
+/** A client whose appends fail without a response, and a function that lets them arrive. */
+function delayedClient() {
+  const send = injectTransport(api.app);
+  const delayed: Parameters<Transport>[] = [];
+  const log = logClient('admin', (...request) => {
+    if (!request[1].includes('/events')) return send(...request);
+    delayed.push(request);
+    return Promise.resolve({ status: 500, headers: {}, bytes: new Uint8Array() });
+  });
+  return { log, arrive: () => Promise.all(delayed.map((request) => send(...request))) };
+}
+
+async function logBareDigests(rows: readonly OutboxRow[]): Promise<void> {
+  await admin().addDigests(
+    rows.map(({ payload }) => nativeDigest(payload)),
+    { tenant: 'acme' },
+  );
+}
+
+function conditionalAppends(): void {
+  beforeEach(() => openLog());
+
+  it.each([[['a']], [['a', 'b']]])(
+    'retries %j at once with another API key, and the late request logs nothing',
+    async (actions) => {
+      outbox.commit('acme', ...actions);
+      const { log, arrive } = delayedClient();
+      expect((await deliver(log)).failure?.code).toBe('outcome-unknown');
+      expect(await deliver(logClient('other'))).toMatchObject({ appended: actions.length });
+      await arrive();
+      expect(await actionsIn(admin())).toEqual(actions);
+    },
+  );
+
+  it('keeps a refused row, and delivers it if the next lookup finds only its digest', async () => {
     outbox.commit('acme', 'a');
-    const lossy: Transport = async (...request) => {
-      const response = await injectTransport(api.app)(...request);
-      return request[1].includes('/events') ? { ...response, status: 500 } : response;
-    };
-    expect((await deliver(logClient('admin', lossy))).failure?.code).toBe('outcome-unknown');
+    const log = logClient();
+    async function lookUp(rows: readonly OutboxRow[]) {
+      const found = await log.lookUp(rows);
+      await logBareDigests(rows);
+      return found;
+    }
+    expect(await deliver({ ...log, lookUp })).toEqual({ claimed: 1, appended: 0, throttled: [] });
+    expect(outbox.errors()).toEqual([expect.stringContaining('(digest-present)')]);
+    outbox.makeDue();
+    expect(await deliver()).toEqual({ claimed: 1, appended: 1, throttled: [] });
+    expect(await actionsIn(admin())).toContain('a');
+  });
+
+  it('keeps the lease of a row whose append has no condition, and may still be in progress', async () => {
+    outbox.commit('acme', 'a');
+    await logBareDigests(await claim());
+    outbox.makeDue();
+    const { log, arrive } = delayedClient();
+    expect((await deliver(log)).failure?.code).toBe('outcome-unknown');
     expect(await claim()).toEqual([]);
+    await arrive();
     outbox.makeDue();
     expect(await deliver(logClient('other'))).toEqual({ claimed: 1, appended: 0, throttled: [] });
   });
@@ -211,8 +263,8 @@ function errors(): void {
     await openLog();
     outbox.commit('acme', 'a', 'huge', 'c');
     const [log, rejection] = [logClient(), new QedError('body-too-large', 'too large')];
-    const append: LogClient['append'] = (row, until) =>
-      row.payload.includes('huge') ? Promise.reject(rejection) : log.append(row, until);
+    const append: LogClient['append'] = (row, condition) =>
+      row.payload.includes('huge') ? Promise.reject(rejection) : log.append(row, condition);
     expect(await deliver({ ...log, append })).toEqual({ claimed: 3, appended: 2, throttled: [], rejection });
     expect(outbox.errors()).toEqual(['too large (body-too-large)']);
     expect(await claim()).toEqual([]);

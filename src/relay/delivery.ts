@@ -2,11 +2,14 @@
 //
 //   claim    the rows that are due, with a lease
 //   look up  every row by its digest, even one that was delivered before
-//   append   the absent ones, each with its salt as the idempotency key
+//   append   the absent ones, each on the condition that its digest is still absent
 //   settle   delete the archived ones, and postpone the rest
 //
-// The lookup finds every append that ended before it began. The idempotency key covers those that
-// overlap it, and the lease keeps relays with different API keys from overlapping at all.
+// The log checks the condition as it appends, so no delay, API key or lost lease causes a duplicate.
+// A refusal is unsigned, and may be due to a bare digest, so it only leads to another lookup.
+//
+// An event whose bare digest is in the log is appended without the condition. It relies on its
+// salt as the idempotency key, and on the lease to keep relays with different API keys apart.
 import { hasCode, QedError, reasonOf } from '../base/errors.ts';
 import { backoffMs } from '../base/retry.ts';
 import { mayBeLogged } from '../client/append/send.ts';
@@ -15,11 +18,11 @@ import { type LogClient } from './log-client.ts';
 import { type LogPosition, type Outbox, type OutboxRow, type Postponement } from './outbox.ts';
 
 export const LEASE_MS = 60_000;
-/** Appends start this soon after the claim, so they end within the lease and idempotency window. */
-const APPEND_WINDOW_MS = 30_000;
 const APPENDS_MAX = 256;
 /** A tenant's rate limit refills in this time. */
 export const THROTTLE_MS = 1_000;
+/** Not zero, so that false refusals cannot keep the relay busy. */
+const REFUSAL_MS = 200;
 const REJECTION_BACKOFF = { initialMs: 5_000, maxMs: 300_000 };
 /** By default, a node archives every 5 s. */
 const ARCHIVE_BACKOFF = { initialMs: 8_000, maxMs: 300_000 };
@@ -27,6 +30,7 @@ const ARCHIVE_BACKOFF = { initialMs: 8_000, maxMs: 300_000 };
 /** What is known about a claimed row. With neither a position nor an error, it was not tried. */
 interface Attempt {
   readonly row: OutboxRow;
+  readonly isDigestAbsent: boolean;
   position: LogPosition | undefined;
   error?: QedError | undefined;
 }
@@ -46,10 +50,8 @@ export interface BatchResult {
 export async function deliverBatch(
   outbox: Outbox,
   log: LogClient,
-  now: () => number,
   excludedTenants: readonly string[] = [],
 ): Promise<BatchResult> {
-  const appendUntil = now() + APPEND_WINDOW_MS;
   const rows = await outbox.claim({ leaseMs: LEASE_MS, tenant: log.tenant, excludedTenants });
   const nothing = { claimed: rows.length, appended: 0, throttled: [] };
   if (rows.length === 0) return nothing;
@@ -59,7 +61,7 @@ export async function deliverBatch(
   try {
     // In this order, so that a rollback between the two cannot make a lost event look archived.
     archivedSize = await log.archivedSize();
-    attempts = (await log.lookUp(rows)).map((position, i) => ({ row: rows[i]!, position }));
+    attempts = (await log.lookUp(rows)).map((lookup, i) => ({ row: rows[i]!, ...lookup }));
   } catch (caught) {
     const failure = toQedError(caught);
     await outbox.postpone(
@@ -69,7 +71,7 @@ export async function deliverBatch(
   }
 
   const absent = attempts.filter(({ position }) => !position);
-  const result = await appendAll(log, absent, appendUntil);
+  const result = await appendAll(log, absent);
 
   const isArchived = ({ position }: Attempt): boolean =>
     position !== undefined && position.version < archivedSize;
@@ -79,7 +81,7 @@ export async function deliverBatch(
 }
 
 /** Sets the position or error of each attempt, until one fails in a way that concerns all. */
-async function appendAll(log: LogClient, attempts: readonly Attempt[], until: number) {
+async function appendAll(log: LogClient, attempts: readonly Attempt[]) {
   const queue = attempts.values();
   const rateLimits = new Map<string, QedError>();
   let rejection: QedError | undefined;
@@ -91,12 +93,12 @@ async function appendAll(log: LogClient, attempts: readonly Attempt[], until: nu
       attempt.error = rateLimits.get(attempt.row.tenant);
       if (attempt.error) continue;
       try {
-        attempt.position = await log.append(attempt.row, until);
+        attempt.position = await log.append(attempt.row, { ifAbsent: attempt.isDigestAbsent });
       } catch (caught) {
         const error = (attempt.error = toQedError(caught));
         if (error.code === 'rate-limited') rateLimits.set(attempt.row.tenant, error);
         else if (isRowRejected(error)) rejection = error;
-        else failures.push(error);
+        else if (error.code !== 'digest-present') failures.push(error);
       }
     }
   }
@@ -110,10 +112,11 @@ function postponementOf(attempt: Attempt): Postponement {
   return { row, position, delayMs: delayOf(attempt), error: error && describe(error) };
 }
 
-function delayOf({ row, position, error }: Attempt): number {
+function delayOf({ row, isDigestAbsent, position, error }: Attempt): number {
   if (position) return backoffMs(row.attempts - 1, ARCHIVE_BACKOFF);
-  // The request may still be in progress, where a lookup would miss it.
-  if (mayBeLogged(error)) return LEASE_MS;
+  // A request without the condition may still be in progress, where a lookup would miss it.
+  if (!isDigestAbsent && mayBeLogged(error)) return LEASE_MS;
+  if (hasCode(error, 'digest-present')) return REFUSAL_MS;
   if (hasCode(error, 'rate-limited')) return THROTTLE_MS;
   // After any other error, the whole relay backs off.
   return isRowRejected(error) ? backoffMs(row.attempts - 1, REJECTION_BACKOFF) : 0;

@@ -1,6 +1,7 @@
 // The relay's client for the log, under one version of the trust file.
 import { z } from 'zod';
 import { QedError } from '../base/errors.ts';
+import { checkConditionalAppends, PEER_VERSION_MIN } from '../base/versions.ts';
 import { add } from '../client/append/append.ts';
 import { createCoalescer } from '../client/append/coalesce.ts';
 import { openSession } from '../client/client.ts';
@@ -10,7 +11,7 @@ import { type Transport } from '../client/transport/transport.ts';
 import { rememberValid } from '../crypto/ed25519.ts';
 import { nativeVerify } from '../crypto/ed25519-node.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
-import { lookUp } from './lookup.ts';
+import { lookUp, type Lookup } from './lookup.ts';
 import { type LogPosition, type OutboxRow } from './outbox.ts';
 
 export interface Connection {
@@ -18,7 +19,7 @@ export interface Connection {
   readonly apiKey: string | undefined;
   readonly discover: boolean;
   readonly transport: Transport;
-  /** Unix milliseconds. Unlike a monotonic clock, it advances while the machine is suspended. */
+  /** Unix milliseconds. */
   readonly now: () => number;
 }
 
@@ -28,19 +29,21 @@ export interface LogClient {
   readonly tenant: string | undefined;
   /** The number of archived entries, as the node reports it; Infinity without an archive. */
   readonly archivedSize: () => Promise<number>;
-  readonly lookUp: (rows: readonly OutboxRow[]) => Promise<readonly (LogPosition | undefined)[]>;
-  /**
-   * Appends to the log. Sends no request, not even a retry, after `until`. Concurrent calls must
-   * agree on that.
-   */
-  readonly append: (row: OutboxRow, until: number) => Promise<LogPosition>;
+  readonly lookUp: (rows: readonly OutboxRow[]) => Promise<readonly Lookup[]>;
+  /** With `ifAbsent`, rejects with `digest-present` if the log has the event's digest by then. */
+  readonly append: (row: OutboxRow, condition: { readonly ifAbsent: boolean }) => Promise<LogPosition>;
 }
 
 const REQUEST_MS = 10_000;
 /** Less than the shortest Retry-After. */
 const RETRY_MS = 900;
 
-const nodeInfo = z.object({ vkey: z.string(), keepsEvents: z.boolean() });
+const nodeInfo = z.object({
+  vkey: z.string(),
+  keepsEvents: z.boolean(),
+  // Nodes from before conditional appends omit it.
+  clusterVersion: z.int().default(PEER_VERSION_MIN),
+});
 const archiveProgress = z.object({ next: z.int(), archivedSize: z.int().optional() });
 
 function payloadsNotStored(): QedError {
@@ -49,28 +52,25 @@ function payloadsNotStored(): QedError {
   });
 }
 
-/** Returns a check that a node responds and stores payloads. It yields the unverified vkey. */
+/**
+ * Returns a check that a node responds, stores payloads and accepts conditional appends. It yields
+ * the unverified vkey.
+ */
 export function createNodeCheck(connection: Connection): () => Promise<string> {
   const session = openSession({ ...connection, trust: 'none', readFrom: 'leader', deadlineMs: REQUEST_MS });
   return async () => {
     const { data } = nodeInfo.safeParse(await session.caller.callJson(get('/info'), deadline(session)));
     if (!data) throw new QedError('server-failed', 'invalid response from the log for /info');
     if (!data.keepsEvents) throw payloadsNotStored();
+    checkConditionalAppends(data.clusterVersion);
     return data.vkey;
   };
 }
 
 export function createLogClient(connection: Connection, trust: string): LogClient {
-  let appendUntil = 0;
-  // Checked at the last moment, because the process can be paused anywhere.
-  const transport: Transport = (method, url, ...rest) =>
-    /\/events\/(?:multi|bulk)$/.test(url) && connection.now() > appendUntil
-      ? Promise.reject(new QedError('request-timeout', 'too much time has passed since the lookup'))
-      : connection.transport(method, url, ...rest);
   const session = withBriefRetries(
     openSession({
       ...connection,
-      transport,
       trust,
       primitives: { hash: nativeHash, verify: rememberValid(nativeVerify) },
       defer: setImmediate,
@@ -92,9 +92,8 @@ export function createLogClient(connection: Connection, trust: string): LogClien
       return data.archivedSize ?? Infinity;
     },
     lookUp: (rows) => lookUp(session, rows),
-    async append({ tenant, salt, payload }, until) {
-      appendUntil = until;
-      const options = { tenant, idempotencyKey: Buffer.from(salt, 'hex') };
+    async append({ tenant, salt, payload }, { ifAbsent }) {
+      const options = { tenant, idempotencyKey: Buffer.from(salt, 'hex'), ifAbsent };
       const { version, time, verdict } = await add(session, coalesce, Buffer.from(payload), options);
       // A wrong log time also makes a receipt incomplete, but appending again would not correct it.
       if (verdict.checks.some(({ code }) => code === 'payload-not-stored')) throw payloadsNotStored();

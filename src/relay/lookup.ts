@@ -11,11 +11,15 @@ import { eventDigestOf, type Tenant } from '../protocol/tenant.ts';
 import { membershipsQuery } from '../verify/queries/membership.ts';
 import { type LogPosition, type OutboxRow } from './outbox.ts';
 
-/** Returns the position of each row's event, or undefined if it is absent. */
-export async function lookUp(
-  session: Session,
-  rows: readonly OutboxRow[],
-): Promise<readonly (LogPosition | undefined)[]> {
+export interface Lookup {
+  /** Undefined unless the row's tenant has logged the event with its payload. */
+  readonly position: LogPosition | undefined;
+  /** False without a position if another writer has logged only the event's digest. */
+  readonly isDigestAbsent: boolean;
+}
+
+/** Returns what the log has of each row's event. */
+export async function lookUp(session: Session, rows: readonly OutboxRow[]): Promise<readonly Lookup[]> {
   const hits = await firstEntries(session, rows);
   const positions = new Map<FoundEvent, LogPosition>();
   const unconfirmed = new Map<string, FoundEvent[]>();
@@ -27,7 +31,7 @@ export async function lookUp(
   }
   for (const [tenant, own] of unconfirmed)
     for await (const [hit, position] of storedEvents(session, tenant, own)) positions.set(hit, position);
-  return hits.map((hit) => (hit ? positions.get(hit) : undefined));
+  return hits.map((hit) => ({ position: hit ? positions.get(hit) : undefined, isDigestAbsent: !hit }));
 }
 
 /** The first entry with each row's digest, in one request for all tenants. */

@@ -115,7 +115,7 @@ export class Relay {
     const { now } = connection;
     for (const [tenant, until] of this.#throttledUntil)
       if (until <= now()) this.#throttledUntil.delete(tenant);
-    const batch = await deliverBatch(outbox, log, now, [...this.#throttledUntil.keys()]);
+    const batch = await deliverBatch(outbox, log, [...this.#throttledUntil.keys()]);
     this.#appended += batch.appended;
     for (const tenant of batch.throttled) this.#throttledUntil.set(tenant, now() + THROTTLE_MS);
     if (batch.rejection)
