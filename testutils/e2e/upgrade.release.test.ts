@@ -8,8 +8,10 @@ import { fetchJson, findLeader, untilAgree, untilSettled } from '../../cmd/clust
 import { startNode, stopNode } from '../../cmd/cluster/local/processes.ts';
 import { sleep } from '../../src/base/sleep.ts';
 import { PEER_VERSION, PEER_VERSION_MIN } from '../../src/base/versions.ts';
+import { httpTransport } from '../../src/client/transport/transport-node.ts';
 import { encodeHex } from '../../src/crypto/encoding.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
+import { createNodeCheck } from '../../src/relay/log-client.ts';
 import { reportSchema } from '../../src/server/status/diagnose.ts';
 import { clientOf } from '../chaos/faults/requests.ts';
 import { itUnless } from '../fixtures/prerequisites.ts';
@@ -143,8 +145,13 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     (await fetchJson(earlier, node, 'mgmt', '/members', reportSchema, LIMIT_MS)).status;
   const clusterVersions = async () =>
     (await Promise.all(nodes.map(statusOf))).map((one) => one.clusterVersion);
+  const untilClusterVersion = (version: number) =>
+    until(`the cluster version is ${version}`, async () =>
+      (await clusterVersions()).every((one) => one === version),
+    );
   const { peerVersion: earlierVersion } = await statusOf(leader);
-  expect(earlierVersion).toBe(PEER_VERSION_MIN);
+  expect(earlierVersion).toBeGreaterThanOrEqual(PEER_VERSION_MIN);
+  await untilClusterVersion(earlierVersion);
 
   const existing = Array.from({ length: EARLIER_EVENTS }, (_, count) => `event before/${count}`);
   await clientOf(earlier, nodes).addBulk(existing);
@@ -173,10 +180,10 @@ async function upgradeFromEarlier(earlier: Cluster, leader: ClusterNode): Promis
     // Now the earlier build follows this one.
     while ((await untilSettled(earlier, LIMIT_MS)).node === leader) await restart(leader, earlier);
     expect(await clusterVersions()).toEqual(nodes.map(() => earlierVersion));
+    await expectNoConditionalAppends(earlier, first, leader);
     await restart(leader, current);
-    await until('the cluster version rises', async () =>
-      (await clusterVersions()).every((one) => one === PEER_VERSION),
-    );
+    await untilClusterVersion(PEER_VERSION);
+    existing.push(await appendOnceThroughAll(current));
     await load.expectProgress();
   } finally {
     await load.stop();
@@ -204,6 +211,54 @@ async function recordAcrossBuilds(
   const page = z.object({ entries: z.tuple([z.object({ event: z.string() })]) });
   const { entries } = await fetchJson(cluster, earlier, 'http', `/events/${versions[0]}`, page, LIMIT_MS);
   return entries[0].event;
+}
+
+const CONDITIONAL = { event: 'event with a condition', ifAbsent: true };
+
+/** Returns the body of the response. */
+async function postTo({ apiKey }: Cluster, node: ClusterNode, path: string, body: object): Promise<string> {
+  const headers = { 'api-key': apiKey, 'content-type': 'application/json' };
+  return (await fetch(urlOf(node) + path, { method: 'POST', headers, body: JSON.stringify(body) })).text();
+}
+
+/** The check that a relay makes before it claims rows. */
+function checkAsRelay({ apiKey }: Cluster, node: ClusterNode): Promise<string> {
+  return createNodeCheck({
+    endpoints: [urlOf(node)],
+    apiKey,
+    discover: false,
+    transport: httpTransport,
+    now: Date.now,
+  })();
+}
+
+/** In a mixed cluster, neither build ignores or proposes a condition, and a relay waits. */
+async function expectNoConditionalAppends(
+  cluster: Cluster,
+  upgraded: ClusterNode,
+  earlier: ClusterNode,
+): Promise<void> {
+  const bodies = {
+    '/events': CONDITIONAL,
+    '/events/multi': { requests: [{ idempotencyKey: 'conditional', event: CONDITIONAL }] },
+  };
+  for (const [path, body] of Object.entries(bodies)) {
+    expect(await postTo(cluster, upgraded, path, body)).toContain('"upgrade-required"');
+    expect(await postTo(cluster, earlier, path, body)).toContain('"bad-request"');
+  }
+  for (const node of [upgraded, earlier])
+    await expect(checkAsRelay(cluster, node)).rejects.toMatchObject({ code: 'upgrade-required' });
+}
+
+/** Sends one conditional event to every node, without an idempotency key. Returns its payload. */
+async function appendOnceThroughAll(cluster: Cluster): Promise<string> {
+  for (const [i, node] of cluster.nodes.entries()) {
+    await checkAsRelay(cluster, node);
+    expect(await postTo(cluster, node, '/events', CONDITIONAL)).toContain(
+      i === 0 ? '"receipt"' : '"digest-present"',
+    );
+  }
+  return CONDITIONAL.event;
 }
 
 /** Every node lists and counts exactly these events. */

@@ -6,8 +6,8 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
-/** Move it forward only together with PEER_VERSION_MIN. */
-const COMMIT = '40abc6c9aec7227a59f47f796b30d6ec36531458';
+/** Its peer version must be at least PEER_VERSION_MIN, and below PEER_VERSION. */
+const COMMIT = 'dd444fd872c6d5e311a475d52d8abff1a4d097a2';
 const ROOT = join(import.meta.dirname, '../../..');
 /** Not in node_modules, where bundlers ignore tsconfig.json. */
 const CACHE = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'qed-test-tools');
