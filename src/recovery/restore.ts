@@ -26,7 +26,7 @@ import { type CheckHistory } from '../replay/stored-head.ts';
 import { openHead } from '../verify/head.ts';
 import { trustKey } from '../verify/trust.ts';
 import { replay, payloadRows } from '../replay/replay.ts';
-import { IMPORT_ENTRIES, stateReplica } from '../replay/replica.ts';
+import { IMPORT_ENTRIES, openStateReplica } from '../replay/replica.ts';
 import { tileSource } from '../replay/tile-source.ts';
 import { openNewestTree } from '../archive/newest-tree.ts';
 import { type PayloadCounts, emptyCounts, raiseWithheld } from '../replay/payload-rules.ts';
@@ -239,8 +239,9 @@ async function importTree(note: string, state: StateMachine, options: RestoreCon
   const { counts, now } = options;
   const { tree, headers, payloads, newestTree } = options.source;
   const source = tileSource(tree, note, { headers, payloads, newestTree });
+  const replica = await openStateReplica(state);
   const settings = { counts, now, segmentEntries: IMPORT_ENTRIES };
-  for await (const event of replay(source, stateReplica(state), settings)) {
+  for await (const event of replay(source, replica, settings)) {
     if (event.kind === 'progress') options.onProgress?.({ events: event.size, of: tree.size });
     else throw event.error;
   }

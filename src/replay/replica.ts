@@ -57,7 +57,10 @@ export interface RootMismatch {
 export const IMPORT_ENTRIES = 32_768;
 
 /** Needs headers. May check the roots only at the end of a segment. Throws on a mismatch. */
-export function stateReplica(state: ImportingState): Replica {
+export async function openStateReplica(state: ImportingState): Promise<Replica> {
+  // An interrupted replay has stored payloads ahead of their entries. This one may follow another
+  // history, or end earlier, and a stored payload is never replaced.
+  await state.maintenance.discardWithoutEntries();
   const { balloon } = state;
   return {
     get view() {

@@ -30,7 +30,7 @@ import {
   type PayloadItem,
 } from '../../replay/log-source.ts';
 import { replay } from '../../replay/replay.ts';
-import { IMPORT_ENTRIES, stateReplica } from '../../replay/replica.ts';
+import { IMPORT_ENTRIES, openStateReplica } from '../../replay/replica.ts';
 import { call } from '../../consensus/peers/peer-call.ts';
 import { PEER_API } from '../peer-api.ts';
 
@@ -76,8 +76,9 @@ async function catchUpFrom(peer: Peer, options: CatchUpOptions): Promise<void> {
   // Fetch the idempotency table first, because the peer expires its oldest rows.
   await state.importRequests(head.rowsFrom, fetchRows(peer, head, options.signal));
   const source = head.signed && peerSource(peer, head.signed, signal);
+  const replica = await openStateReplica(state);
   const settings = { now: options.now, segmentEntries, signal };
-  for await (const event of source ? replay(source, stateReplica(state), settings) : []) {
+  for await (const event of source ? replay(source, replica, settings) : []) {
     if (event.kind === 'violation') throw event.error;
     options.onProgress?.({ versions: event.size, of: head.size });
   }
