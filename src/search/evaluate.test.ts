@@ -41,6 +41,12 @@ const VALUES = [
   '张',
   'x,y',
 ];
+const MARKERS = [
+  '"qed:truncated":{"sha256":"00"}',
+  '"qed:invalid":{"error":"e"},"qed:unparsed":[]',
+  '"scope":{"qed:invalid":{"error":"e"}},"qed:unparsed":[]',
+  '"scope":{"qed:invalid":{"error":"e"}}',
+];
 const FIELDS = ['a', 'a', 'b', '.a', 'a.b', 'a.b.a', 'date', '@a', 'message', 'log.a'];
 
 function searched({ payload, labels, given, hasNames, rules, current }: ReferenceEvent): SearchedEvent {
@@ -82,7 +88,9 @@ function randomJson(random: Random, depth: number): string {
     random.chance(0.02)
       ? 'qed:invalid'
       : random.pick(['a', 'b', 'a.b', '\\u0061', '0', '@a', 'log', 'message']);
-  return `{${items.map((item) => `"${name()}": ${item}`).join(',')}}`;
+  const members = items.map((item) => `"${name()}": ${item}`);
+  if (random.chance(0.1)) members.push(random.pick(MARKERS));
+  return `{${members.join(',')}}`;
 }
 
 function randomEvent(random: Random): ReferenceEvent {

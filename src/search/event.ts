@@ -20,7 +20,14 @@ import { readTimestamp, timeOfMembers, timeOfText } from './timestamp.ts';
 /** Date rules of this name define the event time of JSON payloads. */
 export const DATE_RULE = 'date';
 /** The members that ingestion adds to a record that it could not keep whole. */
-const PARTIAL = /qed:(?:truncated|invalid)/;
+const MARKER_NAME = /qed:(?:truncated|invalid)/;
+const TRUNCATED = ['qed:truncated', 'sha256'];
+/** An OpenTelemetry record, its resource or its scope. */
+const INVALID = [
+  ['qed:invalid', 'error'],
+  ['resource', 'qed:invalid', 'error'],
+  ['scope', 'qed:invalid', 'error'],
+];
 
 /** Undefined is unknown. */
 export type Truth = boolean | undefined;
@@ -100,6 +107,21 @@ function select(nodes: JsonDocument, rule: LabelRule): number[] {
   return selectPointer(nodes, tokens);
 }
 
+/**
+ * A partial record escapes negated queries, and an outsider often chooses member names, such as
+ * URL parameters. So a marker counts only in the place and form in which src/ingest writes it.
+ */
+function isPartialRecord(nodes: JsonDocument): boolean {
+  const has = (tokens: readonly string[]) => selectPointer(nodes, tokens).length > 0;
+  // Other events have a `resource` or `scope` too, but lack the member that accompanies the marker.
+  return has(TRUNCATED) || (INVALID.some(has) && hasTopLevelMember(nodes, 'qed:unparsed'));
+}
+
+function hasTopLevelMember(nodes: JsonDocument, name: string): boolean {
+  for (let i = 1; i < nodes.length; i = nodes[i]!.end) if (nodes[i]!.key === name) return true;
+  return false;
+}
+
 export class SearchedEvent {
   readonly data: EventData;
   readonly #context: EventContext;
@@ -137,10 +159,7 @@ export class SearchedEvent {
   /** False if the payload is absent or partial. */
   isWhole(): boolean {
     if (!this.data.payload) return false;
-    return (
-      !PARTIAL.test(this.#source()) ||
-      !this.#nodes().some(({ key }) => key === 'qed:truncated' || key === 'qed:invalid')
-    );
+    return !MARKER_NAME.test(this.#source()) || !isPartialRecord(this.#nodes());
   }
 
   hasLabelNames(): boolean {

@@ -39,6 +39,7 @@ const SPELLINGS = [...WORDS, ...OTHERS, 'AS'].flatMap((text) => [
 const FORMS: readonly ((text: string) => Sample)[] = [
   (text) => ({ payload: `{"a":"${text}"}`, labels: [] }),
   (text) => ({ payload: `{"${text}":1}`, labels: [] }),
+  (text) => ({ payload: `{"${text}":{"error":""},"qed:unparsed":[]}`, labels: [] }),
   (text) => ({ payload: `<13>host app: a=${text} b=1`, labels: [] }),
   (text) => ({ payload: JSON.stringify({ a: `["\\n${text}"]` }), labels: [] }),
   (text) => ({ payload: JSON.stringify({ log: `app: {"msg":"a='${text}'"}` }), labels: [] }),

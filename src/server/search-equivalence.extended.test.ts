@@ -58,7 +58,7 @@ function randomPayload(random: Random): string {
     `"seen":"${randomTime(random)}"`,
   ].filter(() => random.chance(0.6));
   if (random.chance(0.1))
-    members.push(random.pick(['"qed:truncated":true', `"a":"${word()}"`, `"deep.c":"${word()}"`]));
+    members.push(random.pick(['"qed:truncated":{"sha256":"00"}', `"a":"${word()}"`, `"deep.c":"${word()}"`]));
   return `{${members.join()}}`;
 }
 

@@ -30,7 +30,7 @@ async function populate(api: TestApi, inside: Random, outside: Random, isToken: 
     const json = {
       word: random.pick(['one', 'two']),
       timestamp: new Date(NOW - random.below(1e9)).toISOString(),
-      ...(random.chance(0.1) && { 'qed:truncated': true }),
+      ...(random.chance(0.1) && { 'qed:truncated': { sha256: '00' } }),
       ...(random === outside && { [`secret${random.below(400)}`]: 'x' }),
     };
     return { tenant, labels, ...(random.chance(0.15) ? { eventDigest: 'ab'.repeat(32) } : { json }) };

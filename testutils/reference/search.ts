@@ -285,8 +285,12 @@ function namesAndScalars(value: Value): string[] {
 }
 
 function isPartial(value: Value): boolean {
-  return membersOf(value).some(
-    ([name, item]) => ['qed:truncated', 'qed:invalid'].includes(name) || isPartial(item),
+  const named = (parents: Value[], wanted: string): Value[] =>
+    parents.flatMap((parent) => membersOf(parent).flatMap(([name, item]) => (name === wanted ? [item] : [])));
+  if (named(named([value], 'qed:truncated'), 'sha256').length > 0) return true;
+  const messages = [value, ...named([value], 'resource'), ...named([value], 'scope')];
+  return (
+    named(named(messages, 'qed:invalid'), 'error').length > 0 && named([value], 'qed:unparsed').length > 0
   );
 }
 

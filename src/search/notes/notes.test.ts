@@ -199,7 +199,7 @@ function randomEvent(random: Random): SearchedEvent {
     { [random.pick(['msg', 'agent'])]: `${name}=${value}` },
     { [name]: value, [random.pick(NAMES)]: random.pick(VALUES) },
     { [name]: value, note: 'é\u0301' },
-    { who: [{ [name]: value }], 'qed:truncated': random.pick([true, undefined]) },
+    { who: [{ [name]: value }], 'qed:truncated': random.pick([{ sha256: '00' }, undefined]) },
   ]);
   const labels = random.chance(0.2) ? [`${random.pick(NAMES)}:${random.pick(VALUES)}`] : [];
   return eventOf(payload, random.chance(0.5) ? ACTION : [], labels);
