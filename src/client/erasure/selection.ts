@@ -1,7 +1,12 @@
 // Validates the query and the reason of an erasure, which cannot be undone.
 import { usage } from '../../base/errors.ts';
+import { testOf } from '../../search/evaluate.ts';
 import { parseQuery, termsOf, type Query, type Term } from '../../search/parse.ts';
-import { compilePattern, fits, type Pattern } from '../../search/pattern.ts';
+import { compilePattern, fits, readingsOf, type Literals, type Pattern } from '../../search/pattern.ts';
+
+const LETTER_OR_DIGIT = /[\p{L}\p{N}]/u;
+/** A case number or a year can equal such a value by chance. */
+const SHORT_NUMBER = /^\d{1,4}$/;
 
 /** Returns the query to search with. `*` selects all events of a named tenant. */
 export function readSelection(text: string, hasNamedTenant: boolean): string {
@@ -20,9 +25,51 @@ export function checkReason(reason: string, query: string): void {
   const hint = 'Give a case number as the reason.';
   // JavaScript callers are not type-checked.
   if (typeof reason !== 'string') throw usage('an erasure requires a reason', { hint });
-  const words = termsOf(parseQuery(query)).flatMap(wordOf);
-  if (words.some((word) => fits(word, reason.normalize())))
+  const parsed = parseQuery(query);
+  const words = termsOf(parsed).flatMap(wordOf);
+  if (words.some((word) => contains(reason, word)))
     throw usage('the reason contains a word of the query, and can never be erased', { hint });
+  if (selectingTerms(parsed).some((term) => containsValue(reason, term)))
+    throw usage('the reason contains a value that the query selects, and can never be erased', { hint });
+}
+
+/** Omits negated terms, which name what is spared. */
+function selectingTerms(query: Query, isNegated = false): readonly Term[] {
+  if (query.type === 'not') return selectingTerms(query.operand, !isNegated);
+  if ('operands' in query) return query.operands.flatMap((operand) => selectingTerms(operand, isNegated));
+  return isNegated ? [] : [query];
+}
+
+function containsValue(reason: string, term: Term): boolean {
+  switch (term.type) {
+    case 'equals':
+    case 'contains':
+      return containsIdentifier(reason, [term.value]);
+    case 'pattern':
+      return containsIdentifier(reason, term.literals);
+    case 'label': {
+      const value = term.label.slice(term.label.indexOf(':') + 1);
+      return containsIdentifier(reason, [term.label]) || containsIdentifier(reason, [value]);
+    }
+    case 'address':
+    case 'network':
+      return testOf(term).accepts(reason);
+    // Words have a stricter check, and a bound identifies nobody.
+    case 'text':
+    case 'compare':
+    case 'time':
+      return false;
+  }
+}
+
+function containsIdentifier(reason: string, literals: Literals): boolean {
+  const text = literals.join('');
+  if (!LETTER_OR_DIGIT.test(text) || SHORT_NUMBER.test(text)) return false;
+  return contains(reason, compilePattern(literals, 'identifier'));
+}
+
+function contains(reason: string, pattern: Pattern): boolean {
+  return readingsOf(reason).some((text) => fits(pattern, text));
 }
 
 /** The text of a word or phrase, to be found anywhere. Text with a colon can parse as a field. */
@@ -35,6 +82,6 @@ export function wordOf(term: Term): readonly Pattern[] {
 export function isSelective(query: Query): boolean {
   if (query.type === 'and') return query.operands.some(isSelective);
   if (query.type === 'or') return query.operands.every(isSelective);
-  if (query.type === 'text') return /[\p{L}\p{N}]/u.test(query.literals.join(''));
+  if (query.type === 'text') return LETTER_OR_DIGIT.test(query.literals.join(''));
   return query.type !== 'not';
 }
