@@ -224,8 +224,17 @@ func canonicalNumber(number json.Number) (string, error) {
 		return "", fmt.Errorf("%.60s is too large to be exact: encode it as a string", number)
 	}
 	if value == 0 {
-		return "0", nil // Also for negative zero.
+		value = 0 // Drops the sign of negative zero.
 	}
 	text, err := json.Marshal(value)
+	// Both texts parse to the same float64, so they are equal in value if their digits are.
+	if err == nil && significantDigits(string(text)) != significantDigits(number.String()) {
+		return "", fmt.Errorf("%.60s would be rounded to %s: encode it as a string", number, text)
+	}
 	return string(text), err
+}
+
+func significantDigits(number string) string {
+	mantissa, _, _ := strings.Cut(strings.ToLower(number), "e")
+	return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
 }

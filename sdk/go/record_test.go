@@ -47,6 +47,22 @@ func TestRecordVectors(t *testing.T) {
 	}
 }
 
+func TestRecordKeepsNumbers(t *testing.T) {
+	encode := func(number json.Number) ([]byte, error) {
+		event := AuditEvent{Action: "a", Actor: Entity{ID: "u"}, Metadata: map[string]any{"n": number}}
+		return event.payload(generated{randomKey(), time.Now()})
+	}
+	for _, rounded := range []json.Number{"1.000000000000000001", "-123456789012345.6789", "1.00000000000000001E+30", "1e-400", "3e-324"} {
+		_, err := encode(rounded)
+		wantCode(t, err, "bad-request")
+	}
+	for sent, logged := range map[json.Number]string{"0.1": "0.1", "10.500": "10.5", "-0.0": "0", "-25E-3": "-0.025", "1e30": "1e+30"} {
+		payload, err := encode(sent)
+		must(t, err)
+		equal(t, strings.Contains(string(payload), `{"n":`+logged+`}`), true)
+	}
+}
+
 func TestRecordRetry(t *testing.T) {
 	log := strings.Fields(os.Getenv("QED_BOUND"))
 	if len(log) == 0 {

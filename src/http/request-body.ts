@@ -1,12 +1,18 @@
 // Parses request bodies. JSON must be UTF-8, with bounded nesting and a bounded number of values.
+// Parsing must lose nothing, because an event that is sent as JSON is logged in canonical form.
 import { isUtf8 } from 'node:buffer';
 import { type FastifyRequest } from 'fastify';
 import { type z } from 'zod';
 import { badRequest, QedError } from '../base/errors.ts';
 import { stringEnd } from '../base/json.ts';
 import { countKeys } from '../crypto/canonical.ts';
+import { scanUnquoted } from '../protocol/label-rules/scanner.ts';
+import { compareDecimals } from '../search/decimal.ts';
 import { JSON_TYPE } from './create-server.ts';
 import { validate } from './validation.ts';
+
+/** How much of a refused number its error quotes. */
+const SHOWN_CHARS_MAX = 60;
 
 /** Limits enforced by `parseJson`. */
 export interface JsonLimits {
@@ -51,25 +57,30 @@ export function bytesOf(body: unknown): Uint8Array {
 export function parseJson(bytes: Uint8Array, limits = DEFAULT_JSON_LIMITS): unknown {
   if (bytes.length === 0) throw badRequest('the body is empty, where JSON is expected');
   if (!isUtf8(bytes)) throw badRequest('the body is not UTF-8');
-  const keys = checkStructure(bytes, limits);
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
+  const { keys, hasNumbers } = checkStructure(bytes, limits);
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   let json: unknown;
   try {
-    json = JSON.parse(text);
+    json = JSON.parse(buffer.toString());
   } catch (cause) {
     throw new QedError('bad-request', 'the body is not JSON', { cause });
   }
   // The parser keeps only the last value, so the others would be acknowledged and dropped.
   if (keys !== countKeys(json)) throw badRequest('an object in the JSON has a duplicate key');
+  if (hasNumbers) checkNumbers(buffer);
   return json;
 }
 
 /**
  * Counts the brackets and commas outside of strings before the document is parsed. Each value
- * except the first has one in front of it. Returns the number of keys.
+ * except the first has one in front of it.
  */
-function checkStructure(bytes: Uint8Array, { depthMax, valuesMax, onValues }: JsonLimits): number {
+function checkStructure(
+  bytes: Uint8Array,
+  { depthMax, valuesMax, onValues }: JsonLimits,
+): { readonly keys: number; readonly hasNumbers: boolean } {
   let keys = 0;
+  let hasNumbers = false;
   let depth = 0;
   let values = 1;
   for (let at = 0; at < bytes.length; at++) {
@@ -83,8 +94,36 @@ function checkStructure(bytes: Uint8Array, { depthMax, valuesMax, onValues }: Js
       if (depth > depthMax) throw badRequest(`the JSON is nested more than ${depthMax} levels deep`);
       if (values > valuesMax)
         throw new QedError('body-too-large', `the JSON has more than ${valuesMax} values`);
-    }
+    } else if (startsNumber(byte)) hasNumbers = true;
   }
   onValues?.(values);
-  return keys;
+  return { keys, hasNumbers };
+}
+
+/** A minus sign or a digit. */
+function startsNumber(byte: number): boolean {
+  return byte === 0x2d || (byte >= 0x30 && byte <= 0x39);
+}
+
+/** Checks the text of each number in valid JSON, which the parser does not reveal. */
+function checkNumbers(json: Buffer): void {
+  for (let at = 0; at < json.length;) {
+    if (json[at] === 0x22) at = stringEnd(json, at + 1) + 1;
+    else if (startsNumber(json[at]!)) {
+      const end = scanUnquoted(json, at);
+      checkNotRounded(json.toString('latin1', at, end));
+      at = end;
+    } else at += 1;
+  }
+}
+
+/** Another spelling of the same value, such as 10.5 for 10.50, is not a rounding. */
+function checkNotRounded(sent: string): void {
+  const value = Number(sent);
+  const written = String(value);
+  if (written === sent || (Number.isFinite(value) && compareDecimals(sent, written) === 0)) return;
+  const shown = sent.length > SHOWN_CHARS_MAX ? `${sent.slice(0, SHOWN_CHARS_MAX)}…` : sent;
+  throw new QedError('bad-request', `the number ${shown} would be rounded to ${written}`, {
+    hint: 'Encode it as a string.',
+  });
 }

@@ -131,6 +131,50 @@ it('refuses invalid and oversized events before it proposes them', async () => {
   expect(api.node.reader.version).toBeUndefined();
 });
 
+describe.each([
+  ['/audit-events', 'application/json', '{"action":"a","actor":{"id":"u"},"metadata":{"n":[1,NUMBER]}}'],
+  ['/events', 'application/json', '{"json":[1,NUMBER]}'],
+  ['/events/bulk', 'application/json', '{"events":[{"json":[1,NUMBER]}]}'],
+  ['/events/bulk', 'application/x-ndjson', '{"json":[1,NUMBER]}'],
+])('a number sent to %s as %s', (url, type, template) => {
+  const headers = { 'api-key': 'root', 'content-type': type };
+  const send = (number: string) =>
+    api.app.inject({ method: 'POST', url, headers, payload: template.replace('NUMBER', number) });
+
+  it('is refused if it would be rounded', async () => {
+    for (const number of [
+      '9007199254740993',
+      '1.000000000000000001',
+      '-123456789012345.6789',
+      '1234567890123456789012',
+      '1.00000000000000001E+30',
+      '1e-400',
+      '3e-324',
+      '1e400',
+    ]) {
+      const response = await send(number);
+      expect([number, response.statusCode]).toEqual([number, 400]);
+      expect(response.json()).toMatchObject({ hint: 'Encode it as a string.' });
+    }
+    expect(api.node.reader.version).toBeUndefined();
+  });
+
+  it('is logged if it keeps its value', async () => {
+    for (const [sent, logged] of [
+      ['0.1', '0.1'],
+      ['-0.30000000000000004', '-0.30000000000000004'],
+      ['10.50000000000000000000', '10.5'],
+      ['-0.0', '0'],
+      ['25E-1', '2.5'],
+      ['1e30', '1e+30'],
+      ['"1.000000000000000001"', '"1.000000000000000001"'],
+    ] as const) {
+      await send(sent);
+      expect(await textAt(api.node.reader.version!)).toContain(`[1,${logged}]`);
+    }
+  });
+});
+
 it('is refused by a log without payloads', () =>
   withApi({ storeEvents: false, api: { access } }, async (log) => {
     const { statusCode, body } = await postAs(log, 'root', '/audit-events', EVENT);
