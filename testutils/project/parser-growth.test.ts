@@ -28,6 +28,7 @@ import { compareDecimals, isDecimal } from '../../src/search/decimal.ts';
 import { parseDocument, scalarsOf } from '../../src/search/document.ts';
 import { fieldsOfLine, indexLine, valuesInLine } from '../../src/search/line.ts';
 import { locateAddresses, parseNetwork } from '../../src/search/network.ts';
+import { queryNotes } from '../../src/search/notes/query-notes.ts';
 import { parseQuery, QUERY_CHARS_MAX } from '../../src/search/parse.ts';
 import { compilePattern, fits, readingsOf } from '../../src/search/pattern.ts';
 import { parseTime } from '../../src/search/time.ts';
@@ -73,11 +74,16 @@ const FORMATS: readonly Format[] = [
       '(a=b&&!c>=1.5)||d NOT IN (1,"2")',
       'a:[1 TO 2] b:2024-01-01..2024-02-01 mailto:a@b ::1/8',
     ],
-    parsers: { parseQuery: (text) => parseQuery(QUERY_PADDING + text) },
+    parsers: {
+      parseQuery: (text) => parseQuery(QUERY_PADDING + text),
+      notes: (text) =>
+        queryNotes(parseQuery(QUERY_PADDING + text), { names: ['a'], isComplete: true, hasMatches: false }),
+    },
     regressions: [
       { prefix: '/', unit: '[', suffix: '' },
       { prefix: 'a', unit: '(', suffix: '' },
       { prefix: '/', unit: '?', suffix: '' },
+      { prefix: '', unit: '(a=1 a=2)', suffix: '' },
     ],
     chars: QUERY_CHARS_MAX - QUERY_PADDING.length - 100,
   },

@@ -139,14 +139,12 @@ export class NearMisses {
 
   #addRewrites(): void {
     const counters = [
-      ...eitherValue(this.#request.query)
-        .slice(0, FIELDS_MAX)
-        .map(({ field, part, query }) =>
-          this.#add(
-            { kind: 'two-values', query: formatQuery(query), field, subject: field, isFallback: true },
-            (event) => evaluate(part, event) === true,
-          ),
+      ...eitherValue(this.#request.query, FIELDS_MAX).map(({ field, part, query }) =>
+        this.#add(
+          { kind: 'two-values', query: formatQuery(query), field, subject: field, isFallback: true },
+          (event) => evaluate(part, event) === true,
         ),
+      ),
       ...requiringField(this.#request.query)
         .slice(0, FIELDS_MAX)
         .map(({ field, query }) => {

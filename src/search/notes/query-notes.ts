@@ -25,14 +25,16 @@ export interface KnownFields {
 export function queryNotes(query: Query, { names, isComplete, hasMatches }: KnownFields): Note[] {
   const known = [...names];
   const fields = new Set(termsOf(query).flatMap((term) => ('field' in term ? term.field : [])));
+  // Spares the fields that exist a search through all names.
+  for (const name of known) fields.delete(name);
   const notes: Note[] = [];
   for (const field of isComplete ? fields : [])
     if (notes.length < NOTES_PER_KIND_MAX && !isAmong(field, known))
       notes.push(unknownField(query, field, known));
   if (hasMatches || notes.length > 0) return notes;
-  return eitherValue(query)
-    .slice(0, NOTES_PER_KIND_MAX)
-    .map((rewrite) => noteOf('two-values', twoValuesMessage(rewrite.field), rewrite.query));
+  return eitherValue(query, NOTES_PER_KIND_MAX).map((rewrite) =>
+    noteOf('two-values', twoValuesMessage(rewrite.field), rewrite.query),
+  );
 }
 
 function isAmong(field: string, names: readonly string[]): boolean {

@@ -9,9 +9,12 @@ export interface Rewrite {
   readonly query: Query;
 }
 
-/** For each `a=1 a=2`, which only an event with several values matches: `a=1 OR a=2`. */
-export function eitherValue(query: Query): readonly Rewrite[] {
-  return partsOf(query).flatMap((group) => {
+/**
+ * For each `a=1 a=2`, which only an event with several values matches: `a=1 OR a=2`. Returns at
+ * most `limit`, because each rewrite copies the query.
+ */
+export function eitherValue(query: Query, limit: number): readonly Rewrite[] {
+  const conflicts = partsOf(query).flatMap((group) => {
     if (group.type !== 'and') return [];
     const terms = group.operands.filter((one) => 'value' in one);
     const [first, second] = [new Map<string, string>(), new Set<string>()];
@@ -19,10 +22,13 @@ export function eitherValue(query: Query): readonly Rewrite[] {
       if (!first.has(field)) first.set(field, value);
       else if (first.get(field) !== value) second.add(field);
     const [field] = second;
-    if (field === undefined) return [];
-    const same: readonly Query[] = terms.filter((term) => term.field === field);
+    return field === undefined ? [] : { group, field };
+  });
+  return conflicts.slice(0, limit).map(({ group, field }) => {
+    const hasField = (one: Query) => 'value' in one && one.field === field;
+    const same = group.operands.filter(hasField);
     const either: Query = { type: 'or', operands: same };
-    const others = group.operands.filter((one) => !same.includes(one));
+    const others = group.operands.filter((one) => !hasField(one));
     const replacement: Query = others.length > 0 ? { type: 'and', operands: [either, ...others] } : either;
     return { field, part: { type: 'and', operands: same }, query: replace(query, group, replacement) };
   });
