@@ -81,6 +81,31 @@ it('rejects a cursor that is corrupt, or for another log, tenant or query', () =
     expect((await qed(line)).err).toContain('cannot read the cursor');
   }));
 
+it.each([
+  ['message="event*"', true],
+  ['ip!="10.0.0.0/8"', true],
+  [String.raw`path!="a\\*"`, true],
+  [String.raw`message!="\*"`, false],
+  [String.raw`ip!=10.0.0.0\/8`, false],
+  ['message:"event*"', false],
+])('refuses a cursor from version 1 of the language for %s: %s', (query, isRefused) =>
+  withLog(async (qed, cursor) => {
+    const line = `search ${query} --cursor ${cursor}`;
+    for (let i = 0; i < 2; i++) expect((await qed(line)).exitCode).toBe(0);
+    writeFileSync(cursor, readFileSync(cursor, 'utf8').replace(/"language":\d+,/, ''));
+    await qed('add --event event-4');
+    let result = await qed(line);
+    if (isRefused) {
+      expect(result).toMatchObject({ events: '', exitCode: 64 });
+      const [, since] = /changed\sits\smeaning.*--since\s+(\d+)/s.exec(result.err)!;
+      result = await qed(
+        `search ${query.replace('message=', 'message:')} --cursor ${cursor}2 --since ${since}`,
+      );
+    }
+    expect(result).toMatchObject({ events: '4', exitCode: 0 });
+  }),
+);
+
 it.each(['search', 'search label:none'])('%s detects a fork that happened while it was stopped', (command) =>
   withLog(async (qed, cursor, { vkey }) => {
     await qed(`${command} --cursor ${cursor}`);

@@ -1,7 +1,7 @@
 // A document service that records what its users do, and shows each customer their audit trail.
 import { readFile } from 'node:fs/promises';
 import Fastify from 'fastify';
-import { createClient, QedError } from 'qed-client';
+import { createClient, QedError, quoteValue } from 'qed-client';
 import { customers } from './customers.js';
 
 const { PORT = '3000', QED_ENDPOINT = 'http://127.0.0.1:8800', QED_TRUST, QED_API_KEY } = process.env;
@@ -60,11 +60,12 @@ app.post('/api/:customer/documents/:id/share', async (request) => {
 app.get('/api/:customer/documents/:id/history', async (request) => {
   const { log, users, documents } = customerOf(request);
   const { id } = request.params;
-  // Only a known identifier becomes part of the query.
   const name = find(documents, id);
+  // In quotes, an identifier such as * selects only itself.
+  const query = `targets.id=${quoteValue(id)}`;
   const events = [];
   // The loop throws if the log alters or omits an event.
-  for await (const { text, eventTime, payload } of log.search(`targets.id=${id}`, { limit: 20 })) {
+  for await (const { text, eventTime, payload } of log.search(query, { limit: 20 })) {
     // An erased or expired event has no text.
     const { actor, action } = JSON.parse(text ?? '{}');
     const who = actor ? (users.get(actor.id) ?? `Deleted user ${actor.id}`) : `(${payload})`;

@@ -67,4 +67,5 @@ export { KIND, kindName } from '../protocol/entry-kinds.ts';
 export { type TenantKey } from '../protocol/tenant.ts';
 export { formatBoundCredential } from './bound-credential.ts';
 export { type ViewerToken, type ViewerTokenOptions } from './viewer-token.ts';
+export { quoteValue } from '../search/print.ts';
 export type * from './search/api.ts';

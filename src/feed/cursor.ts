@@ -7,6 +7,9 @@ import { QedError, reasonOf, usage } from '../base/errors.ts';
 import { fieldOf } from '../base/json.ts';
 import { Mutex } from '../base/mutex.ts';
 import { type HeadStore } from '../client/verified-head.ts';
+import { asPattern } from '../search/notes/lookalikes.ts';
+import { parseQuery, termsOf } from '../search/parse.ts';
+import { LANGUAGE_VERSION } from '../search/wire.ts';
 import { type TrustRoot } from '../verify/trust.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { cutOf, liveKey } from '../verify/saved-key.ts';
@@ -25,10 +28,13 @@ const selectionSchema = z.strictObject({
 const schema = selectionSchema.extend({
   format: z.literal(FORMAT),
   vkey: z.string(),
+  /** The version of the query language in which the feed last ran. */
+  language: z.int().min(1).max(LANGUAGE_VERSION).default(1),
   next: z.int().min(0),
   head: z.unknown().optional(),
 });
 
+type SavedCursor = z.infer<typeof schema>;
 type Selection = z.infer<typeof selectionSchema>;
 
 export interface Cursor {
@@ -63,10 +69,18 @@ export function openCursor(path: string): Cursor {
     bind: (trust, selection) => {
       if (!trust) throw usage('a cursor requires verification');
       const cut = saved && cutOf(trust, saved.vkey, `the cursor ${path}`);
-      if (saved) checkSelection(path, saved, selection);
+      const resumeAt = cut ? Math.min(saved.next, cut.size) : saved?.next;
+      if (saved) checkSelection(path, saved, selection, `a new file with --since ${resumeAt}`);
       const writeAt = async (next: number): Promise<void> => {
         const vkey = formatVkey(liveKey(trust, head));
-        const text = JSON.stringify({ format: FORMAT, vkey, ...selection, next, head });
+        const text = JSON.stringify({
+          format: FORMAT,
+          vkey,
+          language: LANGUAGE_VERSION,
+          ...selection,
+          next,
+          head,
+        });
         await writeFileAtomic(path, `${text}\n`).catch((cause: unknown) => {
           throw new QedError('store-failed', `cannot write the cursor ${path}: ${reasonOf(cause)}`, {
             cause,
@@ -74,7 +88,7 @@ export function openCursor(path: string): Cursor {
         });
       };
       return {
-        next: cut ? Math.min(saved.next, cut.size) : saved?.next,
+        next: resumeAt,
         save: (next: number) => {
           write = () => mutex.run(() => writeAt(next));
           return write();
@@ -84,17 +98,32 @@ export function openCursor(path: string): Cursor {
   };
 }
 
-function checkSelection(path: string, saved: Selection, given: Selection): void {
+/** `replacement` describes a cursor that continues where this one has stopped. */
+function checkSelection(path: string, saved: SavedCursor, given: Selection, replacement: string): void {
   for (const name of selectionSchema.keyof().options) {
     if (saved[name] === given[name]) continue;
     const value = saved[name] === undefined ? 'not given' : JSON.stringify(saved[name]);
     throw usage(`the cursor ${path} has a different ${name} setting: ${value}`, {
-      hint: 'Use the query and flags that created the cursor, or a new file.',
+      hint: `Use the query and flags that created the cursor, or ${replacement}.`,
     });
   }
+  if (saved.language === 1 && hasQuotedPattern(saved.query))
+    throw usage(
+      `the query of the cursor ${path} has changed its meaning: a quoted value is now exact after = and IN`,
+      {
+        hint: `Write a pattern or a range after a colon, as in name:"a*", and use ${replacement}.`,
+      },
+    );
 }
 
-function readCursor(path: string): z.infer<typeof schema> | undefined {
+/** True if version 1 of the language read an exact value of the query as a pattern or a range. */
+function hasQuotedPattern(query: string): boolean {
+  // An escaped character was literal then too.
+  const masked = query.replace(/\\[\\*/.:]/g, String.raw`\_`);
+  return termsOf(parseQuery(masked)).some(asPattern);
+}
+
+function readCursor(path: string): SavedCursor | undefined {
   try {
     return schema.parse(JSON.parse(readFileSync(path, 'utf8')));
   } catch (cause) {

@@ -77,6 +77,9 @@ const REWRITES = [
     ([words]) => `(${words!.replaceAll('|', ' OR ')})`,
   ),
   rewrite(String.raw`(?<=\w)\[(?:\d*|\*)\]`, () => ''),
+  // Nulls.
+  rewrite(String.raw`${NAME}(?: ?:?!= ?| IS NOT )null${END}`, ([name]) => `${name}:*`),
+  rewrite(String.raw`${NAME}(?: ?[:=]=? ?| IS )null${END}`, ([name]) => `NOT ${name}:*`),
   // Functions and operators.
   rewrite(
     String.raw`(exists|isnotnull|isnull)\(${NAME}\)`,

@@ -13,6 +13,18 @@ export function compareDecimals(a: string, b: string): number {
   return Number(a) - Number(b) || compareDigits(normalize(a), normalize(b));
 }
 
+export function isSameNumber(a: string, b: string): boolean {
+  return isDecimal(a) && isDecimal(b) && compareDecimals(a, b) === 0;
+}
+
+/** Turns 10.50 into 10.5, and 10.0 into 10. Any other text stays as it is. */
+export function withoutTrailingZeros(text: string): string {
+  if (!/^-?\d+\.\d+$/.test(text)) return text;
+  let end = text.length;
+  while (text[end - 1] === '0') end--;
+  return text.slice(0, text[end - 1] === '.' ? end - 1 : end);
+}
+
 /** The number is sign × 0.digits × 10^exponent. */
 interface Decimal {
   readonly sign: number;

@@ -3,6 +3,7 @@
 import { aliasOf, isPathOnly } from './event.ts';
 import { termsOf, type Query } from './parse.ts';
 import { indexedTerms, type PlanRequest } from './plan.ts';
+import { quoteValue } from './print.ts';
 import { rulesAt, type RuleHistory } from './rule-history.ts';
 import { isByEventTime } from './time.ts';
 
@@ -42,6 +43,6 @@ export function fasterForms(
   return [
     ...(history ? [] : ['select a tenant']),
     ...(bounds.since === undefined ? ['set a start time with "since"'] : []),
-    ...(given ? [`search for label:${JSON.stringify(given.label)} if writers give that label`] : []),
+    ...(given ? [`search for label:${quoteValue(given.label)} if writers give that label`] : []),
   ];
 }

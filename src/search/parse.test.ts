@@ -30,6 +30,9 @@ it.each([
   ['arn:arn:aws:s3 db:2001:db8::1', '"arn":"arn:aws:s3" "db":"2001:db8::1"'],
   ['a ::1', 'a "::1"'],
   ['"a*b"', 'a*b'],
+  ['a:"b*" c:"::/0"', 'a=b* c=::/0'],
+  ['a="b*" c!="::/0"', String.raw`a=b\* c!=::\/0`],
+  [String.raw`a="CORP\nancy" b="C:\Users\*"`, String.raw`a=CORP\\nancy b=C\:\\Users\*`],
 ])('reads %s as %s', (text, same) => {
   expect(parseQuery(text)).toEqual(parseQuery(same));
 });
@@ -63,6 +66,10 @@ it.each([
   'a:C:‸\\*',
   'C:‸\\*',
   'a:>=‸x',
+  'a=‸null',
+  'a IN (b, ‸NULL)',
+  'a:(b OR ‸null)',
+  'a ‸null',
   'a:22‸,2222',
   'a=22‸, 2222',
   'a:1‸..1024',
@@ -114,6 +121,7 @@ it('prints any query so that it is parsed back', () => {
     '|',
     'or',
     'NOT',
+    'null',
     '_exists_',
     ...String.raw`aé1.:-/*"\ ()>?`.split(''),
     '\n',
@@ -164,6 +172,8 @@ it.each([
   ['@timestamp>now-7d AND x', "'x' --since 7d"],
   ['isnull(a) b <> 1', "'NOT a:* b != 1'"],
   ['"it\'s', String.raw`'"it'\''s"'`],
+  ['a=null b != null c:null', "'NOT a:* b:* NOT c:*'"],
+  ['a IS NULL OR b is not null', "'NOT a:* OR b:*'"],
   ['rm --force', `'rm "--force"'`],
   ['a | stats avg(b)', undefined],
   [String.raw`a:/\d+/`, undefined],

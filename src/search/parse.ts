@@ -61,7 +61,7 @@ const LIST = /(?:\s+(?:not\s+)?in\s*|:in)\(/iy;
 /** Lucene's range. A brace excludes its bound, and a star omits it. */
 const INTERVAL = /([[{])\s*("[^"]*"|[^\s[\]}]+)\s+TO\s+("[^"]*"|[^\s\]}]+)\s*([\]}])/iy;
 /** Anything that starts like a date, so that an invalid one is refused instead of read as text. */
-const DATE = String.raw`(?:"\d{4}-\d[^"]*"|\d{4}-\d(?:[\w:+-]|\.\d)*)`;
+const DATE = String.raw`(?:"\d{4}-\d[^"\\]*"|\d{4}-\d(?:[\w:+-]|\.\d)*)`;
 const DATE_RANGE = new RegExp(String.raw`(${DATE})\.\.("[^"]*"|[^\s),&|]*)|\*?\.\.(${DATE})`, 'y');
 /** What ends a word outside its brackets, depending on where it stands. */
 const END_OF_VALUE = /[\s")]|&&|\|\||\\?$/y;
@@ -96,6 +96,7 @@ const TIME_HINT: Advice = (spell) => `Select recent events outside the query, wi
 const BOUND_HINT: Advice = (spell) =>
   `Compare as in status>=400, created<2026-03-01T12:00:00Z or size:[1 TO 9]. For an age, use ${spell('since', '1h')}.`;
 const REGEX_HINT = 'There are no regular expressions. Use * and OR, as in fail* OR denied.';
+const NULL_HINT = 'A null is no value: write NOT error:* for a field that is null or missing.';
 const LIST_HINT = 'Write alternatives as name IN (a, b).';
 const RANGE_HINT = 'Write a range as size>=1 size<=9, and a path without array indexes.';
 const PIPE_HINT: Advice = (spell) =>
@@ -240,6 +241,7 @@ class Parser {
     if (list) return negateIf(/not/i.test(list), this.#list({ field: fieldOf(token), isExact: true }));
     const written = this.#take(OPERATOR);
     if (!written) {
+      refuseNull(token);
       if (!token.isQuoted && isRange(token)) return { type: 'address', range: this.#charge(token).raw };
       return { type: 'text', literals: literalsOf(this.#charge(token)) };
     }
@@ -298,6 +300,9 @@ class Parser {
     const interval = this.#interval(field);
     if (interval) return interval;
     const token = this.#token(end);
+    // Applications put identifiers here, so no content may have a meaning of its own.
+    if (token.isQuoted && isExact) return { type: 'equals', field, value: unquote(token) };
+    refuseNull(token);
     if (!token.isQuoted) refuseNumbers(token);
     if (isRange(token)) return { type: 'network', field, range: this.#charge(token).raw };
     const literals = literalsOf(token);
@@ -399,8 +404,13 @@ function ambiguousStar(position: number): QueryError {
   return new QueryError(
     position,
     String.raw`\* is a literal star, but looks like the end of a Windows path`,
-    String.raw`For all paths below a folder, write "C:\\Users\\*". For a star, write C\:\\Users\*.`,
+    String.raw`For all paths below a folder, write "C:\\Users\\*" or name:"C:\\Users\\*". For a star, write C\:\\Users\*.`,
   );
+}
+
+/** As text, it would miss every JSON null. */
+function refuseNull({ start, raw, isQuoted }: Token): void {
+  if (!isQuoted && raw.toLowerCase() === 'null') throw unsupported(start, raw, NULL_HINT);
 }
 
 function refuseNumbers({ start, raw }: Token): void {
@@ -430,9 +440,14 @@ function fieldOf(token: Token): string | undefined {
   throw new QueryError(start, `a field name exceeds ${FIELD_CHARS_MAX} characters`, QUOTE_HINT);
 }
 
+/** The text of a quoted token that has no wildcards. */
+function unquote({ raw }: Token): string {
+  return raw.replace(/\\(["\\*])/g, '$1');
+}
+
 /** Names have no wildcards, so in quotes a star is literal. */
 function nameOf(token: Token, kind: string): string {
-  const name = token.isQuoted ? [token.raw.replace(/\\(["\\*])/g, '$1')] : literalsOf(token);
+  const name = token.isQuoted ? [unquote(token)] : literalsOf(token);
   if (name.length === 1 && name[0]) return name[0];
   throw new QueryError(
     token.start,

@@ -3,7 +3,7 @@ import { parseNetwork } from './network.ts';
 import { isPasted, parseQuery, type Query } from './parse.ts';
 import { type Literals } from './pattern.ts';
 
-const KEYWORD = /^(?:and|or|not|in)$/i;
+const KEYWORD = /^(?:and|or|not|in|null)$/i;
 const RESERVED_NAME = /^(?:label|_exists_|earliest|latest|_time)$/;
 const PLAIN_WORD = /^[\p{L}\w.@*][\p{L}\w.@/*-]*$/u;
 const PLAIN_VALUE = /^[\p{L}\w.@*][\p{L}\w.@:/*-]*$/u;
@@ -17,13 +17,13 @@ export function formatQuery(query: Query): string {
     case 'not':
       return `NOT ${formatOperand(query.operand)}`;
     case 'label':
-      return `label:${formatLiterals([query.label], PLAIN_VALUE)}`;
+      return `label:${formatExact(query.label)}`;
     case 'text':
       return formatLiterals(query.literals, PLAIN_WORD);
     case 'address':
       return query.range;
     case 'equals':
-      return `${formatName(query.field)}=${formatLiterals([query.value], PLAIN_VALUE)}`;
+      return `${formatName(query.field)}=${formatExact(query.value)}`;
     case 'contains':
       return withColon(query.field, formatLiterals([query.value], PLAIN_VALUE));
     case 'pattern':
@@ -56,8 +56,25 @@ function formatLiterals(literals: Literals, plain: RegExp): string {
   // Even in quotes, these would be a CIDR range and the end of a Windows path.
   if (parseNetwork(text) || /^[a-z]:\*/i.test(literals[0]!))
     return literals.map((literal) => literal.replace(/[^\p{L}\d.]/gu, '\\$&')).join('*');
+  return needsQuotes(literals, plain) ? phraseOf(literals) : text;
+}
+
+function formatExact(value: string): string {
+  return needsQuotes([value], PLAIN_VALUE) ? quoteValue(value) : value;
+}
+
+function needsQuotes(literals: Literals, plain: RegExp): boolean {
+  const text = literals.join('*');
   const isPlain = plain.test(text) && !KEYWORD.test(text) && !/\/\d+$|\.\./.test(text);
-  return isPlain && !literals.some((literal) => literal.includes('*')) ? text : phraseOf(literals);
+  return !isPlain || literals.some((literal) => literal.includes('*'));
+}
+
+/**
+ * Quotes any string for a query. After `=`, `!=` or `label:`, and in a list after `IN`, the result
+ * stands for exactly that string.
+ */
+export function quoteValue(value: string): string {
+  return phraseOf([value]);
 }
 
 function phraseOf(literals: Literals): string {

@@ -8,7 +8,7 @@ import { encodeUtf8 } from '../crypto/encoding.ts';
 import { type LabelRule } from '../protocol/label-rules/rule.ts';
 import { evaluate } from './evaluate.ts';
 import { SearchedEvent } from './event.ts';
-import { NearMisses } from './notes/near-misses.ts';
+import { LACK_NEEDLES, NearMisses } from './notes/near-misses.ts';
 import { parseQuery, type Query } from './parse.ts';
 import * as original from './sieve.ts';
 
@@ -162,7 +162,10 @@ it.each([
     format: 'iife',
     globalName: 'mutant',
   });
-  const mutant = runInThisContext(`(() => { ${code}; return mutant; })()`) as typeof original;
+  const load = runInThisContext(`(require) => { ${code}; return mutant; }`) as (
+    require: NodeJS.Require,
+  ) => typeof original;
+  const mutant = load(require);
   expect(firstMissOf(mutant)).toBeDefined();
 });
 
@@ -194,8 +197,7 @@ it('changes neither the result of a random query nor the counts of its near miss
       const counts = nearMisses
         .tally()
         .alternatives.filter(
-          ({ kind, added, removed }) =>
-            kind !== 'unknown-field' && kind !== 'two-values' && added + removed > 0,
+          ({ kind, added, removed }) => !LACK_NEEDLES.includes(kind) && added + removed > 0,
         )
         .map((one) => `${one.query} +${one.added} -${one.removed}`);
       return { seed, query, truths, counts: counts.sort() };
@@ -245,4 +247,8 @@ it('needs little time for the largest event, whatever the needles are', () => {
   const before = process.cpuUsage();
   expect(original.compileSieve(Array.from({ length: 8 }, () => needles))(text)).toBe(true);
   expect(process.cpuUsage(before).user).toBeLessThan(1e6);
+});
+
+it('passes a number with fewer trailing zeros, which a note reports', () => {
+  expect(testOf(original, parseQuery('amount=10.50'))('{"amount":10.5}')).toBe(true);
 });

@@ -4,6 +4,7 @@
 //
 // It rests on one fact. Unless a text is doubtful, each run of needle characters in any of its
 // readings is also in its bytes: parsing, unescaping and normalizing can only cut such runs.
+import { withoutTrailingZeros } from './decimal.ts';
 import { type Query, type Term } from './parse.ts';
 
 /**
@@ -73,7 +74,8 @@ function needlesOf(term: Term, mayBeDate: (field: string) => boolean): readonly 
 /** Numbers, times and addresses have none, because they can be written in many ways. */
 function literalsOf(term: Term): readonly string[] {
   if ('literals' in term) return term.literals;
-  if ('value' in term) return [term.value];
+  // 10 is a near miss of 10.0.
+  if ('value' in term) return [withoutTrailingZeros(term.value)];
   return term.type === 'label' ? [term.label] : [];
 }
 

@@ -19,7 +19,7 @@ export const SEARCH_PATH = '/search';
 export const STATS_PATH = '/search/stats';
 
 /** Raised whenever a valid query can select other events than before. */
-export const LANGUAGE_VERSION = 1;
+export const LANGUAGE_VERSION = 2;
 
 export const PAGE_EVENTS_DEFAULT = 50;
 export const PAGE_EVENTS_MAX = LIST_ENTRIES_MAX;

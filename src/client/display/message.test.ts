@@ -42,8 +42,8 @@ it.each([
   ['a b', '', '"a b"=""'],
   ['path', 'C:\\*', String.raw`path="C:\\\*"`],
   ['arn', 'arn:aws:iam::1:user/ann', 'arn=*user/ann'],
-  ['text', '\r\nIt exited.\r\nID: 4', 'text="*It exited.*"'],
-  ['text', 'Logon\r\n\twas denied', 'text="*was [denied]"'],
+  ['text', '\r\nIt exited.\r\nID: 4', 'text:"*It exited.*"'],
+  ['text', 'Logon\r\n\twas denied', 'text:"*was [denied]"'],
   ['text', `${'a'.repeat(39)}😀`, `text=${'a'.repeat(39)}*`],
 ])('shows %s with %j as the term %s, which finds its event', (name, value, marked) => {
   const { key, pieces } = pairOf({ name, value }, highlight(value, name), 40);

@@ -80,8 +80,10 @@ export function pairOf(
   const literals = [...(start > 0 ? [''] : []), part, ...(end < value.length ? [''] : [])];
   const term =
     part === value ? fieldTerm(name, value) : formatQuery({ type: 'pattern', field: name, literals });
-  const key = fieldTerm(name, '').slice(0, -'""'.length);
-  const shown = term.slice(key.length);
+  const field = fieldTerm(name, '').slice(0, -'=""'.length);
+  const shown = term.slice(field.length + 1);
+  // In quotes, a star is a wildcard only after a colon.
+  const key = field + (part !== value && shown.startsWith('"') ? ':' : '=');
   const inPart = ranges.filter(([first, last]) => first < end && last > start);
   // Escapes move the matches, so then all of the value is marked.
   const offset = shown.indexOf(part);

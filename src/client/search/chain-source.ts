@@ -10,6 +10,7 @@ import {
   type ChainSelector,
 } from '../../protocol/proofs/chain-query.ts';
 import { type ChainQuery } from '../../protocol/proofs/chain-verify.ts';
+import { otherSpellings } from '../../search/notes/query-notes.ts';
 import { parseQuery, termsOf } from '../../search/parse.ts';
 import {
   labelClauses,
@@ -63,7 +64,8 @@ function firstQuery(request: SearchRequest, scope: Scope, wantsEvents: boolean):
   ];
   const room = scope.chain.label === undefined ? CHAINS_MAX - fixed.length : 0;
   const required = requiredLabels(query).slice(0, room);
-  const labels = [...new Set([...required, ...usefulLabels(request)])].slice(0, room);
+  const forNotes = request.notes ? otherSpellings(query).flatMap(requiredLabels) : [];
+  const labels = [...new Set([...required, ...usefulLabels(request), ...forNotes])].slice(0, room);
   const optional = labels.slice(required.length);
   const clauses = labelClauses(query) ?? [];
   const isUnion = room > 0 && required.length === 0 && clauses.length > 0;
@@ -117,6 +119,9 @@ async function chainSource(
     pinned,
     strategy: 'chains',
     isNarrowed: !isScan && !isWidened,
+    indexedSpellings: otherSpellings(request.query).filter((term) =>
+      requiredLabels(term).some((label) => (length({ label }) ?? 0) > 0),
+    ),
     scope: describeScope(scope),
     isScopeEmpty,
     checks: isScopeEmpty && isKeySupplied ? [UNCONFIRMED_KEY] : [],

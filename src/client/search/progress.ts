@@ -94,6 +94,7 @@ export class Progress {
     if (source.strategy !== 'scan') this.strategy = source.strategy;
     this.#total = this.read + source.total;
     if (source.owner) this.#nameRules(source.owner);
+    for (const spelling of source.indexedSpellings ?? []) this.#nearMisses?.addNumber(spelling);
     if (source.isNarrowed)
       this.#nearMisses?.narrow(rulesAt(source.owner?.history ?? [], Infinity).map(({ name }) => name));
     this.report();

@@ -3,6 +3,7 @@
 import { type Interval } from '../../protocol/proofs/chain-query.ts';
 import { type VerifiedEvent } from '../../protocol/proofs/payloads.ts';
 import { type Tenant } from '../../protocol/tenant.ts';
+import { type Equality } from '../../search/notes/query-notes.ts';
 import { type PlanRequest } from '../../search/plan.ts';
 import { type RuleHistory } from '../../search/rule-history.ts';
 import { type Check } from '../../verify/checks.ts';
@@ -70,6 +71,8 @@ export interface Source extends ProvenScope {
   readonly strategy: Exclude<Strategy, 'node'>;
   /** True if `pages` skips events of the scope by their labels. */
   readonly isNarrowed?: boolean;
+  /** The other spellings of the query's numbers that have a chain, which `pages` may skip. */
+  readonly indexedSpellings?: readonly Equality[];
   /** At least the number of events in `pages`. */
   readonly total: number;
   /** Every event that does not evaluate to false, once, in the requested order. */

@@ -1,8 +1,15 @@
 // The notes of a search on the node, above all for a field that no event has.
 import { withTimeout } from '../../base/clock.ts';
 import { QedError } from '../../base/errors.ts';
-import { queryNotes } from '../../search/notes/query-notes.ts';
-import { parseQuery, termsOf } from '../../search/parse.ts';
+import { type Note } from '../../search/notes/note.ts';
+import {
+  lookalikeNotes,
+  numberNotes,
+  otherSpellings,
+  queryNotes,
+  type Equality,
+} from '../../search/notes/query-notes.ts';
+import { parseQuery, termsOf, type Query } from '../../search/parse.ts';
 import { FIELD_NAMES_MAX, NOTES_MAX, type NodeNote } from '../../search/wire.ts';
 import { topValues } from '../../storage/columns/counts.ts';
 import { AnswerMerger } from '../../storage/columns/merge.ts';
@@ -41,39 +48,84 @@ export class FieldNotes {
     const isSurveyed = this.sought().length === 0 || (await this.#survey(names));
     const listed = topValues(names.answer().fields, FIELD_NAMES_MAX).map(({ value }) => value);
     // In a scope without events, every field would look like a mistake.
-    if (this.#found.size + listed.length === 0) return [];
+    const hasFields = this.#found.size + listed.length > 0;
     const known = {
       names: [...this.#found, ...listed],
       isComplete: isSurveyed || (isFinished && !this.#isNarrowed),
       hasMatches: hasMatches || !isFinished,
     };
-    // The cost depends on the query, so its sender is charged.
+    const spellings = await this.#findSpellings();
     const { question, schedule, cancelled } = this.#run;
-    const notes = await schedule(() => queryNotes(question.query, known), { signal: cancelled });
-    const { since, until } = question.range.bounds;
-    const where = (since ?? until) === undefined ? '' : 'in this time range, ';
+    const { query, range } = question;
+    const where = (range.bounds.since ?? range.bounds.until) === undefined ? '' : 'in this time range, ';
+
+    function compose(): Note[] {
+      const onEvents = [...(hasFields ? queryNotes(query, known) : []), ...numberNotes(query, spellings)];
+      return [
+        ...lookalikeNotes(query),
+        ...onEvents.map((note) => ({ ...note, message: where + note.message })),
+      ];
+    }
+    // The cost depends on the query, so its sender is charged.
+    const notes = await schedule(compose, { signal: cancelled });
     return notes
       .slice(0, NOTES_MAX)
-      .map(({ kind, message, query = null }) => ({ kind, message: where + message, query }));
+      .map((note) => ({ kind: note.kind, message: note.message, query: note.query ?? null }));
   }
 
   /** Looks for the missing fields, and collects names to suggest. False if it was cut short. */
   #survey(names: AnswerMerger): Promise<boolean> {
     const question = { ...this.#run.question, query: parseQuery(''), listsFields: true };
+    return this.#briefly((deadline) =>
+      runSteps(
+        { ...this.#run, question, deadline },
+        {
+          order: 'desc',
+          ask: () => ({ soughtFields: this.sought() }),
+          visit: (result) => {
+            this.observe(result);
+            for (const { fields } of result.answers) names.fields.merge(fields);
+          },
+          isDone: () => this.sought().length === 0,
+        },
+      ),
+    );
+  }
+
+  /** Looks for events that have a number of the query in another spelling. */
+  async #findSpellings(): Promise<readonly Equality[]> {
+    const spellings = otherSpellings(this.#run.question.query);
+    if (spellings.length === 0) return [];
+    const found: Equality[] = [];
+    await this.#briefly(async (deadline) => {
+      // Usually there is none, which one pass shows.
+      if (!(await this.#hasMatch({ type: 'or', operands: spellings }, deadline))) return;
+      for (const spelling of spellings) if (await this.#hasMatch(spelling, deadline)) found.push(spelling);
+    });
+    return found;
+  }
+
+  async #hasMatch(query: Query, deadline: AbortSignal): Promise<boolean> {
+    let hasMatch = false;
+    await runSteps(
+      { ...this.#run, question: { ...this.#run.question, query }, deadline },
+      {
+        order: 'desc',
+        ask: () => ({}),
+        visit: ({ answers }) => {
+          hasMatch ||= answers.some(({ count }) => count > 0);
+        },
+        isDone: () => hasMatch,
+      },
+    );
+    return hasMatch;
+  }
+
+  /** Runs a search that only a note needs. False if it was cut short. */
+  #briefly(search: (deadline: AbortSignal) => Promise<void>): Promise<boolean> {
     return withTimeout(SURVEY_MS, this.#run.deadline, async (deadline) => {
       try {
-        await runSteps(
-          { ...this.#run, question, deadline },
-          {
-            order: 'desc',
-            ask: () => ({ soughtFields: this.sought() }),
-            visit: (result) => {
-              this.observe(result);
-              for (const { fields } of result.answers) names.fields.merge(fields);
-            },
-            isDone: () => this.sought().length === 0,
-          },
-        );
+        await search(deadline);
         return true;
       } catch (error) {
         // The result stands without a note, even if other events of the scope are unavailable.

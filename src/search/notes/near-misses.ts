@@ -1,13 +1,16 @@
 // Counts, during a search, how other readings of the question would change its result. Each one is
 // parsed from the text that its note suggests and evaluated by the same matcher, so the two agree.
 import { KIND } from '../../protocol/entry-kinds.ts';
+import { isSameNumber } from '../decimal.ts';
 import { evaluate, matcher } from '../evaluate.ts';
 import { aliasOf, isPathOnly, type SearchedEvent, type Truth } from '../event.ts';
 import { anyValue, mapTerms, parseQuery, termsOf, type Term } from '../parse.ts';
 import { needleOf, type Needle } from '../pattern.ts';
 import { type PlanRequest } from '../plan.ts';
 import { formatQuery } from '../print.ts';
+import { lookalikesOf } from './lookalikes.ts';
 import { ALTERNATIVES_MAX, keyOf, type Alternative, type NoteKind, type Tally } from './note.ts';
+import { type Equality } from './query-notes.ts';
 import { eitherValue, renameField, requiringField } from './rewrites.ts';
 import { similarFields } from './similar-fields.ts';
 import { spelledAs, variantsOf, type Variant, type Variants } from './variants.ts';
@@ -21,7 +24,13 @@ const SIMILAR_MAX = 16;
 /** Looking for similar fields parses each payload, which a long scan otherwise avoids. */
 const PROBED_EVENTS_MAX = 10_000;
 /** The events that these count need not pass the sieve. */
-const LACK_NEEDLES: readonly NoteKind[] = ['unknown-field', 'two-values'];
+export const LACK_NEEDLES: readonly NoteKind[] = [
+  'unknown-field',
+  'two-values',
+  'number',
+  'pattern',
+  'regex',
+];
 
 interface Counter {
   readonly alternative: Alternative;
@@ -94,6 +103,15 @@ export class NearMisses {
     for (const field of indexed) this.#forget(field);
   }
 
+  /** Some event has this spelling of a number of the query, although it may not be read. */
+  addNumber({ field, value }: Equality): void {
+    for (const watched of this.#terms) {
+      const { term } = watched;
+      if ('value' in term && term.field === field && isSameNumber(term.value, value))
+        this.#addSpelling(watched, value);
+    }
+  }
+
   /** The sieve has excluded an event. It is no near miss, but can have any field. */
   skip(): void {
     this.#isSampled = true;
@@ -139,6 +157,9 @@ export class NearMisses {
 
   #addRewrites(): void {
     const counters = [
+      ...lookalikesOf(this.#request.query).map(({ kind, message, query }) =>
+        this.#add({ kind, query: formatQuery(query), subject: message }),
+      ),
       ...eitherValue(this.#request.query, FIELDS_MAX).map(({ field, part, query }) =>
         this.#add(
           { kind: 'two-values', query: formatQuery(query), field, subject: field, isFallback: true },
@@ -181,13 +202,18 @@ export class NearMisses {
   }
 
   #countVariants(watched: WatchedTerm, event: SearchedEvent, isMatch: boolean): void {
-    const { term, spellings } = watched;
-    for (const spelling of watched.spellingsIn(event)) {
-      if (!('field' in term) || spellings.has(spelling) || !this.#hasRoom(spellings, SPELLINGS_MAX)) continue;
-      spellings.add(spelling);
-      this.#addVariant(watched, spelledAs(term, spelling));
-    }
+    for (const spelling of watched.spellingsIn(event)) this.#addSpelling(watched, spelling);
     for (const counter of watched.counters) count(counter, event, isMatch);
+  }
+
+  #addSpelling(watched: WatchedTerm, spelling: string): void {
+    const { term, spellings } = watched;
+    if (!('field' in term) || spellings.has(spelling) || !this.#hasRoom(spellings, SPELLINGS_MAX)) return;
+    spellings.add(spelling);
+    const isAsked = termsOf(this.#request.query).some(
+      (one) => 'value' in one && one.field === term.field && one.value === spelling,
+    );
+    if (!isAsked) this.#addVariant(watched, spelledAs(term, spelling));
   }
 
   #hasRoom({ size }: { readonly size: number }, sizeMax: number): boolean {

@@ -4,6 +4,9 @@
 export type NoteKind =
   | 'longer'
   | 'case'
+  | 'number'
+  | 'pattern'
+  | 'regex'
   | 'shadowed'
   | 'inexact'
   | 'dated-outside'
@@ -31,7 +34,10 @@ export interface Note {
 
 /** Another reading of the question. */
 export interface Alternative extends Pick<Note, 'kind' | 'query' | 'time'> {
-  /** Completes "3 more events". For `unknown-field`, `in-line` and `two-values`, a field. */
+  /**
+   * Completes "3 more events". For `unknown-field`, `in-line` and `two-values`, a field. For
+   * `pattern` and `regex`, the whole message.
+   */
   readonly subject: string;
   /** The field of the term that it replaces. */
   readonly field?: string;
@@ -134,18 +140,25 @@ export function notesOf(tally: Tally, coverage: Coverage): readonly Note[] {
 const countOf = ({ isNarrower, added, removed }: CountedAlternative): number =>
   isNarrower ? removed : added;
 
+const isLookalike = (kind: NoteKind): boolean => kind === 'pattern' || kind === 'regex';
+
 function isWorthNoting(
   counted: CountedAlternative,
   all: readonly CountedAlternative[],
   unknownFields: readonly string[],
 ): boolean {
   const { kind, field, holders, isFallback } = counted;
+  if (isLookalike(kind)) return true;
+  // Some event has this spelling, but the index may have skipped it.
+  if (kind === 'number' && counted.isPartial) return true;
   // The note on the unknown field already explains the result.
   if ((kind === 'missing-field' || kind === 'two-values') && unknownFields.includes(field!)) return false;
   // The sieve and the index skip the events that have only one of the values.
   if (kind === 'two-values' && counted.isPartial) return holders === 0;
   const isBetter = (one: CountedAlternative) =>
-    one.kind === 'case' && one.field === field && countOf(one) === countOf(counted);
+    (one.kind === 'case' || one.kind === 'number') &&
+    one.field === field &&
+    countOf(one) === countOf(counted);
   return (
     kind !== 'unknown-field' &&
     (isFallback ? holders === 0 : holders > 0) &&
@@ -156,6 +169,7 @@ function isWorthNoting(
 
 function nearMissNote(counted: CountedAlternative): Note {
   const { kind, subject, isNarrower, isPartial, holders } = counted;
+  if (isLookalike(kind)) return noteOf(counted, subject);
   if (kind === 'two-values') return noteOf(counted, twoValuesMessage(subject));
   if (kind === 'in-line') {
     const events = `${isPartial ? 'at least ' : ''}${holders} JSON ${holders === 1 ? 'event' : 'events'}`;
@@ -166,6 +180,7 @@ function nearMissNote(counted: CountedAlternative): Note {
     );
   }
   const count = countOf(counted);
+  if (count === 0) return noteOf(counted, `some events ${subject}`);
   const predicate = count === 1 ? subject.replace(/^\w+/, singular) : subject;
   const message = isNarrower
     ? `of the matches ${predicate}; without ${count === 1 ? 'it' : 'them'}`

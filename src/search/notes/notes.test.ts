@@ -6,7 +6,7 @@ import { SearchedEvent } from '../event.ts';
 import { parseQuery } from '../parse.ts';
 import { NearMisses } from './near-misses.ts';
 import { ALTERNATIVES_MAX, mergeTallies, notesOf, type Tally } from './note.ts';
-import { queryNotes } from './query-notes.ts';
+import { lookalikeNotes, queryNotes } from './query-notes.ts';
 
 type Payload = object | string | undefined;
 
@@ -148,6 +148,27 @@ it.each([
   const notes = queryNotes(parseQuery(text), { names, isComplete: true, hasMatches: false });
   expect(notes.map(({ kind, query }) => [kind, query])).toEqual(expected);
   expect(queryNotes(parseQuery(text), { names, isComplete: false, hasMatches: true })).toEqual([]);
+});
+
+it.each([
+  ['a="b*" OR c!="10.0.0.0/8"', ['a:b* OR NOT c:10.0.0.0/8']],
+  ['Failed.*root', ['*Failed*root*']],
+  ['Failed.* "for .+root"', ['*Failed* "*for *root*"']],
+  ['message:.*Failed.*root.*', ['message:*Failed*root*']],
+  ['a:repo.* a:iam.*.delete 10.0.* *.example.org a:"b*"', []],
+])('gives the spelling of what looks like syntax in %s, whatever the events are', (text, expected) => {
+  for (const notes of [notesOf(tallyOf(text, []), WHOLE), lookalikeNotes(parseQuery(text))])
+    expect(notes.map(({ query }) => query)).toEqual(expected);
+});
+
+it.each([
+  ['10', '10.0'],
+  ['10.50', '10.5'],
+  ['100', '1e2'],
+])('notes that n=%s misses %s', (asked, written) => {
+  expect(linesOf(`n=${asked}`, [`{"n":${written}}`, '{"n":7}'])).toEqual([
+    `1 more event has "${written}" in "n", which is the same number: n=${asked} OR n=${written}`,
+  ]);
 });
 
 it('does not say that a rule shadows the path that it reads', () => {

@@ -1,13 +1,18 @@
 // The notes that follow from a query and the names of the fields, without reading an event.
+import { isSameNumber, withoutTrailingZeros } from '../decimal.ts';
 import { aliasOf, isPathOnly } from '../event.ts';
-import { mapTerms, termsOf, type Query } from '../parse.ts';
+import { mapTerms, termsOf, type Query, type Term } from '../parse.ts';
 import { formatQuery } from '../print.ts';
+import { lookalikesOf } from './lookalikes.ts';
 import { NOT_FIELDS, twoValuesMessage, type Note, type NoteKind } from './note.ts';
 import { eitherValue, renameField } from './rewrites.ts';
 import { similarTo } from './similar-fields.ts';
-import { literalOf } from './variants.ts';
+import { describeSpelling, literalOf } from './variants.ts';
 
 const NOTES_PER_KIND_MAX = 4;
+const DECIMAL_PLACES_MAX = 6;
+
+export type Equality = Extract<Term, { type: 'equals' }>;
 
 export interface KnownFields {
   /**
@@ -35,6 +40,52 @@ export function queryNotes(query: Query, { names, isComplete, hasMatches }: Know
   return eitherValue(query, NOTES_PER_KIND_MAX).map((rewrite) =>
     noteOf('two-values', twoValuesMessage(rewrite.field), rewrite.query),
   );
+}
+
+export function lookalikeNotes(query: Query): Note[] {
+  return lookalikesOf(query).map((one) => noteOf(one.kind, one.message, one.query));
+}
+
+/**
+ * The first numbers of the query with more or fewer trailing zeros. Unlike a comparison, these
+ * terms can use the index and the word filters.
+ */
+export function otherSpellings(query: Query): readonly Equality[] {
+  const terms = termsOf(query).filter((term) => 'value' in term);
+  return firstNumbers(query)
+    .flatMap(({ field, value }) =>
+      spellingsOf(value).map((one): Equality => ({ type: 'equals', field, value: one })),
+    )
+    .filter(({ field, value }) => !terms.some((term) => term.field === field && term.value === value));
+}
+
+function firstNumbers(query: Query): readonly Extract<Term, { value: string }>[] {
+  return termsOf(query)
+    .filter((term) => 'value' in term)
+    .filter(({ value }) => /^-?\d{1,32}(?:\.\d{1,32})?$/.test(value))
+    .slice(0, NOTES_PER_KIND_MAX);
+}
+
+function spellingsOf(number: string): readonly string[] {
+  const shortest = withoutTrailingZeros(number);
+  const [whole, fraction = ''] = shortest.split('.');
+  const spellings = [shortest];
+  for (let places = fraction.length + 1; places <= DECIMAL_PLACES_MAX; places++)
+    spellings.push(`${whole}.${fraction.padEnd(places, '0')}`);
+  return spellings;
+}
+
+/** `found` are those of `otherSpellings` that some event has. */
+export function numberNotes(query: Query, found: readonly Equality[]): Note[] {
+  const [first] = found;
+  if (!first) return [];
+  const numbers = firstNumbers(query);
+  const wider = mapTerms(query, (term) => {
+    if (!('value' in term) || !numbers.includes(term)) return term;
+    const same = found.filter(({ field, value }) => field === term.field && isSameNumber(value, term.value));
+    return same.length > 0 ? { type: 'or', operands: [term, ...same] } : term;
+  });
+  return [noteOf('number', `some events ${describeSpelling(first.field, first.value)}`, wider)];
 }
 
 function isAmong(field: string, names: readonly string[]): boolean {

@@ -1,4 +1,5 @@
 // The other things that a user may have meant by a term.
+import { isDecimal, isSameNumber } from '../decimal.ts';
 import { evaluate, testOf } from '../evaluate.ts';
 import { aliasOf, isPathOnly, type SearchedEvent } from '../event.ts';
 import { type FieldTerm, type Query, type Term } from '../parse.ts';
@@ -23,7 +24,7 @@ export interface Variants {
   readonly fixed: readonly Variant[];
   /** False only if each variant agrees with the term. Most events then need no parsing. */
   readonly mayDiffer: (event: SearchedEvent) => boolean;
-  /** The event's values that differ from an exact term only in case. */
+  /** The event's values that are the term's number, or differ from an exact term only in case. */
   readonly spellingsIn: (event: SearchedEvent) => readonly string[];
 }
 
@@ -83,17 +84,20 @@ function fieldVariants(term: FieldTerm): Variants {
   const parts =
     term.type === 'contains' ? [longer, inexact] : [{ ...longer, isWitness: isExact, isFallback: true }];
   const lowerCase = value.toLowerCase();
+  const isNumber = isDecimal(value);
+  const isSpelling = (one: string) => (isNumber ? isSameNumber(one, value) : one.toLowerCase() === lowerCase);
   return {
     fixed: [...elsewhere, ...(value === '' ? [] : parts)],
     // Without a payload, the digests of labels can still decide a term.
     mayDiffer: (event) =>
       !event.data.payload ||
+      (isNumber && event.values(field).some(isSpelling)) ||
       event.mayContain(needle) ||
       event.ownValues(field, needle).some(accepts) ||
       (event.data.labels?.some(accepts) ?? false),
     spellingsIn: (event) =>
-      term.type === 'equals' || event.hasCurrentRule(field)
-        ? event.values(field).filter((one) => one !== value && one.toLowerCase() === lowerCase)
+      isNumber || term.type === 'equals' || event.hasCurrentRule(field)
+        ? event.values(field).filter((one) => one !== value && isSpelling(one))
         : [],
   };
 }
@@ -158,9 +162,15 @@ function shadowedPath(term: FieldTerm): Variant {
 
 export function spelledAs(term: FieldTerm, value: string): Variant {
   return {
-    kind: 'case',
+    kind: isDecimal(value) ? 'number' : 'case',
     replacement: either(term, { type: 'equals', field: term.field, value }),
     isWider: true,
-    subject: `have ${quoted(value)} in ${quoted(term.field)}, which differs only in case`,
+    subject: describeSpelling(term.field, value),
   };
+}
+
+/** Completes "3 more events". */
+export function describeSpelling(field: string, value: string): string {
+  const relation = isDecimal(value) ? 'is the same number' : 'differs only in case';
+  return `have ${quoted(value)} in ${quoted(field)}, which ${relation}`;
 }
