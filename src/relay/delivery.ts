@@ -5,7 +5,7 @@
 //   append   the absent ones, each on the condition that its digest is still absent
 //   settle   delete the archived ones, and postpone the rest
 //
-// The log checks the condition as it appends, so no delay, API key or lost lease causes a duplicate.
+// The log itself checks the condition, so no delay, API key or lost lease causes a duplicate.
 // A refusal is unsigned, and may be due to a bare digest, so it only leads to another lookup.
 //
 // An event whose bare digest is in the log is appended without the condition. It relies on its
