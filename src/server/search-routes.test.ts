@@ -16,6 +16,7 @@ import { checkListedEntries } from '../protocol/proofs/listed-entry.ts';
 import { NOTHING_UNSEARCHED, parseProvenPage } from '../search/wire.ts';
 import { type VersionRange } from '../storage/sealed/object.ts';
 import { split } from '../storage/segments/layout.ts';
+import { Payloads } from '../storage/segments/payloads.ts';
 import { testSearchIsolation } from './search-isolation.suite.ts';
 import { pageResponse, statsResponse } from './search-schemas.ts';
 
@@ -59,6 +60,18 @@ function stall(isStalled: (step: VersionRange) => boolean): AbortSignal[] {
   });
   return signals;
 }
+
+it('reads no payload of another tenant where columns are missing', async () => {
+  await add({ event: 'mine', tenant: 'acme' }, ...many(5, (i) => ({ event: `${i}`, tenant: 'other' })));
+  const versions: number[] = [];
+  const restore = replaceMethod(Payloads.prototype, 'read', (read, wanted, ...rest) => {
+    versions.push(...wanted);
+    return read(wanted, ...rest);
+  });
+  const response = await get('/search/stats?tenant=acme').finally(restore);
+  expect(response.json()).toMatchObject({ count: 1 });
+  expect(versions).toHaveLength(1);
+});
 
 describe('pages', () => {
   it('has each payload as text, and as JSON with all its digits', async () => {

@@ -92,7 +92,7 @@ export function openSearch(
 
   async function open(): Promise<SearchRun> {
     const { first, end } = await versionsOf(state, request);
-    const scope = { first, end: isEmpty ? first : end, tenantId, label: owner?.label };
+    const scope = { first, end: isEmpty ? first : end, tenantId, label: owner?.label, chain };
     const histories = isEmpty ? new Map() : await source.histories(at, tenantId);
     return { ...control, state, tenant, chain, question: { query, range, scope, histories } };
   }

@@ -2,6 +2,8 @@
 // has an archive, so whatever works on an evicted segment works while the archive is down.
 import { createFakeDisk } from '../../../testutils/fakes/fake-disk.ts';
 import { countOf, decodeColumnFile } from '../../../testutils/fixtures/column-files.ts';
+import { rowOf } from '../../../testutils/fixtures/column-rows.ts';
+import { decodeColumns } from '../../../testutils/fixtures/decode-columns.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { payloadRequest, recordBytes, requestOf, withScope } from '../../../testutils/fixtures/records.ts';
 import { seedCount } from '../../../testutils/fixtures/seeds.ts';
@@ -13,14 +15,16 @@ import {
   secretRequest,
   START,
 } from '../../../testutils/fixtures/test-state.ts';
+import { encodeHex } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { chainIdOf } from '../../protocol/proofs/chain-query.ts';
 import { openStateMachine } from '../../state/open-state-machine.ts';
 import { versionsFrom } from '../../state/payloads.ts';
+import { sourceOf } from '../columns/format.ts';
 import { memoryDisk, openMemoryStore } from '../memory.ts';
 import { diskFiles } from '../segments/disk-files.ts';
 import { type SegmentFiles } from '../segments/types.ts';
-import { inlineJobs, type ColumnJobs, type JobName } from './jobs.ts';
+import { buildContent, inlineJobs, type ColumnJobs, type JobName } from './jobs.ts';
 import { needsBrake } from './threads.ts';
 
 const HOUR = 3_600_000;
@@ -36,6 +40,7 @@ const eventAt = (n: number) =>
   });
 
 interface Hooks {
+  onRead?: ((length: number) => void) | undefined;
   afterJob?: ((name: JobName) => Promise<void> | void) | undefined;
   /** Before each write or removal of a column file, and in the middle of each write. */
   onChange?: (() => void) | undefined;
@@ -46,6 +51,10 @@ async function open(disk = createFakeDisk(), db = memoryDisk()) {
   const plain = diskFiles(disk, SEGMENTS);
   const files: SegmentFiles = {
     ...plain,
+    readSync(name, position, length) {
+      hooks.onRead?.(length);
+      return plain.readSync(name, position, length);
+    },
     async write(name, position, bytes) {
       if (name.endsWith('.columns')) {
         hooks.onChange?.();
@@ -365,6 +374,48 @@ it('counts only the unreadable events of the scope, with and without columns', a
     expect(counts).toEqual(expected.map((some) => ({ ...NONE, ...some })));
     await log.build();
   }
+});
+
+it.each([
+  ['acme', undefined],
+  ['other', 'mine'],
+])('scans no sealed payload outside the tenant %s and the label %s', async (tenant, label) => {
+  const log = await open();
+  const random = seededRandom(1);
+  const opaque = Uint8Array.from({ length: 70_000 }, () => random.below(256));
+  await append(log.state, secretRequest);
+  await append(
+    log.state,
+    payloadRequest(['a', opaque], { tenants: [tenant, 'other'], labels: [['mine'], []] }),
+  );
+  await log.fill(300);
+  await log.state.sealed.seal();
+  const chain = chainIdOf(hash, { label }, log.state.tenantOf(tenant));
+  const scope = { first: 0, end: 256, tenantId: encodeHex(chain.tenantId), label, chain };
+  for (let pass = 0; pass < 2; pass++) {
+    let bytes = 0;
+    log.hooks.onRead = (length) => (bytes += length);
+    expect(await countOf(log.state, '', { scope })).toBe(1);
+    expect(bytes).toBeLessThan(opaque.length);
+    await log.build();
+  }
+});
+
+it('ends a full file after the last event that its columns have', () => {
+  const events = [10, 12, 14].map((version) => {
+    const row = rowOf(version, String(version).repeat(5_000));
+    return { ...row, stored: row };
+  });
+  const plan = { first: 10, end: 20, isSealed: true, seed: 1 };
+  const coverageOf = (fileBytes: number) => {
+    const { origin, columns } = buildContent(plan, events, () => undefined, {
+      memoryBytes: 40_000,
+      fileBytes,
+    });
+    return [origin.end, decodeColumns(sourceOf(plan.seed, columns)).versions];
+  };
+  expect(coverageOf(1)).toEqual([13, [10, 12]]);
+  expect(coverageOf(Infinity)).toEqual([20, [10, 12, 14]]);
 });
 
 it('brakes only while appends saturate scarce cores', () => {

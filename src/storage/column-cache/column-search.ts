@@ -156,7 +156,7 @@ export class ColumnSearch implements Searcher {
         source && (await this.#jobs.run('answerSealed', { question, source, versions: batch }, signal));
       if (answer) merger.add(answer);
       // The main thread also finds files that were replaced, and reports damage.
-      for await (const piece of answer ? [] : packEvents(this.#log, batch)) {
+      for await (const piece of answer ? [] : packEvents(this.#log, batch, question.scope.chain)) {
         signal?.throwIfAborted();
         if (piece.readable.length > 0)
           merger.add((await this.#jobs.run('answerPacked', { question, piece }, signal))!);

@@ -2,7 +2,8 @@
 // thread reads all other events, because they may be in memory or in the archive, and packs them.
 import { concatAll } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
-import { HEADER_STORED_AT } from '../../protocol/header.ts';
+import { findLink, HEADER_STORED_AT } from '../../protocol/header.ts';
+import { type ChainId } from '../../protocol/labels.ts';
 import { type Row } from '../columns/question.ts';
 import { type Codec } from '../sealed/codec.ts';
 import { entriesFooter } from '../sealed/entries-object.ts';
@@ -84,17 +85,22 @@ export function sealedSourceOf(
   };
 }
 
-/** Reads ascending versions piece by piece. Each piece covers those before its `end`. */
+/**
+ * Reads ascending versions piece by piece, and with a `chain` only its events. Each piece covers the
+ * versions before its `end`.
+ */
 export async function* packEvents(
   { files, entries, payloads }: StoredLog,
   wanted: readonly number[],
+  chain?: ChainId,
 ): AsyncGenerator<PackedEvents & { readonly end: number }> {
   for (let at = 0; at < wanted.length; at += PACK_EVENTS) {
     const some = wanted.slice(at, at + PACK_EVENTS);
     const left = await entries.loadHeaders(some, () =>
       some
         .filter((version) => entries.kind(version) === KIND.client)
-        .map((version) => ({ version, time: entries.time(version), header: entries.header(version) })),
+        .map((version) => ({ version, time: entries.time(version), header: entries.header(version) }))
+        .filter(({ header }) => !chain || findLink(header, chain)),
     );
     do {
       await files.pause();
@@ -130,12 +136,16 @@ export function* unpackEvents(pieces: readonly PackedEvents[]): Generator<Source
   }
 }
 
-/** Reads ascending versions. Throws `DamageError` also if a file was replaced meanwhile. */
+/**
+ * Reads ascending versions, and with a `chain` only its events. Throws `DamageError` also if a file
+ * was replaced meanwhile.
+ */
 export function* readSealedEvents(
   codec: Codec,
   read: SegmentFiles['readSync'],
   source: SealedSource,
   versions: readonly number[],
+  chain?: ChainId,
 ): Generator<SourceEvent> {
   const load = <Value>(block: Block<Value>) =>
     decodeBlock(block, read(block.name, block.offset, block.length));
@@ -155,10 +165,12 @@ export function* readSealedEvents(
     for (const version of bundle) {
       if (!run || version >= run.end) run = load(runs.run(version));
       if (run.kind(version) !== KIND.client) continue;
+      const header = run.header(version);
+      if (chain && !findLink(header, chain)) continue;
       const block = blocks.get(version);
       const rowOf = block && (decoded.get(block) ?? load(block));
       if (block && block.versions.length > 1) decoded.set(block, rowOf!);
-      yield { version, time: run.time(version), header: run.header(version), stored: rowOf?.(version) };
+      yield { version, time: run.time(version), header, stored: rowOf?.(version) };
     }
   }
 }

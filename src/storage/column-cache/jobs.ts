@@ -4,7 +4,7 @@ import { concatAll, encodeHex, equalBytes, readU64 } from '../../crypto/encoding
 import { HEADER_EXPIRES_AT, HEADER_STORED_AT, HEADER_TENANT_AT } from '../../protocol/header.ts';
 import { answerFromColumns } from '../columns/answer-columns.ts';
 import { answerFromRows } from '../columns/answer-rows.ts';
-import { buildColumns } from '../columns/build.ts';
+import { buildColumns, type BuildLimits } from '../columns/build.ts';
 import { filterColumns } from '../columns/filter.ts';
 import { checkColumns, DamagedColumns, sourceOf } from '../columns/format.ts';
 import type { Checkpoint, ColumnsSource, Question, Row, RuleHistories } from '../columns/question.ts';
@@ -39,10 +39,11 @@ type Columns = StoredColumns | { readonly seed: number; readonly bytes: Uint8Arr
 const JOBS = {
   /** The result may end before the plan does. */
   buildSealed: ({ plan, source }: { plan: Plan; source: SealedSource }, { read, checkpoint }) =>
-    build(plan, readSealedEvents(nodeCodec, read, source, versionsIn(plan)), checkpoint),
+    buildContent(plan, readSealedEvents(nodeCodec, read, source, versionsIn(plan)), checkpoint),
 
+  /** The pieces bound the result. It must not end early, because its seed depends on its end. */
   buildPacked: ({ plan, pieces }: { plan: Plan; pieces: readonly PackedEvents[] }, { checkpoint }) =>
-    build(plan, unpackEvents(pieces), checkpoint),
+    buildContent(plan, unpackEvents(pieces), checkpoint, { fileBytes: Infinity }),
 
   /** Keeps the rows whose state is `present`. */
   filter: ({ columns, first, states }: { columns: Columns; first: number; states: Uint8Array }, { read }) =>
@@ -60,7 +61,13 @@ const JOBS = {
     answerFromColumns(job.question, open(job.columns, context.read), job.masked, context.checkpoint),
 
   answerSealed(job: { question: Question; source: SealedSource; versions: readonly number[] }, context) {
-    const events = readSealedEvents(nodeCodec, context.read, job.source, job.versions);
+    const events = readSealedEvents(
+      nodeCodec,
+      context.read,
+      job.source,
+      job.versions,
+      job.question.scope.chain,
+    );
     return answerFromRows(job.question, rowsOf(events), context.checkpoint);
   },
 
@@ -132,22 +139,27 @@ function* rowsOf(events: Iterable<SourceEvent>): Generator<Row> {
     if (stored) yield { version, time, header, payload: stored.payload, labels: stored.labels };
 }
 
-function build(plan: Plan, events: Iterable<SourceEvent>, checkpoint: Checkpoint): Content {
+/** Ends after the last event that fits in a file. */
+export function buildContent(
+  plan: Plan,
+  events: Iterable<SourceEvent>,
+  checkpoint: Checkpoint,
+  limits?: Partial<BuildLimits>,
+): Content {
   const rows = new TableBuilder(plan);
   let [end, sourceBytes] = [plan.end, 0];
   function* taken(): Generator<SourceEvent> {
     for (const event of events) {
-      if (sourceBytes >= SOURCE_BYTES_MAX) {
-        end = event.version;
-        return;
-      }
+      if (sourceBytes >= SOURCE_BYTES_MAX) return;
       if (!event.stored) checkpoint();
       sourceBytes += event.header.length + (event.stored?.payload.length ?? 0);
       rows.add(event);
+      end = event.version + 1;
       yield event;
     }
+    end = plan.end;
   }
-  const columns = buildColumns(plan.seed, rowsOf(taken()), checkpoint);
+  const columns = buildColumns(plan.seed, rowsOf(taken()), checkpoint, limits);
   const table = rows.finish(end);
   const origin = { ...plan, end, sourceBytes };
   return { origin, table, columns: table.states.includes(STATE.present) ? columns : EMPTY };

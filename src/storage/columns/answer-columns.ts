@@ -5,7 +5,7 @@ import { bucketWidth } from '../../search/folds.ts';
 import { countValues } from './count-values.ts';
 import { countFieldNames } from './field-names.ts';
 import { Fields } from './fields.ts';
-import { readGroups } from './format.ts';
+import { readGroups, SEVERAL_TENANTS, tenantTagOf, type GroupSummary } from './format.ts';
 import { Group } from './group.ts';
 import { AnswerMerger, timesOf } from './merge.ts';
 import { boundsOf } from './numbers.ts';
@@ -32,16 +32,21 @@ export function answerFromColumns(
   const { scope, page } = question;
   const merger = new AnswerMerger(question);
   const isWanted = (version: number) => page?.sort !== 'version' || !merger.followsPage({ version, time: 0 });
-  const groups = readGroups(source).filter(
-    ({ header }) => header.first < scope.end && header.end > scope.first,
-  );
+  const groups = readGroups(source).filter(({ header }) => mayBeInScope(header, scope));
   const ask: number[] = [];
   for (const stored of page?.order === 'desc' ? groups.reverse() : groups) {
-    if (!isWanted(stored.header.first)) break;
+    if (!isWanted(stored.header.first) && !isWanted(stored.header.end - 1)) continue;
     const group = new Group(stored, checkpoint);
     for (const row of answerGroup(question, group, masked, merger).list()) ask.push(group.versionOf(row));
   }
   return { ...merger.answer(), ask: ask.filter(isWanted).sort((a, b) => a - b) };
+}
+
+function mayBeInScope({ first, end, tenantTag }: GroupSummary, scope: Scope): boolean {
+  if (first >= scope.end || end <= scope.first) return false;
+  return (
+    scope.tenantId === undefined || tenantTag === SEVERAL_TENANTS || tenantTag === tenantTagOf(scope.tenantId)
+  );
 }
 
 /** Returns the rows to ask. */
@@ -58,6 +63,7 @@ function answerGroup(
   const times = rowTimes(group, usesTime ? range.time : 'log', histories);
   const candidates = rowsInScope(group, scope, masked, rowsInRange(group, times, since, until));
   if (candidates.isEmpty()) return group.none;
+  if (scope.tenantId !== undefined || scope.label !== undefined) group.narrowTo(candidates);
 
   const fields = new Fields(group, histories);
   let rows = candidates.without(group.opaqueRows()).without(times.unknown);

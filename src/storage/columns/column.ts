@@ -94,10 +94,10 @@ export class Column {
     return this.isEmpty() ? NO_ENTRIES : (this.#entries ??= this.#readEntries());
   }
 
-  /** By code. */
-  values(): string[] {
-    const values: string[] = [];
-    this.forEachValue(undefined, undefined, (value) => values.push(value));
+  /** By code. With `within`, it has only the values of those rows. */
+  values(within?: RowSet): string[] {
+    const values = new Array<string>(this.valueCount());
+    this.forEachValue(within && this.countCodes(within), undefined, (value, code) => (values[code] = value));
     return values;
   }
 
@@ -114,6 +114,12 @@ export class Column {
     if (entries.isDense) countDenseRows(entries.codes, within.list(), counts);
     else countRows(entries, within, counts);
     return counts;
+  }
+
+  rowsWithCode(code: number): RowSet {
+    const isAccepted = new Uint8Array(this.valueCount());
+    isAccepted[code] = 1;
+    return this.rowsWithCodes(isAccepted);
   }
 
   /** The rows with a code whose entry in `isAccepted` is 1. */

@@ -133,7 +133,7 @@ describe('limits', () => {
     expect(answerFromColumns(question, columnsOf(rows))).toMatchObject({ count: 1, ask: [1, 2] });
   });
 
-  it('starts a new group when the memory is full, and stores no values in a full file', () => {
+  it('starts a new group when the memory is full, and takes no more rows when the file is full', () => {
     const rows = listOf(100, (i) => rowOf(i, `line ${i} ${'x'.repeat(1_000)}`));
     const source = columnsOf(rows, { memoryBytes: 50_000 });
     expect(readGroups(source).length).toBeGreaterThan(3);
@@ -142,7 +142,7 @@ describe('limits', () => {
       questionOf('line'),
       columnsOf(rows, { memoryBytes: 50_000, fileBytes: 1 }),
     );
-    expect([count, ask.length]).toEqual([readGroups(source)[0]!.header.rowCount, 100 - count]);
+    expect([count, ask.length]).toEqual([readGroups(source)[0]!.header.rowCount, 0]);
   });
 
   it('holds more than 65,536 values in a column', () => {

@@ -71,7 +71,7 @@ function countByRow(group: Group, sources: readonly ValueSource[], within: RowSe
   const found = RowSet.create(group.header.rowCount);
   const cursors = sources.map((source) => {
     const column = group.column(source.column);
-    return { source, stored: column.values(), ...column.entries(), at: 0 };
+    return { source, stored: column.values(within), ...column.entries(), at: 0 };
   });
   for (const row of within.list()) {
     group.checkpoint();

@@ -165,6 +165,7 @@ it.each(seedList(3))('columns and scans answer as the evaluator does, with seed 
     memoryBytes: limitOf([10_000, 100_000, Infinity]),
     payloadBytes: limitOf([200, Infinity]),
     tenantColumns: limitOf([100, 4_096]),
+    sharedBytes: limitOf([Infinity, 0, 60_000]),
     pageChars: limitOf([1, 30, 10_000]),
   };
   const built = sourceOf(seed, buildColumns(seed, log, undefined, limits));

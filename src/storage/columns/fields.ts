@@ -103,7 +103,7 @@ function resolve(group: Group, histories: RuleHistories, field: string): FieldSo
   const { all, none } = group;
   group.checkpoint();
   if (isPathOnly(field)) {
-    const own = schema.atPath(field.slice(1)).map((column) => verbatimSource(column, all));
+    const own = group.inScope(schema.atPath(field.slice(1))).map((column) => verbatimSource(column, all));
     return { own, lineValues: [], lines: [], exact: none, unknown: none };
   }
 
@@ -135,7 +135,7 @@ function payloadSources(
 ): ValueSource[] | undefined {
   const schema = group.schema();
   // A rule hides the path of its name, but only in the events that were logged under it.
-  const verbatim = new Set(rules.length === 0 ? schema.atPath(field) : []);
+  const verbatim = new Set(rules.length === 0 ? group.inScope(schema.atPath(field)) : []);
   const computed = new Map<number, ValueSource>();
   for (const rule of [...rules, ...current]) {
     const columns = schema.atPointer(pointerTokens(rule.pointer));
@@ -181,9 +181,12 @@ function resolveInLines(
   const columns: number[] = [];
   let seen = group.none;
   let unclear = group.rowsWhere([UNINDEXED_LINES], ANY_VALUE, rows);
-  for (const column of schema.where((one) => schema.paths[one]!.parent === LINE_VALUES)) {
-    const relation = relationOf(String(schema.paths[column]!.key));
-    if (relation === 'unrelated') continue;
+  const relationTo = (column: number) => relationOf(String(schema.paths[column]!.key));
+  const related = schema.where(
+    (one) => schema.paths[one]!.parent === LINE_VALUES && relationTo(one) !== 'unrelated',
+  );
+  for (const column of group.inScope(related)) {
+    const relation = relationTo(column);
     const found = group.rowsWhere([column], ANY_VALUE, rows);
     if (relation === 'same') columns.push(column);
     unclear = unclear.or(relation === 'same' ? found.and(seen) : found);

@@ -8,6 +8,8 @@ import {
   deflatedSection,
   plainSection,
   SECTION,
+  SEVERAL_TENANTS,
+  tenantTagOf,
   type EncodedGroup,
   type GroupSummary,
   type Section,
@@ -24,6 +26,11 @@ const CHAR_BYTES = 2;
 const ENTRY_BYTES = 3;
 /** Codes that compress worse stay plain, because inflating them would dominate a query. */
 const CODES_RATIO_MAX = 0.4;
+
+/** An estimate for so many new columns with one value each, and so many characters in all. */
+export function memoryOf({ columns, chars }: { columns: number; chars: number }): number {
+  return (COLUMN_BYTES + VALUE_BYTES + ENTRY_BYTES) * columns + CHAR_BYTES * chars;
+}
 
 /** What every row has, even an opaque one. */
 export interface RowFacts {
@@ -77,7 +84,8 @@ export class GroupWriter {
   readonly #versions: number[] = [];
   readonly #logTimes: number[] = [];
   readonly #detectedTimes: number[] = [];
-  #opaqueCount = 0;
+  #onlyTenant: string | undefined;
+  #opaqueShape = -1;
   #memoryBytes = 0;
 
   constructor() {
@@ -91,6 +99,11 @@ export class GroupWriter {
 
   get columnCount(): number {
     return this.#paths.length;
+  }
+
+  /** The tenant of all rows. Undefined if there are several. */
+  get onlyTenant(): string | undefined {
+    return this.#onlyTenant;
   }
 
   /** An estimate. */
@@ -112,7 +125,9 @@ export class GroupWriter {
     this.#detectedTimes.push(detectedTime);
     this.addValue(TENANT, row, tenantId);
     this.addValue(SHAPE, row, shape);
-    if (shape === OPAQUE) this.#opaqueCount++;
+    if (shape === OPAQUE) this.#opaqueShape = this.#columns[SHAPE]!.codes.items()[row]!;
+    if (row === 0) this.#onlyTenant = tenantId;
+    else if (tenantId !== this.#onlyTenant) this.#onlyTenant = undefined;
     return row;
   }
 
@@ -177,7 +192,8 @@ export class GroupWriter {
       earliestDetectedTime,
       latestDetectedTime,
       timeColumn,
-      opaqueCount: this.#opaqueCount,
+      opaqueShape: this.#opaqueShape,
+      tenantTag: this.#onlyTenant === undefined ? SEVERAL_TENANTS : tenantTagOf(this.#onlyTenant),
     };
   }
 }

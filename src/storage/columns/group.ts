@@ -7,10 +7,12 @@ import { COLUMN_SECTION, SECTION, type GroupSummary, type StoredGroup } from './
 import { decodeIntegers, decodeNumbers, type Integers } from './numbers.ts';
 import { type Checkpoint } from './question.ts';
 import { RowSet } from './row-set.ts';
-import { OPAQUE, Schema, SHAPE, TEXT } from './schema.ts';
+import { decodeShape, Schema, SHAPE, TEXT } from './schema.ts';
 import { WordFilter, wordsOf } from './word-filter.ts';
 
 const ESCAPE_WORDS = wordsOf([ESCAPE_MARKER]);
+/** Reading so many columns costs about as much as finding out from the shapes which are needed. */
+const FEW_COLUMNS = 8;
 
 export class Group {
   readonly header: GroupSummary;
@@ -24,6 +26,8 @@ export class Group {
   #filter: WordFilter | undefined;
   #starts: Integers | undefined;
   #opaque: RowSet | undefined;
+  #scope: RowSet | undefined;
+  #columnsOfScope: ReadonlySet<number> | undefined;
 
   constructor(stored: StoredGroup, checkpoint: Checkpoint = () => undefined) {
     const { rowCount } = stored.header;
@@ -69,8 +73,8 @@ export class Group {
 
   /** The rows that are in no column but those of tenants and shapes. */
   opaqueRows(): RowSet {
-    if (this.header.opaqueCount === 0) return this.none;
-    return (this.#opaque ??= this.rowsWhere([SHAPE], { accepts: (shape) => shape === OPAQUE }, this.all));
+    if (this.header.opaqueShape < 0) return this.none;
+    return (this.#opaque ??= this.column(SHAPE).rowsWithCode(this.header.opaqueShape));
   }
 
   /** Those of `within` that have an accepted value in any of the columns. */
@@ -97,6 +101,18 @@ export class Group {
     return column;
   }
 
+  /** Declares that no other rows matter from now on. Call it at most once. */
+  narrowTo(scope: RowSet): void {
+    if (scope.count() < this.header.rowCount) this.#scope = scope;
+  }
+
+  /** Of many columns, keeps those in which a row of the scope occurs. */
+  inScope(columns: readonly number[]): readonly number[] {
+    if (!this.#scope || columns.length <= FEW_COLUMNS) return columns;
+    const used = (this.#columnsOfScope ??= this.#columnsOf(this.#scope));
+    return columns.filter((column) => used.has(column));
+  }
+
   /** The columns of payloads and labels that the word filter does not rule out. */
   columnsWith(clues: readonly Clue[] | undefined): number[] {
     const starts = this.#columnStarts();
@@ -119,6 +135,15 @@ export class Group {
       if (isEmbedded && this.#filter.mayHave(section, ESCAPE_WORDS)) return true;
     }
     return false;
+  }
+
+  #columnsOf(rows: RowSet): Set<number> {
+    const columns = new Set<number>();
+    const shapes = this.column(SHAPE);
+    shapes.forEachValue(shapes.countCodes(rows), undefined, (shape) => {
+      for (const column of decodeShape(shape).columns) columns.add(column);
+    });
+    return columns;
   }
 
   #openFilter(): WordFilter {

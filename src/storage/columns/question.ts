@@ -1,5 +1,6 @@
 // What a search asks of one part of the log, and what it gets back. A part is a payloads file, or a
 // run of the open segment. Questions and answers are plain data, so they can cross threads.
+import { type ChainId } from '../../protocol/labels.ts';
 import { type Query } from '../../search/parse.ts';
 import { type RuleHistory } from '../../search/rule-history.ts';
 import { type TimeRange } from '../../search/time.ts';
@@ -16,6 +17,8 @@ export interface Scope {
   readonly tenantId?: string | undefined;
   /** A label that every event must carry, such as that of a viewer token. */
   readonly label?: string | undefined;
+  /** The chain of that tenant and label. A scan reads no payload whose header is not in it. */
+  readonly chain?: ChainId | undefined;
 }
 
 export interface Match {

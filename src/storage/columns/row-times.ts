@@ -87,7 +87,7 @@ function applyColumn(group: Group, number: number, within: RowSet, times: Float6
     let stated = statedTimes[codes[i]!]!;
     if (Number.isNaN(stated)) {
       group.checkpoint();
-      stated = readTimestamp((values ??= column.values())[codes[i]!]!, logTimes[row]) ?? NaN;
+      stated = readTimestamp((values ??= column.values(within))[codes[i]!]!, logTimes[row]) ?? NaN;
     }
     if (Number.isNaN(stated)) continue;
     times[row] = Math.min(stated, logTimes[row]!);
