@@ -86,8 +86,8 @@ export function sealedSourceOf(
 }
 
 /**
- * Reads ascending versions piece by piece, and with a `chain` only its events. Each piece covers the
- * versions before its `end`.
+ * Reads ascending versions piece by piece, and with a `chain` only its events. Each piece covers
+ * the versions before its `end`.
  */
 export async function* packEvents(
   { files, entries, payloads }: StoredLog,

@@ -4,8 +4,8 @@ import { concatAll, encodeHex, equalBytes, readU64 } from '../../crypto/encoding
 import { HEADER_EXPIRES_AT, HEADER_STORED_AT, HEADER_TENANT_AT } from '../../protocol/header.ts';
 import { answerFromColumns } from '../columns/answer-columns.ts';
 import { answerFromRows } from '../columns/answer-rows.ts';
-import { buildColumns, type BuildLimits } from '../columns/build.ts';
-import { filterColumns } from '../columns/filter.ts';
+import { buildColumns, type BuildLimits } from '../columns/write/build.ts';
+import { filterColumns } from '../columns/write/filter.ts';
 import { checkColumns, DamagedColumns, sourceOf } from '../columns/format.ts';
 import type { Checkpoint, ColumnsSource, Question, Row, RuleHistories } from '../columns/question.ts';
 import { mayOverlap, timeBoundsOf, type TimeBounds } from '../columns/time-bounds.ts';

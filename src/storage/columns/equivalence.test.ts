@@ -22,10 +22,10 @@ import { effectiveHistory, rulesAt, type RuleHistory } from '../../search/rule-h
 import { rangeMatcher } from '../../search/time.ts';
 import { answerFromColumns } from './answer-columns.ts';
 import { answerFromRows } from './answer-rows.ts';
-import { buildColumns } from './build.ts';
+import { buildColumns } from './write/build.ts';
 import { topValues } from './counts.ts';
 import { fieldNamesOf } from './field-names.ts';
-import { filterColumns } from './filter.ts';
+import { filterColumns } from './write/filter.ts';
 import { sourceOf } from './format.ts';
 import { AnswerMerger } from './merge.ts';
 import { type Answer, type Match, type Question, type Row, type RuleHistories } from './question.ts';

@@ -5,8 +5,8 @@ import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { seedList } from '../../../testutils/fixtures/seeds.ts';
 import { parseQuery } from '../../search/parse.ts';
 import { answerFromColumns } from './answer-columns.ts';
-import { buildColumns } from './build.ts';
-import { filterColumns } from './filter.ts';
+import { buildColumns } from './write/build.ts';
+import { filterColumns } from './write/filter.ts';
 import { readGroups, sourceOf } from './format.ts';
 import { type Question, type Row, type Scope } from './question.ts';
 

@@ -1,11 +1,11 @@
 // Removes rows from columns, for a purge, without reading or parsing any payload. It copies the
 // remaining rows into new groups, so no value, name, time or filter bit of the others survives.
-import { PAGE_CHARS } from './dictionary.ts';
-import { encodeFile, readGroups, type EncodedGroup } from './format.ts';
+import { PAGE_CHARS } from '../dictionary.ts';
+import { encodeFile, readGroups, type EncodedGroup } from '../format.ts';
 import { GroupWriter } from './group-writer.ts';
-import { Group } from './group.ts';
-import { type Checkpoint, type ColumnsSource } from './question.ts';
-import { BUILT_IN_COLUMNS, decodeShape, encodeShape, SHAPE, TENANT, TEXT } from './schema.ts';
+import { Group } from '../group.ts';
+import { type Checkpoint, type ColumnsSource } from '../question.ts';
+import { BUILT_IN_COLUMNS, decodeShape, encodeShape, SHAPE, TENANT, TEXT } from '../schema.ts';
 
 const REMOVED = -1;
 

@@ -1,5 +1,5 @@
 // Splits events into the columns of one group.
-import { detach } from './counts.ts';
+import { detach } from '../counts.ts';
 import { GroupWriter } from './group-writer.ts';
 import { type LineIndex, type ParsedRow, type RowContent } from './parse-row.ts';
 import {
@@ -14,7 +14,7 @@ import {
   TEXT,
   UNINDEXED_LINES,
   type Key,
-} from './schema.ts';
+} from '../schema.ts';
 
 /** A column in the tree of paths. */
 class PathNode {

@@ -1,14 +1,14 @@
 // Decides what the columns take from an event. That depends on the event alone, and is at most a
 // small multiple of its size.
-import { type JsonDocument } from '../../search/document.ts';
-import { indexLine, linesOf, type Line } from '../../search/line.ts';
-import { lineFieldsOf } from './field-names.ts';
-import { type Row } from './question.ts';
-import { eventOfRow, tenantOfRow } from './row.ts';
-import { NO_RULES } from './rules.ts';
+import { type JsonDocument } from '../../../search/document.ts';
+import { indexLine, linesOf, type Line } from '../../../search/line.ts';
+import { lineFieldsOf } from '../field-names.ts';
+import { type Row } from '../question.ts';
+import { eventOfRow, tenantOfRow } from '../row.ts';
+import { NO_RULES } from '../rules.ts';
 
 /**
- * A path or value of a payload is stored once. But each name in a line repeats those of its parents,
+ * A path or value of a payload is stored once. But a name in a line repeats those of its parents,
  * and values in a line can overlap. So its names, and its index, may each take only this multiple
  * of the payload's size.
  */

@@ -3,11 +3,11 @@
 // A search pays for the groups that it opens, so tenants get groups of their own. But a group for
 // each of thousands of small tenants would make a search of all tenants slow. So a tenant starts in
 // a shared group, and leaves it before it has added more than a small quota.
-import { PAGE_CHARS } from './dictionary.ts';
-import { encodeFile, sizeOfSections, type EncodedGroup } from './format.ts';
+import { PAGE_CHARS } from '../dictionary.ts';
+import { encodeFile, sizeOfSections, type EncodedGroup } from '../format.ts';
 import { memoryOf } from './group-writer.ts';
 import { extentOf, parseRow, type ParsedRow } from './parse-row.ts';
-import { type Checkpoint, type Row } from './question.ts';
+import { type Checkpoint, type Row } from '../question.ts';
 import { Splitter } from './splitter.ts';
 
 export interface BuildLimits {
@@ -38,8 +38,8 @@ const LIMITS: BuildLimits = {
 const GROUP_ROWS = 65_536;
 const GROUP_COLUMNS = 16_384;
 /**
- * A quota grows by `sharedBytes` with so many rows, up to this multiple. Thousands of ordinary events
- * then fit, but few expensive ones.
+ * A quota grows by `sharedBytes` with so many rows, up to this multiple. Thousands of ordinary
+ * events then fit, but few expensive ones.
  */
 const QUOTA_GROWTH_ROWS = 1_024;
 const QUOTA_GROWTH_MAX = 4;

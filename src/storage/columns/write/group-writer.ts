@@ -1,9 +1,9 @@
 // Collects the rows of one group in memory, and encodes them. A build and a purge both write
 // through it, so everything in a group derives from the rows and values that were added.
-import { readingsOf } from '../../search/pattern.ts';
-import { readTimestamp } from '../../search/timestamp.ts';
-import { detach } from './counts.ts';
-import { encodePage, splitIntoPages } from './dictionary.ts';
+import { readingsOf } from '../../../search/pattern.ts';
+import { readTimestamp } from '../../../search/timestamp.ts';
+import { detach } from '../counts.ts';
+import { encodePage, splitIntoPages } from '../dictionary.ts';
 import {
   deflatedSection,
   plainSection,
@@ -13,11 +13,19 @@ import {
   type EncodedGroup,
   type GroupSummary,
   type Section,
-} from './format.ts';
-import { boundsOf, encodeIntegers, encodeNumbers, IntegerList } from './numbers.ts';
-import { type Checkpoint } from './question.ts';
-import { BUILT_IN_COLUMNS, ELEMENT, encodeSchema, OPAQUE, SHAPE, TENANT, type ColumnPath } from './schema.ts';
-import { WordFilterBuilder } from './word-filter.ts';
+} from '../format.ts';
+import { boundsOf, encodeIntegers, encodeNumbers, IntegerList } from '../numbers.ts';
+import { type Checkpoint } from '../question.ts';
+import {
+  BUILT_IN_COLUMNS,
+  ELEMENT,
+  encodeSchema,
+  OPAQUE,
+  SHAPE,
+  TENANT,
+  type ColumnPath,
+} from '../schema.ts';
+import { WordFilterBuilder } from '../word-filter.ts';
 
 /** Estimates of memory. A character counts twice, for the text and for the words in it. */
 const COLUMN_BYTES = 1_024;
