@@ -38,17 +38,32 @@ const ENVELOPE_MEMBERS = ['Records', 'kind', 'apiVersion', 'metadata', 'items'].
 /** Receives each record in order. Throws if `end` is INVALID. */
 type Emit = (start: number, end: number) => void;
 
+/** Yields where other work may run. */
+type Steps<Result> = Generator<undefined, Result>;
+
+/** Runs all steps of `splitInSteps` at once. */
+export function splitRecords(...input: Parameters<typeof splitInSteps>): Uint8Array[] {
+  const steps = splitInSteps(...input);
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
+
 /**
+ * Detecting JSON, recognizing an envelope and splitting it can each scan the whole input. They are
+ * separate steps, because together they can outlast an election timeout.
+ *
  * Throws for the first invalid record, numbered from `before` + 1. An oversized record is invalid
  * unless `acceptsOversized`.
  */
-export function splitRecords(
+export function* splitInSteps(
   bytes: Uint8Array,
   format: RecordFormat,
   recordsMax = Infinity,
   before = 0,
   acceptsOversized = false,
-): Uint8Array[] {
+): Steps<Uint8Array[]> {
   const records: Uint8Array[] = [];
   const emit: Emit = (start, end) => {
     const number = before + records.length + 1;
@@ -65,7 +80,9 @@ export function splitRecords(
   if (format === 'auto') checkNotBinary(bytes);
   const afterBom = Math.max(0, scanLiteral(bytes, 0, BOM));
   const first = skipSpace(bytes, afterBom);
-  if (format === 'json' || (format === 'auto' && startsJson(bytes, first))) splitJson(bytes, first, emit);
+  const hasJsonFormat = format === 'json' || (format === 'auto' && startsJson(bytes, first));
+  yield;
+  if (hasJsonFormat) yield* splitJson(bytes, first, emit);
   else if (format === 'ndjson')
     splitLines(bytes, afterBom, (start, end) =>
       emit(start, isJson(bytes.subarray(start, end)) ? end : INVALID),
@@ -105,10 +122,11 @@ function splitLines(bytes: Uint8Array, from: number, emit: Emit): void {
   }
 }
 
-function splitJson(bytes: Uint8Array, from: number, emit: Emit): void {
+function* splitJson(bytes: Uint8Array, from: number, emit: Emit): Steps<void> {
   for (let at = from; at < bytes.length;) {
     if (bytes[at] !== OPEN_ARRAY && bytes[at] !== OPEN_OBJECT) emit(at, INVALID);
-    at = skipSpace(bytes, (bytes[at] === OPEN_ARRAY ? splitArray : splitObject)(bytes, at, emit));
+    const end = bytes[at] === OPEN_ARRAY ? splitArray(bytes, at, emit) : yield* splitObject(bytes, at, emit);
+    at = skipSpace(bytes, end);
   }
 }
 
@@ -122,8 +140,9 @@ function splitArray(bytes: Uint8Array, start: number, emit: Emit): number {
   return arrayEnd;
 }
 
-function splitObject(bytes: Uint8Array, start: number, emit: Emit): number {
+function* splitObject(bytes: Uint8Array, start: number, emit: Emit): Steps<number> {
   const envelope = scanEnvelope(bytes, start);
+  yield;
   const list = envelope && listOf(bytes, envelope.members);
   const end = envelope?.end ?? scanValue(bytes, start);
   // An invalid envelope is split too, so that the error has the number of the invalid element.

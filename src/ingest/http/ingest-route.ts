@@ -8,7 +8,7 @@ import { errorBody, JSON_TYPE, NDJSON, sendJson, type App } from '../../http/cre
 import { octets } from '../../http/schemas.ts';
 import { validate } from '../../http/validation.ts';
 import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
-import { RECORD_FORMATS, splitRecords, type RecordFormat } from '../split.ts';
+import { RECORD_FORMATS, splitInSteps, type RecordFormat } from '../split.ts';
 import { truncateRecord } from '../truncate.ts';
 import {
   acceptGzip,
@@ -64,7 +64,7 @@ export function ingestRoute(app: App, add: AddPart): void {
 
 /** Splitting and truncating each scan the bytes, so they are separate steps. */
 function* eventsOf(body: Uint8Array, format: RecordFormat): Generator<Uint8Array | undefined> {
-  const records = splitRecords(body, format, RECORDS_MAX, 0, true);
+  const records = yield* splitInSteps(body, format, RECORDS_MAX, 0, true);
   yield;
   for (const record of records)
     yield record.length > EVENT_BYTES_MAX ? truncateRecord(record, nativeHash) : record;
