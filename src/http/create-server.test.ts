@@ -52,3 +52,15 @@ it('disconnects a client that delays its TLS handshake until the others are disc
     socket.destroy();
   }
 });
+
+it('logs an https address for a listener with TLS', async () => {
+  const lines: string[] = [];
+  const logger = pino({}, { write: (line) => void lines.push(line) });
+  const address = { host: '127.0.0.1', port: 0 };
+  const { server } = await makeCertificates({ hosts: [address.host], days: 1, now: Date.now() });
+  const tls = { cert: server.certificate, key: server.key };
+  const app = await createApp({ access: () => ({ keys: [] }), logger, tls });
+  const { port } = await listen(app, { address, flag: '--http-addr', allowPortFallback: false });
+  await app.close();
+  expect(lines.join('')).toContain(`Server listening at https://127.0.0.1:${port}`);
+});

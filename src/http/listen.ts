@@ -157,12 +157,16 @@ export function setCertificate(server: Server, tls: Pick<SecureContextOptions, '
 const BACKLOG = 4096;
 
 async function listenAt(app: FastifyInstance, { host, port }: Address): Promise<Address> {
+  // Fastify has not created the server, and so does not know whether it has TLS.
+  const listenTextResolver = (url: string): string =>
+    `Server listening at ${app.server instanceof TlsServer ? url.replace('http:', 'https:') : url}`;
+  const options = { port, backlog: BACKLOG, listenTextResolver };
   try {
-    await app.listen({ host: host ?? '::', port, backlog: BACKLOG });
+    await app.listen({ ...options, host: host ?? '::' });
   } catch (error) {
     // This machine has no IPv6.
     if (host !== undefined || fieldOf(error, 'code') !== 'EAFNOSUPPORT') throw error;
-    await app.listen({ host: '0.0.0.0', port, backlog: BACKLOG });
+    await app.listen({ ...options, host: '0.0.0.0' });
   }
   return { host, port: boundPort(app.server) ?? port };
 }
