@@ -315,7 +315,7 @@ describe('after the idempotency key has expired', () => {
       await createClient({ endpoints: [log.url], trust: log.vkey, apiKey: API_KEY }).add('same');
       await interrupt(log, progress, 'response lost');
       expect((await runImport(log, log.url, RESUMED)).err).toContain('--resend');
-      expect((await runImport(log, log.url, { more: ['--resume', '--resend'] })).exitCode).toBe(0);
+      expect((await runImport(log, log.url, { more: ['--resume', '--resend'] })).exitCode).toBe(2);
     }));
 });
 

@@ -224,6 +224,30 @@ it('sends smaller chunks, in order, if the log refuses the labels of a chunk', (
     expect(await eventsOf(log)).toMatchObject(lines.map((event) => ({ event })));
   }));
 
+it.each([
+  { sender: 'the same API key', change: {}, exitCode: 0, verdict: 'OK' },
+  { sender: 'another API key', change: { sentBy: 'another key' }, exitCode: 2, verdict: 'INCOMPLETE' },
+  { sender: 'a much earlier run', change: { sentAt: 1 }, exitCode: 2, verdict: 'INCOMPLETE' },
+])('ends with $verdict after --resend repeats a request of $sender', ({ change, exitCode, verdict }) =>
+  withMemoryServer(async ({ directory, url }) => {
+    const progress = join(directory, 'progress');
+    const args = ['import', '--chunk', '2', '--progress-file', progress, '-e', url, '-k', API_KEY];
+    const stdin = encodeUtf8('a\nb\nc\n');
+    const transport: Transport = async (method, target, ...rest) => {
+      const response = await httpTransport(method, target, ...rest);
+      return target.includes('/events') ? jsonResponse(500, {}) : response;
+    };
+    await runQed([...args, '--timeout', '30'], { stdin, network: { ...skipBackoff(Date.now), transport } });
+    const saved = JSON.parse(readFileSync(progress, 'utf8')) as object;
+    writeFileSync(progress, JSON.stringify({ ...saved, ...change }));
+
+    const resumed = await runQed([...args, '--resume', '--resend'], { stdin });
+    expect(resumed.out + resumed.err).toContain(`Verify: ${verdict}`);
+    expect(resumed.err.includes('versions 0 to 1 may be duplicated')).toBe(exitCode === 2);
+    expect(resumed.exitCode).toBe(exitCode);
+  }),
+);
+
 // Imports from a pipe through an outage that is longer than the retention of idempotency keys.
 describe('an outage', () => {
   const OUTAGE_MS = 12 * 60_000;

@@ -41,8 +41,6 @@ export interface AppendOptions extends DeliveryOptions {
   readonly apiKey: string | undefined;
   readonly onLogged: (events: number) => void;
   readonly chunkEvents: number;
-  /** Sends an unacknowledged chunk again even if its idempotency key may have expired. */
-  readonly resend: boolean;
 }
 
 export async function appendLines(
@@ -86,12 +84,13 @@ export async function appendLines(
     const after = progress.versionLast ?? (progress.sizeBefore ?? Infinity) - 1;
     const sentAt = progress.pending ? progress.sentAt : now();
     const sentBy = progress.pending && progress.sentBy !== sender ? '' : sender;
-    const isNew = progress.pending === null || resend;
+    const isNew = progress.pending === null;
+    const maySplit = isNew || resend;
     const onFailure = (error: unknown): undefined => {
       // Nothing was logged, so a resumed run can send smaller chunks.
-      if (isNew && hasCode(error, 'body-too-large', 'batch-too-large'))
+      if (maySplit && hasCode(error, 'body-too-large', 'batch-too-large'))
         saveProgress({ ...progress, pending: null });
-      if (!isNew || !hasCode(error, 'batch-too-large') || pending.events === 1) throw error;
+      if (!maySplit || !hasCode(error, 'batch-too-large') || pending.events === 1) throw error;
       // Only the log knows how many labels its rules derive.
       refused.unshift(...chunk.events);
       eventsMax = Math.ceil(pending.events / 2);

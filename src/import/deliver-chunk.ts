@@ -19,6 +19,8 @@ export interface Chunk extends SentChunk {
 export interface DeliveryOptions {
   readonly client: Client;
   readonly now: () => number;
+  /** Sends an unacknowledged chunk again even if its idempotency key may have expired. */
+  readonly resend: boolean;
   /** Without it, an outage ends the run. */
   readonly waitOut: WaitOut | undefined;
   readonly warn: (text: string) => void;
@@ -36,13 +38,15 @@ export interface Delivered extends Pick<
 
 export function deliverChunk(
   chunk: Chunk,
-  { client, now, waitOut, warn, onPossibleDuplicate }: DeliveryOptions,
+  { client, now, resend, waitOut, warn, onPossibleDuplicate }: DeliveryOptions,
 ): Promise<Delivered> {
   const { payloads, labels, tenants, idempotencyKey, sentAt, earlierRunAt } = chunk;
   const isResumed = earlierRunAt !== undefined;
   /** When the first request of unknown outcome was sent. */
   let unknownSince = earlierRunAt ?? Infinity;
-  let wasLookupInconclusive = false;
+  /** The user asks for this after a lookup was inconclusive. */
+  const skipsLookup = isResumed && resend;
+  let wasLookupInconclusive = skipsLookup;
 
   /** A resumed run can ask for --resend. A waiting one would lose its input, so it resends. */
   function onLookupFailure(error: unknown): undefined {
@@ -51,7 +55,7 @@ export function deliverChunk(
   }
 
   async function attempt(): Promise<Delivered> {
-    if (now() - unknownSince >= RESEND_MS) {
+    if (!skipsLookup && now() - unknownSince >= RESEND_MS) {
       const found = await findChunk(client, chunk).catch(onLookupFailure);
       if (found && !isResumed)
         warn(
@@ -69,7 +73,7 @@ export function deliverChunk(
     // An earlier time shows that the log has recognized the request.
     if (!wasLookupInconclusive || added.time - unknownSince < RESEND_MS)
       return { ...added, isFromEarlierRun: false };
-    const message = `${describeVersions(added.versionFirst, added.versionLast)} may be duplicated: the request was first sent before the outage, and the outcome could not be looked up`;
+    const message = `${describeVersions(added.versionFirst, added.versionLast)} may be duplicated: the request was sent before, with an unknown outcome`;
     onPossibleDuplicate(message);
     return { ...added, verdict: withDoubt(added.verdict, message), isFromEarlierRun: false };
   }
