@@ -15,14 +15,17 @@ import { topValues } from '../../storage/columns/counts.ts';
 import { AnswerMerger } from '../../storage/columns/merge.ts';
 import { runSteps, type SearchRun, type StepResult } from './run.ts';
 
-/** How long a note may delay a response. */
+/** How long a search for a note may delay a response. */
 const SURVEY_MS = 250;
+/** A delay that nobody notices. */
+const UNNOTICED_MS = 25;
 
 /** Tracks which fields of a query the events of its scope have. */
 export class FieldNotes {
   readonly #run: SearchRun;
   readonly #fields: readonly string[];
   readonly #found = new Set<string>();
+  readonly #startedAt = performance.now();
   #isNarrowed = false;
 
   constructor(run: SearchRun) {
@@ -54,7 +57,7 @@ export class FieldNotes {
       isComplete: isSurveyed || (isFinished && !this.#isNarrowed),
       hasMatches: hasMatches || !isFinished,
     };
-    const spellings = await this.#findSpellings();
+    const spellings = await this.#findSpellings(hasMatches);
     const { question, schedule, cancelled } = this.#run;
     const { query, range } = question;
     const where = (range.bounds.since ?? range.bounds.until) === undefined ? '' : 'in this time range, ';
@@ -76,7 +79,7 @@ export class FieldNotes {
   /** Looks for the missing fields, and collects names to suggest. False if it was cut short. */
   #survey(names: AnswerMerger): Promise<boolean> {
     const question = { ...this.#run.question, query: parseQuery(''), listsFields: true };
-    return this.#briefly((deadline) =>
+    return this.#briefly(SURVEY_MS, (deadline) =>
       runSteps(
         { ...this.#run, question, deadline },
         {
@@ -93,13 +96,19 @@ export class FieldNotes {
   }
 
   /** Looks for events that have a number of the query in another spelling. */
-  async #findSpellings(): Promise<readonly Equality[]> {
+  async #findSpellings(hasMatches: boolean): Promise<readonly Equality[]> {
     const spellings = otherSpellings(this.#run.question.query);
     if (spellings.length === 0) return [];
+    // Usually there is none, which takes a pass over the whole scope to show. That must not slow
+    // down a search such as status=200, which fills its page at once.
+    const searchMs = performance.now() - this.#startedAt;
+    const passMs = hasMatches ? Math.min(Math.max(searchMs / 2, UNNOTICED_MS), SURVEY_MS) : SURVEY_MS;
+    const hasAny = await this.#briefly(passMs, (deadline) =>
+      this.#hasMatch({ type: 'or', operands: spellings }, deadline),
+    );
+    if (!hasAny) return [];
     const found: Equality[] = [];
-    await this.#briefly(async (deadline) => {
-      // Usually there is none, which one pass shows.
-      if (!(await this.#hasMatch({ type: 'or', operands: spellings }, deadline))) return;
+    await this.#briefly(SURVEY_MS, async (deadline) => {
       for (const spelling of spellings) if (await this.#hasMatch(spelling, deadline)) found.push(spelling);
     });
     return found;
@@ -121,12 +130,11 @@ export class FieldNotes {
     return hasMatch;
   }
 
-  /** Runs a search that only a note needs. False if it was cut short. */
-  #briefly(search: (deadline: AbortSignal) => Promise<void>): Promise<boolean> {
-    return withTimeout(SURVEY_MS, this.#run.deadline, async (deadline) => {
+  /** Runs a search that only a note needs. False if it was cut short, or returns false. */
+  #briefly(ms: number, search: (deadline: AbortSignal) => Promise<boolean | void>): Promise<boolean> {
+    return withTimeout(ms, this.#run.deadline, async (deadline) => {
       try {
-        await search(deadline);
-        return true;
+        return (await search(deadline)) ?? true;
       } catch (error) {
         // The result stands without a note, even if other events of the scope are unavailable.
         if (deadline.aborted || (error instanceof QedError && error.kind === 'unavailable')) return false;
