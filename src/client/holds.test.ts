@@ -136,6 +136,21 @@ it('says that a label token and a saved file cannot check holds', async () => {
   expect(byTenant.status.verdict.notChecked).not.toContain(HOLDS_NOT_CHECKED);
 });
 
+it('says that a quick search cannot check holds, once the node reports an expired payload', async () => {
+  async function notChecked(expired: number) {
+    const transport: Transport = async (...request) => {
+      const response = await injectTransport(api.app)(...request);
+      const text = Buffer.from(response.bytes).toString().replace('"expired":0', `"expired":${expired}`);
+      return { ...response, bytes: Buffer.from(text) };
+    };
+    const search = connect({ transport }).quickSearch('bribe', ACME);
+    await drain(search);
+    return search.status.verdict.notChecked;
+  }
+  expect(await notChecked(0)).not.toContain(HOLDS_NOT_CHECKED);
+  expect(await notChecked(1)).toContain(HOLDS_NOT_CHECKED);
+});
+
 it('selects by tenant ID only policies, and only with an unbound credential', async () => {
   const { token } = await connect().createViewerToken(ACME);
   async function statusOf(key: string, selector: object): Promise<number> {
