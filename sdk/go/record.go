@@ -172,7 +172,9 @@ const canonicalDepthMax = 64
 
 // canonicalJSON encodes a result of parseJSON by RFC 8785, like the other SDKs.
 func canonicalJSON(value any, depth int) (string, error) {
-	if depth > canonicalDepthMax {
+	_, isObject := value.(map[string]any)
+	_, isArray := value.([]any)
+	if depth >= canonicalDepthMax && (isObject || isArray) {
 		return "", fmt.Errorf("it is nested deeper than %d levels", canonicalDepthMax)
 	}
 	switch value := value.(type) {

@@ -4,14 +4,15 @@ import { CANONICAL_DEPTH_MAX } from '../crypto/canonical.ts';
 import { QedError } from '../base/errors.ts';
 
 export function toJsonValue(input: unknown, key = '', depth = 0): unknown {
-  if (depth > CANONICAL_DEPTH_MAX)
+  const value = hasToJson(input) ? input.toJSON(key) : input;
+  if (typeof value === 'function' || typeof value === 'symbol') return undefined;
+  if (typeof value !== 'object' || value === null) return value;
+  // Even an empty container at this depth would keep label rules from reading the event.
+  if (depth >= CANONICAL_DEPTH_MAX)
     throw new QedError(
       'bad-request',
       `the event is circular or nested deeper than ${CANONICAL_DEPTH_MAX} levels`,
     );
-  const value = hasToJson(input) ? input.toJSON(key) : input;
-  if (typeof value === 'function' || typeof value === 'symbol') return undefined;
-  if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value))
     return Array.from(value, (item, i) => toJsonValue(item, String(i), depth + 1) ?? null);
   if (Object.prototype.toString.call(value) !== '[object Object]') return value;

@@ -96,7 +96,7 @@ BEGIN
   END IF;
   fields := qed.read_fields(event, 'event', 'action',
     '{"action": "", "actor": {}, "targets": [], "occurredAt": "", "outcome": "", "context": {}, "metadata": {}}');
-  IF event @? 'strict $.**{${CANONICAL_DEPTH_MAX + 1}}' THEN
+  IF event @? 'strict $.**{${CANONICAL_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")' THEN
     PERFORM qed.reject('it is nested deeper than ${CANONICAL_DEPTH_MAX} levels');
   ELSIF event @? 'strict $.** ? (@.type() == "number").abs() ? (@ > ${Number.MAX_SAFE_INTEGER} && @ < 1e21 || @ > ${Number.MAX_VALUE})' THEN
     PERFORM qed.reject('a number is too large to be exact; encode it as a string');

@@ -17,7 +17,7 @@ _EXPONENT_FROM = 1e21
 
 def canonical_json(value: object, path: str = "the event", depth: int = 0) -> str:
     """Dates and UUIDs become strings. Values that would lose content are rejected."""
-    if depth > _DEPTH_MAX:
+    if depth >= _DEPTH_MAX and isinstance(value, list | tuple | Mapping):
         raise _invalid("the event", f"is circular or nested deeper than {_DEPTH_MAX} levels")
     match value:
         case None | bool():
