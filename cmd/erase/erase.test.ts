@@ -367,3 +367,19 @@ it.each(['--query alice --yes', '--version 0'])('says that %s leaves a guessable
       ]);
     });
 });
+
+it.each([
+  ['email="ann@*"', 'email:ann@*'],
+  ['Failed.*ann', '*Failed*ann*'],
+  ['account=10', 'account=10 OR account=10.0'],
+])('notes that %s does not select what %s does', (query, suggested) =>
+  withLog(async ({ add, erase }) => {
+    await add('{"email":"ann@ex.com","account":10.0,"message":"Failed login of ann"}');
+    for (const flag of ['--dry-run', '--yes'])
+      expect((await erase(`--query ${query} ${flag}`)).out).toContain(`\n  ${suggested}`);
+    const preview = async (text: string): Promise<unknown> =>
+      JSON.parse((await erase(`--query ${text.replaceAll(' ', '\t')} --dry-run --json`)).out);
+    expect(await preview(query)).toMatchObject({ matches: 0, notes: [{ query: suggested }] });
+    expect(await preview(suggested)).toMatchObject({ matches: 1, notes: [] });
+  }),
+);

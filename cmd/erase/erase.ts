@@ -227,7 +227,7 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   printResult({ ...result, verdict }, preview.nearMisses, flags, context);
 }
 
-function nearMissesJson({ spared: { count, versions }, elsewhere, byText, identifiers }: NearMisses) {
+function nearMissesJson({ spared: { count, versions }, elsewhere, byText, identifiers, notes }: NearMisses) {
   return {
     spared: { count, versions },
     elsewhere: elsewhere && {
@@ -238,6 +238,7 @@ function nearMissesJson({ spared: { count, versions }, elsewhere, byText, identi
     },
     byText: byText.map(({ samples: _, ...found }) => found),
     nearMisses: identifiers,
+    notes,
   };
 }
 

@@ -57,12 +57,13 @@ function describeActors({ values, overflow, missing }: ErasurePreview['actors'])
 const sampleLine = (match: Match) => `  ${eventLine(match).slice(0, SAMPLE_CHARS_MAX)}`;
 
 export function describeNearMisses(nearMisses: NearMisses): readonly string[] {
-  const { spared, byText, identifiers } = nearMisses;
+  const { spared, byText, identifiers, notes } = nearMisses;
   return [
     ...describeSpared(spared),
     ...byText.flatMap(describeDecidedByText),
     ...describeElsewhere(nearMisses),
     ...describeIdentifiers(identifiers),
+    ...notes.flatMap(({ message, query = '' }) => [`Note: ${visible(message)}:`, `  ${visible(query)}`]),
   ];
 }
 

@@ -6,7 +6,7 @@ import { decodePayload, parseDocument, textsOf, valuesAtPath } from '../../searc
 import { aliasOf } from '../../search/event.ts';
 import { ValueCounter, type ValueCounts } from '../../search/folds.ts';
 import { linesOf, valuesInLine } from '../../search/line.ts';
-import { type Note } from '../../search/notes/note.ts';
+import { type Note, type NoteKind } from '../../search/notes/note.ts';
 import { mapTerms, parseQuery, QueryError, termsOf, type Query, type Term } from '../../search/parse.ts';
 import { longerIdentifiers, readingsOf } from '../../search/pattern.ts';
 import { formatQuery } from '../../search/print.ts';
@@ -15,6 +15,8 @@ import { INCOMPLETE_HINT, SAMPLES_MAX, VERSIONS_MAX, type Plan, type Selection }
 import { isSelective, wordOf } from './selection.ts';
 
 const LISTED_MAX = 20;
+/** The notes on a term that may not mean what it seems to. */
+const MISREADINGS: readonly NoteKind[] = ['pattern', 'regex', 'number'];
 
 export interface NearMisses {
   /** The events that a search for the same query returns. */
@@ -24,6 +26,8 @@ export interface NearMisses {
   readonly byText: readonly DecidedByText[];
   /** The longer identifiers that contain a word or value of the query, and their event counts. */
   readonly identifiers: ValueCounts;
+  /** Text that only looks like a pattern, and numbers that events have in another spelling. */
+  readonly notes: readonly Note[];
 }
 
 /** Events with a payload that the preview lists. */
@@ -71,6 +75,7 @@ export async function findNearMisses(selection: Selection, plan: Plan): Promise<
     byText,
     elsewhere: isWider ? await findElsewhere(selection, plan, formatQuery(wider)) : undefined,
     identifiers: await findIdentifiers(selection, plan, termsOf(wider)),
+    notes: notes.filter(({ kind }) => MISREADINGS.includes(kind)),
   };
 }
 

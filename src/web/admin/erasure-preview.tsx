@@ -107,7 +107,7 @@ function Samples({ samples }: { readonly samples: readonly Match[] }) {
 
 /** Events that nearly match may be the same person's. */
 export function NearMissNotes({
-  nearMisses: { spared, byText, elsewhere, identifiers },
+  nearMisses: { spared, byText, elsewhere, identifiers, notes },
 }: {
   readonly nearMisses: NearMisses;
 }) {
@@ -161,6 +161,18 @@ export function NearMissNotes({
           [],
           <Untrusted text={listCounts(identifiers)} />,
         )}
+      {notes.length > 0 && (
+        <Note tone="warn" title="Check what the query means">
+          {notes.map(({ message, query = '' }) => (
+            <p key={query}>
+              <Untrusted text={`Note: ${message}:`} />{' '}
+              <code>
+                <Untrusted text={query} />
+              </code>
+            </p>
+          ))}
+        </Note>
+      )}
     </>
   );
 }
