@@ -131,7 +131,10 @@ export class FieldNotes {
   }
 
   /** Runs a search that only a note needs. False if it was cut short, or returns false. */
-  #briefly(ms: number, search: (deadline: AbortSignal) => Promise<boolean | void>): Promise<boolean> {
+  #briefly(
+    ms: number,
+    search: (deadline: AbortSignal) => Promise<boolean> | Promise<void>,
+  ): Promise<boolean> {
     return withTimeout(ms, this.#run.deadline, async (deadline) => {
       try {
         return (await search(deadline)) ?? true;
