@@ -3,7 +3,6 @@
 import { logThrottled } from '../../base/logger.ts';
 import { stopAll, repeat, sleep } from '../../base/sleep.ts';
 import { type MaintainedState, type StateReader } from '../../state/state-machine.ts';
-import { isBraked, watchAppends } from '../../storage/column-cache/threads.ts';
 import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { DamageError } from '../../storage/sealed/damage.ts';
 import { type NodeContext, type Service } from '../node.ts';
@@ -11,7 +10,9 @@ import { type NodeContext, type Service } from '../node.ts';
 const POLL_MS = 250;
 const RETRY_MS = 30_000;
 /** Without searches, the newest events are built this often, if a scan would be noticed. */
-const [UNSEARCHED_MS, UNSEARCHED_EVENTS] = [1_000, 128];
+const [UNSEARCHED_MS, UNSEARCHED_EVENTS] = [1_000, 2_048];
+/** If so many events arrive in one pause, the segment is soon sealed, and built as a whole. */
+const IMPORT_EVENTS = 3_000;
 /** A build costs about two scans, so it follows a scan at once, unless that was of fewer events. */
 const SEARCHED_EVENTS = 16;
 /** The shortest pause between two builds of the newest events. */
@@ -47,14 +48,14 @@ export function columnService(
   }
 
   async function buildOpen(signal: AbortSignal): Promise<void> {
+    const sizeBefore = state.balloon.size;
     const wake = () => scanned.abort();
     signal.addEventListener('abort', wake);
     await sleep(UNSEARCHED_MS, scanned.signal);
     signal.removeEventListener('abort', wake);
     const eventsMin = scanned.signal.aborted ? SEARCHED_EVENTS : UNSEARCHED_EVENTS;
     scanned = new AbortController();
-    // At that rate the segment is soon sealed, and built as a whole.
-    if (signal.aborted || isBraked() || state.isImporting) return;
+    if (signal.aborted || state.balloon.size - sizeBefore >= IMPORT_EVENTS || state.isImporting) return;
     try {
       await builder.buildOpen(eventsMin, { signal, hasRoom });
     } catch (error) {
@@ -65,19 +66,13 @@ export function columnService(
 
   return {
     start() {
-      const releaseBrake = watchAppends(() => ({ events: state.balloon.size, records: state.count }));
       builder.onOpenScan = () => scanned.abort();
       const retry = () => {
         builder.retryFailed();
         return Promise.resolve();
       };
       const loops = [repeat(POLL_MS, buildSealed), repeat(OPEN_PAUSE_MS, buildOpen), repeat(RETRY_MS, retry)];
-      return {
-        async close() {
-          releaseBrake();
-          await stopAll(loops);
-        },
-      };
+      return { close: () => stopAll(loops) };
     },
   };
 }

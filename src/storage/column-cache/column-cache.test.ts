@@ -25,7 +25,6 @@ import { memoryDisk, openMemoryStore } from '../memory.ts';
 import { diskFiles } from '../segments/disk-files.ts';
 import { type SegmentFiles } from '../segments/types.ts';
 import { buildContent, inlineJobs, type ColumnJobs, type JobName } from './jobs.ts';
-import { needsBrake } from './threads.ts';
 
 const HOUR = 3_600_000;
 const NONE = { erased: 0, expired: 0, notStored: 0, withheld: 0 };
@@ -416,16 +415,4 @@ it('ends a full file after the last event that its columns have', () => {
   };
   expect(coverageOf(1)).toEqual([13, [10, 12]]);
   expect(coverageOf(Infinity)).toEqual([20, [10, 12, 14]]);
-});
-
-it('brakes only while appends saturate scarce cores', () => {
-  const bulk = { cores: 2, eventsPerSecond: 30_000, recordsPerSecond: 10, utilization: 0.9 };
-  const loads = [
-    {},
-    { cores: 8 },
-    { eventsPerSecond: 3000, utilization: 0.2 },
-    { eventsPerSecond: 1500 },
-    { eventsPerSecond: 1500, recordsPerSecond: 100 },
-  ];
-  expect(loads.map((load) => needsBrake({ ...bulk, ...load }))).toEqual([true, false, false, false, true]);
 });

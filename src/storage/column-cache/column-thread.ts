@@ -7,32 +7,16 @@ import { isUnreadable } from '../disk.ts';
 import { runJob } from './jobs.ts';
 import type { ThreadData, ThreadJob, ThreadResult } from './threads.ts';
 
-const { isBackground, brake } = workerData as ThreadData;
-/** Under the brake, a thread rests for this multiple of the time that it has worked. */
-const REST_FACTOR = isBackground ? 30 : 12;
-const [WORK_MS, REST_MS_MAX] = [4, 250];
-/** The time worked under the brake since the last rest, up to `countedAt`. */
-let [workedMs, countedAt] = [0, 0];
+const { isBackground } = workerData as ThreadData;
 
 try {
   // Only on Linux does a priority belong to the thread, and not to the process.
-  if (isBackground && process.platform === 'linux') setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
+  if (isBackground && process.platform === 'linux') setPriority(constants.priority.PRIORITY_LOW);
 } catch {
   // The process has a lower priority already, or may not change it.
 }
 
-function restIfBraked(until: number): void {
-  const level = Atomics.load(brake, 0);
-  if (level === 0) return;
-  const now = performance.now();
-  workedMs += now - countedAt;
-  countedAt = now;
-  if (workedMs < WORK_MS) return;
-  Atomics.wait(brake, 0, level, Math.min(REST_MS_MAX, REST_FACTOR * workedMs, until - Date.now()));
-  [workedMs, countedAt] = [0, performance.now()];
-}
-
-serve(({ directory, name, input, cancelled, yieldsUntil }: ThreadJob): ThreadResult => {
+serve(({ directory, name, input, cancelled }: ThreadJob): ThreadResult => {
   // A descriptor that stayed open would keep a purged file on the disk.
   const descriptors = new Map<string, number>();
   function read(file: string, position: number, length: number): Uint8Array | undefined {
@@ -47,9 +31,7 @@ serve(({ directory, name, input, cancelled, yieldsUntil }: ThreadJob): ThreadRes
   }
   function checkpoint(): void {
     if (Atomics.load(cancelled, 0) !== 0) throw new Error('cancelled');
-    restIfBraked(yieldsUntil);
   }
-  countedAt = performance.now();
   try {
     return { output: runJob(name, input, { read, checkpoint }) };
   } catch (error) {

@@ -1,6 +1,5 @@
-// The threads that answer searches and build columns, and the brake that lets appends come first.
+// The threads that answer searches and build columns.
 import { availableParallelism } from 'node:os';
-import { performance } from 'node:perf_hooks';
 import { createSemaphore } from '../../base/concurrency-limit.ts';
 import { QedError } from '../../base/errors.ts';
 import { memoryBudget, MIB } from '../../base/memory/budget.ts';
@@ -9,10 +8,8 @@ import { type SegmentFiles } from '../segments/types.ts';
 import { inlineJobs, type ColumnJobs, type JobInput, type JobName, type JobOutput } from './jobs.ts';
 
 export interface ThreadData {
-  /** True for a thread that has a low priority, and rests longer under the brake. */
+  /** True for a thread that has a low priority. */
   readonly isBackground: boolean;
-  /** A number in shared memory that is above 0 while the brake is on. */
-  readonly brake: Int32Array;
 }
 
 export interface ThreadJob {
@@ -21,26 +18,23 @@ export interface ThreadJob {
   readonly input: JobInput<JobName>;
   /** A flag in shared memory that is 1 once nobody waits for the result. */
   readonly cancelled: Int32Array;
-  /** The time from which the job ignores the brake. */
-  readonly yieldsUntil: number;
 }
 
 export type ThreadResult = { readonly output: JobOutput<JobName> } | { readonly failure: string };
 
 const [SEARCHER_BYTES, BUILDER_BYTES] = [24 * MIB, 80 * MIB];
-/** Under the brake, or beside busier threads, a build of two seconds can take minutes. */
+/** Beside busier threads, a build of two seconds can take minutes. */
 const SILENCE_MS_MAX = 15 * 60_000;
 /** Parsing makes much garbage. With a bound on its heap, V8 also collects a thread sooner. */
 const HEAP = { maxYoungGenerationSizeMb: 6, maxOldGenerationSizeMb: 256 };
 
 const sharedNumber = () => new Int32Array(new SharedArrayBuffer(4));
-const brake = sharedNumber();
 const atMost = (...limits: number[]): number => Math.max(1, Math.floor(Math.min(...limits)));
 const searchers = () => atMost(availableParallelism(), memoryBudget().searchThreads / SEARCHER_BYTES);
 const builders = () => atMost(availableParallelism() / 3, memoryBudget().columnBuilds / BUILDER_BYTES);
 
 function poolOf(size: () => number, isBackground: boolean): Pool<ThreadJob, ThreadResult> {
-  const workerData: ThreadData = { isBackground, brake };
+  const workerData: ThreadData = { isBackground };
   const start = () => startWorker('column-thread', import.meta.url, { workerData, resourceLimits: HEAP });
   // It never gives up after crashes, because nothing else would do its work.
   return createPool(size, start, SILENCE_MS_MAX, Infinity);
@@ -64,17 +58,6 @@ const buildPools: Partial<Record<JobName, Pool<ThreadJob, ThreadResult>>> = {
   buildPacked: poolOf(() => 1, false),
 };
 
-/** Half of a search's default timeout. It then ignores the brake, so as not to fail by resting. */
-const YIELD_MS_MAX = 5_000;
-/** The time of each search's first job, by its signal. */
-const searchStarts = new WeakMap<AbortSignal, number>();
-
-function yieldsUntil(name: JobName, signal: AbortSignal | undefined): number {
-  if (!signal || !name.startsWith('answer')) return Infinity;
-  if (!searchStarts.has(signal)) searchStarts.set(signal, Date.now());
-  return searchStarts.get(signal)! + YIELD_MS_MAX;
-}
-
 /** For the files in `directory`. No job falls back to the main thread, which appends need. */
 export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
   const inline = inlineJobs(files);
@@ -85,7 +68,7 @@ export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
     const cancelled = sharedNumber();
     const cancel = () => Atomics.store(cancelled, 0, 1);
     signal?.addEventListener('abort', cancel);
-    const job = { directory, name, input, cancelled, yieldsUntil: yieldsUntil(name, signal) };
+    const job = { directory, name, input, cancelled };
     // Callers bound their jobs in flight, so the pool need only count them.
     const result = await (buildPools[name] ?? searchPool)(job, 1);
     signal?.removeEventListener('abort', cancel);
@@ -96,50 +79,4 @@ export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
     });
   }
   return { ...inline, searchers: searchers(), builders: builders(), run };
-}
-
-export interface Load {
-  readonly cores: number;
-  readonly eventsPerSecond: number;
-  /** The rate of records. Many mean small requests, which cost several times as much per event. */
-  readonly recordsPerSecond: number;
-  /** The share of the time in which the main thread was busy. */
-  readonly utilization: number;
-}
-
-/** Appends at full speed use up to three cores. They leave the main thread little idle time. */
-export function needsBrake({ cores, eventsPerSecond, recordsPerSecond, utilization }: Load): boolean {
-  return cores <= 3 && eventsPerSecond >= (recordsPerSecond >= 25 ? 500 : 3000) && utilization >= 0.5;
-}
-
-const SAMPLE_MS = 250;
-
-export const isBraked = (): boolean => Atomics.load(brake, 0) > 0;
-
-/** Brakes the threads while the log grows at full speed. Returns the function that stops it. */
-export function watchAppends(
-  totals: () => { readonly events: number; readonly records: number },
-): () => void {
-  if (!HAS_THREADS) return () => undefined;
-  const cores = availableParallelism();
-  const sample = () => ({ ...totals(), loop: performance.eventLoopUtilization() });
-  let [last, isOn] = [sample(), false];
-  function set(next: boolean): void {
-    Atomics.add(brake, 0, Number(next) - Number(isOn));
-    if (isOn && !next) Atomics.notify(brake, 0);
-    isOn = next;
-  }
-  const timer = setInterval(() => {
-    const next = sample();
-    const { idle, active, utilization } = performance.eventLoopUtilization(next.loop, last.loop);
-    const rate = (of: 'events' | 'records') => (1000 * (next[of] - last[of])) / (idle + active);
-    set(
-      needsBrake({ cores, utilization, eventsPerSecond: rate('events'), recordsPerSecond: rate('records') }),
-    );
-    last = next;
-  }, SAMPLE_MS).unref();
-  return () => {
-    clearInterval(timer);
-    set(false);
-  };
 }
