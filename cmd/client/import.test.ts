@@ -248,6 +248,30 @@ it.each([
   }),
 );
 
+it('warns of duplicates if --resend has to split the request', () =>
+  withMemoryServer(async ({ directory, url }) => {
+    const args = ['import', '--progress-file', join(directory, 'progress'), '-e', url, '-k', API_KEY];
+    const stdin = encodeUtf8('a\nb\nc\n');
+    const failing: Transport = (method, target, ...rest) =>
+      target.includes('/events')
+        ? Promise.resolve(jsonResponse(500, {}))
+        : httpTransport(method, target, ...rest);
+    await runQed([...args, '--timeout', '30'], {
+      stdin,
+      network: { ...skipBackoff(Date.now), transport: failing },
+    });
+
+    let appends = 0;
+    const transport: Transport = (method, target, ...rest) =>
+      target.includes('/events') && appends++ === 0
+        ? Promise.resolve(jsonResponse(413, { code: 'batch-too-large', message: 'too many labels' }))
+        : httpTransport(method, target, ...rest);
+    const resumed = await runQed([...args, '--resume', '--resend'], { stdin, network: { transport } });
+    expect(resumed.err).toContain('events 1 to 3 of the input may be duplicated');
+    expect(resumed.out + resumed.err).toContain('Verify: INCOMPLETE');
+    expect(resumed.exitCode).toBe(2);
+  }));
+
 // Imports from a pipe through an outage that is longer than the retention of idempotency keys.
 describe('an outage', () => {
   const OUTAGE_MS = 12 * 60_000;

@@ -13,7 +13,7 @@ import { DISTINCT_LABELS_MAX } from '../protocol/limits.ts';
 import { hasCode, usage, type QedError } from '../base/errors.ts';
 import { type EventReader, type InputEvent } from './stream-input.ts';
 import { deliverChunk, type DeliveryOptions } from './deliver-chunk.ts';
-import { readSize } from './find-chunk.ts';
+import { readSize, withDoubt } from './find-chunk.ts';
 import { type WaitOut } from './wait-out.ts';
 import { formatVkey } from '../crypto/vkey.ts';
 import { liveKey } from '../verify/saved-key.ts';
@@ -87,9 +87,13 @@ export async function appendLines(
     const isNew = progress.pending === null;
     const maySplit = isNew || resend;
     const onFailure = (error: unknown): undefined => {
-      // Nothing was logged, so a resumed run can send smaller chunks.
-      if (maySplit && hasCode(error, 'body-too-large', 'batch-too-large'))
-        saveProgress({ ...progress, pending: null });
+      // This request logged nothing, so a resumed run can send smaller chunks.
+      if (maySplit && hasCode(error, 'body-too-large', 'batch-too-large')) {
+        // An earlier run may have logged it, and the smaller chunks will count as new.
+        const doubt = isNew ? null : possibleDuplicates(progress.events, pending.events);
+        if (doubt !== null) options.onPossibleDuplicate(doubt);
+        saveProgress({ ...progress, pending: null, incomplete: progress.incomplete ?? doubt });
+      }
       if (!maySplit || !hasCode(error, 'batch-too-large') || pending.events === 1) throw error;
       // Only the log knows how many labels its rules derive.
       refused.unshift(...chunk.events);
@@ -112,7 +116,9 @@ export async function appendLines(
     ).catch(onFailure);
     if (!added) continue;
     if (added.isFromEarlierRun) resumedAt += pending.events;
-    const { versionFirst, versionLast, signedSnapshot, verdict } = added;
+    const { versionFirst, versionLast, signedSnapshot } = added;
+    const verdict =
+      progress.incomplete === null ? added.verdict : withDoubt(added.verdict, progress.incomplete);
     const open = client.trust && verdict.checks.find(({ status }) => status !== 'verified');
     runningHash.update(chunk.digests);
     const mark = { events: progress.events + pending.events, digest: digestSoFar(runningHash), versionLast };
@@ -222,6 +228,10 @@ function checkPending(
 
 function digestSoFar(runningHash: Hash): string {
   return runningHash.copy().digest('hex');
+}
+
+function possibleDuplicates(before: number, count: number): string {
+  return `events ${before + 1} to ${before + count} of the input may be duplicated: they were sent before, with an unknown outcome`;
 }
 
 function changed(): QedError {
