@@ -4,6 +4,7 @@ import { Readable } from 'node:stream';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { gunzip } from '../ingest/http/gunzip.ts';
 import { startsProof } from '../verify/saved/format.ts';
+import { runAtOnce } from '../ingest/steps.ts';
 import { checkNotBinary, startsJson, type RecordFormat } from '../ingest/split.ts';
 import { INTERRUPTION, type InputEvent } from './stream-input.ts';
 import { readExport, resemblesExport, type SkipReason } from './read-export.ts';
@@ -57,7 +58,7 @@ export async function* readEvents(
         },
       );
     }
-    const detected = line.trim() === '[' || startsJson(Buffer.from(line), 0) ? 'json' : 'text';
+    const detected = line.trim() === '[' || runAtOnce(startsJson(Buffer.from(line), 0)) ? 'json' : 'text';
     let isFirst = true;
     for await (const payload of splitStream(parts, format === 'auto' ? detected : format)) {
       if (isFirst && format === 'auto') checkNotExport(payload);

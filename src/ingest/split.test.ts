@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { QedError } from '../base/errors.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
-import { splitInSteps, splitRecords, type RecordFormat } from './split.ts';
+import { splitRecords, type RecordFormat } from './split.ts';
 import { seedCount } from '../../testutils/fixtures/seeds.ts';
 
 const split = (text: string, format: RecordFormat = 'auto', max?: number): string[] =>
@@ -139,39 +139,5 @@ describe('fuzzing', () => {
       expect(typeof actual === 'string' ? undefined : actual.map(parse)).toEqual(parse(`[${items}]`));
     });
     fc.assert(property, runs);
-  });
-});
-
-describe('the steps of a split', () => {
-  const VALUE = `[${'1,'.repeat(500)}1]`;
-
-  /** The most bytes that one step reads. */
-  function longestStep(text: string): number {
-    let reads = 0;
-    const counted = (bytes: Uint8Array): Uint8Array =>
-      new Proxy(bytes, {
-        get(_, key) {
-          if (key === 'subarray') return (from: number, to?: number) => counted(bytes.subarray(from, to));
-          if (typeof key === 'string' && Number.isInteger(Number(key))) reads += 1;
-          const value: unknown = Reflect.get(bytes, key);
-          return typeof value === 'function' ? (value.bind(bytes) as unknown) : value;
-        },
-      });
-    const steps = splitInSteps(counted(Buffer.from(text)), 'auto');
-    let longest = 0;
-    for (let isDone = false; !isDone; reads = 0) {
-      isDone = steps.next().done === true;
-      longest = Math.max(longest, reads);
-    }
-    return longest;
-  }
-
-  it.each([
-    ['an array that might be text', `[${VALUE}]`],
-    ['an envelope', `{"Records":[${VALUE}]}`],
-    ['an object that starts like an envelope', `{"Records":${VALUE},"other":1}`],
-  ])('each scan %s at most once', (_, text) => {
-    const oneScan = longestStep(`{"other":${VALUE}}`);
-    expect(longestStep(text)).toBeLessThan(1.5 * oneScan);
   });
 });

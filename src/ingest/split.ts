@@ -13,6 +13,7 @@ import {
   scanName,
   scanValue,
 } from './json-extent.ts';
+import { runAtOnce, STEP_BYTES, type Steps } from './steps.ts';
 
 /**
  * - text: each non-blank line, without its LF or CRLF.
@@ -38,22 +39,12 @@ const ENVELOPE_MEMBERS = ['Records', 'kind', 'apiVersion', 'metadata', 'items'].
 /** Receives each record in order. Throws if `end` is INVALID. */
 type Emit = (start: number, end: number) => void;
 
-/** Yields where other work may run. */
-type Steps<Result> = Generator<undefined, Result>;
-
 /** Runs all steps of `splitInSteps` at once. */
 export function splitRecords(...input: Parameters<typeof splitInSteps>): Uint8Array[] {
-  const steps = splitInSteps(...input);
-  for (;;) {
-    const step = steps.next();
-    if (step.done) return step.value;
-  }
+  return runAtOnce(splitInSteps(...input));
 }
 
 /**
- * Detecting JSON, recognizing an envelope and splitting it can each scan the whole input. They are
- * separate steps, because together they can outlast an election timeout.
- *
  * Throws for the first invalid record, numbered from `before` + 1. An oversized record is invalid
  * unless `acceptsOversized`.
  */
@@ -80,14 +71,11 @@ export function* splitInSteps(
   if (format === 'auto') checkNotBinary(bytes);
   const afterBom = Math.max(0, scanLiteral(bytes, 0, BOM));
   const first = skipSpace(bytes, afterBom);
-  const hasJsonFormat = format === 'json' || (format === 'auto' && startsJson(bytes, first));
+  const hasJsonFormat = format === 'json' || (format === 'auto' && (yield* startsJson(bytes, first)));
   yield;
   if (hasJsonFormat) yield* splitJson(bytes, first, emit);
-  else if (format === 'ndjson')
-    splitLines(bytes, afterBom, (start, end) =>
-      emit(start, isJson(bytes.subarray(start, end)) ? end : INVALID),
-    );
-  else splitLines(bytes, 0, emit);
+  else if (format === 'ndjson') yield* splitLines(bytes, afterBom, format, emit);
+  else yield* splitLines(bytes, 0, 'text', emit);
   return records;
 }
 
@@ -100,53 +88,66 @@ export function checkNotBinary(bytes: Uint8Array): void {
 }
 
 /** Text lines often start with a bracket, as in `[INFO]` or `[12.5] eth0 up`. */
-export function startsJson(bytes: Uint8Array, at: number): boolean {
+export function* startsJson(bytes: Uint8Array, at: number): Steps<boolean> {
   if (bytes[at] !== OPEN_ARRAY) return bytes[at] === OPEN_OBJECT;
   const next = bytes[skipSpace(bytes, at + 1)];
-  return next === OPEN_OBJECT || next === QUOTE || isJson(bytes.subarray(at));
+  return next === OPEN_OBJECT || next === QUOTE || (yield* isJson(bytes.subarray(at)));
 }
 
-function isJson(bytes: Uint8Array): boolean {
-  const end = scanValue(bytes, skipSpace(bytes, 0));
+function* isJson(bytes: Uint8Array): Steps<boolean> {
+  const end = yield* scanValue(bytes, skipSpace(bytes, 0));
   return end !== INVALID && skipSpace(bytes, end) === bytes.length;
 }
 
-function splitLines(bytes: Uint8Array, from: number, emit: Emit): void {
+function* splitLines(bytes: Uint8Array, from: number, format: 'ndjson' | 'text', emit: Emit): Steps<void> {
+  let pauseAt = from + STEP_BYTES;
   for (let at = skipSpace(bytes, from); at < bytes.length;) {
+    if (at >= pauseAt) {
+      yield;
+      pauseAt = at + STEP_BYTES;
+    }
     let start = at;
     while (start > from && bytes[start - 1] !== LF) start--;
     const newline = bytes.indexOf(LF, at);
     const end = newline < 0 ? bytes.length : newline - Number(bytes[newline - 1] === CR);
-    emit(start, end);
+    const isValid = format === 'text' || (yield* isJson(bytes.subarray(start, end)));
+    emit(start, isValid ? end : INVALID);
     at = skipSpace(bytes, end);
   }
 }
 
 function* splitJson(bytes: Uint8Array, from: number, emit: Emit): Steps<void> {
+  let pauseAt = from + STEP_BYTES;
   for (let at = from; at < bytes.length;) {
+    if (at >= pauseAt) {
+      yield;
+      pauseAt = at + STEP_BYTES;
+    }
     if (bytes[at] !== OPEN_ARRAY && bytes[at] !== OPEN_OBJECT) emit(at, INVALID);
-    const end = bytes[at] === OPEN_ARRAY ? splitArray(bytes, at, emit) : yield* splitObject(bytes, at, emit);
+    const end =
+      bytes[at] === OPEN_ARRAY ? yield* splitArray(bytes, at, emit) : yield* splitObject(bytes, at, emit);
     at = skipSpace(bytes, end);
   }
 }
 
-function splitArray(bytes: Uint8Array, start: number, emit: Emit): number {
-  const arrayEnd = scanItems(bytes, start, (at) => {
-    const end = scanValue(bytes, at);
-    emit(at, end);
-    return end;
-  });
+function* splitArray(bytes: Uint8Array, start: number, emit: Emit): Steps<number> {
+  const arrayEnd = yield* scanItems(bytes, start, (at) => emitValue(bytes, at, emit));
   if (arrayEnd === INVALID) emit(start, INVALID);
   return arrayEnd;
 }
 
+function* emitValue(bytes: Uint8Array, start: number, emit: Emit): Steps<number> {
+  const end = yield* scanValue(bytes, start);
+  emit(start, end);
+  return end;
+}
+
 function* splitObject(bytes: Uint8Array, start: number, emit: Emit): Steps<number> {
-  const envelope = scanEnvelope(bytes, start);
-  yield;
+  const envelope = yield* scanEnvelope(bytes, start);
   const list = envelope && listOf(bytes, envelope.members);
-  const end = envelope?.end ?? scanValue(bytes, start);
+  const end = envelope?.end ?? (yield* scanValue(bytes, start));
   // An invalid envelope is split too, so that the error has the number of the invalid element.
-  if (list !== undefined) splitArray(bytes, list, emit);
+  if (list !== undefined) yield* splitArray(bytes, list, emit);
   if (list === undefined || end === INVALID) emit(start, end);
   return end;
 }
@@ -158,15 +159,15 @@ interface Envelope {
 }
 
 /** Returns undefined for an unknown or repeated member, which unwrapping would discard. */
-function scanEnvelope(bytes: Uint8Array, start: number): Envelope | undefined {
+function* scanEnvelope(bytes: Uint8Array, start: number): Steps<Envelope | undefined> {
   let members: Map<string, number> | undefined;
   for (let at = start; ;) {
     const nameAt = skipSpace(bytes, at + 1);
     const known = ENVELOPE_MEMBERS.find(({ literal }) => scanLiteral(bytes, nameAt, literal) !== INVALID);
     if (!known || members?.has(known.name)) return undefined;
-    const valueAt = scanName(bytes, nameAt);
+    const valueAt = yield* scanName(bytes, nameAt);
     (members ??= new Map()).set(known.name, valueAt);
-    const end = scanValue(bytes, valueAt);
+    const end = yield* scanValue(bytes, valueAt);
     if (end === INVALID) return { members, end };
     at = skipSpace(bytes, end);
     if (bytes[at] !== COMMA) return { members, end: bytes[at] === CLOSE_OBJECT ? at + 1 : INVALID };

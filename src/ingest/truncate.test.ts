@@ -3,6 +3,7 @@ import { nativeHash } from '../crypto/hash-node.ts';
 import { openExport, readEvents } from './otlp/events.ts';
 import { readJson } from './otlp/json.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
+import { runAtOnce } from './steps.ts';
 import { truncateRecord } from './truncate.ts';
 
 const RULES = [{ name: 'user', pointer: '/attributes/user', type: 'value' }] as const;
@@ -26,7 +27,7 @@ it.each([
     'qed:unparsed',
   ],
 ])('labels an oversized record with %s', (_, record, label) => {
-  const event = truncateRecord(Buffer.from(JSON.stringify(record)), nativeHash);
+  const event = runAtOnce(truncateRecord(Buffer.from(JSON.stringify(record)), nativeHash));
   expect(event.length).toBeLessThanOrEqual(EVENT_BYTES_MAX);
   expect(JSON.parse(Buffer.from(event).toString())).toHaveProperty(['qed:truncated']);
   expect(referenceLabels(RULES, event)).toEqual([label]);
@@ -36,7 +37,7 @@ it.each(['', LONG])('labels an invalid OpenTelemetry record as unparsed (%#)', (
   const logRecords = [{ body: { stringValue: `\ud800${padding}` } }];
   const [first] = readEvents(openExport(readJson, { resourceLogs: [{ scopeLogs: [{ logRecords }] }] }));
   const event = Buffer.from(first!.event);
-  expect(referenceLabels(RULES, padding ? truncateRecord(event, nativeHash) : event)).toEqual([
+  expect(referenceLabels(RULES, padding ? runAtOnce(truncateRecord(event, nativeHash)) : event)).toEqual([
     'qed:unparsed',
   ]);
 });

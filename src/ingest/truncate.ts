@@ -6,6 +6,7 @@ import { UNPARSED_MEMBER } from '../protocol/label-rules/derive.ts';
 import { INVALID, skipSpace } from '../protocol/label-rules/scanner.ts';
 import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
 import { COMMA, OPEN_ARRAY, OPEN_OBJECT, scanItems, scanValue } from './json-extent.ts';
+import { type Steps } from './steps.ts';
 
 /** A longer value of an oversized record is replaced by its start. */
 export const VALUE_BYTES_MAX = 16 * 1024;
@@ -17,13 +18,14 @@ const [OPEN, SEPARATOR, CLOSE] = [Uint8Array.of(OPEN_OBJECT), Uint8Array.of(COMM
  * Returns a JSON object with a part of the record's content, and the size and digest of `source`:
  * the record itself, or what it was decoded from.
  */
-export function truncateRecord(record: Uint8Array, hash: Hash, source = record): Uint8Array {
+export function* truncateRecord(record: Uint8Array, hash: Hash, source = record): Steps<Uint8Array> {
   const original = { bytes: source.length, sha256: encodeHex(hash.digest(source)) };
+  yield;
   const endWith = (extra = {}) =>
     encodeUtf8(JSON.stringify({ ...extra, 'qed:truncated': original }).slice(1));
   const start = skipSpace(record, 0);
   const { end, members } =
-    record[start] === OPEN_OBJECT ? outlineObject(record, start, LEVELS_MAX) : NO_OBJECT;
+    record[start] === OPEN_OBJECT ? yield* outlineObject(record, start, LEVELS_MAX) : NO_OBJECT;
   if (members?.length && end !== INVALID && skipSpace(record, end) === record.length) {
     for (const isNested of [true, false]) {
       // A query must not take an event that has lost fields for one that does not match.
@@ -52,14 +54,19 @@ const NO_OBJECT: Outline = { end: INVALID };
 const OUTLINED_MAX = 50 * MEMBERS_MAX;
 
 /** Scans each byte once, however deep it is: a record can have 16 MiB. */
-function outlineObject(record: Uint8Array, start: number, levels: number, total = { members: 0 }): Outline {
+function* outlineObject(
+  record: Uint8Array,
+  start: number,
+  levels: number,
+  total = { members: 0 },
+): Steps<Outline> {
   const members: Member[] = [];
-  const end = scanItems(record, start, (valueAt, nameAt) => {
-    if (members.length > MEMBERS_MAX) return scanValue(record, valueAt);
+  const end = yield* scanItems(record, start, function* (valueAt, nameAt) {
+    if (members.length > MEMBERS_MAX) return yield* scanValue(record, valueAt);
     const isOutlined = ++total.members < OUTLINED_MAX && levels > 1 && record[valueAt] === OPEN_OBJECT;
     const value: Outline = isOutlined
-      ? outlineObject(record, valueAt, levels - 1, total)
-      : { end: scanValue(record, valueAt) };
+      ? yield* outlineObject(record, valueAt, levels - 1, total)
+      : { end: yield* scanValue(record, valueAt) };
     members.push({ nameAt, valueAt, end: value.end, members: value.members });
     return value.end;
   });

@@ -4,6 +4,7 @@ import { referenceLabels } from '../../testutils/reference/label-rules.ts';
 import { referenceTruth, referenceValues, type ReferenceEvent } from '../../testutils/reference/search.ts';
 import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
+import { runAtOnce } from '../ingest/steps.ts';
 import { truncateRecord } from '../ingest/truncate.ts';
 import { type LabelRule } from '../protocol/label-rules/rule.ts';
 import { fieldsOf } from './display.ts';
@@ -297,7 +298,7 @@ it('finds a record despite a deep, wide or oversized member', () => {
     false,
   ]);
   expect(truths(record(`[${'0,'.repeat(2_000)}"needle"]`))).toEqual([true, true, false]);
-  const oversized = truncateRecord(record(`["${'y'.repeat(2 ** 20)}","needle"]`), nativeHash);
+  const oversized = runAtOnce(truncateRecord(record(`["${'y'.repeat(2 ** 20)}","needle"]`), nativeHash));
   expect(truths(oversized)).toEqual([true, undefined, undefined]);
 });
 

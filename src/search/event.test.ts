@@ -5,6 +5,7 @@ import { encodeUtf8 } from '../crypto/encoding.ts';
 import { nativeHash } from '../crypto/hash-node.ts';
 import { openExport, readEvents } from '../ingest/otlp/events.ts';
 import { readJson } from '../ingest/otlp/json.ts';
+import { runAtOnce } from '../ingest/steps.ts';
 import { truncateRecord } from '../ingest/truncate.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
 import { type LabelRule } from '../protocol/label-rules/rule.ts';
@@ -29,7 +30,7 @@ function searched(text: string, rules: readonly LabelRule[] = []): SearchedEvent
 }
 
 function truncated(record: string): string {
-  return decodePayload(truncateRecord(encodeUtf8(record), nativeHash));
+  return decodePayload(runAtOnce(truncateRecord(encodeUtf8(record), nativeHash)));
 }
 
 function exported({ resource = {}, scope = {}, record = {} }): string {

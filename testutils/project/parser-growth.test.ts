@@ -18,8 +18,9 @@ import { rejectCrossOrigin } from '../../src/http/cors.ts';
 import { pinnedVersion } from '../../src/http/read-consistency.ts';
 import { parseJson } from '../../src/http/request-body.ts';
 import { openExport, readEvents } from '../../src/ingest/otlp/events.ts';
-import { readJsonText } from '../../src/ingest/otlp/json-text.ts';
+import { parseEnvelope, readJsonText } from '../../src/ingest/otlp/json-text.ts';
 import { RECORD_FORMATS, splitRecords } from '../../src/ingest/split.ts';
+import { runAtOnce } from '../../src/ingest/steps.ts';
 import { decodeCursor } from '../../src/node/search/cursor.ts';
 import { candidateLabels } from '../../src/protocol/label-rules/derive.ts';
 import { checkOriginHeader } from '../../src/protocol/origin-header.ts';
@@ -124,7 +125,11 @@ const FORMATS: readonly Format[] = [
   {
     name: 'OTLP',
     samples: ['{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"intValue":"1"}, "flags":1}]}]}]}'],
-    parsers: { readEvents: (text) => [...readEvents(openExport(readJsonText, Buffer.from(text)))] },
+    parsers: {
+      readEvents: (text) => [
+        ...readEvents(openExport(readJsonText, runAtOnce(parseEnvelope(Buffer.from(text), { values: 0 })))),
+      ],
+    },
   },
   {
     name: 'times and numbers',

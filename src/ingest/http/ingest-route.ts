@@ -62,12 +62,10 @@ export function ingestRoute(app: App, add: AddPart): void {
   );
 }
 
-/** Splitting and truncating each scan the bytes, so they are separate steps. */
 function* eventsOf(body: Uint8Array, format: RecordFormat): Generator<Uint8Array | undefined> {
   const records = yield* splitInSteps(body, format, RECORDS_MAX, 0, true);
-  yield;
   for (const record of records)
-    yield record.length > EVENT_BYTES_MAX ? truncateRecord(record, nativeHash) : record;
+    yield record.length > EVENT_BYTES_MAX ? yield* truncateRecord(record, nativeHash) : record;
 }
 
 function parseRequest(request: FastifyRequest) {

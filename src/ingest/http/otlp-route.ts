@@ -6,7 +6,7 @@ import { nativeHash } from '../../crypto/hash-node.ts';
 import { JSON_TYPE, sendJson, type App } from '../../http/create-server.ts';
 import { truncateRecord } from '../truncate.ts';
 import { openExport, readEvents } from '../otlp/events.ts';
-import { JsonText, readJsonText } from '../otlp/json-text.ts';
+import { parseEnvelope, readJsonText } from '../otlp/json-text.ts';
 import { readProtobuf, writeProtobuf } from '../otlp/protobuf.ts';
 import { EVENT_BYTES_MAX } from '../../protocol/limits.ts';
 import { octets } from '../../http/schemas.ts';
@@ -70,10 +70,10 @@ async function addExport(
   let warning: string | undefined;
 
   function* events(): Generator<string | Uint8Array | undefined> {
+    const count = { values: 0 };
+    const input = isJson ? yield* parseEnvelope(body, count) : body;
     const groups = [];
-    for (const group of isJson
-      ? openExport(readJsonText, new JsonText(body))
-      : openExport(readProtobuf, body)) {
+    for (const group of openExport(isJson ? readJsonText : readProtobuf, input, count.values)) {
       groups.push(group);
       yield;
     }
@@ -81,7 +81,9 @@ async function addExport(
       if (error !== undefined) warning ??= `a log record was logged as qed:invalid: ${error}`;
       const isOversized = cutFrom !== undefined || Buffer.byteLength(event) > EVENT_BYTES_MAX;
       if (isOversized) warning ??= `a log record was truncated: the limit is ${EVENT_BYTES_MAX} bytes`;
-      yield isOversized ? truncateRecord(Buffer.from(event), nativeHash, cutFrom) : event;
+      // Decoding it may have used up the turn.
+      if (isOversized) yield;
+      yield isOversized ? yield* truncateRecord(Buffer.from(event), nativeHash, cutFrom) : event;
     }
   }
 

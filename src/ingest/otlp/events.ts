@@ -52,10 +52,12 @@ type Json = Readonly<Record<string, unknown>>;
  * Parses everything except the records, one group at a time. Throws if the input is not a log
  * export or exceeds the budget, so take all groups before appending any record.
  *
- * Records are not charged: each is decoded alone, and only its event is kept.
+ * Records are not charged: each is decoded alone, and only its event is kept. `parsedValues` is
+ * what it took to parse `input`.
  */
-export function* openExport(read: ReadMessage, input: unknown): Generator<Group> {
+export function* openExport(read: ReadMessage, input: unknown, parsedValues = 0): Generator<Group> {
   const budget = new RequestBudget();
+  budget.spend('values', parsedValues);
   const readAndSpend: ReadMessage = (name, message) => {
     const count = { values: 0 };
     try {

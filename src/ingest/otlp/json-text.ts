@@ -7,6 +7,7 @@ import { countKeys } from '../../crypto/canonical.ts';
 import { decodeUtf8 } from '../../crypto/encoding.ts';
 import { INVALID, scanUnquoted, skipSpace } from '../../protocol/label-rules/scanner.ts';
 import { COMMA, OPEN_ARRAY, OPEN_OBJECT, QUOTE, scanItems, scanValue } from '../json-extent.ts';
+import { type Steps } from '../steps.ts';
 import { readJson } from './json.ts';
 import { countValue, type Message, type MessageName, type ValueCount } from './messages.ts';
 
@@ -23,57 +24,58 @@ export class JsonText {
 const LISTS = [/^resource(?:L|_l)ogs$/, /^scope(?:L|_l)ogs$/, /^log(?:R|_r)ecords$/];
 const [COLON, MINUS, ZERO] = [0x3a, 0x2d, 0x30];
 
+/** Reads the result of `parseEnvelope`, or a message in it. */
 export function readJsonText<Name extends MessageName>(
   name: Name,
   input: unknown,
   count: ValueCount = { values: 0 },
 ): Message<Name> {
   if (!(input instanceof JsonText)) return readJson(name, input);
-  return readJson(name, (name === 'Request' ? parseEnvelope : parseExactly)(input.bytes, count));
+  return readJson(name, parseExactly(input.bytes, count));
 }
 
 /** Validates the whole body, but parses only the lists around its records, and their scalars. */
-function parseEnvelope(bytes: Uint8Array, count: ValueCount): unknown {
+export function* parseEnvelope(bytes: Uint8Array, count: ValueCount): Steps<unknown> {
   /** The offset after the value that was read last. */
   let end = 0;
 
-  function readOther(at: number): unknown {
-    end = checked(scanValue(bytes, at));
+  function* readOther(at: number): Steps<unknown> {
+    end = checked(yield* scanValue(bytes, at));
     const value = bytes.subarray(at, end);
     return value[0] === OPEN_OBJECT || value[0] === OPEN_ARRAY
       ? new JsonText(value)
       : parseExactly(value, count);
   }
 
-  function readMessage(start: number, level: number): unknown {
-    if (level === LISTS.length) return readOther(start);
+  function* readMessage(start: number, level: number): Steps<unknown> {
+    if (level === LISTS.length) return yield* readOther(start);
     if (bytes[start] !== OPEN_OBJECT)
       throw badRequest('the body is not a log export: expected a JSON object');
     const members = new Map<string, unknown>();
-    const readMember = (at: number, nameAt: number): number => {
+    function* readMember(at: number, nameAt: number): Steps<number> {
       countValue(count);
-      const name = String(readOther(nameAt));
+      const name = String(yield* readOther(nameAt));
       if (members.has(name)) throw duplicateKey();
       const isList = bytes[at] === OPEN_ARRAY && LISTS[level]!.test(name);
-      members.set(name, isList ? readList(at, level + 1) : readOther(at));
+      members.set(name, isList ? yield* readList(at, level + 1) : yield* readOther(at));
       return end;
-    };
-    end = checked(scanItems(bytes, start, readMember));
+    }
+    end = checked(yield* scanItems(bytes, start, readMember));
     return Object.fromEntries(members);
   }
 
-  function readList(start: number, level: number): unknown[] {
+  function* readList(start: number, level: number): Steps<unknown[]> {
     const items: unknown[] = [];
-    const readItem = (at: number): number => {
+    function* readItem(at: number): Steps<number> {
       countValue(count);
-      items.push(readMessage(at, level));
+      items.push(yield* readMessage(at, level));
       return end;
-    };
-    end = checked(scanItems(bytes, start, readItem));
+    }
+    end = checked(yield* scanItems(bytes, start, readItem));
     return items;
   }
 
-  const request = readMessage(skipSpace(bytes, 0), 0);
+  const request = yield* readMessage(skipSpace(bytes, 0), 0);
   if (skipSpace(bytes, end) < bytes.length) throw notJson();
   return request;
 }

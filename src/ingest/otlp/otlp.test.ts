@@ -5,8 +5,9 @@ import { concat, decodeJson, encodeHex, encodeUtf8 } from '../../crypto/encoding
 import { QedError } from '../../base/errors.ts';
 import { derivedNames } from '../../../testutils/chaos/fuzz/label-rules.ts';
 import { PRESETS } from '../../features/label-rules/presets.ts';
+import { runAtOnce } from '../steps.ts';
 import { openExport, readEvents } from './events.ts';
-import { JsonText, readJsonText } from './json-text.ts';
+import { parseEnvelope, readJsonText } from './json-text.ts';
 import { readJson } from './json.ts';
 import { isMessage, MESSAGES, VALUES_MAX, type Fields, type MessageName } from './messages.ts';
 import { readProtobuf, writeProtobuf } from './protobuf.ts';
@@ -63,7 +64,8 @@ function eventsOf(read: typeof readJson, input: unknown): unknown[] {
   return [...readEvents(openExport(read, input))].map(({ event, error }) => error ?? { event });
 }
 
-const eventsOfText = (json: string) => eventsOf(readJsonText, new JsonText(encodeUtf8(json)));
+const envelopeOf = (json: string) => runAtOnce(parseEnvelope(encodeUtf8(json), { values: 0 }));
+const eventsOfText = (json: string) => eventsOf(readJsonText, envelopeOf(json));
 
 function exported(record: object, resource: object = {}, scope: object = {}) {
   return { resourceLogs: [{ resource, scopeLogs: [{ scope, logRecords: [record] }] }] };
@@ -370,7 +372,7 @@ describe('the text of a JSON export', () => {
     ['a duplicate key', '{"body":{"intValue":9007199254740993,"intValue":1}}'],
     ['too many values', `{"body":{"arrayValue":{"values":[${'{},'.repeat(VALUES_MAX)}{}]}}}`],
   ])('is logged as it is for a record with %s', (_what, json) => {
-    const [first] = readEvents(openExport(readJsonText, new JsonText(encodeUtf8(exportOf(json)))));
+    const [first] = readEvents(openExport(readJsonText, envelopeOf(exportOf(json))));
     expect(JSON.parse(first!.event)).toMatchObject({ 'qed:invalid': { json } });
   });
 

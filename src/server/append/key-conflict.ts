@@ -13,6 +13,7 @@ import { type FastifyRequest } from 'fastify';
 import { QedError, type OriginalValues } from '../../base/errors.ts';
 import { decodeJson, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { OPEN_OBJECT, QUOTE, scanItems, scanValue } from '../../ingest/json-extent.ts';
+import { runAtOnce } from '../../ingest/steps.ts';
 import { RequestBudget } from '../../ingest/request-budget.ts';
 import { INVALID, scanLiteral, skipSpace } from '../../protocol/label-rules/scanner.ts';
 import { type Reader } from '../../node/read/reader.ts';
@@ -72,8 +73,8 @@ function readAuditEvent(payload: Uint8Array | null | undefined) {
   const generated: { salt?: unknown; occurredAt?: unknown } = {};
   const rest: Uint8Array[] = [];
   let restAt = 0;
-  const objectEnd = scanItems(payload, start, (at, nameAt) => {
-    const end = scanValue(payload, at);
+  const steps = scanItems(payload, start, function* (at, nameAt) {
+    const end = yield* scanValue(payload, at);
     const name = GENERATED.find(({ literal }) => scanLiteral(payload, nameAt, literal) !== INVALID)?.name;
     if (name === undefined || end === INVALID) return end;
     if (name in generated || payload[at] !== QUOTE || end - at > GENERATED_BYTES_MAX) return INVALID;
@@ -81,6 +82,7 @@ function readAuditEvent(payload: Uint8Array | null | undefined) {
     rest.push(payload.subarray(restAt, at));
     return (restAt = end);
   });
+  const objectEnd = runAtOnce(steps);
   const { salt, occurredAt } = generated;
   if (objectEnd === INVALID || typeof salt !== 'string' || typeof occurredAt !== 'string') return undefined;
   return { generated: { salt, occurredAt }, rest: [...rest, payload.subarray(restAt)] };

@@ -189,6 +189,13 @@ const APPENDS = [
     () => zipped(NDJSON, `{"a":{"a":{"a":{"a":[${'0,'.repeat(8_000_000)}0]}}}}`),
     FEW,
   ),
+  same('POST /ingest', 'empty arrays', () => zipped('application/json', '[]'.repeat(8_000_000)), FEW),
+  same(
+    'POST /ingest',
+    'members',
+    () => zipped('application/json', `{"a":{${'"":[],'.repeat(2_600_000)}"":1}}`),
+    FEW,
+  ),
   same('POST /v1/logs', 'records', () => otlp(resourceLogs('', emptyFields(VALUES_MAX - 3, 2))), FEW),
   same(
     'POST /v1/logs',
