@@ -134,3 +134,9 @@ export function spread(samples: readonly number[], digits: number): string {
   const [middle, low, high] = [median(samples), Math.min(...samples), Math.max(...samples)];
   return `${middle.toFixed(digits)} (${low.toFixed(digits)} to ${high.toFixed(digits)})`;
 }
+
+export const geometricMean = (numbers: readonly number[]) =>
+  Math.exp(numbers.reduce((sum, one) => sum + Math.log(one), 0) / numbers.length);
+
+export const sumOf = (numbers: readonly unknown[]) =>
+  numbers.reduce<number>((sum, one) => sum + Number(one), 0);

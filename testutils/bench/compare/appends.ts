@@ -8,8 +8,7 @@ import { BULK_CONNECTIONS, BULK_EVENTS, bulkRequests, qedPost, startQed, type Qe
 import { labelsOf, nextEvent, RULES, tenantJsonOf } from '../workload.ts';
 import { type AuditTable } from './postgres.ts';
 import {
-  alternate,
-  available,
+  alternateWarm,
   bulks,
   compareRates,
   mediansOf,
@@ -41,9 +40,7 @@ export async function compareAppends(bench: Bench, table?: AuditTable): Promise<
 
   const bulk = shared(async () => {
     const tenants = wants('bulk-tenants') ? await startWithTenants(bench) : undefined;
-    const sides = { ...builds, tenants, table };
-    for (const store of available(sides)) await runBulk(store);
-    const samples = await alternate(sides, runBulk);
+    const samples = await alternateWarm({ ...builds, tenants, table }, runBulk);
     await tenants?.stop('SIGKILL');
     return samples;
   });
@@ -60,10 +57,7 @@ export async function compareAppends(bench: Bench, table?: AuditTable): Promise<
     return mediansOf({ qed, baseline }, 'cpu');
   });
 
-  const single = shared(async () => {
-    for (const log of available(builds)) await singles(log)(settings.warmup);
-    return alternate({ ...builds, [postgres]: table }, runSingles);
-  });
+  const single = shared(() => alternateWarm({ ...builds, [postgres]: table }, runSingles));
   await row('single', async () => mediansOf(await single(), 'rate'));
   await row('single-cpu', async () => {
     const { qed, baseline } = await single();
@@ -118,7 +112,7 @@ async function compareSdk({ row }: Bench, qed: Qed): Promise<void> {
     qed: calls(concurrency, () => add(client)),
     'raw HTTP': singles(qed, concurrency),
   });
-  await row('sdk-add', () => compareRates(adds(64), settings.warmup));
+  await row('sdk-add', () => compareRates(adds(64)));
   await row('sdk-sequential', () => compareRates(adds(1)));
   await row('sdk-bulk', () =>
     compareRates({

@@ -13,12 +13,16 @@ import {
   medians,
   singles,
   startBuilds,
+  warmUpLoads,
   type Bench,
   type Load,
 } from './runs.ts';
 import { settings } from './settings.ts';
 
 export const CLUSTER_ROWS = ['idle', 'cluster-single', 'cluster-small', 'cluster-bulk'] as const;
+
+/** Lets the background work of earlier rows finish. */
+const SETTLE_MS = 5_000;
 
 export async function compareClusters({ processes, directory, row }: Bench): Promise<void> {
   const builds = await startBuilds((name, options) =>
@@ -36,7 +40,7 @@ export async function compareClusters({ processes, directory, row }: Bench): Pro
 
   // Three processes compile their code on shared cores. Few connections give many small batches,
   // which is what warms up replication.
-  for (const load of available(onLeaders((leader) => singles(leader, 4)))) await load(3 * settings.warmup);
+  await warmUpLoads(onLeaders((leader) => singles(leader, 4)));
 
   await row('cluster-single', () => compareRates(onLeaders(singles)));
   await row('cluster-small', () =>
@@ -52,7 +56,7 @@ export async function compareClusters({ processes, directory, row }: Bench): Pro
       pids,
       samples: [] as number[],
     }));
-    await sleep(settings.warmup * 1_000);
+    await sleep(SETTLE_MS);
     for (let run = 0; run < settings.runs; run++)
       await Promise.all(
         available(sides).map(async ({ pids, samples }) => samples.push(await cpuPercent(pids))),

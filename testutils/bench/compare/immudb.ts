@@ -16,6 +16,7 @@ import {
   mapSides,
   medians,
   shared,
+  warmUp,
   type Bench,
   type Sides,
 } from './runs.ts';
@@ -70,8 +71,8 @@ export async function compareImmudb(bench: Bench): Promise<void> {
       }));
     const length = Math.ceil((settings.events * share) / batch);
     const nextJob = (): Job => ({ ...job, writes: Array.from({ length }, nextBatch) });
-    const warmUp = nextJob();
-    for (const { load } of available(systems)) await load(warmUp);
+    const warmUpJobs: Job[] = [];
+    await warmUp(systems, ({ load }, step) => load((warmUpJobs[step] ??= nextJob())));
     const jobs: Job[] = [];
     const samples = await alternate(systems, ({ load }, round) => load((jobs[round] ??= nextJob())));
     return { figures: medians(samples), added: size - before };

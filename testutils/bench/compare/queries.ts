@@ -13,6 +13,7 @@ import { type AuditTable } from './postgres.ts';
 import { type Figure } from './results.ts';
 import {
   alternate,
+  alternateWarm,
   available,
   compareRates,
   mapSides,
@@ -21,6 +22,8 @@ import {
   shared,
   singles,
   startBuilds,
+  warmUp,
+  warmUpLoads,
   type Bench,
   type Load,
   type Sides,
@@ -65,7 +68,7 @@ export async function compareQueries(bench: Bench, table?: AuditTable): Promise<
       assert((await store.size()) >= dataset.size, 'events are missing');
       await assertFullPage(store);
     }
-    for (const client of available(clients)) await warmUp(client);
+    await warmUpLoads(mapSides(clients, earlyPages));
   });
   const filledRow: Bench['row'] = (id, compare) => row(id, () => fill().then(compare));
   await filledRow('pages', () => compareColdPages({ qed, [postgres]: table, baseline }, dataset));
@@ -85,11 +88,11 @@ export async function compareQueries(bench: Bench, table?: AuditTable): Promise<
 
 async function compareAudits(builds: Sides<Qed>, dataset: Dataset): Promise<Figure[]> {
   await dataset.growTo(Math.ceil(SCANNED_EVENTS / 2));
-  const samples = await alternate(builds, async ({ run, url, vkey }) => {
+  const samples = await alternateWarm(builds, async ({ run, url, vkey }) => {
     const { rate } = await measure(run(['audit', url, '--vkey', vkey]), dataset.size);
-    return 1_000 * rate;
+    return { rate: 1_000 * rate };
   });
-  return medians(samples);
+  return mediansOf(samples, 'rate');
 }
 
 async function searchBesideJq({ processes, directory }: Bench, qed: Qed, dataset: Dataset) {
@@ -102,7 +105,7 @@ async function searchBesideJq({ processes, directory }: Bench, qed: Qed, dataset
     qed: () => qed.run(['search', `actor.email:${EMAIL}`, '--count', ...flags]),
     jq: spawnSync('jq', ['--version']).error ? undefined : jq,
   };
-  return alternate(sides, async (start) => {
+  return alternateWarm(sides, async (start) => {
     const { rate, peak, stdout } = await measure(start(), dataset.size);
     assert.equal(Number(stdout), matches);
     return { rate: 1_000 * rate, megabytes: peak / 1e6 };
@@ -110,7 +113,7 @@ async function searchBesideJq({ processes, directory }: Bench, qed: Qed, dataset
 }
 
 /** Reads other labels and events than the cold pages do. */
-async function warmUp(client: Client): Promise<void> {
+function earlyPages(client: Client): Load {
   let count = 0;
   const read = () =>
     countVerified(
@@ -119,19 +122,23 @@ async function warmUp(client: Client): Promise<void> {
         limit: PAGE_EVENTS,
       }),
     );
-  await repeatFor(settings.warmup, Array(READERS).fill(read));
+  return (seconds) => repeatFor(seconds, Array(READERS).fill(read));
 }
 
 async function compareColdPages(stores: Sides<Store>, dataset: Dataset): Promise<Figure[]> {
   // A run is short, and a new PostgreSQL connection is slow at first, so connections stay open.
   const sides = mapSides(stores, (store) => ({
     store,
-    open: shared(async () => {
-      const connections = await Promise.all(Array.from({ length: READERS }, store.open));
-      for (const { send } of connections) for (let i = 0; i < 10; i++) await send(store.page('org_1'));
-      return connections;
-    }),
+    open: shared(() => Promise.all(Array.from({ length: READERS }, store.open))),
   }));
+  await warmUp(sides, async ({ store, open }) => {
+    const readers = (await open()).map(
+      ({ send }) =>
+        () =>
+          send(store.page('org_1')),
+    );
+    return repeatFor(settings.warmup, readers);
+  });
   const samples = await alternate(sides, async ({ store, open }, run) => {
     const requests = dataset.coldValues('tenant', run).map(store.page);
     const readers = (await open()).map(({ send }) => send);
@@ -157,16 +164,16 @@ async function compareVerifiedPages(clients: Sides<Client>, dataset: Dataset): P
 }
 
 async function compareCounts(clients: Sides<Client>, dataset: Dataset): Promise<Figure[]> {
-  const samples = await alternate(clients, async (client) => {
+  const samples = await alternateWarm(clients, async (client) => {
     const found = client.findByLabel(
       COMMON_LABELS.map((label) => [label]),
       { limit: 0 },
     );
     const ms = await elapsed(() => countVerified(found));
     assert.equal(found.count, dataset.commonEvents);
-    return 1_000 / ms;
+    return { rate: 1_000 / ms };
   });
-  return medians(samples);
+  return mediansOf(samples, 'rate');
 }
 
 function warmPages(store: Store, readers = READERS): Load {

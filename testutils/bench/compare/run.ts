@@ -15,8 +15,8 @@ import { IDS, settings, wants } from './settings.ts';
 import { compareSlowDisks, SLOW_DISK_ROWS } from './slow-disk.ts';
 
 const { events, runs, seconds, warmup, json } = settings;
-/** Four minutes with the default options. */
-const ROW_TIMEOUT_MS = 240_000 * Math.max(1, runs / 7) * Math.max(1, events / 300_000, seconds, warmup / 5);
+/** Eight minutes with the default options. */
+const ROW_TIMEOUT_MS = 480_000 * Math.max(1, runs / 7) * Math.max(1, events / 300_000, seconds, warmup / 2);
 
 const machine = describeMachine();
 const summary = `${events.toLocaleString('en')} events, medians of ${runs} runs`;

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { median } from '../../../cmd/cluster/print-status.ts';
 import { type Processes } from '../../e2e/harness/processes.ts';
 import { sendFor } from '../load.ts';
+import { sumOf } from '../machine.ts';
 import { BULK_CONNECTIONS, BULK_EVENTS, type QedOptions, type Store } from '../servers.ts';
 import { nextEvent, nextEvents } from '../workload.ts';
 import { type Figure, type RowId } from './results.ts';
@@ -10,6 +11,9 @@ import { settings } from './settings.ts';
 
 /** Lets the previous run's background work finish. */
 const PAUSE_MS = 100;
+const STEADY_ROUNDS = 3;
+const STEADY_GAIN = 1.03;
+const WARMUP_ROUNDS_MAX = 20;
 
 /** What a group of rows gets to work with. */
 export interface Bench {
@@ -85,8 +89,50 @@ export function shared<Result>(work: () => Promise<Result>): () => Promise<Resul
 /** Returns the rate that it reached. */
 export type Load = (seconds: number) => Promise<number>;
 
-export async function compareRates(loads: Sides<Load>, warmup = settings.warmup / 5): Promise<Figure[]> {
-  for (const load of available(loads)) await load(warmup);
+/** Whether the last rounds were hardly faster than those before them. */
+function isSteady(rates: readonly number[]): boolean {
+  if (rates.length < 2 * STEADY_ROUNDS) return false;
+  const earlier = rates.slice(-2 * STEADY_ROUNDS, -STEADY_ROUNDS);
+  return sumOf(rates.slice(-STEADY_ROUNDS)) <= STEADY_GAIN * sumOf(earlier);
+}
+
+/**
+ * Repeats `run`, which returns a rate, until no side gets faster any more. A compiler can need
+ * thousands of requests for that. All sides get the same steps, so that their data can grow alike.
+ */
+export async function warmUp<Side>(
+  sides: Sides<Side>,
+  run: (side: Side, step: number) => Promise<number>,
+): Promise<void> {
+  if (settings.warmup === 0) return;
+  const all = available(sides);
+  const rates = all.map((): number[] => []);
+  let step = 0;
+  for (let round = 0; round < WARMUP_ROUNDS_MAX; round++) {
+    const samples = all.map((): number[] => []);
+    const end = performance.now() + 1_000 * settings.warmup * all.length;
+    for (; performance.now() < end; step++)
+      for (const [i, side] of all.entries()) samples[i]!.push(await run(side, step));
+    for (const [i, ofSide] of samples.entries()) rates[i]!.push(median(ofSide));
+    if (rates.every(isSteady)) return;
+  }
+  console.error(`a rate of the next row was still rising after ${WARMUP_ROUNDS_MAX} rounds of warm-up`);
+}
+
+export const warmUpLoads = (loads: Sides<Load>): Promise<void> =>
+  warmUp(loads, (load) => load(settings.warmup));
+
+/** Like `alternate`, after a warm-up with the same runs. */
+export async function alternateWarm<Side, Sample extends { readonly rate: number }>(
+  sides: Sides<Side>,
+  run: (side: Side) => Promise<Sample>,
+): Promise<Sides<Sample[]>> {
+  await warmUp(sides, async (side) => (await run(side)).rate);
+  return alternate(sides, run);
+}
+
+export async function compareRates(loads: Sides<Load>): Promise<Figure[]> {
+  await warmUpLoads(loads);
   return medians(await alternate(loads, (load) => load(settings.seconds)));
 }
 

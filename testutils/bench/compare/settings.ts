@@ -18,8 +18,8 @@ export const settings = z
     events: z.coerce.number().int().min(20_000).default(300_000),
     seconds: z.coerce.number().positive().default(1),
     runs: z.coerce.number().int().positive().default(7),
-    /** Seconds of load on code that has not run before, so that it is optimised. */
-    warmup: z.coerce.number().min(0).default(5),
+    /** Seconds for each system in one round of a warm-up. With 0, there is none. */
+    warmup: z.coerce.number().min(0).default(2),
     baseline: z
       .string()
       .transform((path) => resolve(path))

@@ -15,7 +15,7 @@ import {
   type Qed,
 } from '../servers.ts';
 import { nextEvents, textOf } from '../workload.ts';
-import { alternate, available, mediansOf, shared, singles, startBuilds, type Bench } from './runs.ts';
+import { alternate, mediansOf, shared, singles, startBuilds, warmUp, type Bench } from './runs.ts';
 import { settings } from './settings.ts';
 
 export const SLOW_DISK_ROWS = ['slow-disk', 'elections'] as const;
@@ -45,7 +45,7 @@ export async function compareSlowDisks({ processes, directory, row }: Bench): Pr
       writeFileSync(env.DELAYED_READS, '');
       return { nodes, delayedReads: () => statSync(env.DELAYED_READS).size };
     });
-    for (const { nodes } of available(builds)) await singles(await leaderOf(nodes), 4)(settings.warmup / 2);
+    await warmUp(builds, async ({ nodes }) => singles(await leaderOf(nodes), 4)(settings.warmup));
     return alternate(builds, appendDuringSearch);
   });
   await row('slow-disk', async () => mediansOf(await measure(), 'longestMs'));
