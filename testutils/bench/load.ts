@@ -126,3 +126,12 @@ export function sendAll(target: Target, count: number, requests: IterableIterato
     ),
   );
 }
+
+/** Repeats each operation of `load` for as long as `work` runs. */
+export async function beside<Result>(load: readonly (() => Promise<unknown>)[], work: () => Promise<Result>) {
+  const done = new AbortController();
+  const loops = load.map(async (operation) => {
+    while (!done.signal.aborted) await operation();
+  });
+  return (await Promise.all([work().finally(() => done.abort()), ...loops]))[0];
+}

@@ -1,46 +1,26 @@
 // The parts of the search benchmark in which searches compete with appends, or with each other.
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { median } from '../../cmd/cluster/print-status.ts';
 import { type Processes } from '../e2e/harness/processes.ts';
-import { repeatFor, sendFor, withConnections } from './load.ts';
-import { elapsed, report, spread } from './machine.ts';
+import { beside, repeatFor, sendFor, withConnections } from './load.ts';
+import { elapsed, geometricMean, report, spread } from './machine.ts';
 import { clientOf } from './sdk.ts';
-import { bulkRequest, singleRequest, trailLines, trailQuestions, trailTenants } from './search-events.ts';
+import { bulkRequest, trailLines, trailQuestions, trailTenants } from './search-events.ts';
 import {
   ask,
   backlogOf,
   fill,
   SEGMENT_EVENTS,
-  startNode,
-  stopNode,
   timeEach,
   trailLog,
   untilBuilt,
   withCopy,
 } from './search-nodes.ts';
 import { settings } from './search-settings.ts';
-import { BULK_CONNECTIONS, BULK_EVENTS, type Qed } from './servers.ts';
+import { BULK_CONNECTIONS, BULK_EVENTS } from './servers.ts';
 
-const TURNS = 6;
 const STEADY_EVENTS = 100;
 const HEAVY_QUERIES = 4;
-const APPENDS = [
-  { name: 'bulk', connections: BULK_CONNECTIONS, events: BULK_EVENTS, request: bulkRequest },
-  { name: 'single', connections: 32, events: 1, request: singleRequest },
-];
-
-const geometricMean = (numbers: readonly number[]) =>
-  Math.exp(numbers.reduce((sum, one) => sum + Math.log(one), 0) / numbers.length);
-
-/** Repeats each operation of `load` for as long as `work` runs. */
-async function beside<Result>(load: readonly (() => Promise<unknown>)[], work: () => Promise<Result>) {
-  const done = new AbortController();
-  const loops = load.map(async (operation) => {
-    while (!done.signal.aborted) await operation();
-  });
-  return (await Promise.all([work().finally(() => done.abort()), ...loops]))[0];
-}
 
 export async function measureFairness(processes: Processes, directory: string): Promise<void> {
   await withCopy(processes, directory, await trailLog(processes, directory), async (qed) => {
@@ -129,53 +109,4 @@ export async function measureSteady(processes: Processes, directory: string): Pr
       backlogs.at(-1) === 0,
     );
   });
-}
-
-/** A node is suspended between its turns, so that its background work slows only itself. */
-async function inTurn<Result>(qed: Qed, work: () => Promise<Result>): Promise<Result> {
-  process.kill(qed.pid(), 'SIGCONT');
-  const result = await work();
-  process.kill(qed.pid(), 'SIGSTOP');
-  return result;
-}
-
-export async function compareAppends(processes: Processes, directory: string): Promise<void> {
-  async function startSide(name: string, build?: string) {
-    const qed = await startNode(processes, join(directory, name), build === undefined ? {} : { build });
-    const lines = trailLines();
-    await inTurn(qed, () => fill(qed, lines, Math.min(settings.events, SEGMENT_EVENTS)));
-    return { qed, lines };
-  }
-  const [own, baseline] = [await startSide('appends'), await startSide('baseline', settings.baseline)];
-  const questions = Object.values(trailQuestions());
-  for (const { name, connections, events, request } of APPENDS) {
-    const searches: number[] = [];
-    const search = async () =>
-      searches.push(await elapsed(() => ask(own.qed, questions[searches.length % questions.length]!)));
-    const sides = [
-      { ...own, load: [search], rate: 0 },
-      { ...baseline, load: [], rate: 0 },
-    ];
-    // The first turn is a warm-up.
-    for (let turn = 0; turn <= TURNS; turn++)
-      for (const side of turn % 2 ? sides : sides.toReversed()) {
-        const append = () =>
-          sendFor(side.qed, connections, settings.seconds / TURNS, () => request(side.lines));
-        const requests = await inTurn(side.qed, () => beside(side.load, append));
-        if (turn > 0) side.rate += (events * requests) / TURNS;
-      }
-    const [rate = 0, baseRate = 0] = sides.map((side) => Math.round(side.rate));
-    report(
-      `  ${name}: ${rate}/s, baseline ${baseRate}/s; ${(rate / baseRate).toFixed(2)} ×`,
-      'at least 0.9',
-      rate >= 0.9 * baseRate,
-    );
-    const backlog = await inTurn(own.qed, () => backlogOf(own.qed));
-    console.log(
-      `    ${searches.length} searches took ${spread(searches, 0)} ms; backlog of ${backlog} files`,
-    );
-  }
-  await baseline.qed.stop('SIGKILL');
-  process.kill(own.qed.pid(), 'SIGCONT');
-  await stopNode(own.qed);
 }

@@ -112,6 +112,8 @@ export const singleRequest = (lines: Lines): Buffer => post('/events', appendOf(
 export const bulkRequest = (lines: Lines, events = BULK_EVENTS): Buffer =>
   post('/events/bulk', { events: take(lines, events).map(appendOf) });
 
+export const TOP_TEN: Question = { by: 'sourceIPAddress' };
+
 export function trailQuestions(): Readonly<Record<string, Question>> {
   const { eventID } = JSON.parse(trailLines().next().value) as { eventID: string };
   const [since, until] = [new Date(END - HOUR_MS).toISOString(), new Date(END).toISOString()];
@@ -123,7 +125,7 @@ export function trailQuestions(): Readonly<Record<string, Question>> {
     'field, page': { q: 'eventName=Decrypt', limit: '50' },
     'field, count': { q: 'eventName=Decrypt' },
     comparison: { q: 'additionalEventData.bytesTransferredOut>500 awsRegion!=us-east-1' },
-    'top ten': { by: 'sourceIPAddress' },
+    'top ten': TOP_TEN,
     histogram: { q: 'eventSource=iam.amazonaws.com', buckets: '60' },
     'last hour': { q: 'readOnly=false', since, until },
     'top of a tenant': { q: 'readOnly=false', by: 'eventName', tenant: trailTenants().medium },

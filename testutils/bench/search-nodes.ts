@@ -27,18 +27,32 @@ export async function untilBuilt(qed: Qed): Promise<void> {
   await until('the columns are built', async () => (await backlogOf(qed)) === 0, WAIT_MS);
 }
 
-export async function fill(qed: Qed, lines: Lines, events: number): Promise<void> {
+/** Returns the seconds that it took. */
+export function appendLines(qed: Qed, lines: Lines, events: number): Promise<number> {
   function* requests(): Generator<Buffer> {
     for (let left = events; left > 0; left -= BULK_EVENTS)
       yield bulkRequest(lines, Math.min(left, BULK_EVENTS));
   }
-  const seconds = await sendAll(qed, BULK_CONNECTIONS, requests());
+  return sendAll(qed, BULK_CONNECTIONS, requests());
+}
+
+export async function fill(qed: Qed, lines: Lines, events: number): Promise<void> {
+  const seconds = await appendLines(qed, lines, events);
   console.log(`  appended ${events} events at ${perSecond(events, 1_000 * seconds)}`);
+}
+
+function copyLog(log: string, path: string): void {
+  for (const suffix of ['', '-raft'])
+    cpSync(resolve(log) + suffix, path + suffix, { recursive: true, preserveTimestamps: true });
 }
 
 interface LogRecipe {
   readonly name: string;
   readonly lines: () => Lines;
+  /** How many lines to append. Default: `--events`. */
+  readonly events?: number;
+  /** A loaded log, to a copy of which they are appended. */
+  readonly continues?: string;
   /** Runs before the first event. */
   readonly prepare?: (qed: Qed) => Promise<void>;
 }
@@ -51,9 +65,10 @@ export async function loadedLog(processes: Processes, directory: string, recipe:
   if (existsSync(done)) return path;
   rmSync(root, { recursive: true, force: true });
   mkdirSync(root, { recursive: true });
+  if (recipe.continues !== undefined) copyLog(recipe.continues, path);
   const qed = await startNode(processes, path);
   await recipe.prepare?.(qed);
-  await fill(qed, recipe.lines(), settings.events);
+  await fill(qed, recipe.lines(), recipe.events ?? settings.events);
   console.log(`  columns were built ${((await elapsed(() => untilBuilt(qed))) / 1_000).toFixed(0)} s later`);
   await stopNode(qed);
   writeFileSync(done, '');
@@ -72,8 +87,7 @@ export async function withCopy<Result>(
   work: (qed: Qed) => Promise<Result>,
 ): Promise<Result> {
   const path = join(mkdtempSync(join(directory, 'copy-')), 'log');
-  for (const suffix of ['', '-raft'])
-    cpSync(resolve(log) + suffix, path + suffix, { recursive: true, preserveTimestamps: true });
+  copyLog(log, path);
   const qed = await startNode(processes, path);
   await untilBuilt(qed);
   const result = await work(qed);
@@ -82,7 +96,7 @@ export async function withCopy<Result>(
   return result;
 }
 
-export async function stopNode(qed: Qed): Promise<void> {
+async function stopNode(qed: Qed): Promise<void> {
   const [peak, limit] = [peakBytesOf(qed.pid()) ?? NaN, await qed.metric('qed_memory_limit_bytes')];
   report(`  peak resident memory: ${megabytes(peak)}`, `at most ${megabytes(limit)}`, peak <= limit);
   await qed.stop('SIGTERM');

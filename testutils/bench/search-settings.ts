@@ -2,7 +2,22 @@
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
 
-export const PART_NAMES = ['size', 'presets', 'fairness', 'steady', 'appends', 'text', 'tools'] as const;
+/** In the order in which they run. */
+export const PART_NAMES = [
+  'size',
+  'presets',
+  'fairness',
+  'steady',
+  'cpu',
+  'single',
+  'writers',
+  'bulk',
+  'import',
+  'victoria',
+  'recent',
+  'text',
+  'tools',
+] as const;
 
 const schema = z.object({
   /** The parts to run, separated by commas. */
@@ -13,18 +28,18 @@ const schema = z.object({
     .pipe(z.array(z.enum(PART_NAMES))),
   /** The size of each log. */
   events: z.coerce.number().int().min(2_000).default(200_000),
-  /** Keeps the logs for later runs with the same events. */
+  /** Keeps the logs for later runs, except those of the parts from `cpu` to `victoria`. */
   dir: z.string().optional(),
   /** CloudTrail records as NDJSON, instead of generated ones. A short file is repeated. */
   file: z.string().optional(),
   /** A stopped node's data directory with those records, to copy instead of loading them. */
   log: z.string().optional(),
-  /** A built checkout whose appends are the baseline. Default: this one, without searches. */
+  /** A built checkout to compare with, in the parts from `cpu` to `import`. */
   baseline: z.string().optional(),
   /** The duration of each measurement under load. */
   seconds: z.coerce.number().positive().default(15),
   /** The memory limit of each node. */
-  memory: z.string().default('768M'),
+  memory: z.string().default('1G'),
 });
 
 const options = Object.keys(schema.shape).map((name) => [name, { type: 'string' }] as const);

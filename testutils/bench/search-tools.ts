@@ -1,16 +1,13 @@
 // The part `tools` of the search benchmark: complete and quick searches of one log, beside grep, jq
 // and, if it is installed, VictoriaLogs. No label covers a query, and every count is checked.
 import assert from 'node:assert/strict';
-import { appendFileSync, createReadStream, existsSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { median } from '../../cmd/cluster/print-status.ts';
 import { type Client } from '../../src/client/index.ts';
-import { findProgram } from '../e2e/harness/find-program.ts';
 import { type Processes, type RunningProcess } from '../e2e/harness/processes.ts';
-import { freePort } from '../fixtures/temp.ts';
-import { until } from '../fixtures/wait-until.ts';
 import { sendAll } from './load.ts';
-import { cpuSecondsOf, megabytes, peakBytesOf, report, untilIdle } from './machine.ts';
+import { cpuSecondsOf, megabytes, peakBytesOf, report, sumOf } from './machine.ts';
 import { clientOf } from './sdk.ts';
 import {
   DENIED_EVERY,
@@ -23,6 +20,7 @@ import {
 import { BULK_CONNECTIONS, startQed, type Qed } from './servers.ts';
 import { untilBuilt } from './search-nodes.ts';
 import { settings } from './search-settings.ts';
+import { startVictoriaLogs } from './victoria-logs.ts';
 
 const { events } = settings;
 const JQ_EVENTS = Math.min(events, 1_000_000);
@@ -95,8 +93,6 @@ async function time(expected: number, count: () => Promise<number>): Promise<num
   return median(runs);
 }
 
-const sumOf = (numbers: readonly unknown[]) => numbers.reduce<number>((sum, one) => sum + Number(one), 0);
-
 /** Adds up the numbers that the program prints. */
 async function countOf(child: RunningProcess): Promise<number> {
   assert.equal(await child.ended, 0, child.output());
@@ -132,47 +128,6 @@ async function timeSdk(qed: Qed, client: Client, { query, field, every }: Questi
   return { seconds, note: `, ${cpu.toFixed(2)} s of the node's CPU` };
 }
 
-/** Returns a function that runs a query, or undefined if VictoriaLogs is not installed. */
-async function startVictoriaLogs(processes: Processes, path: string, ndjson: string) {
-  const executable = findProgram('victoria-logs');
-  if (executable === undefined) return undefined;
-  const address = `127.0.0.1:${await freePort()}`;
-  const flags = [`-httpListenAddr=${address}`, `-storageDataPath=${path}`, '-retentionPeriod=100y'];
-  if (!existsSync(`${path}.done`)) rmSync(path, { recursive: true, force: true });
-  const child = processes.start(flags, { executable, onLine: () => undefined });
-  async function post(route: string, body?: Uint8Array | URLSearchParams): Promise<string> {
-    const response = await fetch(`http://${address}${route}`, { method: 'POST', body: body ?? null });
-    const text = await response.text();
-    assert(response.ok, text);
-    return text;
-  }
-  await until('VictoriaLogs listens', () => post('/health').then(Boolean, () => false), 60_000);
-  if (!existsSync(`${path}.done`)) {
-    let rest = Buffer.alloc(0);
-    for await (const chunk of createReadStream(ndjson, { highWaterMark: 8 * 2 ** 20 })) {
-      const bytes = Buffer.concat([rest, chunk as Buffer]);
-      rest = bytes.subarray(bytes.lastIndexOf('\n') + 1);
-      await post(
-        '/insert/jsonline?_msg_field=message&_time_field=time',
-        bytes.subarray(0, bytes.length - rest.length),
-      );
-    }
-    await post('/internal/force_flush');
-  }
-  await untilIdle(child.pid);
-  return {
-    async count(query: string): Promise<number> {
-      const lines = await post('/select/logsql/query', new URLSearchParams({ query }));
-      return sumOf(Array.from(lines.matchAll(/"n":"(\d+)"/g), ([, count]) => count));
-    },
-    /** Only a clean stop makes the data durable. */
-    async stop(): Promise<void> {
-      await child.kill('SIGTERM');
-      writeFileSync(`${path}.done`, '');
-    },
-  };
-}
-
 export async function compareTools(processes: Processes, directory: string): Promise<void> {
   const { root, ...log } = searchLog(settings.dir ?? directory, events);
   const all = join(root, 'events.ndjson');
@@ -186,7 +141,7 @@ export async function compareTools(processes: Processes, directory: string): Pro
     console.log(`appended ${events} events in ${seconds.toFixed(1)} s`);
   }
   await untilBuilt(qed);
-  const victoria = await startVictoriaLogs(processes, join(root, 'victoria'), all);
+  const victoria = await startVictoriaLogs(processes, join(root, 'victoria'), all, 'time');
   const client = await clientOf(qed);
   for (let run = 0; run < 3; run++) await client.quickSearch(DENIED.query).stats();
 

@@ -5,29 +5,50 @@
 //   presets   each question without rules, and with a preset that is set before or after the events
 //   fairness  one tenant's page beside four heavy queries of another
 //   steady    searches and the backlog of columns, beside appends at a tenth of the bulk rate
-//   appends   bulk and single appends while columns are built and searches run, against a baseline
+//   cpu       CPU per event, with its columns, against --baseline
+//   single    single appends without searches, against --baseline
+//   writers   the top ten beside 32 single writers, against --baseline
+//   bulk      bulk appends without searches, against --baseline
+//   import    the top ten while that import goes on, and the rate that the import keeps
+//   victoria  each question beside VictoriaLogs, warm
+//   recent    the last hour of a log, and of one four times as long
 //   text      lines of free text
 //   tools     complete and quick searches beside grep, jq and VictoriaLogs
 import { withProcesses } from '../e2e/harness/processes.ts';
 import { describeMachine, elapsed } from './machine.ts';
-import { compareAppends, measureFairness, measureSteady } from './search-contention.ts';
+import { measureFairness, measureSteady } from './search-contention.ts';
 import { comparePresets, measureSize, measureText } from './search-idle.ts';
-import { settings } from './search-settings.ts';
+import { compareRecent } from './search-recent.ts';
+import { PART_NAMES, settings } from './search-settings.ts';
 import { compareTools } from './search-tools.ts';
+import { compareVictoria } from './search-victoria.ts';
+import {
+  compareBesideWriters,
+  compareBulks,
+  compareCpu,
+  compareImports,
+  compareSingles,
+} from './search-writes.ts';
 
 const PARTS = {
   size: measureSize,
   presets: comparePresets,
   fairness: measureFairness,
   steady: measureSteady,
-  appends: compareAppends,
+  cpu: compareCpu,
+  single: compareSingles,
+  writers: compareBesideWriters,
+  bulk: compareBulks,
+  import: compareImports,
+  victoria: compareVictoria,
+  recent: compareRecent,
   text: measureText,
   tools: compareTools,
 };
 
 console.log(describeMachine());
 await withProcesses(async (processes, directory) => {
-  for (const name of settings.parts) {
+  for (const name of PART_NAMES.filter((part) => settings.parts.includes(part))) {
     console.log(`\n${name}`);
     const ms = await elapsed(() => PARTS[name](processes, directory));
     console.log(`${name} took ${Math.round(ms / 1_000)} s`);

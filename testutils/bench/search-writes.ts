@@ -1,0 +1,180 @@
+// The parts of the search benchmark that compare a node under writes with a baseline. Loading takes
+// most of the time, so they share two pairs of nodes, and must run in the order of `PART_NAMES`.
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { median } from '../../cmd/cluster/print-status.ts';
+import { type Processes } from '../e2e/harness/processes.ts';
+import { beside, repeatFor, sendFor, withConnections } from './load.ts';
+import { cpuSecondsOf, elapsed, report, spread } from './machine.ts';
+import { bulkRequest, singleRequest, TOP_TEN, trailLines, type Lines } from './search-events.ts';
+import { appendLines, ask, SEGMENT_EVENTS, startNode, untilBuilt } from './search-nodes.ts';
+import { settings } from './search-settings.ts';
+import { BULK_CONNECTIONS, BULK_EVENTS, type Qed } from './servers.ts';
+
+const TURNS = 10;
+const WRITERS = 32;
+/** A reader pauses between searches. */
+const PAUSE_MS = 1_000;
+
+interface Side {
+  readonly qed: Qed;
+  /** The events that it has not got yet. */
+  readonly lines: Lines;
+  /** Its CPU seconds before the first event. */
+  readonly startCpu: number;
+  /** Events per second while it was loaded, without searches. */
+  readonly bulkRate: number;
+}
+
+/** This checkout, and then the baseline if there is one. */
+type Pair = readonly Side[];
+
+/** A node is suspended between its turns, so that its background work slows only itself. */
+export async function inTurn<Result>(qed: Qed, work: () => Promise<Result>): Promise<Result> {
+  process.kill(qed.pid(), 'SIGCONT');
+  const result = await work();
+  process.kill(qed.pid(), 'SIGSTOP');
+  return result;
+}
+
+async function onEach<Result>(pair: Pair, work: (side: Side) => Promise<Result>): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const side of pair) results.push(await inTurn(side.qed, () => work(side)));
+  return results;
+}
+
+/** The mean result of each side. The order reverses in each turn, to cancel drift. */
+async function meansOfTurns<Node extends Pick<Side, 'qed'>>(
+  nodes: readonly Node[],
+  work: (node: Node) => Promise<number>,
+): Promise<number[]> {
+  const totals = nodes.map((node) => ({ node, sum: 0 }));
+  for (let turn = 0; turn < TURNS; turn++)
+    for (const total of turn % 2 ? totals : totals.toReversed())
+      total.sum += await inTurn(total.node.qed, () => work(total.node));
+  return totals.map(({ sum }) => sum / TURNS);
+}
+
+/** Returns a function that loads a pair when a part first needs it. */
+function sharedPair(name: string, events: number) {
+  async function load(processes: Processes, directory: string): Promise<Pair> {
+    const builds = settings.baseline === undefined ? [{}] : [{}, { build: settings.baseline }];
+    const nodes = [];
+    for (const [i, options] of builds.entries()) {
+      const qed = await startNode(processes, join(directory, `${name}-${i}`), options);
+      nodes.push({ qed, lines: trailLines(), startCpu: cpuSecondsOf(qed.pid()) ?? NaN });
+    }
+    const perTurn = Math.ceil(events / TURNS);
+    const seconds = await meansOfTurns(nodes, ({ qed, lines }) => appendLines(qed, lines, perTurn));
+    console.log(`  loaded ${perTurn * TURNS} events without a search`);
+    return nodes.map((node, i) => ({ ...node, bulkRate: perTurn / seconds[i]! }));
+  }
+  let pair: Promise<Pair> | undefined;
+  return (processes: Processes, directory: string) => (pair ??= load(processes, directory));
+}
+
+/** Just over four segments, so that nearly every event gets columns. */
+const smallPair = sharedPair('small', Math.min(settings.events, 4 * SEGMENT_EVENTS + BULK_EVENTS));
+export const largePair = sharedPair('large', settings.events);
+
+function reportRatio(
+  name: string,
+  [own = NaN, baseline]: readonly number[],
+  unit: string,
+  [bound, limit]: readonly ['at least' | 'at most', number],
+): void {
+  const result = `  ${name}: ${Math.round(own)}${unit}`;
+  if (baseline === undefined) {
+    console.log(`${result} (the target needs --baseline)`);
+    return;
+  }
+  const ratio = own / baseline;
+  report(
+    `${result}, baseline ${Math.round(baseline)}${unit}; ${ratio.toFixed(2)} ×`,
+    `${bound} ${limit}`,
+    bound === 'at least' ? ratio >= limit : ratio <= limit,
+  );
+}
+
+export async function compareCpu(processes: Processes, directory: string): Promise<void> {
+  const micros = await onEach(await smallPair(processes, directory), async ({ qed, startCpu }) => {
+    await untilBuilt(qed);
+    return (1e6 * ((cpuSecondsOf(qed.pid()) ?? NaN) - startCpu)) / (await qed.size());
+  });
+  reportRatio('CPU per event, with columns', micros, ' µs', ['at most', 0.9]);
+}
+
+export async function compareSingles(processes: Processes, directory: string): Promise<void> {
+  const pair = await smallPair(processes, directory);
+  const appendFor = (seconds: number) => (side: Side) =>
+    sendFor(side.qed, WRITERS, seconds, () => singleRequest(side.lines));
+  await onEach(pair, ({ qed }) => untilBuilt(qed));
+  // A warm-up.
+  await onEach(pair, appendFor(settings.seconds / 3));
+  const rates = await meansOfTurns(pair, appendFor(settings.seconds / TURNS));
+  reportRatio('single appends without searches', rates, '/s', ['at least', 0.9]);
+}
+
+export async function compareBulks(processes: Processes, directory: string): Promise<void> {
+  const rates = (await largePair(processes, directory)).map(({ bulkRate }) => bulkRate);
+  reportRatio('bulk appends without searches', rates, '/s', ['at least', 0.9]);
+}
+
+interface Writes {
+  readonly connections: number;
+  /** In each request. */
+  readonly events: number;
+  readonly request: (lines: Lines) => Buffer;
+}
+
+/** Asks for the top ten while the writes go on. A failed search counts with the time that it took. */
+async function searchBeside({ qed, lines }: Side, writes: Writes, seconds: number) {
+  const [times, failures]: [number[], string[]] = [[], []];
+  async function search(): Promise<void> {
+    await sleep(PAUSE_MS);
+    times.push(
+      await elapsed(() => ask(qed, TOP_TEN).catch((error: unknown) => failures.push(String(error)))),
+    );
+  }
+  let appended = 0;
+  const ms = await withConnections(qed, writes.connections, (connections) => {
+    const writers = connections.map(({ send }) => async () => {
+      await send(writes.request(lines));
+      appended += writes.events;
+    });
+    return elapsed(() => beside(writers, () => repeatFor(seconds, [search])));
+  });
+  const rate = (1_000 * appended) / ms;
+  console.log(
+    `  ${qed.build === settings.baseline ? 'baseline' : 'qed'}: ${times.length} searches took ${spread(times, 0)} ms, the first ${times[0]!.toFixed(0)}, beside ${Math.round(rate)} events/s`,
+  );
+  if (failures.length > 0) console.log(`    ${failures.length} failed: ${failures[0]!.trim()}`);
+  return { ms: median(times), failed: failures.length, rate };
+}
+
+export async function compareBesideWriters(processes: Processes, directory: string): Promise<void> {
+  const writes = { connections: WRITERS, events: 1, request: singleRequest };
+  const results = await onEach(await smallPair(processes, directory), async (side) => {
+    await untilBuilt(side.qed);
+    await ask(side.qed, TOP_TEN);
+    return searchBeside(side, writes, settings.seconds);
+  });
+  const medians = results.map(({ ms }) => ms);
+  reportRatio(`top ten beside ${WRITERS} writers`, medians, ' ms', ['at most', 0.25]);
+  report(`  failed searches: ${results[0]!.failed}`, 'none', results[0]!.failed === 0);
+}
+
+/** The nodes were suspended right after their load, so it goes on with the backlog that it left. */
+export async function compareImports(processes: Processes, directory: string): Promise<void> {
+  const pair = await largePair(processes, directory);
+  const writes = { connections: BULK_CONNECTIONS, events: BULK_EVENTS, request: bulkRequest };
+  const results = await onEach(pair, (side) => searchBeside(side, writes, 2 * settings.seconds));
+  const { ms, failed } = results[0]!;
+  report(`  top ten during the import: ${ms.toFixed(0)} ms, ${failed} failed`, 'no timeout', failed === 0);
+  const ratios = results.map(({ rate }, i) => rate / pair[i]!.bulkRate);
+  report(
+    `  its rate against that without searches: ${ratios.map((ratio) => `${ratio.toFixed(2)} ×`).join(', baseline ')}`,
+    'at least 0.25',
+    ratios[0]! >= 0.25,
+  );
+}
