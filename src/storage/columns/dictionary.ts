@@ -1,7 +1,9 @@
 // The distinct values of a column, in pages. A page is a single string, so one regular expression
 // finds the few values that are worth testing.
 //
-//   page = integers(2 × length + flag(irregular) of each value) ‖ text ‖ u32 offset of the text
+//   page       = integers(descriptor of each value) ‖ text ‖ u32 offset of the text
+//   descriptor = 2 × length in UTF-16 code units + flag(irregular)
+//   text       = the values in the order of their codes, joined by `SEPARATOR`, in UTF-8
 import { isPlain, readingsOf } from '../../search/pattern.ts';
 import { bytesOf, decodeIntegers, encodeIntegers, IntegerList, type Integers } from './numbers.ts';
 
@@ -9,6 +11,7 @@ import { bytesOf, decodeIntegers, encodeIntegers, IntegerList, type Integers } f
 export const PAGE_CHARS = 64 * 1024;
 /** Keeps the words of adjacent values apart. Values can contain it too. */
 const SEPARATOR = '\n';
+const OFFSET_BYTES = 4;
 
 /** The word filter has this word for each page with an escape. */
 export const ESCAPE_MARKER = 'qedescapemarker';
@@ -18,6 +21,11 @@ function isIrregular(text: string): boolean {
   return text.includes('\\') || !isPlain(text);
 }
 
+const descriptorOf = (length: number, irregular: boolean): number => 2 * length + Number(irregular);
+const lengthIn = (descriptor: number): number => descriptor >> 1;
+const isMarkedIrregular = (descriptor: number): boolean => descriptor % 2 === 1;
+
+/** A page ends with the value that takes it to `pageChars`. */
 export function* splitIntoPages(values: Iterable<string>, pageChars: number): Generator<string[]> {
   let page: string[] = [];
   let chars = 0;
@@ -37,27 +45,28 @@ export function encodePage(values: readonly string[]): { bytes: Uint8Array; read
   const text = values.join(SEPARATOR);
   const hasIrregular = isIrregular(text);
   const readings = hasIrregular && /[\\%]/.test(text) ? [text, ESCAPE_MARKER] : [text];
-  const lengths = new IntegerList();
+  const descriptors = new IntegerList();
   for (const value of values) {
-    const flag = hasIrregular && isIrregular(value) ? 1 : 0;
-    if (flag === 1) readings.push(...readingsOf(value).filter((reading) => reading !== value));
-    lengths.push(2 * value.length + flag);
+    const irregular = hasIrregular && isIrregular(value);
+    if (irregular) readings.push(...readingsOf(value).filter((reading) => reading !== value));
+    descriptors.push(descriptorOf(value.length, irregular));
   }
-  const head = encodeIntegers(lengths.items());
-  const bytes = Buffer.concat([head, Buffer.from(text), new Uint8Array(4)]);
-  bytes.writeUInt32BE(head.length, bytes.length - 4);
+  const head = encodeIntegers(descriptors.items());
+  const bytes = Buffer.concat([head, Buffer.from(text), new Uint8Array(OFFSET_BYTES)]);
+  bytes.writeUInt32BE(head.length, bytes.length - OFFSET_BYTES);
   return { bytes, readings: readings.join(SEPARATOR) };
 }
 
 export class Page {
-  readonly #lengths: Integers;
+  readonly #descriptors: Integers;
   readonly #text: string;
 
   constructor(encoded: Uint8Array) {
     const bytes = bytesOf(encoded);
-    const textAt = bytes.readUInt32BE(bytes.length - 4);
-    this.#lengths = decodeIntegers(bytes.subarray(0, textAt));
-    this.#text = bytes.toString('utf8', textAt, bytes.length - 4);
+    const textEnd = bytes.length - OFFSET_BYTES;
+    const textStart = bytes.readUInt32BE(textEnd);
+    this.#descriptors = decodeIntegers(bytes.subarray(0, textStart));
+    this.#text = bytes.toString('utf8', textStart, textEnd);
   }
 
   /**
@@ -70,17 +79,41 @@ export class Page {
     needle: RegExp | undefined,
     visit: (value: string, code: number) => void,
   ): void {
-    const lengths = this.#lengths;
-    const text = this.#text;
-    let needleAt = -1;
-    for (let i = 0, start = 0, end; i < lengths.length; i++, start = end + SEPARATOR.length) {
-      end = start + (lengths[i]! >> 1);
-      if (wanted?.[firstCode + i] === 0) continue;
-      if (needle && needleAt < start) {
-        needle.lastIndex = start;
-        needleAt = needle.exec(text)?.index ?? text.length;
+    const descriptors = this.#descriptors;
+    const occurrences = needle && new Occurrences(needle, this.#text);
+    let start = 0;
+    for (let i = 0; i < descriptors.length; i++) {
+      const code = firstCode + i;
+      const descriptor = descriptors[i]!;
+      const end = start + lengthIn(descriptor);
+      const isWanted = !wanted || wanted[code] !== 0;
+      if (isWanted) {
+        const mayMatch = !occurrences || isMarkedIrregular(descriptor) || occurrences.startsIn(start, end);
+        if (mayMatch) visit(this.#text.slice(start, end), code);
       }
-      if (needleAt < end || lengths[i]! % 2 === 1) visit(text.slice(start, end), firstCode + i);
+      start = end + SEPARATOR.length;
     }
+  }
+}
+
+/** Finds a needle in ascending ranges of a text, in one pass. */
+class Occurrences {
+  readonly #needle: RegExp;
+  readonly #text: string;
+  /** The needle starts nowhere between the last range and here. Undefined before the first. */
+  #clearUntil: number | undefined;
+
+  constructor(needle: RegExp, text: string) {
+    this.#needle = needle;
+    this.#text = text;
+  }
+
+  startsIn(start: number, end: number): boolean {
+    if (this.#clearUntil === undefined || this.#clearUntil < start) {
+      this.#needle.lastIndex = start;
+      const next = this.#needle.exec(this.#text);
+      this.#clearUntil = next ? next.index : this.#text.length;
+    }
+    return this.#clearUntil < end;
   }
 }
