@@ -5,7 +5,8 @@
 // a shared group, and leaves it before it has added more than a small quota.
 import { PAGE_CHARS } from '../dictionary.ts';
 import { encodeFile, sizeOfSections, type EncodedGroup } from '../format.ts';
-import { memoryOf } from './group-writer.ts';
+import { LookupKey } from './distinct-values.ts';
+import { GroupWriter, memoryOf } from './group-writer.ts';
 import { extentOf, parseRow, type ParsedRow } from './parse-row.ts';
 import { type Checkpoint, type Row } from '../question.ts';
 import { Splitter } from './splitter.ts';
@@ -70,6 +71,7 @@ const SHARED = 'shared';
 class FileBuilder {
   readonly #limits: BuildLimits;
   readonly #checkpoint: Checkpoint;
+  readonly #lookupKey = new LookupKey();
   /** The groups that still take rows, by their owner, and their total memory. */
   readonly #open = new Map<string, Splitter>();
   #openBytes = 0;
@@ -117,7 +119,7 @@ class FileBuilder {
     let splitter = this.#open.get(SHARED);
     if (splitter?.writer.onlyTenant === owner) this.#open.delete(SHARED);
     else {
-      splitter = new Splitter(this.#limits.tenantColumns);
+      splitter = new Splitter(new GroupWriter(this.#lookupKey), this.#limits.tenantColumns);
       this.#openBytes += splitter.writer.memoryBytes;
     }
     this.#open.set(owner, splitter);

@@ -2,6 +2,7 @@
 // remaining rows into new groups, so no value, name, time or filter bit of the others survives.
 import { PAGE_CHARS } from '../dictionary.ts';
 import { encodeFile, readGroups, type EncodedGroup } from '../format.ts';
+import { LookupKey } from './distinct-values.ts';
 import { GroupWriter } from './group-writer.ts';
 import { Group } from '../group.ts';
 import { type Checkpoint, type ColumnsSource } from '../question.ts';
@@ -25,7 +26,7 @@ export function filterColumns(
 }
 
 function copyGroup(group: Group, keeps: (version: number) => boolean): GroupWriter {
-  const writer = new GroupWriter();
+  const writer = new GroupWriter(new LookupKey());
   const { paths } = group.schema();
   const newColumns = paths.map((_, column) => (column < BUILT_IN_COLUMNS ? column : REMOVED));
 

@@ -2,9 +2,9 @@
 // through it, so everything in a group derives from the rows and values that were added.
 import { readingsOf } from '../../../search/pattern.ts';
 import { readTimestamp } from '../../../search/timestamp.ts';
-import { detach } from '../counts.ts';
 import { encodePage, splitIntoPages } from '../dictionary.ts';
 import {
+  COLUMN_SECTION,
   deflatedSection,
   plainSection,
   SECTION,
@@ -26,6 +26,7 @@ import {
   type ColumnPath,
 } from '../schema.ts';
 import { WordFilterBuilder } from '../word-filter.ts';
+import { DistinctValues, type LookupKey } from './distinct-values.ts';
 
 /** Estimates of memory. A character counts twice, for the text and for the words in it. */
 const COLUMN_BYTES = 1_024;
@@ -52,41 +53,33 @@ export interface RowFacts {
 
 /** An entry is one value in one row. */
 class ColumnWriter {
-  /** The distinct values. The code of a value is its index. */
-  readonly values: string[] = [];
+  readonly distinct: DistinctValues;
   readonly codes = new IntegerList();
-  /** For each entry, its row minus that of the entry before. */
-  readonly rowGaps = new IntegerList();
-  /** True while entry n belongs to row n. */
-  isDense = true;
-  readonly #codeOf = new Map<string, number>();
+  /** Each entry's row minus that of the entry before. Undefined while entry n is in row n. */
+  rowGaps: IntegerList | undefined;
   #lastRow = -1;
-  /** Values often repeat, and comparing is cheaper than hashing. */
-  #lastValue: string | undefined;
-  #lastCode = 0;
+
+  constructor(lookupKey: LookupKey) {
+    this.distinct = new DistinctValues(lookupKey);
+  }
 
   /** Returns the memory that it took. */
   add(row: number, value: string): number {
-    let bytes = ENTRY_BYTES;
-    if (value !== this.#lastValue) {
-      let code = this.#codeOf.get(value);
-      if (code === undefined) {
-        code = this.values.push(detach(value)) - 1;
-        this.#codeOf.set(this.values[code]!, code);
-        bytes += VALUE_BYTES + CHAR_BYTES * value.length;
-      }
-      this.#lastValue = this.values[code];
-      this.#lastCode = code;
+    const nextCode = this.distinct.size;
+    const code = this.distinct.codeOf(value);
+    this.codes.push(code);
+    if (!this.rowGaps && row !== this.#lastRow + 1) {
+      this.rowGaps = new IntegerList();
+      for (let earlier = 0; earlier <= this.#lastRow; earlier++) this.rowGaps.push(1);
     }
-    this.codes.push(this.#lastCode);
-    this.rowGaps.push(row - this.#lastRow);
-    if (row !== this.#lastRow + 1) this.isDense = false;
+    this.rowGaps?.push(row - this.#lastRow);
     this.#lastRow = row;
-    return bytes;
+    return ENTRY_BYTES + (code === nextCode ? VALUE_BYTES + CHAR_BYTES * value.length : 0);
   }
 }
 
 export class GroupWriter {
+  readonly #lookupKey: LookupKey;
   readonly #paths: ColumnPath[] = [];
   readonly #columns: (ColumnWriter | undefined)[] = [];
   readonly #versions: number[] = [];
@@ -96,7 +89,8 @@ export class GroupWriter {
   #opaqueShape = -1;
   #memoryBytes = 0;
 
-  constructor() {
+  constructor(lookupKey: LookupKey) {
+    this.#lookupKey = lookupKey;
     for (let column = 0; column < BUILT_IN_COLUMNS; column++)
       this.addColumn({ parent: column, key: ELEMENT, hasValues: false });
   }
@@ -141,7 +135,7 @@ export class GroupWriter {
 
   /** Within a column, rows must not descend. */
   addValue(column: number, row: number, value: string): void {
-    this.#memoryBytes += (this.#columns[column] ??= new ColumnWriter()).add(row, value);
+    this.#memoryBytes += (this.#columns[column] ??= new ColumnWriter(this.#lookupKey)).add(row, value);
   }
 
   /** There must be at least one row. */
@@ -163,16 +157,14 @@ export class GroupWriter {
     for (const [number, column] of this.#columns.entries()) {
       starts.push(sections.length);
       if (!column) continue;
-      const pages = [...splitIntoPages(column.values, pageChars)];
-      const times = timesOf(pages, checkpoint);
-      if (times && timeColumn < 0 && this.#statesDetectedTimes(column, times)) timeColumn = number;
-      sections.push(...columnSections(column, times, pages));
-      for (const page of pages) {
+      const firstPage = sections.length + COLUMN_SECTION.firstPage;
+      const dictionary = encodeDictionary(column.distinct, pageChars, (page, readings) => {
         checkpoint();
-        const { bytes, readings } = encodePage(page);
-        if (number !== SHAPE) filter.add(sections.length, readings);
-        sections.push(deflatedSection(bytes));
-      }
+        if (number !== SHAPE) filter.add(firstPage + page, readings);
+      });
+      const { times } = dictionary;
+      if (times && timeColumn < 0 && this.#statesDetectedTimes(column, times)) timeColumn = number;
+      sections.push(...columnSections(column, dictionary));
     }
     starts.push(sections.length);
     sections[SECTION.columnStarts] = plainSection(encodeIntegers(starts.items()));
@@ -182,7 +174,7 @@ export class GroupWriter {
 
   #statesDetectedTimes(column: ColumnWriter, times: readonly number[]): boolean {
     const codes = column.codes.items();
-    if (!column.isDense || codes.length < this.rowCount) return false;
+    if (column.rowGaps || codes.length < this.rowCount) return false;
     return this.#detectedTimes.every(
       (time, row) => time === Math.min(times[codes[row]!]!, this.#logTimes[row]!),
     );
@@ -206,31 +198,44 @@ export class GroupWriter {
   }
 }
 
-/** The sections before the pages, in the order of `COLUMN_SECTION`. */
-function columnSections(
-  column: ColumnWriter,
-  times: number[] | undefined,
-  pages: readonly string[][],
-): Section[] {
-  let valueCount = 0;
-  return [
-    column.isDense ? plainSection() : deflatedSection(encodeIntegers(column.rowGaps.items())),
-    deflatedSection(encodeIntegers(column.codes.items()), CODES_RATIO_MAX),
-    plainSection(times && encodeNumbers(times)),
-    plainSection(encodeIntegers(Uint32Array.from(pages, ({ length }) => (valueCount += length)))),
-  ];
+interface EncodedDictionary {
+  readonly pages: readonly Section[];
+  /** For each page, the code after that of its last value. */
+  readonly pageEnds: readonly number[];
+  /**
+   * The time that each value states, if the column starts with a timestamp: any later date rule may
+   * point to it. NaN for other values, and for those that take their year from the log time.
+   */
+  readonly times: readonly number[] | undefined;
 }
 
-/**
- * The time that each value states, if the column starts with a timestamp: any later date rule may
- * point to it. NaN for other values, and for those that take their year from the log time.
- */
-function timesOf(pages: readonly string[][], checkpoint: Checkpoint): number[] | undefined {
-  if (readTimestamp(pages[0]![0]!, NaN) === undefined) return undefined;
-  const times: number[] = [];
-  for (const page of pages) {
-    checkpoint();
-    for (const value of page) times.push(readTimestamp(value, NaN) ?? NaN);
+/** Only one page at a time exists as strings. */
+function encodeDictionary(
+  distinct: DistinctValues,
+  pageChars: number,
+  onPage: (page: number, readings: string) => void,
+): EncodedDictionary {
+  const pages: Section[] = [];
+  const pageEnds: number[] = [];
+  let times: number[] | undefined;
+  for (const values of splitIntoPages(distinct.values(), pageChars)) {
+    if (pages.length === 0 && readTimestamp(values[0]!, NaN) !== undefined) times = [];
+    if (times) for (const value of values) times.push(readTimestamp(value, NaN) ?? NaN);
+    const { bytes, readings } = encodePage(values);
+    onPage(pages.length, readings);
+    pages.push(deflatedSection(bytes));
+    pageEnds.push((pageEnds.at(-1) ?? 0) + values.length);
   }
-  return times;
+  return { pages, pageEnds, times };
+}
+
+/** In the order of `COLUMN_SECTION`. */
+function columnSections(column: ColumnWriter, { pages, pageEnds, times }: EncodedDictionary): Section[] {
+  return [
+    column.rowGaps ? deflatedSection(encodeIntegers(column.rowGaps.items())) : plainSection(),
+    deflatedSection(encodeIntegers(column.codes.items()), CODES_RATIO_MAX),
+    plainSection(times && encodeNumbers(times)),
+    plainSection(encodeIntegers(Uint32Array.from(pageEnds))),
+    ...pages,
+  ];
 }

@@ -1,6 +1,6 @@
 // Splits events into the columns of one group.
 import { detach } from '../counts.ts';
-import { GroupWriter } from './group-writer.ts';
+import { type GroupWriter } from './group-writer.ts';
 import { type LineIndex, type ParsedRow, type RowContent } from './parse-row.ts';
 import {
   DERIVED_LABELS,
@@ -50,7 +50,7 @@ interface SplitEvent {
 
 /** Finds or creates the column for each part of an event. */
 export class Splitter {
-  readonly writer = new GroupWriter();
+  readonly writer: GroupWriter;
   readonly #tenantColumnsMax: number;
   readonly #columnsByTenant = new Map<string, number>();
   readonly #lineValues = new PathNode(LINE_VALUES);
@@ -58,7 +58,8 @@ export class Splitter {
   readonly #givenLabels = new PathNode(GIVEN_LABELS);
   readonly #derivedLabels = new PathNode(DERIVED_LABELS);
 
-  constructor(tenantColumnsMax: number) {
+  constructor(writer: GroupWriter, tenantColumnsMax: number) {
+    this.writer = writer;
     this.#tenantColumnsMax = tenantColumnsMax;
   }
 
