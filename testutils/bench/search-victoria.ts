@@ -38,10 +38,10 @@ function writeTrail(path: string, events: number): void {
 }
 
 export async function compareVictoria(processes: Processes, directory: string): Promise<void> {
-  const { qed } = (await largePair(processes, directory))[0]!;
+  const { qed, appended } = (await largePair(processes, directory))[0]!;
   await inTurn(qed, async () => {
     // The part `import` may have added to the log.
-    const [ndjson, events] = [join(directory, 'trail.ndjson'), await qed.size()];
+    const [ndjson, events] = [join(directory, 'trail.ndjson'), appended()];
     writeTrail(ndjson, events);
     const victoria = await startVictoriaLogs(processes, join(directory, 'victoria'), ndjson, 'eventTime');
     if (!victoria) {

@@ -20,6 +20,8 @@ interface Side {
   readonly qed: Qed;
   /** The events that it has not got yet. */
   readonly lines: Lines;
+  /** How many it has got. Its log also has system events. */
+  readonly appended: () => number;
   /** Its CPU seconds before the first event. */
   readonly startCpu: number;
   /** Events per second while it was loaded, without searches. */
@@ -55,6 +57,18 @@ async function meansOfTurns<Node extends Pick<Side, 'qed'>>(
   return totals.map(({ sum }) => sum / TURNS);
 }
 
+function countedTrail(): Pick<Side, 'lines' | 'appended'> {
+  const trail = trailLines();
+  let count = 0;
+  function* lines(): Lines {
+    for (;;) {
+      count++;
+      yield trail.next().value;
+    }
+  }
+  return { lines: lines(), appended: () => count };
+}
+
 /** Returns a function that loads a pair when a part first needs it. */
 function sharedPair(name: string, events: number) {
   async function load(processes: Processes, directory: string): Promise<Pair> {
@@ -62,7 +76,7 @@ function sharedPair(name: string, events: number) {
     const nodes = [];
     for (const [i, options] of builds.entries()) {
       const qed = await startNode(processes, join(directory, `${name}-${i}`), options);
-      nodes.push({ qed, lines: trailLines(), startCpu: cpuSecondsOf(qed.pid()) ?? NaN });
+      nodes.push({ qed, ...countedTrail(), startCpu: cpuSecondsOf(qed.pid()) ?? NaN });
     }
     const perTurn = Math.ceil(events / TURNS);
     const seconds = await meansOfTurns(nodes, ({ qed, lines }) => appendLines(qed, lines, perTurn));
