@@ -11,6 +11,7 @@ export interface Metrics {
   readonly registry: Registry;
   readonly added: Counter;
   readonly refused: Counter<'code'>;
+  readonly columnWaitSeconds: Counter;
   readonly malformed: Counter;
   readonly withheldPayloads: Gauge;
   readonly purgeFailing: Gauge;
@@ -52,6 +53,7 @@ export function createMetrics(): Metrics {
       'Events appended through this node, excluding deduplicated retries.',
     ),
     refused: counter(registry, 'qed_adds_refused_total', 'Failed append requests, by error code.', 'code'),
+    columnWaitSeconds: counter(registry, 'qed_column_wait_seconds_total', 'Time that bulk appends through this node have waited for the columns of any member.'),
     malformed: counter(registry, 'qed_malformed_records_total', 'Malformed records that were skipped.'),
     withheldPayloads: new Gauge({
       name: 'qed_withheld_payloads',

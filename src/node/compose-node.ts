@@ -33,6 +33,7 @@ import {
   type RollbackDetector,
 } from './safety/disk-rollback-detector.ts';
 import { startReadiness, type Readiness, logStall } from './readiness.ts';
+import { createBackpressure } from './write/backpressure.ts';
 import { openPipeline, type Pipeline } from './write/pipeline.ts';
 import { createSnapshotSigner } from './read/snapshot-signer.ts';
 import { snapshotService } from './snapshot/transfer.ts';
@@ -189,7 +190,8 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
   const { clocks, service: clockService } = createSkewGuard(context);
   const guards = { clocks, disk, forkGuard, rollbackDetector };
   runtime.guards = guards;
-  services.push(clock, cutoff, disk ?? {});
+  const backpressure = createBackpressure(context);
+  services.push(clock, cutoff, disk ?? {}, backpressure);
   const node: Node = {
     identity,
     reader,
@@ -200,7 +202,7 @@ export async function composeNode(parts: NodeParts, options: NodeOptions): Promi
     archiveFloor: createArchiveFloor(context, reader),
     losses: () => lossesOf(context.state),
     diskSpace: parts.reserve?.space,
-    writer: createWriter(context),
+    writer: createWriter(context, backpressure),
     cluster: createCluster(context, parts.isReadOnly),
     checkpoints,
     health,

@@ -198,6 +198,14 @@ export const PEER_API = {
     since: 2,
     summary: 'Reports a damaged object of the archive to the leader',
   }),
+  columnsBehind: declareCall({
+    name: 'columns-behind',
+    parameters: {},
+    response: FLAG,
+    limits: { bytesMax: 1, timeoutMs: 5_000, isFrequent: true },
+    since: 4,
+    summary: 'One byte: 1 if bulk appends should wait for the columns of this node, else 0',
+  }),
 
   // State snapshots (snapshot/transfer.ts)
   snapshotRange: declareCall({

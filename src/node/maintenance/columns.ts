@@ -15,6 +15,8 @@ const [UNSEARCHED_MS, UNSEARCHED_EVENTS] = [1_000, 2_048];
 const IMPORT_EVENTS = 3_000;
 /** A build costs about two scans, so it follows a scan at once, unless that was of fewer events. */
 const SEARCHED_EVENTS = 16;
+/** While columns are urgent, they are built this often even without a scan. */
+const URGENT_MS = 100;
 /** The shortest pause between two builds of the newest events. */
 const OPEN_PAUSE_MS = 10;
 
@@ -29,7 +31,7 @@ export function columnService(
   const { files, builder } = state.columns;
   // With a margin, so that columns never cause appends to be rejected.
   const hasRoom = (bytes: number) => !reserve || reserve.available() >= reserve.bytes + bytes;
-  /** Aborted once a search has scanned the newest events. */
+  /** Aborted once a search has scanned local events. */
   let scanned = new AbortController();
 
   function report(error: unknown, signal: AbortSignal): void {
@@ -51,13 +53,17 @@ export function columnService(
     const sizeBefore = state.balloon.size;
     const wake = () => scanned.abort();
     signal.addEventListener('abort', wake);
-    await sleep(UNSEARCHED_MS, scanned.signal);
+    await sleep(builder.pressure().isUrgent ? URGENT_MS : UNSEARCHED_MS, scanned.signal);
     signal.removeEventListener('abort', wake);
     const eventsMin = scanned.signal.aborted ? SEARCHED_EVENTS : UNSEARCHED_EVENTS;
     scanned = new AbortController();
-    if (signal.aborted || state.balloon.size - sizeBefore >= IMPORT_EVENTS || state.isImporting) return;
+    if (signal.aborted) return;
+    if (state.isImporting) return builder.resetLag();
+    const { isUrgent, isBehind } = builder.pressure();
+    const isSoonSealed = state.balloon.size - sizeBefore >= IMPORT_EVENTS;
     try {
-      await builder.buildOpen(eventsMin, { signal, hasRoom });
+      if (isUrgent) await builder.buildUrgent(isBehind ? 1 : eventsMin, { signal, hasRoom });
+      else if (!isSoonSealed && builder.backlog().every((one) => !builder.isPending(one))) await builder.buildOpen(eventsMin, { signal, hasRoom });
     } catch (error) {
       report(error, signal);
       await sleep(RETRY_MS, signal);
@@ -66,7 +72,8 @@ export function columnService(
 
   return {
     start() {
-      builder.onOpenScan = () => scanned.abort();
+      builder.resetLag();
+      builder.onScan = () => scanned.abort();
       const retry = () => {
         builder.retryFailed();
         return Promise.resolve();

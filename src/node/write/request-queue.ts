@@ -27,6 +27,8 @@ export const RECORD_LIMITS: QueueLimits = {
 
 /** A request with more events is a bulk request. */
 const SMALL_EVENTS_MAX = 16;
+export const isBulk = (events: number): boolean => events > SMALL_EVENTS_MAX;
+
 /** A full queue still accepts requests for a lane that holds less than this part of the limits. */
 const RESERVED_SHARE = 1 / 100;
 
@@ -84,7 +86,7 @@ export class RequestQueue<Item extends Weight> {
    * that no writer can lock out another, nearly empty lanes may exceed the limits by a quarter.
    */
   offer(item: Item): boolean {
-    const size = item.events <= SMALL_EVENTS_MAX ? this.#small : this.#bulk;
+    const size = isBulk(item.events) ? this.#bulk : this.#small;
     const lane = size.lanes.get(item.writer) ?? { events: 0, bytes: 0, lastRound: size.round };
     const share = fits(lane.events, lane.bytes, this.#limits, RESERVED_SHARE) ? 5 / 4 : 1;
     if (this.length > 0 && !fits(this.events + item.events, this.bytes + item.bytes, this.#limits, share))

@@ -5,6 +5,7 @@ import { KIND } from '../../protocol/entry-kinds.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { QedError } from '../../base/errors.ts';
 import { checkConditionalAppends } from '../../base/versions.ts';
+import { type Backpressure } from './backpressure.ts';
 import { type Added } from './proposer.ts';
 import { checkRequest } from './validate-request.ts';
 import { type NodeContext, type Writer } from '../node.ts';
@@ -15,7 +16,7 @@ import { nodeClock } from '../../base/clock.ts';
 import { type ClockSkewGuard } from '../safety/clock-skew.ts';
 import { createTenantRateLimit } from './tenant-rate-limit.ts';
 
-export function createWriter(context: NodeContext): Writer {
+export function createWriter(context: NodeContext, backpressure: Pick<Backpressure, 'wait'>): Writer {
   const { identity, state, engine, hash, health, metrics, tracing, pipeline } = context;
   const createLimit = () =>
     context.tenantRateMax ? createTenantRateLimit(context.tenantRateMax, nodeClock.now) : undefined;
@@ -99,6 +100,8 @@ export function createWriter(context: NodeContext): Writer {
         const isDropped = !identity.keepsEvents && sent?.some(Boolean);
         const events = isDropped ? sent?.map((payload) => payload && null) : sent;
         const count = eventDigests.length / DIGEST_BYTES;
+        const delay = backpressure.wait(count);
+        if (delay) await delay;
         tracing?.recorder.add(gateway ? 'gateway' : 'client', count);
         const added = await (charge ? proposeLimited : propose)({
           key,

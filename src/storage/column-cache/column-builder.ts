@@ -1,12 +1,15 @@
 // Decides which column files to build, and builds them.
 //
 // A sealed segment gets as few files as its size allows. The open segment gets small ones as it
-// grows, so that a search scans only its last events, also after a restart.
+// grows, so that a search scans only its last events, also after a restart. Sealed segments are
+// built only by an idle core, so they get small files first if their columns are urgent.
 import { MIB } from '../../base/memory/budget.ts';
 import { type VersionRange } from '../sealed/object.ts';
+import { split } from '../segments/layout.ts';
 import { type SealedSegment } from '../segments/types.ts';
 import { type ColumnFile, type Content } from './column-file.ts';
 import { type ColumnFiles } from './column-files.ts';
+import { pressureOf, type ColumnPressure } from './column-lag.ts';
 import { packEvents, sealedSourceOf, versionsIn, type PackedEvents, type StoredLog } from './event-source.ts';
 import type { ColumnJobs } from './jobs.ts';
 import { uncovered } from '../sealed/gaps.ts';
@@ -24,6 +27,8 @@ const RUN_EVENTS = 2048;
 const PACKED_BYTES_MAX = 8 * MIB;
 /** Evicted segments get new columns only up to this share of the limit, so that they last. */
 const REBUILD_SHARE = 0.75;
+/** A node counts as searched for so long after a search has scanned local events. */
+const SEARCHED_MS = 10_000;
 
 export class ColumnBuilder {
   readonly #log: StoredLog;
@@ -35,8 +40,15 @@ export class ColumnBuilder {
   #failed = new WeakSet<SealedSegment>();
   /** Counts the expiries of local payloads, so that a build notices one that overtook it. */
   #expiries = 0;
-  /** Called when a search has to scan events of the open segment. */
-  onOpenScan: (() => void) | undefined;
+  /** The lag consists of the events without columns from this version on. */
+  #lagFirst = Infinity;
+  /** The mean size of the events of the last build. */
+  #eventBytes = 0;
+  #scannedAt = -Infinity;
+  /** True if the last build of a small file failed or had no room. Waiting would then not help. */
+  #isFailing = false;
+  /** Called when a search has to scan local events. */
+  onScan: (() => void) | undefined;
 
   constructor(log: StoredLog, files: ColumnFiles, jobs: ColumnJobs | undefined) {
     this.#log = log;
@@ -57,11 +69,34 @@ export class ColumnBuilder {
     return !this.#failed.has(segment) && this.#nextRange(segment) !== undefined;
   }
 
+  /** Needs no I/O. */
+  pressure(): ColumnPressure {
+    const { isBehind, isUrgent } = pressureOf({
+      events: this.#lag().reduce((sum, { first, end }) => sum + end - first, 0),
+      eventBytes: this.#eventBytes,
+      scanRate: this.#jobs?.scanRate ?? Infinity,
+      isSearched: performance.now() - this.#scannedAt < SEARCHED_MS,
+    });
+    return { isBehind: isBehind && !this.#isFailing, isUrgent };
+  }
+
+  /**
+   * Leaves the full segments out of the lag. After an upgrade or a restore they may all lack
+   * columns, and appends must not be slow for hours.
+   */
+  resetLag(): void {
+    this.#lagFirst = this.#openSegment().first;
+  }
+
   /** Notes a scan. An evicted segment is built only on request, because that downloads it. */
   request(version: number): void {
     const { sealed } = this.#log;
-    if (sealed.isEvicted(version)) this.#requested.add(sealed.firstOf(version));
-    else if (version >= sealed.end) this.onOpenScan?.();
+    if (sealed.isEvicted(version)) {
+      this.#requested.add(sealed.firstOf(version));
+      return;
+    }
+    this.#scannedAt = performance.now();
+    this.onScan?.();
   }
 
   noteExpiry(): void {
@@ -70,6 +105,7 @@ export class ColumnBuilder {
 
   retryFailed(): void {
     this.#failed = new WeakSet();
+    this.#isFailing = false;
   }
 
   /** Works off the backlog, and only then throws its first error. Do not call it concurrently. */
@@ -95,12 +131,70 @@ export class ColumnBuilder {
 
   /** Covers each run of `eventsMin` or more in the open segment. Do not call it concurrently. */
   async buildOpen(eventsMin: number, options: BuildOptions = {}): Promise<void> {
+    await this.#cover(this.#gapsIn(this.#openSegment()), eventsMin, options);
+  }
+
+  /** Instead of `buildOpen`: covers the whole lag, and then a little of the backlog before it. */
+  async buildUrgent(eventsMin: number, options: BuildOptions = {}): Promise<void> {
+    await this.#cover(this.#lag(), eventsMin, options);
+    const older = this.#gapsIn({ first: this.#log.sealed.evictedEnd, end: this.#lagFirst }).at(-1);
+    if (older) await this.#buildSmall(older, options);
+  }
+
+  #openSegment(): VersionRange {
     const { sealed, entries } = this.#log;
-    const open = { first: sealed.firstOf(entries.size), end: entries.size };
-    for (const gap of uncovered(open, this.#files.within(open))) {
-      let first: number | undefined = gap.first;
-      while (first !== undefined && gap.end - first >= eventsMin && first >= sealed.end)
-        first = await this.#build(merged({ first, end: gap.end }, this.#files.within(open)), false, options);
+    return { first: sealed.firstOf(entries.size), end: entries.size };
+  }
+
+  /** Also moves its start past the finished segments, so that a call is cheap in any log. */
+  #lag(): VersionRange[] {
+    const open = this.#openSegment();
+    const gaps = this.#gapsIn({ first: Math.min(this.#lagFirst, open.first), end: open.end });
+    this.#lagFirst = this.#log.sealed.firstOf((gaps[0] ?? open).first);
+    return gaps;
+  }
+
+  /** The runs without columns that can be built locally, ascending. Each lies in one segment. */
+  #gapsIn(range: VersionRange): VersionRange[] {
+    const { sealed } = this.#log;
+    return [...split(range.first, range.end, sealed.segmentLength)].flatMap(([first, end]) => {
+      const segment = sealed.at(first);
+      if (segment && !(segment.isLocal && this.isPending(segment))) return [];
+      return uncovered({ first, end }, this.#files.within({ first, end }));
+    });
+  }
+
+  async #cover(ranges: readonly VersionRange[], eventsMin: number, options: BuildOptions): Promise<void> {
+    const isWorthBuilding = ({ first, end }: VersionRange) => end - first >= eventsMin;
+    for (const range of ranges) {
+      // Between two files, the segment may be built as a whole, or evicted.
+      let gap = this.#gapsIn(range).find(isWorthBuilding);
+      while (gap) {
+        const first = await this.#buildSmall(gap, options);
+        if (first === undefined) break;
+        gap = this.#gapsIn({ first, end: range.end }).find(isWorthBuilding);
+      }
+    }
+  }
+
+  /** Like `#build`, for a file that the build of the whole segment will replace. */
+  async #buildSmall(gap: VersionRange, options: BuildOptions): Promise<number | undefined> {
+    const { sealed } = this.#log;
+    const before = this.#files.within({ first: sealed.firstOf(gap.first), end: gap.end });
+    const range = merged(gap, before.filter(({ origin }) => !origin.isSealed));
+    try {
+      const end = await this.#build(range, false, options);
+      this.#isFailing = end === undefined && this.#gapsIn(gap)[0]?.first === gap.first;
+      return end;
+    } catch (error) {
+      const segment = sealed.at(gap.first);
+      if (!segment || options.signal?.aborted) {
+        this.#isFailing = true;
+        throw error;
+      }
+      // One damaged segment must not keep the others from being built.
+      this.#failed.add(segment);
+      return undefined;
     }
   }
 
@@ -122,6 +216,7 @@ export class ColumnBuilder {
     const expiries = this.#expiries;
     const built = hasRoom(0) ? await this.#compute(range, isSealed, signal) : undefined;
     if (!built || !hasRoom(built.columns.length + 2 * built.table.deadlines.byteLength)) return undefined;
+    this.#eventBytes = built.origin.sourceBytes / (built.origin.end - range.first);
     return (await this.#files.add(built, () => this.#expiries > expiries)) ? built.origin.end : undefined;
   }
 

@@ -85,6 +85,8 @@ export interface ColumnJobs {
   /** How many answers, and how many builds of sealed segments, can make progress at once. */
   readonly searchers: number;
   readonly builders: number;
+  /** About how many events without columns a search scans in a second. */
+  readonly scanRate: number;
   /** Rejects with the signal's reason soon after it aborts. */
   readonly run: <Name extends JobName>(
     name: Name,
@@ -114,6 +116,7 @@ export function inlineJobs(files: SegmentFiles): ColumnJobs {
   return {
     searchers: 1,
     builders: 1,
+    scanRate: 30_000,
     mayOverlap,
     async run(name, input, signal) {
       await files.pause();

@@ -23,6 +23,8 @@ export interface ThreadJob {
 export type ThreadResult = { readonly output: JobOutput<JobName> } | { readonly failure: string };
 
 const [SEARCHER_BYTES, BUILDER_BYTES] = [24 * MIB, 80 * MIB];
+/** A scan cannot count on more: it shares them with other searches, and needs the main thread. */
+const SCAN_THREADS_MAX = 4;
 /** Beside busier threads, a build of two seconds can take minutes. */
 const SILENCE_MS_MAX = 15 * 60_000;
 /** Parsing makes much garbage. With a bound on its heap, V8 also collects a thread sooner. */
@@ -78,5 +80,6 @@ export function threadJobs(files: SegmentFiles, directory: string): ColumnJobs {
       hint: 'Retry, or use another node. The complete search does not need columns.',
     });
   }
-  return { ...inline, searchers: searchers(), builders: builders(), run };
+  const scanRate = inline.scanRate * Math.min(searchers(), SCAN_THREADS_MAX);
+  return { ...inline, searchers: searchers(), builders: builders(), scanRate, run };
 }
