@@ -6,13 +6,13 @@ import { Mutex } from '../../src/base/mutex.ts';
 import { sleep } from '../../src/base/sleep.ts';
 import { nativeHash } from '../../src/crypto/hash-node.ts';
 import { TABLES } from '../../src/features/tables.ts';
-import { createMetrics } from '../../src/http/metrics.ts';
+import { createMetrics, type Metrics } from '../../src/http/metrics.ts';
 import { type NodeArchive } from '../../src/node/archive/node-archive.ts';
 import { composeNode } from '../../src/node/compose-node.ts';
 import { type BackgroundTask, type Node } from '../../src/node/node.ts';
 import { type RepairService } from '../../src/node/maintenance/repair/service.ts';
 import { readState } from '../../src/state/balloon-rows.ts';
-import { inlineJobs } from '../../src/storage/column-cache/jobs.ts';
+import { inlineJobs, type ColumnJobs, type JobName } from '../../src/storage/column-cache/jobs.ts';
 import { openStateMachine } from '../../src/state/open-state-machine.ts';
 import { type StateMachine } from '../../src/state/state-machine.ts';
 import { crashDisk, memoryDisk, openMemoryStore, type MemoryDisk } from '../../src/storage/memory.ts';
@@ -44,12 +44,15 @@ export interface MemberOptions {
 export interface Running {
   readonly node: Node;
   readonly state: StateMachine;
+  readonly metrics: Metrics;
   readonly archive: NodeArchive;
   readonly archiving: BackgroundTask;
   readonly repair: RepairService;
 }
 
 const SEGMENT_LENGTH = 256;
+/** As in a real node, bulk appends then wait at a lag of one and a half segments. */
+const SCAN_RATE = SEGMENT_LENGTH / 2;
 const PUBLISH_MS = 1_000;
 const [LATENCY_MS_MAX, SLOW_MS_MAX] = [10, 3_000];
 /** PKCS #8, with a seed of zeros. */
@@ -68,6 +71,9 @@ export class Member {
   /** Undefined while the node is down or starting. */
   running: Running | undefined;
   isDiskSlow = false;
+  /** Runs after a column job has read its events, and before its result is used. */
+  afterJob: ((name: JobName) => Promise<void>) | undefined;
+  freeBytes = Infinity;
   /** After a crash, the node takes later events from the replicated log again. */
   durableSize = 0;
   /** Writes to this node's disk that have begun but not ended. */
@@ -93,7 +99,7 @@ export class Member {
       store: this.#database(isCurrent),
       files: this.#files(isCurrent),
       segmentLength: SEGMENT_LENGTH,
-      columnJobs: inlineJobs,
+      columnJobs: (files) => this.#jobs(files),
       remote: remoteSegments(store),
       openHyper: treesWithImage(this.#image),
     });
@@ -112,7 +118,7 @@ export class Member {
         logger: trace ? loggerTo((line) => isCurrent() && trace(`${nodeIdOf(id)}: ${line}`)) : silent,
       },
     );
-    const maintenance = createMaintenance(node, context, { archive: { store, everyMs: PUBLISH_MS } });
+    const maintenance = createMaintenance(node, context, { archive: { store, everyMs: PUBLISH_MS }, reserve: { bytes: 1, available: () => this.freeBytes } });
     await start([maintenance]);
     // Stands in for the time that a node saves in its data directory.
     await node.clock.confirm(Date.now());
@@ -120,7 +126,7 @@ export class Member {
     const archiving = maintenance.startArchiving(() =>
       reader.version === undefined ? undefined : reader.latest().signedSnapshot.checkpoint,
     );
-    this.running = { node, state, archive: maintenance.archive!, archiving, repair: maintenance.repair };
+    this.running = { node, state, metrics: context.metrics, archive: maintenance.archive!, archiving, repair: maintenance.repair };
   }
 
   /** Cuts the power. The old process is cut off, and winds down on storage that nothing reads. */
@@ -153,6 +159,16 @@ export class Member {
     await this.#delay()
       .then(write)
       .finally(() => isCurrent() && (this.writes -= 1));
+  }
+
+  #jobs(files: SegmentFiles): ColumnJobs {
+    const jobs = inlineJobs(files);
+    const run: ColumnJobs['run'] = async (name, input, signal) => {
+      const output = await jobs.run(name, input, signal);
+      await this.afterJob?.(name);
+      return output;
+    };
+    return { ...jobs, scanRate: SCAN_RATE, run };
   }
 
   #database(isCurrent: () => boolean): Store {

@@ -1,5 +1,6 @@
-// Bugs that have lost payloads before. The simulation must detect each of them.
+// Bugs that lose or resurrect payloads. The simulation must detect each of them.
 import { ManifestWriter } from '../../src/archive/publish/manifest-writer.ts';
+import { ColumnFiles } from '../../src/storage/column-cache/column-files.ts';
 import { Payloads } from '../../src/storage/segments/payloads.ts';
 import { replaceMethod } from '../fakes/replace-method.ts';
 import { type SimulationOptions } from './simulate.ts';
@@ -32,4 +33,16 @@ export const MUTANTS = {
       }
       return step.value;
     }),
+  /** Stores a build with the rows that were erased while it ran. */
+  'stale-build': () => {
+    let adding = 0;
+    const undo = [
+      replaceMethod(ColumnFiles.prototype, 'add', (add, ...args) => {
+        adding += 1;
+        return add(...args).finally(() => (adding -= 1));
+      }),
+      replaceMethod(Payloads.prototype, 'mayLack', (mayLack, range) => adding === 0 && mayLack(range)),
+    ];
+    return () => undo.forEach((one) => one());
+  },
 } satisfies Record<string, SimulationOptions['mutate']>;

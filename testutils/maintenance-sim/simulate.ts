@@ -11,6 +11,7 @@ import { eraseEvents } from '../../src/features/erasure/service.ts';
 import { setRetention } from '../../src/features/retention/service.ts';
 import { readAll } from '../../src/ingest/http/append-bodies.ts';
 import { decodeHeader } from '../../src/protocol/header.ts';
+import { countOf } from '../fixtures/column-files.ts';
 import { seededRandom, type Random } from '../fixtures/random.ts';
 import { flipBit } from './bit-flips.ts';
 import { Bucket, LATE_MS_MAX, type BucketFault } from './bucket.ts';
@@ -27,6 +28,8 @@ export const SCENARIOS = [
   'late-upload',
   'evicted-gap',
   'corrupt-block',
+  'erased-build',
+  'evicted-build',
 ] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
@@ -49,6 +52,8 @@ const BUCKET_FAULTS: readonly BucketFault[] = [
   'late uploads',
 ];
 const SEGMENT_EVENTS = 256;
+/** With so many events after it, a segment is evicted without waiting for its columns. */
+const EVICTING_EVENTS = 5 * SEGMENT_EVENTS;
 const SETTLE_ROUNDS_MAX = 12;
 /** In virtual time. */
 const RUN_MS_MAX = 60 * MINUTE_MS;
@@ -98,7 +103,7 @@ class Simulation implements World {
     const onChange = (): void => void (this.#hasChanged = true);
     const { scenario } = options;
     const nodes = scenario ? (scenario === 'slow-purge' ? 3 : 1) : random.pick([1, 1, 3]);
-    const evicts = (): boolean => random.chance(0.5) || scenario === 'evicted-gap';
+    const evicts = (): boolean => random.chance(0.5) || scenario?.startsWith('evicted') === true;
     const [log, bucket] = [new ReplicatedLog(nodes, random), new Bucket(random, onChange)];
     const trace = options.trace && this.#trace;
     [this.#log, this.bucket] = [log, bucket];
@@ -130,6 +135,7 @@ class Simulation implements World {
       [2, () => this.#erase(this.#someEvent())],
       [5, () => this.#damage()],
       [1, () => this.#read()],
+      [2, () => this.#search()],
       [2, () => this.#setLifetime()],
       [2, () => this.#setHold(this.#random.pick(TENANTS), this.#random.chance(0.4))],
       [2, () => this.#skip(this.#random.pick([6 * MINUTE_MS, 20 * MINUTE_MS, 8 * DAY_MS]))],
@@ -151,6 +157,8 @@ class Simulation implements World {
     await sleep(2_000);
     if (scenario === 'evicted-gap') return this.#evictGap(member);
     if (scenario === 'corrupt-block') return this.#sweepBesideCorruption(member);
+    if (scenario === 'erased-build') return this.#overtakeBuilds(member, 0);
+    if (scenario === 'evicted-build') return this.#overtakeBuilds(member, EVICTING_EVENTS);
     if (scenario === 'failed-commit') this.#disturbBucket('failing commits', 5_000);
     if (scenario === 'late-upload') this.#disturbBucket('late uploads', 2_000);
     await this.#append(3);
@@ -195,6 +203,39 @@ class Simulation implements World {
     await sleep(20_000);
   }
 
+  /**
+   * A search makes the columns of a sealed segment urgent. Both of its builds have read an event,
+   * which is purged, and evicted if enough events follow, before they end.
+   */
+  async #overtakeBuilds(member: Member, laterEvents: number): Promise<void> {
+    member.afterJob = async (name) => {
+      if (name === 'buildPacked') await sleep(10_000);
+      if (name === 'buildSealed') await sleep(13_000);
+    };
+    await this.#append(SEGMENT_EVENTS);
+    const event = this.events.at(-SEGMENT_EVENTS);
+    await sleep(1_000);
+    await this.#search(member);
+    await sleep(500);
+    await this.#erase(event);
+    member.afterJob = undefined;
+    if (laterEvents > 0) await this.#append(laterEvents);
+    await sleep(6_000);
+    if (event && member.running?.node.reader.isEvicted(event.version)) this.#trace('evicted during its builds');
+    await sleep(8_000);
+    await this.#search(member);
+  }
+
+  /** Also checks that no event whose erasure the node has applied is found. */
+  async #search(member?: Member): Promise<void> {
+    const search = async ({ state }: Running) => {
+      const erased = this.events.findLast(({ version }) => state.payloads.erasedBy(version));
+      const count = await countOf(state, erased ? JSON.stringify(payloadOf(erased.serial)) : '');
+      if (erased && count > 0) throw new Error(`a search has found the erased version ${erased.version}`);
+    };
+    await this.#request('search', search, member);
+  }
+
   #markExpired(): void {
     const now = Date.now();
     for (const event of this.events)
@@ -212,8 +253,7 @@ class Simulation implements World {
   }
 
   /** Resolves with undefined if the request fails, as it may during a fault. */
-  async #request<Result>(what: string, send: (to: Running) => Promise<Result>): Promise<Result | undefined> {
-    const { running, place } = this.#random.pick(this.members);
+  async #request<Result>(what: string, send: (to: Running) => Promise<Result>, { running, place } = this.#random.pick(this.members)): Promise<Result | undefined> {
     if (!running) return undefined;
     this.#trace(`${what} on ${place.name}`);
     try {

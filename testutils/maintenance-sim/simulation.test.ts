@@ -9,11 +9,19 @@ it.each(SCENARIOS)('loses and resurrects no payload in the scenario %s', async (
   expect(await simulate(0, { scenario })).toBeUndefined();
 });
 
+it('evicts a segment during its builds in the scenario evicted-build', async () => {
+  const lines: string[] = [];
+  await simulate(0, { scenario: 'evicted-build', trace: (line) => void lines.push(line) });
+  expect(lines.join('\n')).toContain('evicted during its builds');
+});
+
 // If a change makes a seed stale, the search only takes longer.
 it.each([
   ['blind-sweep', 'failed-commit', 0, 'lost its last copy'],
   ['early-unmark', 'slow-purge', 2, 'has forgotten'],
-] as const)('detects the bug %s', async (name, scenario, first, expected) => {
+  ['stale-build', 'erased-build', 0, '.columns'],
+  ['stale-build', 'evicted-build', 0, '.columns'],
+] as const)('detects the bug %s in the scenario %s', async (name, scenario, first, expected) => {
   let violation: string | undefined;
   for (let seed = first; !violation && seed < first + 50; seed++)
     violation = await simulate(seed, { scenario, mutate: MUTANTS[name] });

@@ -20,13 +20,15 @@ const URGENT_MS = 100;
 /** The shortest pause between two builds of the newest events. */
 const OPEN_PAUSE_MS = 10;
 
+export type DiskRoom = Pick<DiskReserve, 'available' | 'bytes'>;
+
 interface ColumnContext extends Pick<NodeContext, 'logger' | 'now'> {
   readonly state: StateReader & Pick<MaintainedState, 'columns'>;
 }
 
 export function columnService(
   { state, logger, now }: ColumnContext,
-  reserve: Pick<DiskReserve, 'available' | 'bytes'> | undefined,
+  reserve: DiskRoom | undefined,
 ): Service {
   const { files, builder } = state.columns;
   // With a margin, so that columns never cause appends to be rejected.

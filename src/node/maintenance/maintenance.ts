@@ -1,11 +1,10 @@
 // Lists, starts and stops every loop that maintains a node's files and its archive.
 // docs/design/storage.md says what each loop may delete.
-import { type DiskReserve } from '../../storage/disk-reserve.ts';
 import { createNodeArchive, type ArchiveConfig, type NodeArchive } from '../archive/node-archive.ts';
 import { type BackgroundTask, type Node, type NodeContext, type Service } from '../node.ts';
 import { startSnapshots } from '../snapshot/publish.ts';
 import { startCleanup, type NodeData } from '../startup/rebuild.ts';
-import { columnService } from './columns.ts';
+import { columnService, type DiskRoom } from './columns.ts';
 import { missingPayloadService } from './missing-payloads.ts';
 import { purgeService } from './purge.ts';
 import { createRepairService, type RepairService } from './repair/service.ts';
@@ -16,7 +15,7 @@ export interface MaintenanceOptions {
   /** The node's directories. Without them, scrubbing does not save its progress. */
   readonly data?: NodeData;
   readonly archive: ArchiveConfig | undefined;
-  readonly reserve?: DiskReserve | undefined;
+  readonly reserve?: DiskRoom | undefined;
 }
 
 /** As a service, it runs the loops for the node's own files while the node is open. */
@@ -57,7 +56,7 @@ export function createMaintenance(
 }
 
 /** The loops that keep the local segments in step with the log. */
-export function segmentLoops(node: Node, context: NodeContext, reserve: DiskReserve | undefined): Service[] {
+export function segmentLoops(node: Node, context: NodeContext, reserve: DiskRoom | undefined): Service[] {
   return [
     purgeService(node, context),
     missingPayloadService(node, context),

@@ -116,7 +116,7 @@ export function inlineJobs(files: SegmentFiles): ColumnJobs {
   return {
     searchers: 1,
     builders: 1,
-    scanRate: 30_000,
+    scanRate: 16_000,
     mayOverlap,
     async run(name, input, signal) {
       await files.pause();
