@@ -53,7 +53,11 @@ export function createMetrics(): Metrics {
       'Events appended through this node, excluding deduplicated retries.',
     ),
     refused: counter(registry, 'qed_adds_refused_total', 'Failed append requests, by error code.', 'code'),
-    columnWaitSeconds: counter(registry, 'qed_column_wait_seconds_total', 'Time that bulk appends through this node have waited for the columns of any member.'),
+    columnWaitSeconds: counter(
+      registry,
+      'qed_column_wait_seconds_total',
+      'Time that bulk appends through this node have waited for the columns of any member.',
+    ),
     malformed: counter(registry, 'qed_malformed_records_total', 'Malformed records that were skipped.'),
     withheldPayloads: new Gauge({
       name: 'qed_withheld_payloads',

@@ -118,7 +118,10 @@ export class Member {
         logger: trace ? loggerTo((line) => isCurrent() && trace(`${nodeIdOf(id)}: ${line}`)) : silent,
       },
     );
-    const maintenance = createMaintenance(node, context, { archive: { store, everyMs: PUBLISH_MS }, reserve: { bytes: 1, available: () => this.freeBytes } });
+    const maintenance = createMaintenance(node, context, {
+      archive: { store, everyMs: PUBLISH_MS },
+      reserve: { bytes: 1, available: () => this.freeBytes },
+    });
     await start([maintenance]);
     // Stands in for the time that a node saves in its data directory.
     await node.clock.confirm(Date.now());
@@ -126,7 +129,14 @@ export class Member {
     const archiving = maintenance.startArchiving(() =>
       reader.version === undefined ? undefined : reader.latest().signedSnapshot.checkpoint,
     );
-    this.running = { node, state, metrics: context.metrics, archive: maintenance.archive!, archiving, repair: maintenance.repair };
+    this.running = {
+      node,
+      state,
+      metrics: context.metrics,
+      archive: maintenance.archive!,
+      archiving,
+      repair: maintenance.repair,
+    };
   }
 
   /** Cuts the power. The old process is cut off, and winds down on storage that nothing reads. */

@@ -221,7 +221,8 @@ class Simulation implements World {
     member.afterJob = undefined;
     if (laterEvents > 0) await this.#append(laterEvents);
     await sleep(6_000);
-    if (event && member.running?.node.reader.isEvicted(event.version)) this.#trace('evicted during its builds');
+    if (event && member.running?.node.reader.isEvicted(event.version))
+      this.#trace('evicted during its builds');
     await sleep(8_000);
     await this.#search(member);
   }
@@ -253,7 +254,11 @@ class Simulation implements World {
   }
 
   /** Resolves with undefined if the request fails, as it may during a fault. */
-  async #request<Result>(what: string, send: (to: Running) => Promise<Result>, { running, place } = this.#random.pick(this.members)): Promise<Result | undefined> {
+  async #request<Result>(
+    what: string,
+    send: (to: Running) => Promise<Result>,
+    { running, place } = this.#random.pick(this.members),
+  ): Promise<Result | undefined> {
     if (!running) return undefined;
     this.#trace(`${what} on ${place.name}`);
     try {

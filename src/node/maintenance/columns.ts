@@ -26,10 +26,7 @@ interface ColumnContext extends Pick<NodeContext, 'logger' | 'now'> {
   readonly state: StateReader & Pick<MaintainedState, 'columns'>;
 }
 
-export function columnService(
-  { state, logger, now }: ColumnContext,
-  reserve: DiskRoom | undefined,
-): Service {
+export function columnService({ state, logger, now }: ColumnContext, reserve: DiskRoom | undefined): Service {
   const { files, builder } = state.columns;
   // With a margin, so that columns never cause appends to be rejected.
   const hasRoom = (bytes: number) => !reserve || reserve.available() >= reserve.bytes + bytes;
@@ -60,12 +57,18 @@ export function columnService(
     const eventsMin = scanned.signal.aborted ? SEARCHED_EVENTS : UNSEARCHED_EVENTS;
     scanned = new AbortController();
     if (signal.aborted) return;
-    if (state.isImporting) return builder.resetLag();
+    if (state.isImporting) {
+      builder.resetLag();
+      return;
+    }
     const { isUrgent, isBehind } = builder.pressure();
-    const isSoonSealed = state.balloon.size - sizeBefore >= IMPORT_EVENTS;
+    // During an import, which may be waiting for a sealed segment, small files are wasted work.
+    const isImport =
+      state.balloon.size - sizeBefore >= IMPORT_EVENTS ||
+      (isBehind && state.sealed.all().some((one) => builder.isPending(one)));
     try {
       if (isUrgent) await builder.buildUrgent(isBehind ? 1 : eventsMin, { signal, hasRoom });
-      else if (!isSoonSealed && builder.backlog().every((one) => !builder.isPending(one))) await builder.buildOpen(eventsMin, { signal, hasRoom });
+      else if (!isImport) await builder.buildOpen(eventsMin, { signal, hasRoom });
     } catch (error) {
       report(error, signal);
       await sleep(RETRY_MS, signal);

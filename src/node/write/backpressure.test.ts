@@ -1,4 +1,4 @@
-// Whole nodes in virtual time. A segment has 256 events, and the lag may be 384, or 64 if searched.
+// Whole nodes in virtual time. A segment has 256 events, and the lag may be 384, or 32 if searched.
 import { countOf } from '../../../testutils/fixtures/column-files.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { payloadRequest } from '../../../testutils/fixtures/records.ts';
@@ -15,8 +15,16 @@ async function withNodes(length: number, test: (...members: Member[]) => Promise
   const random = seededRandom(1);
   const time = virtualProcess(random);
   const onChange = () => undefined;
-  const shared = { random, onChange, log: new ReplicatedLog(length, random), bucket: new Bucket(random, onChange) };
-  const members = Array.from({ length }, (_, id) => new Member({ ...shared, id, evicts: false, trace: undefined }));
+  const shared = {
+    random,
+    onChange,
+    log: new ReplicatedLog(length, random),
+    bucket: new Bucket(random, onChange),
+  };
+  const members = Array.from(
+    { length },
+    (_, id) => new Member({ ...shared, id, evicts: false, trace: undefined }),
+  );
   async function run(): Promise<void> {
     for (const member of members) await member.start();
     await append(members[0]!, 1);
@@ -113,7 +121,10 @@ it('allows fewer large events', () =>
   }));
 
 it.each<[string, Partial<Member>]>([
-  ['builds fail', { afterJob: (name) => (name.startsWith('build') ? Promise.reject(new Error('no')) : sleep(0)) }],
+  [
+    'builds fail',
+    { afterJob: (name) => (name.startsWith('build') ? Promise.reject(new Error('no')) : sleep(0)) },
+  ],
   ['the disk has no room for columns', { freeBytes: 0 }],
   ['the disk has too little room', { freeBytes: 10 }],
 ])('does not wait while %s', (_, fault) =>
@@ -143,25 +154,27 @@ it('does not wait for the backlog of an earlier process, but builds it for searc
     expect([...jobs]).toEqual(['answerColumns']);
   }));
 
-it.each(['has caught up', 'is down'])('waits for a searched peer, which still applies records, until it %s', (end) =>
-  withNodes(3, async (_leader, importer, searched) => {
-    /** The first request makes the importer ask its peers. */
-    async function waitOfImport(): Promise<number> {
-      await sleep(200);
-      await append(importer, 20);
-      await sleep(200);
-      return append(importer, 20);
-    }
-    const resume = starve(searched);
-    await append(importer, 100);
-    expect(await waitOfImport()).toBe(0);
-    await search(searched);
-    expect([await waitOfImport(), isBehind(importer)]).toEqual([20, false]);
-    await sleep(300);
-    expect([await search(searched), isBehind(searched)]).toEqual([181, true]);
-    if (end === 'is down') await searched.crash();
-    else resume();
-    await sleep(500);
-    expect(await waitOfImport()).toBe(0);
-  }),
+it.each(['has caught up', 'is down'])(
+  'waits for a searched peer, which still applies records, until it %s',
+  (end) =>
+    withNodes(3, async (_leader, importer, searched) => {
+      /** The first request makes the importer ask its peers. */
+      async function waitOfImport(): Promise<number> {
+        await sleep(200);
+        await append(importer, 20);
+        await sleep(200);
+        return append(importer, 20);
+      }
+      const resume = starve(searched);
+      await append(importer, 100);
+      expect(await waitOfImport()).toBe(0);
+      await search(searched);
+      expect([await waitOfImport(), isBehind(importer)]).toEqual([20, false]);
+      await sleep(300);
+      expect([await search(searched), isBehind(searched)]).toEqual([181, true]);
+      if (end === 'is down') await searched.crash();
+      else resume();
+      await sleep(500);
+      expect(await waitOfImport()).toBe(0);
+    }),
 );

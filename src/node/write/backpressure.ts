@@ -33,7 +33,9 @@ export function createBackpressure({ identity, state, engine, metrics }: NodeCon
     reports.set(peer.nodeId, { isBehind, askAt: Infinity });
     void call(peer, PEER_API.columnsBehind, {})
       .catch(() => false)
-      .then((flag) => reports.set(peer.nodeId, { isBehind: flag === true, askAt: performance.now() + POLL_MS }));
+      .then((flag) =>
+        reports.set(peer.nodeId, { isBehind: flag === true, askAt: performance.now() + POLL_MS }),
+      );
     return isBehind;
   }
 

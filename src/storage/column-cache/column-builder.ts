@@ -181,7 +181,10 @@ export class ColumnBuilder {
   async #buildSmall(gap: VersionRange, options: BuildOptions): Promise<number | undefined> {
     const { sealed } = this.#log;
     const before = this.#files.within({ first: sealed.firstOf(gap.first), end: gap.end });
-    const range = merged(gap, before.filter(({ origin }) => !origin.isSealed));
+    const range = merged(
+      gap,
+      before.filter(({ origin }) => !origin.isSealed),
+    );
     try {
       const end = await this.#build(range, false, options);
       this.#isFailing = end === undefined && this.#gapsIn(gap)[0]?.first === gap.first;

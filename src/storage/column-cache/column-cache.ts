@@ -12,7 +12,15 @@ export interface ColumnMaintenance {
   readonly files: Readonly<Pick<ColumnFiles, 'bytes' | 'tidy' | 'trim'>>;
   readonly builder: Pick<
     ColumnBuilder,
-    'backlog' | 'isPending' | 'buildSealed' | 'buildOpen' | 'retryFailed' | 'buildUrgent' | 'pressure' | 'resetLag' | 'onScan'
+    | 'backlog'
+    | 'isPending'
+    | 'buildSealed'
+    | 'buildOpen'
+    | 'retryFailed'
+    | 'buildUrgent'
+    | 'pressure'
+    | 'resetLag'
+    | 'onScan'
   >;
 }
 

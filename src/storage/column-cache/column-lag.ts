@@ -5,7 +5,7 @@
  * While the node is searched, the limit keeps searches quick. Otherwise it lets an import run at
  * full speed for as long as the first search would still end well within its timeout.
  */
-const LAG_SECONDS_MAX = { searched: 0.5, unsearched: 3 };
+const LAG_SECONDS_MAX = { searched: 0.25, unsearched: 3 };
 /** Waiting appends add little. If the lag still grows by this factor, the builder is starved. */
 const STARVED_FACTOR = 1.2;
 /** A larger event takes longer to scan, in proportion to its size. */
