@@ -48,8 +48,8 @@ async function add(...events: unknown[]): Promise<void> {
 /** Makes steps of 100 versions, of which these never finish. Returns their signals. */
 function stall(isStalled: (step: VersionRange) => boolean): AbortSignal[] {
   const signals: AbortSignal[] = [];
-  replaceMethod(api.state.search, 'steps', (_before, range, order) => {
-    const steps = Array.from(split(range.first, range.end, 100), ([first, end]) => ({ first, end }));
+  replaceMethod(api.state.search, 'steps', (_before, { scope }, order) => {
+    const steps = Array.from(split(scope.first, scope.end, 100), ([first, end]) => ({ first, end }));
     return order === 'asc' ? steps : steps.reverse();
   });
   replaceMethod(api.state.search, 'answer', async (answer, question, step, signal) => {

@@ -8,6 +8,7 @@ import { Chain } from '../../state/chains/chain.ts';
 import { both, runReads } from '../../state/chains/reads.ts';
 import { versionsFrom } from '../../state/payloads.ts';
 import { type StateReader } from '../../state/state-machine.ts';
+import { type SearchStep } from '../../storage/column-cache/searcher.ts';
 import { type Question } from '../../storage/columns/question.ts';
 import { type VersionRange } from '../../storage/sealed/object.ts';
 import { split } from '../../storage/segments/layout.ts';
@@ -16,7 +17,7 @@ import { historyOf } from './rule-histories.ts';
 type Source = Pick<StateReader, 'balloon' | 'entries' | 'search'>;
 type Order = 'asc' | 'desc';
 
-export interface Step {
+export interface Step extends Pick<SearchStep, 'skipped'> {
   readonly range: VersionRange;
   /** The versions in the range that can match, ascending. Undefined if any can. */
   readonly candidates?: readonly number[];
@@ -45,14 +46,16 @@ export async function planSteps(
   if (first >= end) return { steps: [], isNarrowed: false };
   if (tenantId !== undefined) {
     const { selector, id, length } = shortestChain(source, question, tenant);
-    if (length < EVENTS_PER_STEP_COST * ([...source.search.steps(range, order)].length - 1))
+    const costly = [...source.search.steps(question, order)].filter(({ isCheap }) => !isCheap);
+    if (length < EVENTS_PER_STEP_COST * (costly.length - 1))
       return { steps: await chainSteps(source, id, range, order), isNarrowed: selector.label !== label };
   }
-  return { steps: rangeSteps(source, range, order), isNarrowed: false };
+  return { steps: rangeSteps(source, question, order), isNarrowed: false };
 }
 
-function* rangeSteps({ search }: Source, whole: VersionRange, order: Order): StepPlan['steps'] {
-  for (const range of search.steps(whole, order)) yield () => Promise.resolve({ range });
+function* rangeSteps({ search }: Source, question: Question, order: Order): StepPlan['steps'] {
+  for (const { first, end, skipped } of search.steps(question, order))
+    yield () => Promise.resolve({ range: { first, end }, skipped });
 }
 
 const headOf = ({ balloon }: Source, id: ChainId) => balloon.index.latest(indexKey(balloon.view.hash, id));

@@ -129,7 +129,8 @@ export async function runSteps(run: SearchRun, { order, ask, visit, isDone }: St
   const planned = () => planSteps(state, question, tenant, order);
   const { steps, isNarrowed } = await schedule(planned, { signal: deadline });
 
-  async function answer({ range, candidates }: Step, signal: AbortSignal): Promise<StepResult> {
+  async function answer({ range, candidates, skipped }: Step, signal: AbortSignal): Promise<StepResult> {
+    if (skipped) return { range, answers: [], unreadable: skipped, isNarrowed };
     // Counted first: in the other order, a payload that is refilled in between would be in neither.
     const unreadable = await state.search.unreadable(isNarrowed ? range : (candidates ?? range), {
       chain,

@@ -55,6 +55,8 @@ export interface Content {
 }
 
 interface Summary extends Pick<Content, 'origin' | 'bounds'> {
+  /** The event times of its columns, if it has any, in the absence of date rules. */
+  readonly detectedBounds?: TimeBounds | undefined;
   /** The number of rows in each `STATE`. */
   readonly counts: readonly number[];
   /** The earliest deadline of a present or absent row; 0 for none. */
@@ -91,7 +93,12 @@ export function nextDeadline({ states, deadlines }: RowTable, time: number): num
   return next === Infinity ? 0 : next;
 }
 
-export function encodeColumnFile(codec: BlockCodec, name: string, content: Content) {
+export function encodeColumnFile(
+  codec: BlockCodec,
+  name: string,
+  content: Content,
+  detectedBounds: TimeBounds | undefined,
+) {
   const { origin, table, columns, bounds } = content;
   const parts = [table.deadlines, table.tenants, table.states, table.tenantIds];
   const plain = concatAll(parts.map((part) => new Uint8Array(part.buffer, part.byteOffset, part.byteLength)));
@@ -107,7 +114,14 @@ export function encodeColumnFile(codec: BlockCodec, name: string, content: Conte
   const counts = Object.values(STATE).map(() => 0);
   for (const state of table.states) counts[state]! += 1;
   const sizes = { tableBytes: rows.length, columnsBytes: columns.length };
-  const summary: Summary = { origin, bounds, counts, deadline: nextDeadline(table, 0), ...sizes };
+  const summary: Summary = {
+    origin,
+    bounds,
+    detectedBounds,
+    counts,
+    deadline: nextDeadline(table, 0),
+    ...sizes,
+  };
   const head = new ByteWriter().sized(frame(codec, encodeUtf8(JSON.stringify(summary)), FORMAT));
   const bytes = concatAll([head.finish(), rows, columns]);
   return { bytes, file: fileOf(name, bytes.length, summary) };

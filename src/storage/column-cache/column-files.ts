@@ -299,6 +299,7 @@ export class ColumnFiles {
       files,
       columnFileName(content.origin.first, this.#nextId++),
       content,
+      this.#jobs?.detectedBoundsOf(content),
     );
     this.#obsolete.add(file.name);
     await files.write(file.name, 0, bytes);

@@ -1,9 +1,10 @@
 // Answers a search from the column files, and from the payloads of the events that they lack.
 import { assert } from '../../base/errors.ts';
-import { equalBytes, readU64 } from '../../crypto/encoding.ts';
+import { Lru } from '../../base/lru.ts';
+import { encodeHex, equalBytes, readU64 } from '../../crypto/encoding.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
 import { findLink, HEADER_EXPIRES_AT, HEADER_STORED_AT } from '../../protocol/header.ts';
-import { NO_LABEL } from '../../protocol/labels.ts';
+import { NO_LABEL, type ChainId } from '../../protocol/labels.ts';
 import { TENANT_ID_BYTES } from '../../protocol/tenant.ts';
 import { AnswerMerger } from '../columns/merge.ts';
 import type { Answer, Question } from '../columns/question.ts';
@@ -14,12 +15,16 @@ import { type ColumnBuilder } from './column-builder.ts';
 import { columnsIn, STATE, tenantIdAt, type ColumnFile, type RowTable } from './column-file.ts';
 import { type ColumnFiles } from './column-files.ts';
 import { PACK_EVENTS, packEvents, sealedSourceOf, versionsIn, type StoredLog } from './event-source.ts';
+import { FileTimes } from './file-times.ts';
 import type { ColumnJobs } from './jobs.ts';
-import { type Searcher, type SearchScope, type UnreadableCounts } from './searcher.ts';
+import { type Searcher, type SearchScope, type SearchStep, type UnreadableCounts } from './searcher.ts';
 import { uncovered } from '../sealed/gaps.ts';
 
 /** A thread evaluates so many events of a kilobyte in about 40 ms. */
 const SCAN_EVENTS = 2048;
+/** About 2 MiB. */
+const CACHED_COUNTS_MAX = 8_192;
+const ALL_READABLE: Readonly<UnreadableCounts> = { erased: 0, expired: 0, notStored: 0, withheld: 0 };
 
 type Versions = VersionRange | readonly number[];
 
@@ -47,6 +52,9 @@ export class ColumnSearch implements Searcher {
   readonly #builder: Pick<ColumnBuilder, 'request'>;
   readonly #givenJobs: ColumnJobs | undefined;
   readonly #exceptions = new WeakMap<ColumnFile, Exceptions>();
+  /** By `countsKey`. Counting them again would take a pass over the rows in every search. */
+  readonly #counts = new Lru<string, UnreadableCounts>(CACHED_COUNTS_MAX);
+  #fileTimes: FileTimes | undefined;
 
   constructor(log: StoredLog, files: ColumnFiles, builder: ColumnBuilder, jobs: ColumnJobs | undefined) {
     this.concurrency = jobs?.searchers ?? 1;
@@ -56,15 +64,18 @@ export class ColumnSearch implements Searcher {
     this.#givenJobs = jobs;
   }
 
-  *steps(range: VersionRange, order: 'asc' | 'desc'): Generator<VersionRange> {
-    const inOrder = <Item>(items: Iterable<Item>) => (order === 'asc' ? [...items] : [...items].reverse());
-    const { segmentLength } = this.#log.sealed;
-    for (const [from, to] of inOrder(split(range.first, range.end, segmentLength))) {
-      for (const { file, ...part } of inOrder(this.#partsOf({ first: from, end: to }))) {
-        const length = file && !file.bounds ? segmentLength : SCAN_EVENTS;
-        for (const [first, end] of inOrder(split(part.first, part.end, length))) yield { first, end };
+  *steps(question: Question, order: 'asc' | 'desc'): Generator<SearchStep> {
+    let joined: SearchStep | undefined;
+    for (const step of this.#stepsByFile(question, order)) {
+      if (step.skipped) {
+        joined = joined ? joinSkipped(joined, step) : step;
+        continue;
       }
+      if (joined) yield joined;
+      joined = undefined;
+      yield step;
     }
+    if (joined) yield joined;
   }
 
   async answer(question: Question, versions: Versions, signal?: AbortSignal): Promise<Answer[]> {
@@ -74,7 +85,7 @@ export class ColumnSearch implements Searcher {
     const answers: Answer[] = [];
     for (const { file, ...part } of this.#partsOf(range)) {
       const narrowed = { ...question, scope: { ...scope, ...part } };
-      if (!file || (file.bounds && this.#jobs.mayOverlap(file.bounds, narrowed))) {
+      if (!file || (file.bounds && !this.#times.excludes(file, narrowed))) {
         this.#builder.request(part.first);
         answers.push(...(await this.#scan(narrowed, versionsIn(part), signal)));
       } else {
@@ -86,7 +97,7 @@ export class ColumnSearch implements Searcher {
   }
 
   async unreadable(versions: Versions, scope: SearchScope): Promise<UnreadableCounts> {
-    const counts = { erased: 0, expired: 0, notStored: 0, withheld: 0 };
+    const counts = { ...ALL_READABLE };
     await ('first' in versions
       ? this.#countRange(counts, versions, scope)
       : this.#countByHeader(counts, versions, scope));
@@ -96,6 +107,26 @@ export class ColumnSearch implements Searcher {
   get #jobs(): ColumnJobs {
     assert(this.#givenJobs !== undefined, 'this log was opened without column jobs');
     return this.#givenJobs;
+  }
+
+  get #times(): FileTimes {
+    return (this.#fileTimes ??= new FileTimes(this.#jobs));
+  }
+
+  *#stepsByFile(question: Question, order: 'asc' | 'desc'): Generator<SearchStep> {
+    const inOrder = <Item>(items: Iterable<Item>) => (order === 'asc' ? [...items] : [...items].reverse());
+    const { scope } = question;
+    for (const [from, to] of inOrder(split(scope.first, scope.end, this.#log.sealed.segmentLength))) {
+      for (const part of inOrder(this.#partsOf({ first: from, end: to }))) {
+        const { file, first, end } = part;
+        if (file && this.#times.excludes(file, question))
+          yield { first, end, isCheap: true, skipped: this.#knownCounts(file, part, scope.chain) };
+        else if (file && !file.bounds)
+          yield { first, end, isCheap: this.#times.probablyExcludes(file, question) };
+        else
+          for (const scan of inOrder(split(first, end, SCAN_EVENTS))) yield { first: scan[0], end: scan[1] };
+      }
+    }
   }
 
   /** Adjacent and ascending. Each lies in one segment. */
@@ -120,7 +151,8 @@ export class ColumnSearch implements Searcher {
     const exceptions = await this.#exceptionsOf(file);
     if (!exceptions) return undefined;
     const absent = among(question.scope, exceptions.absent);
-    if (file.columnsBytes === 0) return this.#scan(question, absent, signal);
+    await this.#times.load(file, question, signal);
+    if (this.#times.excludes(file, question)) return this.#scan(question, absent, signal);
     const masked = [...exceptions.erased, ...absent].sort((a, b) => a - b);
     const answer = await this.#jobs.run(
       'answerColumns',
@@ -166,12 +198,22 @@ export class ColumnSearch implements Searcher {
     return [merger.answer()];
   }
 
+  /** Undefined if listing them needs I/O. */
+  #knownExceptions(file: ColumnFile): Exceptions | undefined {
+    const { payloads } = this.#log;
+    const revision = payloads.absencesRevision;
+    if (!payloads.mayLack(file) && file.counts[STATE.absent] === 0)
+      return { revision, erased: [], absent: [] };
+    const known = this.#exceptions.get(file);
+    return known?.revision === revision ? known : undefined;
+  }
+
   /** Undefined if the file is out of use. */
   async #exceptionsOf(file: ColumnFile): Promise<Exceptions | undefined> {
     const { payloads, sealed } = this.#log;
     const revision = payloads.absencesRevision;
-    const known = this.#exceptions.get(file);
-    if (known?.revision === revision) return known;
+    const known = this.#knownExceptions(file);
+    if (known) return known;
     const absences = payloads.mayLack(file) ? await payloads.absences(file) : NO_ABSENCES;
     const [erased, absent]: [number[], number[]] = [[], []];
     if (absences.erased.size + absences.missing.length + file.counts[STATE.absent]! > 0) {
@@ -216,14 +258,34 @@ export class ColumnSearch implements Searcher {
     ).flatMap(versionsIn);
   }
 
+  /** Undefined if they must be counted, and always if a payload is absent: it may have arrived. */
+  #knownCounts(
+    file: ColumnFile,
+    part: VersionRange,
+    chain: ChainId | undefined,
+  ): UnreadableCounts | undefined {
+    const exceptions = this.#knownExceptions(file);
+    if (!exceptions || exceptions.absent.length > 0) return undefined;
+    const isWhole = file.counts[STATE.present]! + file.counts[STATE.system]! === file.end - file.first;
+    if (isWhole && exceptions.erased.length === 0) return ALL_READABLE;
+    return this.#counts.peek(countsKey(file, exceptions, part, chain));
+  }
+
   /** False, with nothing counted, if the file is out of use. */
   async #countFile(counts: UnreadableCounts, file: ColumnFile, part: VersionRange, scope: SearchScope) {
     const exceptions = await this.#exceptionsOf(file);
     if (!exceptions) return false;
-    const isWhole = file.counts[STATE.present]! + file.counts[STATE.system]! === file.end - file.first;
-    if (isWhole && exceptions.erased.length + exceptions.absent.length === 0) return true;
+    const found =
+      this.#knownCounts(file, part, scope.chain) ?? (await this.#countRows(file, exceptions, part, scope));
+    if (found) Object.assign(counts, sumOf(counts, found));
+    return found !== undefined;
+  }
+
+  /** Undefined if the file is out of use. */
+  async #countRows(file: ColumnFile, exceptions: Exceptions, part: VersionRange, scope: SearchScope) {
     const table = await this.#files.tableOf(file);
-    if (!table) return false;
+    if (!table) return undefined;
+    const counts = { ...ALL_READABLE };
     const states = table.states.slice();
     for (const version of exceptions.erased) states[version - file.first] = STATE.erased;
     for (const version of exceptions.absent) states[version - file.first] = STATE.absent;
@@ -239,7 +301,9 @@ export class ColumnSearch implements Searcher {
       else for await (const events of this.#headersInScope(versions, scope)) counts[cause] += events.length;
     }
     await this.#countByHeader(counts, byState[STATE.absent]!, scope);
-    return true;
+    if (exceptions.absent.length === 0)
+      this.#counts.get(countsKey(file, exceptions, part, chain), () => counts);
+    return counts;
   }
 
   async #countByHeader(
@@ -282,6 +346,36 @@ export class ColumnSearch implements Searcher {
       );
     }
   }
+}
+
+/** A file never changes, and its erased rows only increase, so their number identifies them. */
+function countsKey(
+  file: ColumnFile,
+  { erased }: Exceptions,
+  part: VersionRange,
+  chain: ChainId | undefined,
+): string {
+  const owner = chain ? encodeHex(chain.tenantId) + encodeHex(chain.labelDigest) : '';
+  return [file.name, erased.length, part.first, part.end, owner].join();
+}
+
+function sumOf(a = ALL_READABLE, b = ALL_READABLE): UnreadableCounts {
+  return {
+    erased: a.erased + b.erased,
+    expired: a.expired + b.expired,
+    notStored: a.notStored + b.notStored,
+    withheld: a.withheld + b.withheld,
+  };
+}
+
+/** They are adjacent, in either order. */
+function joinSkipped(a: SearchStep, b: SearchStep): SearchStep {
+  return {
+    first: Math.min(a.first, b.first),
+    end: Math.max(a.end, b.end),
+    isCheap: true,
+    skipped: sumOf(a.skipped, b.skipped),
+  };
 }
 
 /** -1 if no row belongs to the tenant. */

@@ -8,7 +8,7 @@ import { buildColumns, type BuildLimits } from '../columns/write/build.ts';
 import { filterColumns } from '../columns/write/filter.ts';
 import { checkColumns, DamagedColumns, sourceOf } from '../columns/format.ts';
 import type { Checkpoint, ColumnsSource, Question, Row, RuleHistories } from '../columns/question.ts';
-import { mayOverlap, timeBoundsOf, type TimeBounds } from '../columns/time-bounds.ts';
+import { digestOfDateRules, mayOverlap, timeBoundsOf, type TimeBounds } from '../columns/time-bounds.ts';
 import { nodeCodec } from '../sealed/codec-node.ts';
 import { DamageError } from '../sealed/damage.ts';
 import { type VersionRange } from '../sealed/object.ts';
@@ -54,8 +54,8 @@ const JOBS = {
     return true;
   },
 
-  bounds: ({ columns, histories }: { columns: Columns; histories: RuleHistories }, { read }) =>
-    timeBoundsOf(open(columns, read), histories),
+  bounds: (job: { columns: Columns; histories: RuleHistories; tenantId?: string | undefined }, context) =>
+    timeBoundsOf(open(job.columns, context.read), job.histories, job.tenantId, context.checkpoint),
 
   answerColumns: (job: { question: Question; columns: Columns; masked: readonly number[] }, context) =>
     answerFromColumns(job.question, open(job.columns, context.read), job.masked, context.checkpoint),
@@ -94,7 +94,11 @@ export interface ColumnJobs {
     signal?: AbortSignal,
   ) => Promise<JobOutput<Name>>;
   /** False if no event within these bounds is in the question's range of time. */
-  readonly mayOverlap: (bounds: TimeBounds, question: Question) => boolean;
+  readonly mayOverlap: (bounds: TimeBounds, question: Pick<Question, 'range' | 'histories'>) => boolean;
+  /** The `dateRules` of the bounds that hold under these rules. */
+  readonly digestOfDateRules: (histories: RuleHistories) => string;
+  /** The bounds in the absence of date rules, which are too cheap for a job. */
+  readonly detectedBoundsOf: (content: Content) => TimeBounds | undefined;
 }
 
 export function runJob<Name extends JobName>(
@@ -118,6 +122,9 @@ export function inlineJobs(files: SegmentFiles): ColumnJobs {
     builders: 1,
     scanRate: 16_000,
     mayOverlap,
+    digestOfDateRules,
+    detectedBoundsOf: ({ origin, columns }) =>
+      columns.length === 0 ? undefined : timeBoundsOf(sourceOf(origin.seed, columns), new Map()),
     async run(name, input, signal) {
       await files.pause();
       return runJob(name, input, {

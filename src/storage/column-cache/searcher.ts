@@ -15,15 +15,22 @@ export interface SearchScope {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface SearchStep extends VersionRange {
+  /** True if it is expected to have no event in the range of time, and so to cost little. */
+  readonly isCheap?: boolean;
+  /** Set if it certainly has none. It then needs no further call: these are its `unreadable`. */
+  readonly skipped?: UnreadableCounts | undefined;
+}
+
 export interface Searcher {
   /** How many calls can make progress at once. At least 1. */
   readonly concurrency: number;
   /**
-   * Divides a range into adjacent steps, in this order, each of which is quick to answer: the range
-   * of a column file, or a few thousand versions without one. Their bounds depend on the events of
-   * all tenants, so they must not reach a client.
+   * Divides the scope into adjacent steps, in this order, each of which is quick to answer: the
+   * range of a column file, a few thousand versions without one, or any number of skipped files.
+   * Their bounds depend on the events of all tenants, so they must not reach a client.
    */
-  readonly steps: (range: VersionRange, order: 'asc' | 'desc') => Iterable<VersionRange>;
+  readonly steps: (question: Question, order: 'asc' | 'desc') => Iterable<SearchStep>;
   /**
    * Answers for the readable client events of a step, or of a list of ascending versions. The
    * answers cover disjoint events, in no particular order. None includes an event whose erasure was

@@ -5,7 +5,7 @@ import { bucketWidth } from '../../search/folds.ts';
 import { countValues } from './count-values.ts';
 import { countFieldNames } from './field-names.ts';
 import { Fields } from './fields.ts';
-import { readGroups, SEVERAL_TENANTS, tenantTagOf, type GroupSummary } from './format.ts';
+import { mayHaveTenant, readGroups, type GroupSummary } from './format.ts';
 import { Group } from './group.ts';
 import { AnswerMerger, timesOf } from './merge.ts';
 import { boundsOf } from './numbers.ts';
@@ -42,11 +42,8 @@ export function answerFromColumns(
   return { ...merger.answer(), ask: ask.filter(isWanted).sort((a, b) => a - b) };
 }
 
-function mayBeInScope({ first, end, tenantTag }: GroupSummary, scope: Scope): boolean {
-  if (first >= scope.end || end <= scope.first) return false;
-  return (
-    scope.tenantId === undefined || tenantTag === SEVERAL_TENANTS || tenantTag === tenantTagOf(scope.tenantId)
-  );
+function mayBeInScope(group: GroupSummary, scope: Scope): boolean {
+  return group.first < scope.end && group.end > scope.first && mayHaveTenant(group, scope.tenantId);
 }
 
 /** Returns the rows to ask. */

@@ -1,11 +1,11 @@
 // The times that a part of the log spans. They are small and reveal no names or values, so a node
-// can keep them after it has evicted the columns, and skip the part without reading the archive.
+// can keep them in memory, also after it has evicted the columns, and skip the part without I/O.
 import { createHash } from 'node:crypto';
 import { hasDateRule } from '../../search/event.ts';
 import { type RuleHistory } from '../../search/rule-history.ts';
-import { readGroups } from './format.ts';
+import { mayHaveTenant, readGroups } from './format.ts';
 import { Group } from './group.ts';
-import { type ColumnsSource, type Question, type RuleHistories } from './question.ts';
+import { type Checkpoint, type ColumnsSource, type Question, type RuleHistories } from './question.ts';
 import { rowTimes } from './row-times.ts';
 import { DEFAULT_TENANT, historyOf } from './rules.ts';
 
@@ -22,13 +22,19 @@ export interface TimeBounds {
 const EMPTY: Span = [Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER];
 const digests = new WeakMap<RuleHistories, string>();
 
-/** Throws `DamagedColumns`. */
-export function timeBoundsOf(source: ColumnsSource, histories: RuleHistories): TimeBounds {
+/** Without date rules, it reads only the headers of the groups. Throws `DamagedColumns`. */
+export function timeBoundsOf(
+  source: ColumnsSource,
+  histories: RuleHistories,
+  onlyTenantId?: string,
+  checkpoint?: Checkpoint,
+): TimeBounds {
   let log = EMPTY;
   let event = EMPTY;
   for (const stored of readGroups(source)) {
+    if (!mayHaveTenant(stored.header, onlyTenantId)) continue;
     const { earliestLogTime, latestLogTime } = stored.header;
-    const { earliest, latest, unknown } = rowTimes(new Group(stored), 'event', histories);
+    const { earliest, latest, unknown } = rowTimes(new Group(stored, checkpoint), 'event', histories);
     log = join(log, [earliestLogTime, latestLogTime]);
     event = join(event, unknown.isEmpty() ? [earliest, latest] : [Number.MIN_SAFE_INTEGER, latestLogTime]);
   }
@@ -52,7 +58,7 @@ function join(a: Span, b: Span): Span {
 }
 
 /** Covers only the changes that affect the date rules of some tenant. */
-function digestOfDateRules(histories: RuleHistories): string {
+export function digestOfDateRules(histories: RuleHistories): string {
   if (digests.has(histories)) return digests.get(histories)!;
   const inherited = dateChanges(historyOf(histories, DEFAULT_TENANT));
   const hash = createHash('sha256').update(inherited);
