@@ -96,9 +96,13 @@ export async function withCopy<Result>(
   return result;
 }
 
-async function stopNode(qed: Qed): Promise<void> {
+export async function reportPeak(qed: Qed): Promise<void> {
   const [peak, limit] = [peakBytesOf(qed.pid()) ?? NaN, await qed.metric('qed_memory_limit_bytes')];
   report(`  peak resident memory: ${megabytes(peak)}`, `at most ${megabytes(limit)}`, peak <= limit);
+}
+
+async function stopNode(qed: Qed): Promise<void> {
+  await reportPeak(qed);
   await qed.stop('SIGTERM');
 }
 

@@ -7,7 +7,7 @@ import { type Processes } from '../e2e/harness/processes.ts';
 import { beside, repeatFor, sendFor, withConnections } from './load.ts';
 import { cpuSecondsOf, elapsed, report, spread } from './machine.ts';
 import { bulkRequest, singleRequest, TOP_TEN, trailLines, type Lines } from './search-events.ts';
-import { appendLines, ask, SEGMENT_EVENTS, startNode, untilBuilt } from './search-nodes.ts';
+import { appendLines, ask, reportPeak, SEGMENT_EVENTS, startNode, untilBuilt } from './search-nodes.ts';
 import { settings } from './search-settings.ts';
 import { BULK_CONNECTIONS, BULK_EVENTS, type Qed } from './servers.ts';
 
@@ -141,7 +141,7 @@ interface Writes {
   readonly request: (lines: Lines) => Buffer;
 }
 
-/** Asks for the top ten while the writes go on. A failed search counts with the time that it took. */
+/** Asks for the top ten while the writes go on. The time of a failed search counts too. */
 async function searchBeside({ qed, lines }: Side, writes: Writes, seconds: number) {
   const [times, failures]: [number[], string[]] = [[], []];
   async function search(): Promise<void> {
@@ -191,4 +191,6 @@ export async function compareImports(processes: Processes, directory: string): P
     'at least 0.25',
     ratios[0]! >= 0.25,
   );
+  const { qed } = pair[0]!;
+  await inTurn(qed, () => reportPeak(qed));
 }
