@@ -23,7 +23,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: ['20', 'lts/*']
+        # Every supported line, because a node's peak memory differs between them.
+        node: ['20', '22', '24', '26']
     env:
       # Nightly and release builds run every tier, and must not skip tests.
       TIER: ${{ (github.ref_type == 'tag' || github.event_name == 'schedule') && 'release' || 'all' }}

@@ -54,6 +54,13 @@ it('refuses a limit that the process cannot get', () => {
   );
 });
 
+it('charges the shares of the columns', () => {
+  const { parts, searchThreads, columnBuilds, columnTables, ...others } = divideMemory(MEMORY_MIN);
+  const { imageWrite, eviction, threads, snapshotPart, uploads } = others;
+  const withoutColumns = 2 * (imageWrite + eviction + threads) + snapshotPart + uploads;
+  expect(parts.background - withoutColumns).toBe(searchThreads + columnBuilds + columnTables);
+});
+
 it('divides every limit without remainder, and leaves room for the trees and the largest body', () => {
   let before = 16 * MIB;
   for (let limit = MEMORY_MIN; limit < 100 * GIB; limit = Math.ceil(1.1 * limit)) {

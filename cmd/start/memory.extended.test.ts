@@ -1,12 +1,24 @@
-// The peak resident memory of a real node with the smallest --memory.
+// The peak resident memory of a real node with the smallest --memory. It depends on the version of
+// Node, so the workflow runs this on each that is supported.
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { MEMORY_MIN, MIB } from '../../src/base/memory/budget.ts';
+import { beside } from '../../testutils/bench/load.ts';
 import { peakBytesOf } from '../../testutils/bench/machine.ts';
-import { API_KEY, startQed } from '../../testutils/bench/servers.ts';
-import { withProcesses } from '../../testutils/e2e/harness/processes.ts';
+import { API_KEY, fillTo, startQed, type Qed } from '../../testutils/bench/servers.ts';
+import { withProcesses, type Processes } from '../../testutils/e2e/harness/processes.ts';
 
 const [CONNECTIONS, WAVES] = [64, 3];
+/** Enough to fill the trees' share, and for V8 to grow its young generation. */
+const IMPORTED_EVENTS = 500_000;
+
+const itOnLinux = process.platform === 'linux' ? it : it.skip;
+
+function startSmallest(processes: Processes, directory: string): Promise<Qed> {
+  const archive = ['--archive', join(directory, 'archive')];
+  return startQed(processes, join(directory, 'log'), ['--memory', `${MEMORY_MIN / MIB}M`, ...archive]);
+}
 
 /** Nearly the largest body, which does not compress. */
 function bulkBody(count: number): Buffer {
@@ -17,12 +29,11 @@ function bulkBody(count: number): Buffer {
   return Buffer.from(JSON.stringify({ events }));
 }
 
-(process.platform === 'linux' ? it : it.skip)(
+itOnLinux(
   'stays within the smallest --memory while many clients send the largest bulk requests',
   () =>
     withProcesses(async (processes, directory) => {
-      const flags = ['--memory', `${MEMORY_MIN / MIB}M`, '--archive', join(directory, 'archive')];
-      const qed = await startQed(processes, join(directory, 'log'), flags);
+      const qed = await startSmallest(processes, directory);
       const bodies = [bulkBody(4), bulkBody(2_000)];
       const headers = { 'api-key': API_KEY, 'content-type': 'application/json' };
       async function append(body: Buffer): Promise<number> {
@@ -43,4 +54,31 @@ function bulkBody(count: number): Buffer {
       expect(await qed.metric('qed_memory_limit_bytes')).toBe(MEMORY_MIN);
     }),
   120_000,
+);
+
+itOnLinux(
+  'stays within the smallest --memory while it imports, builds columns and answers searches',
+  () =>
+    withProcesses(async (processes, directory) => {
+      const qed = await startSmallest(processes, directory);
+      const statuses = new Set<number>();
+      const search = (query: string) => async () => {
+        const response = await fetch(`${qed.url}/search/stats?${query}`, { headers: { 'api-key': API_KEY } });
+        await response.arrayBuffer();
+        statuses.add(response.status);
+        // Leaves time for the import.
+        await sleep(1_000);
+      };
+      const searches = [search('q=member77'), search('by=actor.email')];
+
+      // Searches slow an import, so most of it runs without them, and leaves a backlog of columns.
+      await beside(searches, () => fillTo(qed, 0.02 * IMPORTED_EVENTS));
+      await fillTo(qed, 0.7 * IMPORTED_EVENTS);
+      await beside(searches, () => fillTo(qed, IMPORTED_EVENTS));
+
+      expect(peakBytesOf(qed.pid())).toBeLessThanOrEqual(MEMORY_MIN);
+      // On a busy machine, some may time out.
+      expect(statuses).toContain(200);
+    }),
+  900_000,
 );

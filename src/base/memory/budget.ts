@@ -9,17 +9,22 @@ export const MIB = 2 ** 20;
 const GIB = 2 ** 30;
 
 /** With less, the trees would get too little to append at a useful rate. */
-export const MEMORY_MIN = 768 * MIB;
+export const MEMORY_MIN = GIB;
 
 /**
  * What does not depend on the limit: Node and its code, the live heap with the young generation,
  * connections, the first thread of each pool, the records in flight, and one segment being sealed.
+ * The young generation has the size that Node 24 gives it, 96 MiB more than Node 20 does. A running
+ * process cannot limit its own.
  */
-const RUNTIME_BYTES = 264 * MIB;
+const RUNTIME_BYTES = 360 * MIB;
+
+/** Shares grow with the limit beyond this, or the smallest limit would leave the trees nothing. */
+const UNSHARED_BYTES = 256 * MIB;
 
 type Part = 'requests' | 'caches' | 'database' | 'background' | 'garbage';
 
-/** In MiB: the size for each GiB of the limit, and its bounds. It is charged `copies` times. */
+/** In MiB: the size for each GiB that is shared, and its bounds. It is charged `copies` times. */
 type Share = readonly [perGib: number, max: number, copies?: number, min?: number];
 
 const SHARES = {
@@ -63,14 +68,12 @@ const SHARES = {
     uploads: [48, 48],
     /** For a pool, beyond its first thread. About two pools grow at a time. */
     threads: [24, 96, 2],
-    // Columns are not charged to the trees. The other parts do not all peak together, and garbage
-    // would fill what they leave: `watchMemory` keeps that much room free for columns instead.
     /** The threads that answer searches. The minimum allows two. */
-    searchThreads: [48, 192, 0, 48],
+    searchThreads: [48, 192, 1, 48],
     /** The threads that build the columns of sealed segments. The minimum allows one. */
-    columnBuilds: [60, 320, 0, 80],
+    columnBuilds: [60, 320, 1, 80],
     /** The row tables of column files. */
-    columnTables: [4, 32, 0],
+    columnTables: [4, 32],
   },
   garbage: {
     /** What awaits collection in the main thread (garbage.ts). */
@@ -91,6 +94,7 @@ export interface MemoryBudget extends Readonly<Record<Name | 'trees' | 'limit', 
 
 export function divideMemory(limit: number): MemoryBudget {
   assert(limit >= MEMORY_MIN, `a memory limit of ${limit} bytes is not workable`);
+  const sharedGib = (limit - UNSHARED_BYTES) / GIB;
   const sizes = {} as Record<Name, number>;
   const parts = { runtime: RUNTIME_BYTES, trees: limit - RUNTIME_BYTES } as Record<
     keyof MemoryBudget['parts'],
@@ -99,7 +103,7 @@ export function divideMemory(limit: number): MemoryBudget {
   for (const [part, shares] of Object.entries(SHARES) as [Part, Record<string, Share>][]) {
     parts[part] = 0;
     for (const [name, [perGib, max, copies = 1, min = 0]] of Object.entries(shares) as [Name, Share][]) {
-      sizes[name] = Math.floor(MIB * Math.max(min, Math.min(max, (perGib * limit) / GIB)));
+      sizes[name] = Math.floor(MIB * Math.max(min, Math.min(max, perGib * sharedGib)));
       parts[part] += copies * sizes[name];
     }
     parts.trees -= parts[part];
@@ -108,7 +112,7 @@ export function divideMemory(limit: number): MemoryBudget {
 }
 
 /** A library, a browser and a short command have no limit of their own. */
-const UNLIMITED = divideMemory(8 * GIB);
+const UNLIMITED = divideMemory(UNSHARED_BYTES + 8 * GIB);
 
 let chosen: MemoryBudget | undefined;
 
