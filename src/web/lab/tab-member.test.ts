@@ -15,8 +15,8 @@ function open() {
   const clock = virtualClock();
   const random = seededRandom(1);
   const connections = new Map<number, Connection>();
-  /** Hook for tampering with in-flight messages. */
-  const relay = { pass: (message: Uint8Array) => message };
+  /** Hooks for tampering with in-flight messages, and for delaying those of a member. */
+  const relay = { pass: (message: Uint8Array) => message, delayMs: (_from: number) => 2 };
   let last = 0;
 
   function broadcastPeers(): void {
@@ -40,7 +40,7 @@ function open() {
       });
       return {
         send(to, bytes) {
-          clock.after(2, () => connections.get(to)?.onBytes(own, relay.pass(bytes)));
+          clock.after(relay.delayMs(number), () => connections.get(to)?.onBytes(own, relay.pass(bytes)));
           return true;
         },
         close() {
@@ -70,7 +70,7 @@ function open() {
     }
     expect(condition()).toBe(true);
   };
-  return { relay, sit: openTab, until };
+  return { relay, clock, sit: openTab, until };
 }
 
 const sizeOf = (tab: TabMember): number => viewOf(tab)?.size ?? 0;
@@ -97,6 +97,26 @@ it('bootstraps with member 0, joins others, and rejects a duplicate member numbe
   const again = await openTab(0, disk);
   await until(() => sizeOf(again) === 1 && isAgreed(again) && isAgreed(one));
   expect(again.publicKey).toEqual(zero.publicKey);
+});
+
+it.each([
+  [2, 1_000],
+  [1_000, 2],
+  // These outlast the timeout of a request.
+  [2, 15_000],
+  [15_000, 2],
+])('admits a third tab once if its join requests take %i and %i ms', async (first, second) => {
+  const { relay, clock, sit: openTab, until } = open();
+  const tabs = [await openTab(0), await openTab(1)];
+  await until(() => tabs.every((tab) => viewOf(tab)?.members.length === 2));
+  const delays = [first, second];
+  relay.delayMs = (from) => (from === 2 ? delays.shift() : undefined) ?? 2;
+  tabs.push(await openTab(2));
+  const settled = clock.now() + first + second + 1_000;
+  await until(() => clock.now() > settled);
+  void tabs[0]!.member!.add('a', 1);
+  await until(() => tabs.every((tab) => sizeOf(tab) === 1));
+  expect(tabs[0]!.member!.known().map(({ id }) => id)).toEqual([1, 2, 3]);
 });
 
 it('converges although the relay corrupts messages', async () => {

@@ -13,8 +13,10 @@ import {
   checkJoinResponse,
   checkNode,
   formatJson,
+  sameRecord,
   type JoinResponse,
   type MemberRecord,
+  type NodeRecord,
 } from '../../consensus/peers/members.ts';
 import { decodeMessage, encodeMessage } from '../../consensus/peers/message-codec.ts';
 import { toQedError } from '../../consensus/peers/peer-error.ts';
@@ -238,7 +240,7 @@ export class TabMember {
     const record = checkNode(join);
     if (!isOf(record, from))
       throw new QedError('forbidden', 'the join request does not match the identity of the sender');
-    return JSON.parse(formatJson(await member.admin.join(record))) as unknown;
+    return JSON.parse(formatJson(await admit(member, record))) as unknown;
   }
 
   // --- states
@@ -271,6 +273,18 @@ export class TabMember {
     const bytes = encodeUtf8(JSON.stringify(formatSignedSnapshot(signed)));
     for (const other of this.relay.peers) if (this.#memberOf(other)) this.relay.send(other, 'state', bytes);
   }
+}
+
+/**
+ * A tab asks every peer, and retries, so all of its requests must yield the same Raft id. A second
+ * `admin.join` would replace that id, as is right for a node that kept its key and lost its log. A
+ * tab keeps both in one store. Only the leader can tell whether a request is the first.
+ */
+async function admit({ log, admin }: Member, record: NodeRecord): Promise<JoinResponse> {
+  if (!log.driver.isLeader) throw new QedError('no-leader', 'cannot join: this member is not the leader');
+  const { members } = log.memberState().table;
+  const admitted = members.find((member) => sameRecord(member, record));
+  return admitted ? { id: admitted.id, members } : await admin.join(record);
 }
 
 function isOf(record: Pick<MemberRecord, 'nodeId' | 'nodeKey'>, peer: RelayPeer): boolean {
