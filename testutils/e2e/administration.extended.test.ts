@@ -184,6 +184,20 @@ describeInBrowser((browserPath) => {
       await expectAccessible(page);
     }));
 
+  it('shows the sign-in form until an API key is accepted, and then the requested page', () =>
+    withLog(async ({ page, visit }) => {
+      await visit('retention', '');
+      expect(await page.locator('h1').innerText()).toBe('Sign in');
+      await page.getByLabel('API key').fill('wrong');
+      await press(page, 'Sign in');
+      await waitForText(page, 'This API key was rejected');
+      await page.getByLabel('API key').fill(API_KEY);
+      await press(page, 'Sign in');
+      await page.getByRole('heading', { name: 'Retention' }).waitFor();
+      await press(page, 'Sign out');
+      await waitForText(page, 'Enter an API key');
+    }));
+
   it('stays signed in after creating the first API key, and after rotating its own', () =>
     withLog(
       async ({ page, visit }) => {

@@ -400,6 +400,13 @@ function inBrowser(browserPath: string): void {
       });
     }));
 
+  it('opens on a field that the events have', () =>
+    withLog(async ({ page, url, client }) => {
+      await client.record({ action: 'user.login', actor: { id: 'usr_1' } });
+      await page.goto(url);
+      expect(await page.locator('.field-list [aria-expanded=true]').innerText()).toBe('action');
+    }));
+
   it('has no accessibility violations on the other pages', () =>
     withLog(async ({ page, url, client }) => {
       await client.add('one');
@@ -409,7 +416,7 @@ function inBrowser(browserPath: string): void {
       await waitForText(page, 'Save the proof');
       expect(await findA11yViolations(page)).toEqual([]);
       for (const [name, text] of [
-        ['Administration', 'No API keys yet'],
+        ['Administration', 'Enter an API key'],
         ['Activity', /^No events/],
         ['Trust', 'What you can trust'],
       ] as const) {

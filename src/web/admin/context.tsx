@@ -1,6 +1,7 @@
 // What every administration page works with: the connection, the caller's scopes and the tenant.
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
+import { hasCode } from '../../base/errors.ts';
 import { fieldsOf, itemsOf } from '../../base/json.ts';
 import { senderOf, type Send } from '../../client/admin/change.ts';
 import { type AdminConnection } from '../../client/admin/submit.ts';
@@ -8,9 +9,7 @@ import { createClient, openSession } from '../../client/client.ts';
 import { get, type Session, type TenantOption } from '../../client/session.ts';
 import { isBoundCredential, readWholeCredential } from '../../client/tenants.ts';
 import { SCOPES, type Scope } from '../../protocol/system-events/log-view.ts';
-import { needsKey } from '../console/components.tsx';
 import { type LogConnection } from '../console/connect.tsx';
-import { asQedError } from '../console/hooks.tsx';
 import { type ShellState } from '../console/shell.tsx';
 
 interface Caller {
@@ -40,6 +39,7 @@ export const useAdmin = (): Admin => useContext(AdminContext)!;
 
 const READER: Caller = { name: undefined, scopes: [] };
 
+/** Rejects with `unauthorized` if the user must sign in. */
 export async function openAdmin({ options, apiKey, info }: LogConnection): Promise<Connection> {
   const { secret, tenant: ownTenant } = readWholeCredential(apiKey, undefined);
   const reconnect = (key: string | undefined) => createClient({ ...options, apiKey: key });
@@ -67,7 +67,7 @@ async function fetchCaller(send: Send): Promise<Caller> {
     const hasAll = name === '' || given.includes('admin');
     return { name, scopes: SCOPES.filter((scope) => hasAll || given.includes(scope)) };
   } catch (error) {
-    if (needsKey(asQedError(error))) return READER;
+    if (hasCode(error, 'forbidden')) return READER;
     throw error;
   }
 }

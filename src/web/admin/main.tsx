@@ -6,6 +6,7 @@ import { type LogConnection } from '../console/connect.tsx';
 import { EventsPage } from '../console/events-page.tsx';
 import { parseRoute, useQuery } from '../console/hooks.tsx';
 import { Shell, start, type ShellState } from '../console/shell.tsx';
+import { SignIn } from '../console/sign-in.tsx';
 import { AdminContext, linkTo, openAdmin } from './context.tsx';
 import { ErasurePage } from './erasure-page.tsx';
 import { KeysPage } from './keys-page.tsx';
@@ -29,6 +30,7 @@ function Administration({ log, ...shell }: ShellState & { readonly log: LogConne
   // API keys and tenants belong to the whole log, which a bound credential cannot read.
   const pages = PAGES.filter(([path]) => !connection?.isBound || (path !== 'keys' && path !== 'tenants'));
   const [current, , Page] = pages.find(([path]) => path === page) ?? pages[0]!;
+  const isSignedOut = error?.code === 'unauthorized';
   return (
     <>
       <nav class="admin-pages" aria-label="Administration">
@@ -38,7 +40,10 @@ function Administration({ log, ...shell }: ShellState & { readonly log: LogConne
           </a>
         ))}
       </nav>
-      {error && <ErrorNotice error={error} />}
+      {error && !isSignedOut && <ErrorNotice error={error} />}
+      {Page && isSignedOut && (
+        <SignIn problem={log.apiKey && 'This API key was rejected.'} onApiKey={shell.onApiKey} />
+      )}
       {!Page && <EventsPage {...shell} log={log} page="activity" fields={query} />}
       {Page && connection && (
         <AdminContext.Provider value={{ ...shell, ...connection, log, tenant }}>

@@ -15,10 +15,19 @@ interface Props {
   readonly fields: readonly FieldSummary[];
 }
 
+/** The first of the columns that most events have, if any. Many lack `actor.name`, for example. */
+function fullestColumn(columns: readonly string[], fields: readonly FieldSummary[]): readonly string[] {
+  const eventsWith = (column: string) => fields.find(({ name }) => name === column)?.events ?? 0;
+  return columns
+    .filter((column) => eventsWith(column) > 0)
+    .sort((a, b) => eventsWith(b) - eventsWith(a))
+    .slice(0, 1);
+}
+
 export function FieldList({ results, fields }: Props) {
   const { columns, navigate } = useExplorer();
   const [typed, setTyped] = useState('');
-  const [open, setOpen] = useState(columns.slice(0, 1));
+  const [open, setOpen] = useState(() => fullestColumn(columns, fields));
   const toggled = (names: readonly string[], name: string) =>
     names.includes(name) ? names.filter((one) => one !== name) : [...names, name];
   const isWanted = (name: string): boolean => name.toLowerCase().includes(typed.trim().toLowerCase());
