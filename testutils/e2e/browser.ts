@@ -21,6 +21,9 @@ const ARGS = [
   `--disable-features=${DISABLED_FEATURES.join()}`,
 ];
 
+/** UTC would hide mistakes. This zone has daylight saving time, and an offset with half an hour. */
+const TIME_ZONE = 'America/St_Johns';
+
 /** The browser that CHROME_PATH names, or the first one on the PATH. */
 export function findBrowser(): string | undefined {
   const named = process.env['CHROME_PATH'];
@@ -32,7 +35,7 @@ export function findBrowser(): string | undefined {
 }
 
 export function startBrowser(browserPath: string): Promise<Browser> {
-  return chromium.launch({ executablePath: browserPath, args: ARGS });
+  return chromium.launch({ executablePath: browserPath, args: ARGS, env: { ...process.env, TZ: TIME_ZONE } });
 }
 
 /**

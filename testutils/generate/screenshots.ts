@@ -94,7 +94,11 @@ async function qed(...args: string[]): Promise<void> {
 }
 
 async function open(url: string, width = 1280, height = 800): Promise<Page> {
-  const page = await browser.newPage({ viewport: { width, height }, deviceScaleFactor: SCALE });
+  const page = await browser.newPage({
+    viewport: { width, height },
+    deviceScaleFactor: SCALE,
+    timezoneId: 'UTC',
+  });
   page.setDefaultTimeout(120_000);
   await page.goto(url);
   return page;
