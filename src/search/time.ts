@@ -37,6 +37,15 @@ export function isWholeDays({ bounds: { since = NaN, until = NaN } }: TimeRange)
   return since % DAY_MS === 0 && (until + 1) % DAY_MS === 0;
 }
 
+/** The shortest range of whole UTC days that contains the given one. */
+export function widenToDays(
+  since: number,
+  until: number,
+): { readonly since: number; readonly until: number } {
+  const startOfDay = (time: number): number => Math.floor(time / DAY_MS) * DAY_MS;
+  return { since: startOfDay(since), until: startOfDay(until) + DAY_MS - 1 };
+}
+
 /** An event without its payload is placed at its log time, unless that is after the range. */
 export function rangeMatcher(range: TimeRange): (event: SearchedEvent) => Truth {
   const { since = -Infinity, until = Infinity } = range.bounds;

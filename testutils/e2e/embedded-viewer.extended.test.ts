@@ -7,6 +7,8 @@ import { join } from 'node:path';
 import { type Browser, type Frame, type Page } from 'playwright-core';
 import { sleep } from '../../src/base/sleep.ts';
 import { createClient } from '../../src/client/client.ts';
+import { verifyFile } from '../../src/client/verify-file.ts';
+import { parseTrust } from '../../src/verify/trust.ts';
 import { runQed } from '../fixtures/run-client.ts';
 import { API_KEY, withTestServer, type TestServer } from '../fixtures/test-server.ts';
 import { ROOT } from '../project/sources.ts';
@@ -230,7 +232,10 @@ describeInBrowser((browserPath) => {
       readFileSync(await download.path(), 'utf8')
         .trim()
         .split('\n'),
-    ).toEqual([expect.any(String), expect.stringContaining('"Ann","role.changed","Bob"')]);
+    ).toEqual([
+      expect.any(String),
+      expect.stringContaining('"Ann","u0","Role changed","role.changed","Bob","u1","Denied"'),
+    ]);
     await page.getByText('Exported 1 event').waitFor();
     const jargon = /digest|version|payload|tenant|label|node|snapshot|=/i;
     expect(await page.innerText('body')).not.toMatch(jargon);
@@ -248,6 +253,50 @@ describeInBrowser((browserPath) => {
     await page.locator('.invalid-query').waitFor();
     await page.getByRole('button', { name: 'Person: Bob' }).waitFor();
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+  });
+
+  async function exportAs(frame: Frame, name: RegExp): Promise<string> {
+    const [file] = await Promise.all([
+      page.waitForEvent('download'),
+      frame.getByRole('button', { name }).click(),
+    ]);
+    return readFileSync(await file.path(), 'utf8');
+  }
+
+  it.each([
+    ['begins', '2023-03-12', '-03:30', '-02:30', /11 Mar 2023.* 20:30.* to 13 Mar 2023.* 21:29/],
+    ['ends', '2022-11-06', '-02:30', '-03:30', /5 Nov 2022.* 21:30.* to 7 Nov 2022.* 20:29/],
+  ])('exports the day on which daylight saving time %s', async (tenant, day, before, after, widened) => {
+    const [first, last] = [Date.parse(`${day}T00:00${before}`), Date.parse(`${day}T23:59:59.999${after}`)];
+    for (const time of [first - 86_400_000, first - 1, first, last, last + 1])
+      await post('/audit-events', {
+        tenant,
+        action: 'user.login',
+        actor: { id: 'usr_1' },
+        occurredAt: new Date(time),
+      });
+    await page.close();
+    // In the time zone that `startBrowser` sets.
+    page = await browser.newPage({ locale: 'en-GB' });
+    await mount(`link: () => '${(await newToken(tenant)).link}', names: () => ({ usr_1: '=Alice' })`);
+    const frame = await lastFrame();
+    await frame.getByText('=Alice').first().waitFor();
+    await frame.getByRole('button', { name: 'Period' }).click();
+    for (const label of ['From', 'To']) await frame.getByLabel(label, { exact: true }).fill(day);
+    await frame.getByRole('button', { name: 'Apply' }).click();
+    await waitForVerdict(frame, 'verified', /^2 events/);
+
+    await frame.getByRole('button', { name: 'Export' }).click();
+    expect(await frame.locator('body').innerText()).toMatch(widened);
+    const file = await exportAs(frame, /^Verifiable file/);
+    expect((await verifyFile([file], {}, parseTrust(log.vkey))).verdict.status).toBe('verified');
+    await frame.getByText('Exported 4 events').waitFor();
+    const lines = (await exportAs(frame, /^CSV/)).trim().split('\n');
+    expect(lines.map((line) => line.split(',', 3).join())).toEqual([
+      '"Time (America/St_Johns)","Person","Person ID"',
+      `"${day} 23:59:59","'=Alice","usr_1"`,
+      `"${day} 00:00:00","'=Alice","usr_1"`,
+    ]);
   });
 
   it('shows hostile names as short text, and keeps the identifiers in view', async () => {

@@ -4,7 +4,9 @@ import { formatVkey } from '../../../crypto/vkey.ts';
 import { ErrorNotice, Note, saveAs } from '../../console/components.tsx';
 import { sentence, formatCount } from '../../console/format.ts';
 import { useQuery } from '../../console/hooks.tsx';
-import { gapsOf, type ExportFile } from './exports.ts';
+import { gapsOf, widenedPeriod, type ExportFile } from './exports.ts';
+import { trailCsv } from './trail-csv.ts';
+import { formatLocal } from '../trail/periods.ts';
 import { type Progress } from '../worker/jobs.ts';
 import { isGap } from '../results.ts';
 import { limitsOf } from '../summary.ts';
@@ -18,7 +20,7 @@ const FORMATS = [
 
 /** Unmounting cancels a running export. */
 export function ExportMenu() {
-  const { runJob, query, columns, names } = useExplorer();
+  const { runJob, query, columns, names, utc } = useExplorer();
   const [request, setRequest] = useState<{ readonly job: (typeof FORMATS)[number][0] }>();
   const [count, setCount] = useState(0);
   const { value: file, error } = useQuery(run, [request], { retries: false });
@@ -26,7 +28,11 @@ export function ExportMenu() {
     if (!request) return undefined;
     setCount(0);
     const onProgress = ({ matches }: Progress): void => setCount(matches);
-    const result = await runJob(request.job, { query, columns }, { signal, onProgress });
+    const control = { signal, onProgress };
+    const result =
+      request.job === 'exportCsv' && query.viewerScope !== undefined
+        ? await trailCsv(await runJob('readTrailRows', query, control), { names, utc }, signal)
+        : await runJob(request.job, { query, columns }, control);
     if (!isGap(result.status.verdict)) saveAs(result.name, result.parts);
     return result;
   }
@@ -40,8 +46,9 @@ export function ExportMenu() {
               <strong>{title}</strong> <small class="quiet">{description}</small>
             </button>
           ))}
+          <PeriodNote />
           {names?.hasCaptions && (
-            <p class="quiet">Files have what was recorded, which may be IDs instead of names.</p>
+            <p class="quiet">Only the CSV file has the current names. They are not verified.</p>
           )}
           {isRunning && (
             <p>
@@ -57,6 +64,23 @@ export function ExportMenu() {
         </>
       )}
     </Menu>
+  );
+}
+
+/** Says before the download what a viewer's period means for the verifiable file. */
+function PeriodNote() {
+  const { query, utc } = useExplorer();
+  const isOpenEnded = (query.since === undefined) !== (query.until === undefined);
+  if (query.viewerScope !== undefined && query.time === 'event' && isOpenEnded)
+    return <p class="quiet">To prove that no event is missing, the period needs a first and a last day.</p>;
+  const period = widenedPeriod(query);
+  if (!period) return null;
+  const format = (time: number) => `${formatLocal(time, 'date', utc)} ${formatLocal(time, 'time', utc)}`;
+  return (
+    <p class="quiet">
+      To prove that no event is missing, the verifiable file is widened to whole UTC days:{' '}
+      {format(period.since)} to {format(period.until)} in your time.
+    </p>
   );
 }
 
@@ -81,6 +105,10 @@ function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly is
   return (
     <Note tone={isPartial ? 'plain' : 'good'} title={`Exported ${formatCount(matches, 'event')}`}>
       {isPartial && <p>The file cannot prove that no event is missing.</p>}
+      {isVerifiable && widenedPeriod(query) && !file.isWidened && (
+        <p>A wider period did not help, so it has only the one that you chose.</p>
+      )}
+      {file.lacksNames && <p>Some names could not be loaded. Export again to include them.</p>}
       {unknown > 0 && <p>{sentence(limitsOf(unknown).join())}</p>}
       <details open={!query.viewerScope}>
         <summary>Technical details</summary>

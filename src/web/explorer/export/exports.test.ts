@@ -6,7 +6,10 @@ import { verifyFile } from '../../../client/verify-file.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../crypto/encoding.ts';
 import { proveEvent } from '../detail/event-proof.ts';
 import { parseView } from '../query.ts';
-import { exportCsv, exportVerifiable } from './exports.ts';
+import { exportCsv, exportVerifiable, widenedPeriod } from './exports.ts';
+import { readTrailRows, trailCsv } from './trail-csv.ts';
+import { Names } from '../names/names.ts';
+import { IDS_MAX, type Question } from '../../../client/viewer/messages.ts';
 import { readable } from '../../../../testutils/reference/compact.ts';
 
 const ALL_EVENTS = parseView(new URLSearchParams()).query;
@@ -73,13 +76,70 @@ it('yields nothing if an event is dropped', async () => {
     });
 });
 
+const VIEWER = { ...ALL_EVENTS, tenant: null, viewerScope: 'this audit trail' };
+
 it("has the outcome in a viewer's CSV, and the event time in a search by log time", async () => {
-  const [client, { query }] = jobOf('denied');
+  const [client] = jobOf('');
   const event = { action: 'role.changed', outcome: 'failure', occurredAt: '2020-03-01T10:00:00Z' };
   await client.add(event, { labels: ['denied'] });
-  const { parts } = await exportCsv(client, {
-    query: { ...query, viewerScope: 'this audit trail', time: 'log' },
-    columns: ['action'],
+  const rows = await readTrailRows(client, { ...VIEWER, text: 'label:denied', time: 'log' });
+  const { parts } = await trailCsv(rows, { names: undefined, utc: true });
+  expect(parts[2]).toContain(
+    '"2020-03-01 10:00:00",,,"Role changed","role.changed","","","Failure","Occurred at: 2020-03-01T10:00:00Z","2020-03-01T10:00:00.000Z",',
+  );
+});
+
+it("has the host's names for every row, never as formulas, or says that some are missing", async () => {
+  const [client] = jobOf('');
+  const events = Array.from({ length: IDS_MAX + 1 }, (_, i) => ({
+    action: 'paid',
+    actor: { id: `u${i}` },
+    targets: [{ id: 'a', name: 'Rent' }, { id: 'b' }],
+    metadata: { note: 'late' },
+  }));
+  await client.addBulk(events, { labels: events.map(() => ['paid']) });
+  let isDown = false;
+  const answer = (question: Question) =>
+    'ids' in question ? question.ids.slice(0, IDS_MAX).map((id) => [id, `=${id}`]) : [['paid', '@paid']];
+  const names = new Names({
+    ask: (question) => Promise.resolve(isDown ? undefined : answer(question)),
+    tenant: undefined,
+    onChange: () => undefined,
+    sleep: () => Promise.resolve(),
   });
-  expect(parts[2]).toMatch(/^\d+,"2020-03-01T10:00:00.000Z","[^"]+","role.changed","failure",/);
+  names.titles();
+  const rows = await readTrailRows(client, { ...VIEWER, text: 'label:paid' });
+  const named = await trailCsv(rows, { names, utc: true });
+  expect(named.parts.at(-1)).toContain(`"'=u0","u0","'@paid","paid","'=a, =b","a, b",,"Note: late",`);
+  isDown = true;
+  const unnamed = await trailCsv(rows, { names, utc: true });
+  expect(unnamed.parts.at(-1)).toContain(`"u0","u0","'@paid","paid","Rent, b","a, b",`);
+  expect([named.lacksNames, unnamed.lacksNames]).toEqual([false, true]);
+});
+
+const dayAt = (offset: string) => ({
+  since: Date.parse(`2019-05-10T00:00${offset}`),
+  until: Date.parse(`2019-05-10T23:59:59.999${offset}`),
+});
+
+it.each([
+  ['-12:00', '10', '11'],
+  ['+05:45', '09', '10'],
+  ['+14:00', '09', '10'],
+])("widens a viewer's day at %s to the UTC days that it touches", (offset, first, last) => {
+  expect(widenedPeriod({ ...VIEWER, ...dayAt(offset) })).toEqual({
+    since: Date.parse(`2019-05-${first}`),
+    until: Date.parse(`2019-05-${last}T23:59:59.999Z`),
+  });
+});
+
+it('exports no further events unless that proves completeness', async () => {
+  const query = { ...VIEWER, ...dayAt('+09:00') };
+  for (const change of [dayAt('Z'), { text: 'word' }, { until: undefined }, { viewerScope: undefined }])
+    expect(widenedPeriod({ ...query, ...change })).toBeUndefined();
+  // This log has no rule that indexes dates.
+  const [client] = jobOf('');
+  await client.addBulk([query.since - 1, query.since].map((time) => ({ occurredAt: new Date(time) })));
+  const { status } = await exportVerifiable(client, { query, columns: [] });
+  expect(status).toMatchObject({ saved: 'inclusion', matches: 1 });
 });

@@ -5,8 +5,12 @@ import { hasPassed } from '../../../base/verdict.ts';
 import { type ClientVerdict } from '../../../verify/checks.ts';
 import { type ReadClient } from '../../../client/client.ts';
 import { CSV_TIMES, formatCsvRow } from '../../../search/csv.ts';
+import { parseQuery } from '../../../search/parse.ts';
+import { labelClauses } from '../../../search/plan.ts';
+import { isWholeDays, widenToDays } from '../../../search/time.ts';
 import { lacksLabels } from '../../../protocol/proofs/payloads.ts';
 import { encodeBase64, encodeHex } from '../../../crypto/encoding.ts';
+import { readQuery } from '../query-text.ts';
 import { searchOptionsOf, type ExplorerQuery } from '../query.ts';
 import { type SearchOptions, type SearchStatus } from '../../../client/search/api.ts';
 import { textOf, titleOf } from '../../../client/display/columns.ts';
@@ -17,16 +21,27 @@ export interface ExportRequest {
   readonly columns: readonly string[];
 }
 
-type Control = Pick<SearchOptions, 'signal' | 'onProgress'>;
+export type Control = Pick<SearchOptions, 'signal' | 'onProgress'>;
 
 export interface ExportFile {
   readonly name: string;
   readonly parts: readonly string[];
   readonly status: SearchStatus;
+  /** True if it covers the `widenedPeriod` of its query. */
+  readonly isWidened?: boolean;
+  /** True if the host failed to supply names. */
+  readonly lacksNames?: boolean;
 }
 
 /** A file is held in memory until its verdict is known. */
 const FILE_CHARS_MAX = 256 * 1024 * 1024;
+
+export function checkSize(chars: number): void {
+  if (chars <= FILE_CHARS_MAX) return;
+  throw new QedError('bad-request', 'the result is too large to export in a browser', {
+    hint: 'Narrow the time range, or use qed search.',
+  });
+}
 
 class Parts {
   readonly all: string[] = [];
@@ -35,10 +50,7 @@ class Parts {
   add(text: string): void {
     this.all.push(text);
     this.#chars += text.length;
-    if (this.#chars <= FILE_CHARS_MAX) return;
-    throw new QedError('bad-request', 'the result is too large to export in a browser', {
-      hint: 'Narrow the time range, or use qed search.',
-    });
+    checkSize(this.#chars);
   }
 }
 
@@ -60,13 +72,10 @@ export function gapsOf({ checks }: ClientVerdict): string {
 /** For spreadsheets. It has no proofs. */
 export async function exportCsv(
   client: ReadClient,
-  { query, columns: chosen }: ExportRequest,
+  { query, columns }: ExportRequest,
   control: Control = {},
 ): Promise<ExportFile> {
   const search = client.search(query.text, { ...searchOptionsOf(query), ...control });
-  // A viewer cannot choose columns, and a failed attempt must not read like a success.
-  const isStandardTrail = query.viewerScope !== undefined && chosen.includes('action');
-  const columns = isStandardTrail ? [...new Set([...chosen, 'outcome'])] : chosen;
   const rows = new Parts();
   for await (const event of search) {
     const { version, time, eventTime, writer, labels, payload, text, event: bytes, eventDigest } = event;
@@ -80,20 +89,46 @@ export async function exportCsv(
     );
   }
   control.signal?.throwIfAborted();
-  const { verdict } = search.status;
   const header = [
     ...['Version', CSV_TIMES.event, CSV_TIMES.log, ...columns.map(titleOf), 'Writer'],
     ...['Labels', 'Payload status', 'Payload', 'Payload (base64)', 'Digest'],
   ];
+  return csvFile(query, search.status, header, rows.all);
+}
+
+export function csvFile(
+  query: ExplorerQuery,
+  status: SearchStatus,
+  header: readonly string[],
+  lines: readonly string[],
+): ExportFile {
+  const { verdict } = status;
   const mark = verdict.status.toUpperCase();
   const warning = header.map((_, i) => (i === 0 ? `${mark} EXPORT. ${gapsOf(verdict)}` : undefined));
   const top = verdict.status === 'verified' ? [header] : [header, warning];
   return {
     name: nameOf(query, verdict, 'csv'),
     // Without a byte order mark, Excel does not read the file as UTF-8.
-    parts: ['\uFEFF', ...top.map(formatCsvRow), ...rows.all],
-    status: search.status,
+    parts: ['\uFEFF', ...top.map(formatCsvRow), ...lines],
+    status,
   };
+}
+
+/**
+ * The whole UTC days around a viewer's period, because the log indexes only those. Undefined if
+ * there is nothing to widen, or if the query rules out a proof of completeness anyway.
+ */
+export function widenedPeriod({
+  viewerScope,
+  text,
+  time,
+  since,
+  until,
+}: ExplorerQuery): { readonly since: number; readonly until: number } | undefined {
+  if (viewerScope === undefined || time === 'log' || since === undefined || until === undefined)
+    return undefined;
+  if (isWholeDays({ bounds: { since, until }, time }) || readQuery(text).problem) return undefined;
+  return labelClauses(parseQuery(text)) && widenToDays(since, until);
 }
 
 /** The format of `qed search --save`. A verifier derives the verdict from the proofs in it. */
@@ -102,6 +137,16 @@ export async function exportVerifiable(
   { query }: ExportRequest,
   control: Control = {},
 ): Promise<ExportFile> {
+  const period = widenedPeriod(query);
+  if (period) {
+    const file = await saveSearch(client, { ...query, ...period }, control);
+    // Only a proof of completeness justifies handing over events that were not asked for.
+    if (file.status.saved === 'completeness') return { ...file, isWidened: true };
+  }
+  return saveSearch(client, query, control);
+}
+
+async function saveSearch(client: ReadClient, query: ExplorerQuery, control: Control): Promise<ExportFile> {
   const search = client.search(query.text, { ...searchOptionsOf(query), ...control });
   const pages = new Parts();
   for await (const page of search.save()) pages.add(page);

@@ -1,5 +1,5 @@
 // The names of identifiers and the titles of actions, from the page that embeds the viewer.
-// They are unproven, so they are kept apart from the events: no search, count or export sees them.
+// They are unproven, so they are kept apart from the events: no search, count or proof sees them.
 import { itemsOf } from '../../../base/json.ts';
 import { IDS_MAX, QUESTION_CHARS_MAX, type Caption, type Question } from '../../../client/viewer/messages.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
@@ -39,6 +39,7 @@ export class Names {
   readonly #wanted = new Set<string>();
   #isAsking = false;
   #hasCaptions = false;
+  #hasAnswered = false;
   /** Undefined until they are first read, and again after a failure. */
   #titles: ReadonlyMap<string, string> | undefined;
   /** The actions, by the hex digest of their label. */
@@ -59,6 +60,23 @@ export class Names {
       if (!this.#isAsking) void this.#askForNames();
     }
     return this.#names.get(id);
+  }
+
+  /** The names of any number of identifiers, up to the first question that gets no answer. */
+  async lookUp(
+    wanted: readonly string[],
+    signal?: AbortSignal,
+  ): Promise<{ readonly names: ReadonlyMap<string, string>; readonly hasFailed: boolean }> {
+    const names = new Map<string, string>();
+    // A page with a plain iframe never answers, and each question would run into its timeout.
+    const askable = this.#hasAnswered ? [...new Set(wanted)].filter(isAskable) : [];
+    for (let start = 0; start < askable.length; start += IDS_MAX) {
+      const answer = await this.#options.ask({ about: 'names', ids: askable.slice(start, start + IDS_MAX) });
+      signal?.throwIfAborted();
+      if (answer === undefined) return { names, hasFailed: true };
+      for (const [id, name] of readCaptions(answer, IDS_MAX)) names.set(id, name);
+    }
+    return { names, hasFailed: false };
   }
 
   /** All titles, by action. */
@@ -118,6 +136,7 @@ export class Names {
       return undefined;
     }
     const captions = readCaptions(answer, countMax);
+    this.#hasAnswered = true;
     this.#hasCaptions ||= captions.size > 0;
     return captions;
   }

@@ -2,6 +2,7 @@
 import { type ReadClient } from '../../../client/client.ts';
 import { type SearchStatus } from '../../../client/search/api.ts';
 import { exportCsv, exportVerifiable } from '../export/exports.ts';
+import { readTrailRows } from '../export/trail-csv.ts';
 import { TOP_VALUES } from '../../../client/display/columns.ts';
 import { readQuick, readStats } from '../quick.ts';
 import { readPage, type PageRequest } from '../results.ts';
@@ -23,7 +24,15 @@ async function countValues(
   return { ...counts, values: counts.values.slice(0, TOP_VALUES), status: search.status };
 }
 
-export const JOBS = { readQuick, readStats, readPage, countValues, exportCsv, exportVerifiable };
+export const JOBS = {
+  readQuick,
+  readStats,
+  readPage,
+  countValues,
+  readTrailRows,
+  exportCsv,
+  exportVerifiable,
+};
 
 export type JobName = keyof typeof JOBS;
 
