@@ -1,6 +1,7 @@
 // Runs all maintenance loops of one or three real nodes together: sealing, purging, expiry,
-// publishing, sweeping, rewriting, eviction, scrubbing, repair and refilling. Clients append, erase
-// and change holds, while nodes crash, leaders change, the bucket misbehaves and bits flip.
+// publishing, sweeping, rewriting, eviction, scrubbing, repair, refilling and column builds.
+// Clients append, search, erase and change holds, while nodes crash, leaders change, the bucket
+// misbehaves and bits flip.
 //
 // The invariants (invariants.ts) are checked after every step that changes a disk or the bucket.
 // At the end the faults stop, and every node and the archive must have exactly the right payloads.

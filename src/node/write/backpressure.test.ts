@@ -65,7 +65,7 @@ it('delays a bulk append beyond the limit of the lag, until the columns are buil
     expect([await append(node, 300), await append(node, 100)]).toEqual([0, 0]);
     const { balloon } = node.running!.state;
     const { size } = balloon;
-    const waiting = append(node, 1_500);
+    const waiting = append(node, 2_000);
     await sleep(700);
     expect(balloon.size).toBe(size);
     resume();
@@ -78,16 +78,20 @@ it('lets a small append pass a waiting one', () =>
     starve(node);
     await append(node, 400);
     const waiting = append(node, 500);
-    expect([await append(node, 1), await append(node, 16), await waiting]).toEqual([0, 0, 500]);
+    expect([await append(node, 1), await append(node, 16), await waiting]).toEqual([0, 0, 250]);
   }));
 
 it('keeps appending at a minimum rate, and with a bounded wait, if no build ends', () =>
   withNodes(1, async (node) => {
     starve(node);
     await append(node, 400);
-    const together = await Promise.all([append(node, 200), append(node, 200)]);
-    expect(together).toEqual([200, 200 + 400]);
-    expect([await append(node, 20), await append(node, 2_200)]).toEqual([20, 2_000]);
+    expect(await append(node, 20)).toBe(10);
+    // The metric adds up: 20 × (1 + 2 + … + 9) ms for the short ones, and the maximum for the last.
+    const short = Array.from({ length: 9 }, () => append(node, 40));
+    const total = await append(node, 1_200);
+    await Promise.all(short);
+    expect(total).toBeGreaterThanOrEqual(900 + 5_000);
+    expect(total).toBeLessThan(900 + 5_000 + 9 * 50);
   }));
 
 it('builds at normal priority if the background builder is starved', () =>
@@ -104,7 +108,7 @@ it('allows less lag for a while after a search', () =>
     starve(node);
     await append(node, 100);
     await search(node);
-    expect(await append(node, 50)).toBe(50);
+    expect(await append(node, 50)).toBe(25);
     await sleep(10_000);
     expect(await append(node, 50)).toBe(0);
   }));
@@ -118,6 +122,17 @@ it('allows fewer large events', () =>
     starve(node);
     await append(node, 100, large);
     expect(isBehind(node)).toBe(true);
+  }));
+
+it('allows more events without payloads', () =>
+  withNodes(1, async (node) => {
+    const addDigests = (count: number) =>
+      node.running!.node.writer.add({ key: undefined, eventDigests: seededRandom(count).bytes(32 * count) });
+    await addDigests(300);
+    await sleep(2_000);
+    starve(node);
+    await addDigests(600);
+    expect(isBehind(node)).toBe(false);
   }));
 
 it.each<[string, Partial<Member>]>([
@@ -169,7 +184,7 @@ it.each(['has caught up', 'is down'])(
       await append(importer, 100);
       expect(await waitOfImport()).toBe(0);
       await search(searched);
-      expect([await waitOfImport(), isBehind(importer)]).toEqual([20, false]);
+      expect([await waitOfImport(), isBehind(importer)]).toEqual([10, false]);
       await sleep(300);
       expect([await search(searched), isBehind(searched)]).toEqual([181, true]);
       if (end === 'is down') await searched.crash();

@@ -8,9 +8,9 @@ import { PEER_API } from '../peer-api.ts';
 import { isBulk } from './request-queue.ts';
 
 /** However far behind the columns are, the waiting requests together proceed at about this rate. */
-const EVENTS_PER_SECOND_MIN = 1_000;
-/** Below the three seconds after which a client may try another node. */
-const WAIT_MS_MAX = 2_000;
+const EVENTS_PER_SECOND_MIN = 2_000;
+/** Half of the shortest default timeout of an SDK call. */
+const WAIT_MS_MAX = 5_000;
 const POLL_MS = 50;
 
 export interface Backpressure {

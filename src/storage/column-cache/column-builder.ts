@@ -9,7 +9,7 @@ import { split } from '../segments/layout.ts';
 import { type SealedSegment } from '../segments/types.ts';
 import { type ColumnFile, type Content } from './column-file.ts';
 import { type ColumnFiles } from './column-files.ts';
-import { pressureOf, type ColumnPressure } from './column-lag.ts';
+import { pressureOf, scanCostOf, type ColumnPressure } from './column-lag.ts';
 import { packEvents, sealedSourceOf, versionsIn, type PackedEvents, type StoredLog } from './event-source.ts';
 import type { ColumnJobs } from './jobs.ts';
 import { uncovered } from '../sealed/gaps.ts';
@@ -42,8 +42,8 @@ export class ColumnBuilder {
   #expiries = 0;
   /** The lag consists of the events without columns from this version on. */
   #lagFirst = Infinity;
-  /** The mean size of the events of the last build. */
-  #eventBytes = 0;
+  /** That of the last build, as an estimate for the lag. */
+  #scanCost = 1;
   #scannedAt = -Infinity;
   /** True if the last build of a small file failed or had no room. Waiting would then not help. */
   #isFailing = false;
@@ -73,7 +73,7 @@ export class ColumnBuilder {
   pressure(): ColumnPressure {
     const { isBehind, isUrgent } = pressureOf({
       events: this.#lag().reduce((sum, { first, end }) => sum + end - first, 0),
-      eventBytes: this.#eventBytes,
+      scanCost: this.#scanCost,
       scanRate: this.#jobs?.scanRate ?? Infinity,
       isSearched: performance.now() - this.#scannedAt < SEARCHED_MS,
     });
@@ -219,7 +219,7 @@ export class ColumnBuilder {
     const expiries = this.#expiries;
     const built = hasRoom(0) ? await this.#compute(range, isSealed, signal) : undefined;
     if (!built || !hasRoom(built.columns.length + 2 * built.table.deadlines.byteLength)) return undefined;
-    this.#eventBytes = built.origin.sourceBytes / (built.origin.end - range.first);
+    this.#scanCost = scanCostOf(built);
     return (await this.#files.add(built, () => this.#expiries > expiries)) ? built.origin.end : undefined;
   }
 
