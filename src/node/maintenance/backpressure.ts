@@ -5,7 +5,7 @@ import { call, route, type PeerRoute } from '../../consensus/peers/peer-call.ts'
 import { type Peer } from '../../consensus/peers/peer.ts';
 import { type NodeContext } from '../node.ts';
 import { PEER_API } from '../peer-api.ts';
-import { isBulk } from './request-queue.ts';
+import { isBulk } from '../write/request-queue.ts';
 
 /** However far behind the columns are, the waiting requests together proceed at about this rate. */
 const EVENTS_PER_SECOND_MIN = 2_000;
