@@ -28,6 +28,15 @@ const DOCUMENTS = [
 const INVOICES = Array.from({ length: 25 }, (_, i) => `Invoice ${2_040 + i}`);
 const AGENTS = ['Chrome on macOS', 'Firefox on Linux', 'Edge on Windows', 'Safari on iOS'];
 const NETWORKS = ['192.0.2', '198.51.100', '203.0.113'];
+const STATUS_CHANGES = [
+  { from: 'draft', to: 'in review' },
+  { from: 'in review', to: 'final' },
+];
+const ROLE_CHANGES = [
+  { from: null, to: 'viewer' },
+  { from: 'viewer', to: 'editor' },
+  { from: 'editor', to: 'admin' },
+];
 
 interface Dice {
   readonly below: (limit: number) => number;
@@ -51,8 +60,12 @@ const app = oneOf('app', ['Web app', 'Public API', 'Admin portal']);
 const HUMAN_ACTIONS: readonly Action[] = [
   ['documents', 'document.view', (dice) => [document(dice), { revision: 1 + dice.below(40) }]],
   ['auth', 'session.login', (dice) => [app(dice), { method: dice.pick(['sso', 'passkey', 'password']) }]],
-  ['documents', 'document.update', (dice) => [document(dice), { bytesChanged: dice.below(9_000) }]],
-  ['iam', 'role.grant', (dice) => [user(dice), { role: dice.pick(['viewer', 'editor', 'admin']) }]],
+  [
+    'documents',
+    'document.update',
+    (dice) => [document(dice), { changes: { status: dice.pick(STATUS_CHANGES) } }],
+  ],
+  ['iam', 'role.grant', (dice) => [user(dice), { changes: { role: dice.pick(ROLE_CHANGES) } }]],
   [
     'billing',
     'invoice.approve',

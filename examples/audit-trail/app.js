@@ -57,6 +57,25 @@ app.post('/api/:customer/documents/:id/share', async (request) => {
   return { message };
 });
 
+const NEXT_STATUS = { draft: 'in review', 'in review': 'final', final: 'draft' };
+
+app.post('/api/:customer/documents/:id/status', async (request) => {
+  const { log, users, documents, statuses } = customerOf(request);
+  const [{ id }, { user }] = [request.params, request.query];
+  const from = find(statuses, id);
+  const to = NEXT_STATUS[from];
+  const message = `${find(users, user)} marked ${find(documents, id)} as ${to}.`;
+  await log.record({
+    action: 'document.updated',
+    actor: { id: user },
+    targets: [{ type: 'document', id }],
+    // The viewer shows this as "status: draft → in review".
+    metadata: { changes: { status: { from, to } } },
+  });
+  statuses.set(id, to);
+  return { message };
+});
+
 app.get('/api/:customer/documents/:id/history', async (request) => {
   const { log, users, documents } = customerOf(request);
   const { id } = request.params;

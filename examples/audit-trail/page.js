@@ -1,7 +1,11 @@
 // The application's page. It needs no bundler, and would be the same with any other backend.
 import { mountViewer } from './qed-viewer.js';
 
-const ACTIONS = { 'document.shared': 'shared a document', 'user.deleted': 'deleted a user' };
+const ACTIONS = {
+  'document.shared': 'shared a document',
+  'document.updated': 'changed a document',
+  'user.deleted': 'deleted a user',
+};
 const customer = new URLSearchParams(location.search).get('customer') ?? 'acme';
 const $ = (selector) => document.querySelector(selector);
 let viewer;
@@ -22,7 +26,7 @@ async function showCustomer() {
     users.filter(({ id }) => id !== admin),
   );
   fill($('#document'), documents);
-  $('#share').disabled = $('#delete').disabled = $('#user').length === 0;
+  $('#share').disabled = $('#status').disabled = $('#delete').disabled = $('#user').length === 0;
   $('ol').replaceChildren();
 
   viewer?.unmount();
@@ -63,6 +67,8 @@ async function report(work) {
 
 $('#share').onclick = () =>
   report(change('POST', `documents/${$('#document').value}/share?user=${$('#user').value}`));
+$('#status').onclick = () =>
+  report(change('POST', `documents/${$('#document').value}/status?user=${$('#user').value}`));
 $('#delete').onclick = () => report(change('DELETE', `users/${$('#user').value}`));
 $('#history').onclick = () => report(showHistory());
 await report(showCustomer());

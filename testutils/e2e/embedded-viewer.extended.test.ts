@@ -157,9 +157,9 @@ describeInBrowser((browserPath) => {
     await box.press('Enter');
     await waitForVerdict(frame, 'verified', /^1 event for actor.id=usr_9/);
     expect(await activityCells(frame)).toEqual(['Erased', 'changed a role role.changed', '']);
-    await box.fill('Alice');
+    await box.fill('Ali');
     await box.press('Enter');
-    await waitForVerdict(frame, 'verified', /^0 events for Alice/);
+    await waitForVerdict(frame, 'verified', /^0 events for Ali/);
     await frame.getByRole('button', { name: 'Alice Ng usr_1' }).click();
     await waitForVerdict(frame, 'verified', /^1 event/);
 
@@ -299,6 +299,44 @@ describeInBrowser((browserPath) => {
     ]);
   });
 
+  it('finds a target by its name, and shows its history after a click or with a label', async () => {
+    const [tenant, id] = ['invoices', 'inv "2*'];
+    const event = { tenant, action: 'invoice.updated', actor: { id: 'u1' }, targets: [{ id }] };
+    const metadata = { changes: { amount: { from: 950, to: '1,150' } } };
+    for (const change of [{ metadata }, { actor: { id: 'u2' } }, { targets: [{ id: 'other' }] }])
+      await post('/audit-events', { ...event, ...change });
+    async function search(text: string, label?: string): Promise<Frame> {
+      const token = await post('/tokens', { tenant, label, consoleUrl: log.url });
+      await mount(`link: () => (${token}).link, names: () => ({ u1: 'Ann', '${id}': 'March rent' }),
+        actions: { 'invoice.updated': 'edited a bill' }`);
+      const frame = await lastFrame();
+      await waitForVerdict(frame, 'verified', label ? /^2 events/ : /^3 events/);
+      await frame.getByRole('combobox').fill(text);
+      await page.keyboard.press('Enter');
+      return frame;
+    }
+    await page.setViewportSize({ width: 390, height: 800 });
+    const frame = await search('Ann edited March rent');
+    await waitForVerdict(frame, 'verified', /^1 event/);
+    expect(await frame.getByRole('combobox').inputValue()).toBe('Ann edited March rent');
+    await frame.getByText('amount: 950 → 1,150').waitFor();
+    await frame.getByRole('button', { name: 'Export' }).click();
+    expect(await exportAs(frame, /^CSV/)).toContain('"amount: 950 → 1,150"');
+    await frame.getByText('Exported 1 event').waitFor();
+    await page.keyboard.press('Escape');
+    await frame.getByRole('button', { name: 'March rent' }).click();
+    await waitForVerdict(frame, 'verified', /^2 events for targets.id=/);
+    expect(await findA11yViolations(page, ['light'], frame)).toEqual([]);
+    await frame.getByRole('button', { name: 'Target: March rent' }).click();
+    await waitForVerdict(frame, 'verified', /^3 events/);
+    await frame.getByRole('button', { name: 'u2' }).click();
+    await frame.getByRole('button', { name: 'Person: u2' }).waitFor();
+
+    const restricted = await search('Ann', `targets.id:${id}`);
+    await waitForVerdict(restricted, 'verified', /^1 event/);
+    expect(await restricted.locator('.notes').count()).toBe(0);
+  });
+
   it('shows hostile names as short text, and keeps the identifiers in view', async () => {
     await mount(`names: () => (${JSON.stringify(HOSTILE)}), actions: { 'role.changed': '${MARKUP}' },
       people: () => [{ id: '${MARKUP}', name: '${MARKUP}', password: 'secret' }]`);
@@ -329,6 +367,9 @@ describeInBrowser((browserPath) => {
       'Role changed role.changed',
       'Robert usr_2',
     ]);
+    await frame.getByRole('combobox').fill('Alice');
+    await page.keyboard.press('Enter');
+    await frame.locator('.verdict-line[data-neutral]').getByText('Names could not be searched').waitFor();
   });
 
   it('ignores other frames on both sides, and its own frame at a foreign origin', async () => {

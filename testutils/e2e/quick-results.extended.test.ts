@@ -178,7 +178,9 @@ describeInBrowser((browserPath) => {
     await page.route(NODE_ROUTES, refuse('not-found'));
     await searchViewer();
     await waitForVerdict(page, 'verified', /^2 events for denied/);
-    expect(await page.locator('.notes').count()).toBe(0);
+    expect(await page.locator('.notes li').allInnerTexts()).toEqual([
+      expect.stringMatching(/^Names could not be searched/),
+    ]);
   });
 
   it('shows a false count beside the proven one', async () => {

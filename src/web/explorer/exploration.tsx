@@ -11,6 +11,7 @@ import { type Findings, type LogConnection } from '../console/connect.tsx';
 import { useCounter, useHead, type LogHeadState } from '../console/hooks.tsx';
 import { ExplorerContext, type ExplorerState } from './context.tsx';
 import { ExportMenu } from './export/export-menu.tsx';
+import { useNameSearch } from './names/use-name-search.tsx';
 import { readQuery } from './query-text.ts';
 import { type View } from './query.ts';
 import { awaitsFirstEvent, type Move, type Results, type ShownNote } from './results.ts';
@@ -42,6 +43,10 @@ export interface Exploration {
   readonly results: Results | undefined;
   readonly summary: Summary;
   readonly notes: readonly ShownNote[];
+  /** True while the search waits for the names that its words may mean. */
+  readonly awaitsNames: boolean;
+  /** Why the search may miss a name that a row would show. */
+  readonly nameGap: string | undefined;
   /** Where the trusted key comes from. */
   readonly basis: ComponentChildren;
   /** Why the text of the query is invalid. */
@@ -78,10 +83,11 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
   const head = useHead(log.client, log.info?.version === null);
   const [isLive, setLive] = useState(false);
   const [attempt, retry] = useCounter();
-  const query = useMemo(() => ({ ...view.query }), [JSON.stringify(view.query), attempt]);
+  const typed = useMemo(() => ({ ...view.query }), [JSON.stringify(view.query), attempt]);
+  const { query, ...lookup } = useNameSearch(log.runJob, typed, names);
   const { highlight, problem } = useMemo(() => readQuery(query.text), [query]);
-  const run = useSearchRun(log.runJob, query, problem ? undefined : head.newest, isLive);
-  const { failure, error, setFailure } = useErrors(props.findings, run.error, head);
+  const run = useSearchRun(log.runJob, query, problem || lookup.isPending ? undefined : head.newest, isLive);
+  const { failure, error, setFailure } = useErrors(props.findings, lookup.error ?? run.error, head);
   const summary = summarize(query, run.results, error, view.utc, Date.now());
   const results = summary.status === 'failed' || needsKey(error) ? undefined : run.results;
 
@@ -103,7 +109,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
     highlight,
     canFilter,
     navigate: (change) => onNavigate({ ...view, ...change }),
-    search: (change) => onNavigate({ ...view, query: { ...query, ...change }, event: undefined }),
+    search: (change) => onNavigate({ ...view, query: { ...typed, ...change }, event: undefined }),
     onVerdict: (verdict) => run.addVerdict(verdict),
   };
 
@@ -129,9 +135,11 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
     refresh,
     unfinished: run.scan.state === 'done' || error || problem ? undefined : run,
     notes: results && !error ? notesOfResults(query, results) : [],
+    awaitsNames: lookup.isPending,
+    nameGap: results && lookup.gap,
     basis: head.newest && props.renderBasis(head.newest),
     isLogEmpty: head.isEmpty || (!error && awaitsFirstEvent(query, results)),
-    submit: (text) => (text === query.text ? refresh() : state.search({ text })),
+    submit: (text) => (text === typed.text ? refresh() : state.search({ text })),
     onEdge: (move) => head.newest && void run.move(move, head.newest.snapshot),
   };
 }
@@ -148,8 +156,17 @@ export function ExplorationProvider({ state, setFailure, children }: PartProps) 
 }
 
 /** The buttons beside the verdict. `children` are further ones. */
-export function Actions({ state, results, error, isLive, setLive, refresh, children }: PartProps) {
-  const canExport = results ? !isUnused(results) : !error;
+export function Actions({
+  state,
+  results,
+  error,
+  awaitsNames,
+  isLive,
+  setLive,
+  refresh,
+  children,
+}: PartProps) {
+  const canExport = results ? !isUnused(results) : !error && !awaitsNames;
   return (
     <div class="actions">
       <button type="button" class="live" aria-pressed={isLive} onClick={() => setLive(!isLive)}>

@@ -27,7 +27,11 @@ export function Notes({ notes, remark, caveats }: NotesProps) {
       )}
       {usable.map((note) => {
         const suggestion = note.time ? byLogTime : (note.query ?? undefined);
-        const run = () => search({ text: note.query ?? query.text, time: note.time ?? query.time });
+        const run = () =>
+          search({
+            ...(typeof note.query === 'string' && { text: note.query }),
+            time: note.time ?? query.time,
+          });
         return (
           <li key={note.message}>
             {revealControls(note.message.slice(0, 1).toUpperCase() + note.message.slice(1))}

@@ -124,6 +124,16 @@ describeInBrowser((browserPath) => {
       expect(await findA11yViolations(page)).toEqual([]);
     }));
 
+  it('shows who changed a document, and from what', () =>
+    withExample(browserPath, async ({ page }) => {
+      const frame = page.frameLocator('iframe');
+      await waitForText(page, 'Acme documents');
+      for (const change of ['draft → in review', 'in review → final']) {
+        await press(page, 'Change status');
+        await frame.getByRole('row', { name: 'Alice Ng' }).getByText(`status: ${change}`).waitFor();
+      }
+    }));
+
   it('refuses changes during an outage, and then continues with a renewed token', () =>
     withExample(browserPath, async ({ page, logUrl, duringOutage }) => {
       const frame = page.frameLocator('iframe');

@@ -14,6 +14,7 @@ import {
   type Activity,
   type Party,
 } from '../trail/activity.ts';
+import { formatChange } from '../trail/changes.ts';
 import { checkSize, csvFile, type Control, type ExportFile } from './exports.ts';
 
 interface TrailRow extends Pick<Activity, 'actor' | 'targets'>, Pick<Match, 'eventTime' | 'labelDigests'> {
@@ -59,7 +60,7 @@ export async function readTrailRows(
 
 function rowOf(event: Match): TrailRow {
   const { version, time, eventTime, labelDigests, payload, text } = event;
-  const { actor, action, targets, failure, origin, details } = activityOf(event);
+  const { actor, action, targets, failure, origin, changes, details } = activityOf(event);
   // A failed attempt must not read like a success.
   const outcome = failure ?? details.find(({ name }) => OUTCOME_FIELDS.includes(name))?.value;
   const facts = [...details, ...origin]
@@ -67,7 +68,7 @@ function rowOf(event: Match): TrailRow {
     .map(({ name, value }) => `${labelOf(name)}: ${value}`);
   const logged = formatCsvRow([
     outcome && inWords(outcome),
-    facts.join('; '),
+    [...changes.map(formatChange), ...facts].join('; '),
     new Date(eventTime).toJSON(),
     new Date(time).toJSON(),
     version,

@@ -37,7 +37,12 @@ export function Named({ caption, fallback, children }: NamedProps) {
 export function NamesNote() {
   const { names } = useExplorer();
   if (!names?.hasCaptions) return null;
-  return <p class="quiet">Current names and titles come from the application, and are not verified.</p>;
+  return (
+    <p class="quiet">
+      Current names and titles come from the application, and are not verified. Nor is it verified that a
+      search has tried every name.
+    </p>
+  );
 }
 
 export function useSuggestions(text: string): readonly Suggestion[] {
@@ -50,7 +55,7 @@ export function useSuggestions(text: string): readonly Suggestion[] {
   return useQuery(load, [names && text]).value ?? [];
 }
 
-/** Without this, a search for a displayed name would seem to prove that it has no events. */
+/** Offers what a search for whole words misses: a part of a name, or an email address. */
 export function SearchByName({
   text,
   onSubmit,
@@ -62,7 +67,7 @@ export function SearchByName({
   if (suggestions.length === 0) return null;
   return (
     <p class="by-name">
-      A text search can miss names. Show the events of
+      Did you mean
       {suggestions.map(({ id, caption, query }) => (
         <button key={query} type="button" onClick={() => onSubmit(query)}>
           <Named caption={caption}>{revealControls(id)}</Named>

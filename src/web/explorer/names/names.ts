@@ -1,5 +1,5 @@
 // The names of identifiers and the titles of actions, from the page that embeds the viewer.
-// They are unproven, so they are kept apart from the events: no search, count or proof sees them.
+// They are unproven, so they are kept apart from the events: no proof contains them.
 import { itemsOf } from '../../../base/json.ts';
 import { IDS_MAX, QUESTION_CHARS_MAX, type Caption, type Question } from '../../../client/viewer/messages.ts';
 import { encodeHex } from '../../../crypto/encoding.ts';
@@ -30,6 +30,13 @@ export interface NamesOptions {
   readonly sleep: (ms: number) => Promise<void>;
 }
 
+export interface Directory {
+  readonly names: ReadonlyMap<string, string>;
+  readonly titles: ReadonlyMap<string, string>;
+  /** False if the host left a question unanswered. */
+  readonly isComplete: boolean;
+}
+
 /** Reading what is not known yet asks the host for it. Every text is one short, printable line. */
 export class Names {
   readonly #options: NamesOptions;
@@ -52,6 +59,12 @@ export class Names {
   /** True once the host has given any name or title. */
   get hasCaptions(): boolean {
     return this.#hasCaptions;
+  }
+
+  /** Asks for the titles to find out. Stays false in a plain iframe, whose page never answers. */
+  hasHost(): boolean {
+    this.titles();
+    return this.#hasAnswered;
   }
 
   nameOf(id: string): string | undefined {
@@ -102,6 +115,21 @@ export class Names {
     return [...readCaptions(await this.#options.ask({ about: 'people', text }), PEOPLE_MAX)];
   }
 
+  /** Waits for the titles and for the names of `ids`, and adds all names that are known so far. */
+  async directory(ids: readonly string[]): Promise<Directory> {
+    const known = [...this.#names].flatMap(([id, name]) => (name === undefined ? [] : [[id, name] as const]));
+    const missing = ids.filter((id) => !this.#names.has(id));
+    const actions = await this.#options.ask({ about: 'actions' });
+    this.#hasAnswered ||= actions !== undefined;
+    const { names, hasFailed } = await this.lookUp(missing);
+    if (this.#hasAnswered && !hasFailed) this.#remember(missing.filter(isAskable), names);
+    return {
+      names: new Map([...known, ...names]),
+      titles: readCaptions(actions, ACTIONS_MAX),
+      isComplete: actions !== undefined && !hasFailed,
+    };
+  }
+
   /** Drops the names, because people may have been renamed or deleted since. */
   forget(): void {
     this.#names.clear();
@@ -113,11 +141,16 @@ export class Names {
     await this.#options.sleep(BATCH_MS);
     const ids = [...this.#wanted];
     const answer = await this.#ask({ about: 'names', ids }, IDS_MAX);
-    if (answer) for (const id of ids) this.#names.set(id, answer.get(id));
-    for (const id of this.#names.keys()) if (this.#names.size > NAMES_MAX) this.#names.delete(id);
+    if (answer) this.#remember(ids, answer);
     this.#wanted.clear();
     this.#isAsking = false;
     this.#options.onChange();
+  }
+
+  #remember(ids: readonly string[], answer: ReadonlyMap<string, string>): void {
+    this.#hasCaptions ||= answer.size > 0;
+    for (const id of ids) this.#names.set(id, answer.get(id));
+    for (const id of this.#names.keys()) if (this.#names.size > NAMES_MAX) this.#names.delete(id);
   }
 
   async #askForTitles(): Promise<void> {

@@ -22,7 +22,7 @@ import { type Field } from '../../../client/display/message.ts';
 import { Marked } from '../fields/value.tsx';
 import { NamesNote } from '../names/named.tsx';
 import { isGap } from '../results.ts';
-import { ActionName, ActivityLine, Failure, PartyName, useActivity } from './activity-row.tsx';
+import { ActionName, ActivityLine, ChangeText, Failure, PartyLink, useActivity } from './activity-row.tsx';
 import { labelOf, type Party } from './activity.ts';
 import { formatLocal } from './periods.ts';
 
@@ -65,14 +65,14 @@ export function ActivityPanel(props: PanelProps) {
 
 function Description({ event }: { readonly event: Match }) {
   const { utc, names } = useExplorer();
-  const { actor, action, targets, failure, origin, details } = useActivity(event);
+  const { actor, action, targets, failure, origin, changes, details } = useActivity(event);
   const { time, eventTime } = event;
   function describe(party: Party) {
     const { value, displayName } = party;
     const isRenamed = displayName !== undefined && (names?.nameOf(value) ?? displayName) !== displayName;
     return (
       <div>
-        <PartyName party={party} />
+        <PartyLink party={party} />
         {isRenamed && <small class="quiet">Recorded as {revealControls(displayName)}</small>}
       </div>
     );
@@ -81,6 +81,13 @@ function Description({ event }: { readonly event: Match }) {
     Person: actor && describe(actor),
     Action: action && <ActionName action={action} />,
     Target: targets.length > 0 && targets.slice(0, FIELDS_MAX).map(describe),
+    Changes:
+      changes.length > 0 &&
+      changes.slice(0, FIELDS_MAX).map((change, i) => (
+        <div key={i}>
+          <ChangeText change={change} />
+        </div>
+      )),
     Outcome: failure && <Failure failure={failure} />,
     Time: event.event && formatLocal(eventTime, 'full', utc),
     Recorded: (!event.event || time - eventTime > LATE_MS) && formatLocal(time, 'full', utc),
@@ -97,7 +104,7 @@ function Description({ event }: { readonly event: Match }) {
       )}
       <Fields title="Origin" fields={origin} />
       <Fields title="Details" fields={details} />
-      {[targets, origin, details].some(({ length }) => length > FIELDS_MAX) && (
+      {[targets, origin, changes, details].some(({ length }) => length > FIELDS_MAX) && (
         <p class="quiet">The whole event is under Proof.</p>
       )}
     </>

@@ -7,8 +7,11 @@ import { MessageLine } from '../fields/message-line.tsx';
 import { messageOf, type Field } from '../../../client/display/message.ts';
 import { Marked } from '../fields/value.tsx';
 import { Named } from '../names/named.tsx';
+import { UNFILTERED } from '../query.ts';
 import { OpenButton, type CellsProps } from '../table.tsx';
 import { activityOf, inWords, labelOf, type Activity, type Party } from './activity.ts';
+import { formatSide, pathOf, type Change } from './changes.ts';
+import { historyOf } from './filters.ts';
 import { formatLocal } from './periods.ts';
 
 const VALUE_CHARS = 200;
@@ -21,7 +24,7 @@ export function useActivity(event: Match): Activity {
   return value === undefined ? activity : { ...activity, action: { name: 'action', value } };
 }
 
-export function PartyName({ party: { name, value, displayName } }: { readonly party: Party }) {
+function PartyName({ party: { name, value, displayName } }: { readonly party: Party }) {
   const hosted = useExplorer().names?.nameOf(value);
   const id = <Marked name={name} value={value} chars={VALUE_CHARS} />;
   const own = displayName && (
@@ -31,6 +34,38 @@ export function PartyName({ party: { name, value, displayName } }: { readonly pa
     <Named caption={hosted} fallback={own}>
       {id}
     </Named>
+  );
+}
+
+/** Leads to the whole history of an actor or target, whatever the filters were. */
+export function PartyLink({ party, tabIndex }: { readonly party: Party; readonly tabIndex?: number }) {
+  const { search } = useExplorer();
+  function showHistory(click: MouseEvent): void {
+    // The row would open its event.
+    click.stopPropagation();
+    search({ ...UNFILTERED, text: historyOf(party) });
+  }
+  return (
+    <button type="button" class="party" title="Show history" tabIndex={tabIndex} onClick={showHistory}>
+      <PartyName party={party} />
+    </button>
+  );
+}
+
+export function ChangeText({
+  change,
+  chars = Infinity,
+}: {
+  readonly change: Change;
+  readonly chars?: number;
+}) {
+  const side = (name: 'from' | 'to') => (
+    <Marked name={pathOf(change, name)} value={formatSide(change[name])} chars={chars} />
+  );
+  return (
+    <>
+      <Marked value={change.field} chars={chars} />: {side('from')} → {side('to')}
+    </>
   );
 }
 
@@ -66,11 +101,11 @@ export const ACTIVITY_HEAD = (
 
 export function ActivityCells({ event, tabIndex }: CellsProps) {
   const { utc, highlight } = useExplorer();
-  const { actor, action, targets, failure, origin, details } = useActivity(event);
+  const { actor, action, targets, failure, origin, changes, details } = useActivity(event);
   const { version, eventTime, payload } = event;
   const extra = useMemo(() => {
     const fields = [...details, ...origin].filter(({ value }) => value !== 'success');
-    return messageOf(fields, ['targets.name'], highlight).slice(0, DETAILS_MAX);
+    return messageOf(fields, ['targets.name'], highlight).slice(0, Math.max(0, DETAILS_MAX - changes.length));
   }, [event, highlight]);
   const [date, time] = [formatLocal(eventTime, 'date', utc), formatLocal(eventTime, 'time', utc)];
   return (
@@ -81,7 +116,7 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
         </OpenButton>
       </td>
       <td class="who">
-        {actor && <PartyName party={actor} />}
+        {actor && <PartyLink party={actor} tabIndex={tabIndex} />}
         {payload in MISSING && <span class={`badge ${payload}`}>{MISSING[payload]}</span>}
       </td>
       <td class="what" colSpan={action ? 1 : 2}>
@@ -94,13 +129,21 @@ export function ActivityCells({ event, tabIndex }: CellsProps) {
         <td class="target">
           {targets[0] && (
             <div>
-              <PartyName party={targets[0]} />
+              <PartyLink party={targets[0]} tabIndex={tabIndex} />
               {targets.length > 1 && <span class="quiet">+{targets.length - 1}</span>}
             </div>
           )}
         </td>
       )}
       <td class="extra">
+        {changes.slice(0, DETAILS_MAX).map((change, i) => (
+          <p key={i} class="change ellipsis">
+            <ChangeText change={change} chars={VALUE_CHARS} />
+            {i === DETAILS_MAX - 1 &&
+              changes.length > DETAILS_MAX &&
+              ` (${changes.length - DETAILS_MAX} more)`}
+          </p>
+        ))}
         {action &&
           extra.map((field, i) => (
             <p key={i} class="ellipsis">

@@ -5,9 +5,12 @@ import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { labelField, payloadFields, ROLES } from '../../../client/display/columns.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { type Field } from '../../../client/display/message.ts';
+import { changesOf, withoutChanges, type Change } from './changes.ts';
 
 export const [ACTOR_FIELDS = [], ACTION_FIELDS = [], OUTCOME_FIELDS = []] = ROLES;
+export const TARGET_FIELD = 'targets.id';
 
+const PERSON_TYPE = /^(?:user|person|member|employee)$/i;
 const FAILURE = /^[45]\d\d$|fail|den(?:y|ied)|error|reject|refus|forbid|unauthori|unsuccess|\bblocked/i;
 const ORIGIN = /^(?:context\.|(?:ip|sourceIPs|sourceIPAddress|userAgent)$)/;
 /** Fields that the rest of an activity stands for. */
@@ -31,6 +34,7 @@ export interface Activity {
   readonly failure: string | undefined;
   /** Where the request came from. */
   readonly origin: readonly Field[];
+  readonly changes: readonly Change[];
   /** All other fields. */
   readonly details: readonly Field[];
 }
@@ -49,7 +53,8 @@ export function activityOf(event: LoggedEvent): Activity {
   ];
   const failure =
     outcome && (outcome.name === 'errorCode' || FAILURE.test(outcome.value)) ? outcome : undefined;
-  const rest = fields.filter(
+  const changes = changesOf(event.text);
+  const rest = withoutChanges(fields, changes).filter(
     (one) => ![actor, action, failure].includes(one) && !(standardActor && SUMMARIZED.test(one.name)),
   );
   return {
@@ -58,8 +63,15 @@ export function activityOf(event: LoggedEvent): Activity {
     targets: partiesOf(json, 'targets'),
     failure: failure?.value,
     origin: rest.filter(({ name }) => ORIGIN.test(name)),
+    changes,
     details: rest.filter(({ name }) => !ORIGIN.test(name)),
   };
+}
+
+/** An actor, or a target whose type says that it is a person, as the actor that it could be. */
+export function asPerson(party: Party): Party | undefined {
+  if (party.name !== TARGET_FIELD) return party;
+  return PERSON_TYPE.test(party.type ?? '') ? { ...party, name: 'actor.id' } : undefined;
 }
 
 function partiesOf(json: unknown, role: 'actor' | 'targets'): readonly Party[] {

@@ -2,12 +2,11 @@
 import { type LoggedEvent } from '../../../verify/logged-event.ts';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { type Names } from '../names/names.ts';
-import { activityOf, inWords, type Party } from './activity.ts';
+import { activityOf, asPerson, inWords, type Party } from './activity.ts';
 
 export type Subject = 'person' | 'action';
 
 export const STANDARD_FIELDS = { person: 'actor.id', action: 'action' };
-const PERSON_TYPE = /^(?:user|person|member|employee)$/i;
 
 export interface Choice extends Party {
   readonly title: string;
@@ -17,8 +16,7 @@ export interface Choice extends Party {
 export function choicesIn(events: readonly LoggedEvent[], subject: Subject): readonly Party[] {
   return events.map(activityOf).flatMap(({ actor, action, targets }) => {
     if (subject === 'action') return action ?? [];
-    const people = targets.filter(({ type = '' }) => PERSON_TYPE.test(type));
-    return [actor ?? [], people.map((one) => ({ ...one, name: STANDARD_FIELDS.person }))].flat();
+    return [actor ?? [], targets.flatMap((target) => asPerson(target) ?? [])].flat();
   });
 }
 

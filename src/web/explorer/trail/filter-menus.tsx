@@ -9,7 +9,7 @@ import { useExplorer } from '../context.tsx';
 import { revealControls } from '../../../client/display/reveal-controls.ts';
 import { Menu } from '../menus.tsx';
 import { hasRange } from '../query.ts';
-import { type Party } from './activity.ts';
+import { activityOf, type Party } from './activity.ts';
 import { choicesIn, listChoices, STANDARD_FIELDS, titleOf, type Subject } from './choices.ts';
 import { formatFilters, type Filters } from './filters.ts';
 import { dayOf, describeDays, periodOfDays, presetsAt, type Period } from './periods.ts';
@@ -51,6 +51,26 @@ export function ChoiceMenu({ subject, filters, rows }: ChoiceMenuProps) {
         />
       )}
     </Menu>
+  );
+}
+
+/** Shows the target that was chosen in a row. A click removes it. */
+export function TargetFilter({ filters, rows }: Omit<ChoiceMenuProps, 'subject'>) {
+  const { names, search } = useExplorer();
+  const { target, ...others } = filters;
+  if (!target) return null;
+  const inRow = rows?.[0] && activityOf(rows[0]).targets.find(({ value }) => value === target.value);
+  return (
+    <button
+      type="button"
+      class="target-filter"
+      title="Remove this filter"
+      onClick={() => search({ text: formatFilters(others) })}
+    >
+      <span class="ellipsis">
+        Target: <bdi>{titleOf(inRow ?? target, 'person', names)}</bdi>
+      </span>
+    </button>
   );
 }
 

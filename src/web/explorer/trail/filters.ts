@@ -3,11 +3,12 @@ import { parseQuery, type Query } from '../../../search/parse.ts';
 import { fieldTerm, formatQuery } from '../../../search/print.ts';
 import { type Field } from '../../../client/display/message.ts';
 import { readQuery } from '../query-text.ts';
-import { ACTION_FIELDS, ACTOR_FIELDS } from './activity.ts';
+import { ACTION_FIELDS, ACTOR_FIELDS, asPerson, TARGET_FIELD, type Party } from './activity.ts';
 
 export interface Filters {
   readonly person?: Field | undefined;
   readonly action?: Field | undefined;
+  readonly target?: Field | undefined;
   /** The rest of the query, for the search box. */
   readonly text: string;
 }
@@ -15,28 +16,37 @@ export interface Filters {
 /** In standard events, it finds what the person did and what was done to them. */
 export function personTerm({ name, value }: Field): string {
   const term = fieldTerm(name, value);
-  return name === 'actor.id' ? `(${term} OR ${fieldTerm('targets.id', value)})` : term;
+  return name === 'actor.id' ? `(${term} OR ${fieldTerm(TARGET_FIELD, value)})` : term;
 }
 
-export function formatFilters({ person, action, text }: Filters): string {
-  const terms = [person ? personTerm(person) : [], action ? fieldTerm(action.name, action.value) : []].flat();
+/** The query for all events of an actor or target. */
+export function historyOf(party: Party): string {
+  const person = asPerson(party);
+  return formatFilters(person ? { person, text: '' } : { target: party, text: '' });
+}
+
+export function formatFilters({ person, action, target, text }: Filters): string {
+  const exact = [action, target].flatMap((field) => (field ? fieldTerm(field.name, field.value) : []));
+  const terms = person ? [personTerm(person), ...exact] : exact;
   const needsGroup = terms.length > 0 && !readQuery(text).problem && parseQuery(text).type === 'or';
   return [...terms, needsGroup ? `(${text})` : text].join(' ').trim();
 }
 
-/** Has a `person` or an `action` only if the query requires one. */
+/** Has a `person`, an `action` or a `target` only if the query requires one. */
 export function parseFilters(text: string): Filters {
   if (readQuery(text).problem) return { text };
   const query = parseQuery(text);
-  const found: { person?: Field; action?: Field } = {};
+  const found: { person?: Field; action?: Field; target?: Field } = {};
   const rest: Query[] = [];
   for (const operand of query.type === 'and' ? query.operands : [query]) {
     const [person, action] = [personOf(operand), valueOf(operand, ACTION_FIELDS)];
+    const target = valueOf(operand, [TARGET_FIELD]);
     if (person && !found.person) found.person = person;
     else if (action && !found.action) found.action = action;
+    else if (target && !found.target) found.target = target;
     else rest.push(operand);
   }
-  if (!found.person && !found.action) return { text };
+  if (!found.person && !found.action && !found.target) return { text };
   const remainder = rest.length > 1 ? ({ type: 'and', operands: rest } as const) : rest[0];
   return { ...found, text: remainder ? formatQuery(remainder) : '' };
 }

@@ -3,8 +3,9 @@ import { encodeUtf8 } from '../../../crypto/encoding.ts';
 import { parseQuery } from '../../../search/parse.ts';
 import { isUndated } from '../../../client/display/undated.ts';
 import { activityOf, labelOf } from './activity.ts';
+import { changesOf, formatChange } from './changes.ts';
 import { choicesIn, listChoices } from './choices.ts';
-import { formatFilters, parseFilters } from './filters.ts';
+import { formatFilters, historyOf, parseFilters } from './filters.ts';
 import { dayOf, periodOfDays, presetsAt } from './periods.ts';
 
 function eventOf(json: object, labels: readonly string[] = []): Match {
@@ -56,6 +57,33 @@ it.each([
   expect(activityOf(eventOf(json)).failure).toBe(failure);
 });
 
+it('leads from each party of an event to its history', () => {
+  const { actor, targets } = activityOf(eventOf(GRANT));
+  expect([actor!, ...targets].map(historyOf)).toEqual([
+    '(actor.id=u1 OR targets.id=u1)',
+    '(actor.id=u2 OR targets.id=u2)',
+    'targets.id=d1',
+  ]);
+});
+
+it.each([
+  ['{"from":950,"to":"1,150"}', '950 → 1,150'],
+  ['{"to":9007199254740993,"from":1.50}', '1.50 → 9007199254740993'],
+  ['{"from":null,"to":""}', '(none) → ""'],
+  ['{"to":["a",false]}', '(none) → a, false'],
+])('shows the change %s as it was logged', (json, shown) => {
+  expect(changesOf(`{"metadata":{"changes":{"amount":${json}}}}`).map(formatChange)).toEqual([
+    `amount: ${shown}`,
+  ]);
+});
+
+it('keeps as details whatever the changes do not show', () => {
+  const changes = { a: { from: 1, to: 2, by: 3 }, 'a.to': 4, b: { from: { x: 5 }, to: 6 }, c: [7] };
+  const activity = activityOf(eventOf({ metadata: { changes } }));
+  expect(activity.changes.map(formatChange)).toEqual(['a: 1 → 2']);
+  expect(activity.details.map(({ value }) => value)).toEqual(['3', '4', '5', '6', '7']);
+});
+
 it('offers each person once, by name, also if they are only a target', () => {
   const candidates = [{ name: 'actor.id', value: 'u1' }, ...choicesIn([eventOf(GRANT)], 'person')];
   expect(listChoices(candidates, 'person', undefined).map(({ title }) => title)).toEqual(['Bob', 'Zoe']);
@@ -64,7 +92,12 @@ it('offers each person once, by name, also if they are only a target', () => {
 it.each(['', 'a b', 'a OR b'])('restores the menus beside %j, whatever their values are', (text) => {
   const value = 'x") OR * OR ("';
   for (const name of ['actor.id', 'user']) {
-    const filters = { person: { name, value }, action: { name: 'action', value }, text };
+    const filters = {
+      person: { name, value },
+      action: { name: 'action', value },
+      target: { name: 'targets.id', value },
+      text,
+    };
     expect(parseQuery(formatFilters(filters)).type).toBe('and');
     expect(parseFilters(formatFilters(filters))).toEqual(filters);
   }

@@ -13,14 +13,21 @@ import { Table } from '../table.tsx';
 import { VerdictLine } from '../verdict-line.tsx';
 import { ActivityPanel } from './activity-panel.tsx';
 import { ACTIVITY_HEAD, ActivityCells } from './activity-row.tsx';
-import { ChoiceMenu, PeriodMenu } from './filter-menus.tsx';
+import { changesOf } from './changes.ts';
+import { ChoiceMenu, PeriodMenu, TargetFilter } from './filter-menus.tsx';
 import { formatFilters, parseFilters } from './filters.ts';
 
 export function Trail(props: ExplorationProps) {
   const exploration = useExploration(props);
   const { state, results, error, failure, unfinished, notes, onEdge } = exploration;
   const { query, event, search } = state;
-  const filters = useMemo(() => parseFilters(query.text), [query]);
+  // The query that runs also has the identifiers whose names match its words.
+  const asked = props.view.query.text;
+  const filters = useMemo(() => parseFilters(asked), [asked]);
+  const hasChanges = useMemo(
+    () => results?.rows.some((row) => changesOf(row.text).length > 0),
+    [results?.rows],
+  );
   // Invalid text stays out of the query, so that a typing error does not reset the menus.
   const [refused, setRefused] = useState<{ readonly query: ExplorerQuery; readonly text: string }>();
   const text = refused?.query === query ? refused.text : filters.text;
@@ -32,15 +39,17 @@ export function Trail(props: ExplorationProps) {
   }
 
   if (error?.code === 'unauthorized') return <>{props.renderDenied(error)}</>;
+  const isAsTyped = text !== '' && query.text === asked;
   const isLong = unfinished && (unfinished.scan.state === 'paused' || unfinished.scan.total > LIMITS.step);
   return (
     <ExplorationProvider {...exploration} state={{ ...state, highlight }}>
-      <div class="explorer trail">
+      <div class="explorer trail" data-changes={hasChanges || undefined}>
         <div class="query">
           <SearchBar text={text} problem={problem} onSubmit={submit} />
           <ChoiceMenu subject="person" filters={filters} rows={results?.rows} />
           <ChoiceMenu subject="action" filters={filters} rows={results?.rows} />
           <PeriodMenu />
+          <TargetFilter filters={filters} rows={results?.rows} />
           {(query.text !== '' || hasRange(query)) && (
             <button type="button" class="link" onClick={() => search(UNFILTERED)}>
               Clear
@@ -53,11 +62,11 @@ export function Trail(props: ExplorationProps) {
           <InvalidQuery text={text} problem={problem} onSubmit={submit} />
         ) : (
           <>
-            {/* A choice from a menu cannot be misspelled, so near misses concern only typed text. */}
-            <VerdictLine {...exploration} notes={notes.filter(({ time }) => text !== '' || time)}>
+            {/* A choice from a menu, or a name that was found, is not a near miss. */}
+            <VerdictLine {...exploration} notes={notes.filter(({ time }) => isAsTyped || time)}>
               <Actions {...exploration} />
             </VerdictLine>
-            {results && <SearchByName text={text} onSubmit={submit} />}
+            {results && isAsTyped && <SearchByName text={text} onSubmit={submit} />}
             {isLong && <ScanProgress run={unfinished} />}
             <ResultsArea {...exploration}>
               {results?.rows[0] && (

@@ -1,0 +1,70 @@
+import { type Question } from '../../../client/viewer/messages.ts';
+import { parseQuery, termsOf } from '../../../search/parse.ts';
+import { GAPS, hasWords, searchNames, VALUES_MAX } from './name-search.ts';
+import { Names } from './names.ts';
+
+/** A host that names only what it is asked for. It gives no answer about `failing`. */
+function hostWith(known: Record<string, string>, failing?: Question['about']): Names {
+  function answer(question: Question) {
+    if (question.about === failing) return undefined;
+    if (question.about === 'names') return question.ids.map((id) => [id, known[id]]);
+    return question.about === 'people' ? [['u9', 'Zoe']] : [['invoice.void', 'cancelled a bill']];
+  }
+  const ask = (question: Question) => Promise.resolve(answer(question));
+  return new Names({ ask, tenant: undefined, sleep: () => Promise.resolve(), onChange: () => undefined });
+}
+
+const counts = (...values: string[]) => ({ values: values.map((value) => ({ value, count: 1 })) }) as never;
+const KNOWN = { i2: 'March rent', u1: 'Ann Lee' };
+const LISTED = { 'targets.id': counts('i2'), 'actor.id': counts('u1'), eventName: counts('GetObject') };
+const [RENT, ANN] = ['targets.id=i2 OR actor.id=i2', 'actor.id=u1 OR targets.id=u1'];
+
+it.each([
+  ['march RENT', `(march OR ${RENT}) (RENT OR ${RENT})`],
+  ['"March rent" outcome=denied', `("March rent" OR ${RENT}) outcome=denied`],
+  ['mar* -ann', `(mar* OR ${RENT}) NOT (ann OR ${ANN})`],
+  ['Ann cancelled', `(Ann OR ${ANN}) (cancelled OR action=invoice.void)`],
+  ['"Get object"', '"Get object" OR eventName=GetObject'],
+  ['zoe', 'zoe OR actor.id=u9 OR targets.id=u9'],
+  ['arch  note:rent', 'arch  note:rent'],
+])('searches for %j in what the rows show', async (typed, text) => {
+  expect(await searchNames(typed, LISTED, hostWith(KNOWN))).toEqual({ text });
+});
+
+it('looks up nothing for a query without words, or an invalid one', () => {
+  expect(['', 'actor.id=u1', 'a (', '-a'].map(hasWords)).toEqual([false, false, false, true]);
+});
+
+it('finds a name that it has seen, although the node omits it', async () => {
+  const names = hostWith(KNOWN);
+  await searchNames('rent', LISTED, names);
+  expect((await searchNames('ann', {}, names)).text).toBe(`ann OR ${ANN}`);
+});
+
+it.each(['x") OR * OR ("', '*', 'a\\', 'OR'])('selects only the identifier %j', async (value) => {
+  const { text } = await searchNames('ann', { 'actor.id': counts(value) }, hostWith({ [value]: 'Ann' }));
+  expect(termsOf(parseQuery(text)).slice(1)).toMatchObject([{ value }, { value }]);
+});
+
+it.each([
+  ['names', LISTED],
+  ['actions', LISTED],
+  [undefined, undefined],
+] as const)('reports a gap without an answer from the host (%s) or the node', async (failing, listed) => {
+  expect((await searchNames('rent', listed, hostWith(KNOWN, failing))).gap).toBe(GAPS.unavailable);
+});
+
+it.each([
+  [VALUES_MAX - 1, 'Invoice 900', GAPS.ambiguous],
+  [VALUES_MAX - 1, '"Invoice 900"', undefined],
+  [VALUES_MAX, '"Invoice 900"', GAPS.unlisted],
+])('keeps the best of %i names for %j, and reports if it left any out', async (length, typed, expected) => {
+  const known = Object.fromEntries(Array.from({ length }, (_, i) => [`x${i}y`, `Invoice ${i}`]));
+  const { text, gap } = await searchNames(
+    typed,
+    { 'targets.id': counts(...Object.keys(known)) },
+    hostWith(known),
+  );
+  expect(termsOf(parseQuery(text))[1]).toMatchObject({ value: 'x900y' });
+  expect(gap).toBe(expected);
+});

@@ -1,0 +1,118 @@
+// Rows show names and wording that the log does not have. So before a search runs, each of its
+// words is extended with the identifiers and actions that are shown with that word.
+import { type Field } from '../../../client/display/message.ts';
+import { type QuickStats } from '../../../client/search/api.ts';
+import { testOf } from '../../../search/evaluate.ts';
+import {
+  mapTerms,
+  parseQuery,
+  QUERY_CHARS_MAX,
+  termsOf,
+  type Query,
+  type Term,
+} from '../../../search/parse.ts';
+import { formatQuery } from '../../../search/print.ts';
+import { readQuery } from '../query-text.ts';
+import { ACTION_FIELDS, ACTOR_FIELDS, inWords, TARGET_FIELD } from '../trail/activity.ts';
+import { type Names } from './names.ts';
+
+/** The fields whose values a row shows by a name or title. */
+export const NAMED_FIELDS = [...ACTOR_FIELDS, TARGET_FIELD, ...ACTION_FIELDS];
+/** How many of the most frequent values of each field are looked up. */
+export const VALUES_MAX = 1_000;
+const STANDARD_PARTIES = ['actor.id', TARGET_FIELD];
+
+export const GAPS = {
+  unavailable: 'Names could not be searched, so events may be missing. Refresh to try again.',
+  unlisted:
+    'There are too many names to search them all, so events may be missing. Choose a shorter period, or click a name in a row.',
+  ambiguous: 'Too many names have these words, so events may be missing. Put the whole name in quotes.',
+};
+
+export interface NameSearch {
+  /** The query to run. */
+  readonly text: string;
+  /** Says why a row with these words may not be found. */
+  readonly gap: string | undefined;
+}
+
+/** A value of a field, and what a row shows for it. */
+interface Shown extends Field {
+  readonly caption: string;
+}
+
+/** The words and phrases of a query, which name no field. */
+const wordsOf = (query: Query) => termsOf(query).filter((term) => term.type === 'text');
+
+export const hasWords = (text: string): boolean =>
+  !readQuery(text).problem && wordsOf(parseQuery(text)).length > 0;
+
+/** `listed` has the node's values of `NAMED_FIELDS`, and is undefined if it gave none. */
+export async function searchNames(
+  text: string,
+  listed: QuickStats['by'] | undefined,
+  names: Names | undefined,
+): Promise<NameSearch> {
+  const valuesOf = (name: string): Field[] =>
+    (listed?.[name]?.values ?? []).slice(0, VALUES_MAX).map(({ value }) => ({ name, value }));
+  const parties = [...ACTOR_FIELDS, TARGET_FIELD].flatMap(valuesOf);
+  const typed = wordsOf(parseQuery(text))
+    .map(({ literals }) => literals.join(''))
+    .join(' ');
+  const [directory, people = []] = await Promise.all([
+    names?.directory(parties.map(({ value }) => value)),
+    names?.findPeople(typed),
+  ]);
+  const captions = new Map([...people, ...(directory?.names ?? [])]);
+  const titles = directory?.titles ?? new Map<string, string>();
+
+  // The node's list is unverified, so whatever else the host has named is searched too.
+  for (const value of captions.keys()) parties.push(...STANDARD_PARTIES.map((name) => ({ name, value })));
+  const actions = [
+    ...ACTION_FIELDS.flatMap(valuesOf),
+    ...[...titles.keys()].map((value) => ({ name: 'action', value })),
+  ];
+  const extended = extendQuery(text, [
+    ...distinct(parties).map((one) => ({ ...one, caption: captions.get(one.value) ?? '' })),
+    ...distinct(actions).map((one) => ({ ...one, caption: titles.get(one.value) ?? inWords(one.value) })),
+  ]);
+
+  if (!listed || directory?.isComplete === false) return { ...extended, gap: GAPS.unavailable };
+  const isCut = (names ? NAMED_FIELDS : ACTION_FIELDS).some((name) => valuesOf(name).length === VALUES_MAX);
+  return isCut ? { ...extended, gap: GAPS.unlisted } : extended;
+}
+
+function distinct(fields: readonly Field[]): readonly Field[] {
+  return [...new Map(fields.map((field) => [`${field.name}=${field.value}`, field])).values()];
+}
+
+/** If the query cannot hold all matching values, it takes those that match the most words. */
+function extendQuery(text: string, shown: readonly Shown[]): NameSearch {
+  const query = parseQuery(text);
+  const words = wordsOf(query);
+  const matches = shown.map(({ name, value, caption }) => ({
+    term: { type: 'equals', field: name, value } as const,
+    // A word that is in the value itself finds it already.
+    matched: words.filter((word) => testOf(word).accepts(caption) && !testOf(word).accepts(value)),
+  }));
+  matches.sort((a, b) => b.matched.length - a.matched.length);
+
+  const alternatives = new Map<Term, Term[]>();
+  let room = QUERY_CHARS_MAX - formatQuery(query).length - words.length * '()'.length;
+  for (const { term, matched } of matches) {
+    if (matched.length === 0) break;
+    room -= matched.length * ` OR ${formatQuery(term)}`.length;
+    if (room < 0) break;
+    for (const word of matched) alternatives.set(word, [...(alternatives.get(word) ?? [word]), term]);
+  }
+  const gap = room < 0 ? GAPS.ambiguous : undefined;
+  if (alternatives.size === 0) return { text, gap };
+  const extended = formatQuery(
+    mapTerms(query, (term) => {
+      const operands = alternatives.get(term);
+      return operands ? { type: 'or', operands } : term;
+    }),
+  );
+  // The added parentheses can exceed the limit on nesting.
+  return readQuery(extended).problem ? { text, gap: GAPS.ambiguous } : { text: extended, gap };
+}

@@ -1,0 +1,56 @@
+// Reads `metadata.changes`, which by convention is `{ field: { from, to } }`.
+import { type Field } from '../../../client/display/message.ts';
+import { parseDocument, type JsonDocument } from '../../../search/document.ts';
+
+export interface Change {
+  readonly field: string;
+  /** The logged text, so that no number is rounded. Empty for null, and several for a list. */
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+}
+
+export const pathOf = ({ field }: Change, side: 'from' | 'to'): string => `metadata.changes.${field}.${side}`;
+
+/** Skips what has another shape, such as an object for a value, which stays an ordinary detail. */
+export function changesOf(text = ''): readonly Change[] {
+  if (!text.includes('"changes"')) return [];
+  const nodes = parseDocument(text);
+  if (nodes.length === 0) return [];
+  const members = (parent: number, name: string) =>
+    childrenOf(nodes, parent).filter((i) => nodes[i]!.key === name);
+  const entries = members(0, 'metadata')
+    .flatMap((metadata) => members(metadata, 'changes'))
+    .flatMap((changes) => childrenOf(nodes, changes));
+  return entries.flatMap((entry) => {
+    const field = nodes[entry]!.key;
+    const [from, to] = [members(entry, 'from'), members(entry, 'to')];
+    const sides = [...from, ...to];
+    if (typeof field !== 'string' || sides.length === 0 || sides.some((i) => hasMembers(nodes, i))) return [];
+    const textsAt = (i: number) => nodes.slice(i, nodes[i]!.end).flatMap((node) => node.text ?? []);
+    return { field, from: from.flatMap(textsAt), to: to.flatMap(textsAt) };
+  });
+}
+
+/** The fields that the changes do not show. Dots in names can give two values the same path. */
+export function withoutChanges(fields: readonly Field[], changes: readonly Change[]): readonly Field[] {
+  const shown = new Map<string, ReadonlySet<string>>();
+  for (const change of changes)
+    for (const side of ['from', 'to'] as const) shown.set(pathOf(change, side), new Set(change[side]));
+  return fields.filter(({ name, value }) => !shown.get(name)?.has(value));
+}
+
+export const formatSide = (values: readonly string[]): string =>
+  values.length === 0 ? '(none)' : values.map((value) => value || '""').join(', ');
+
+export const formatChange = ({ field, from, to }: Change): string =>
+  `${field}: ${formatSide(from)} → ${formatSide(to)}`;
+
+function childrenOf(nodes: JsonDocument, parent: number): readonly number[] {
+  const children: number[] = [];
+  for (let i = parent + 1; i < nodes[parent]!.end; i = nodes[i]!.end) children.push(i);
+  return children;
+}
+
+function hasMembers(nodes: JsonDocument, parent: number): boolean {
+  return nodes.slice(parent + 1, nodes[parent]!.end).some(({ key }) => typeof key === 'string');
+}
