@@ -1,7 +1,8 @@
 // Dispatch and help.
 import { captureOutput } from '../testutils/fixtures/capture-output.ts';
 import { createProcessContext } from './cli/process-context.ts';
-import { GROUPS, loadCommands, run } from './main.ts';
+import { flatten } from './cli/command-tree.ts';
+import { describeCommands, GROUPS, loadCommands, run } from './main.ts';
 
 const names = Object.values(GROUPS).flatMap((group) => Object.keys(group));
 
@@ -14,6 +15,25 @@ it('the help lists each command once, under a heading', async () => {
   const listed = Array.from(help.matchAll(/^ {2}qed (\S+) +[A-Z]/gm), ([, name]) => name!);
   expect(listed.sort()).toEqual(names.toSorted());
   expect(help.match(/^.*(?=:$)/gm)).toEqual(Object.keys(GROUPS));
+});
+
+it('the help loads no command', async () => {
+  const loaders = Object.values(GROUPS).flatMap((group) =>
+    Object.keys(group).map((name) => jest.spyOn(group, name)),
+  );
+  try {
+    await captureOutput(() => run(['--help']));
+    for (const load of loaders) expect(load).not.toHaveBeenCalled();
+  } finally {
+    jest.restoreAllMocks();
+  }
+});
+
+it('no flag for seconds is declared as a number, which would reject a unit', async () => {
+  const flags = flatten(await describeCommands()).flatMap((command) => command.flags);
+  expect(
+    flags.filter(({ type, description }) => type === 'number' && /\bseconds|timeout/i.test(description)),
+  ).toEqual([]);
 });
 
 it('suggests a subcommand instead of running the default one', async () => {

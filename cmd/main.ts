@@ -6,6 +6,7 @@ import { escapeControls } from './cli/escape-controls.ts';
 import { EXIT_FAILED, EXIT_USAGE } from './cli/exit-codes.ts';
 import { createParser } from './cli/parser.ts';
 import { createProcessContext } from './cli/process-context.ts';
+import { SUMMARIES } from './cli/summaries.ts';
 import { software } from './version/version.ts';
 import { addCommand, type CommandNode } from './cli/command.ts';
 
@@ -68,9 +69,9 @@ export async function describeCommands(): Promise<CommandInfo[]> {
 }
 
 /** yargs cannot group commands. */
-function formatHelp(commands: readonly CommandInfo[]): string {
-  const describe = (name: string): string =>
-    `  qed ${name.padEnd(15)}${commands.find(({ path }) => path[0] === name)!.description}`;
+function formatHelp(): string {
+  const summaries = new Map(Object.entries(SUMMARIES));
+  const describe = (name: string): string => `  qed ${name.padEnd(15)}${summaries.get(name)!}`;
   return [
     'qed <command>',
     'A tamper-evident audit log: signed snapshots, and proofs of membership, absence and growth.',
@@ -89,7 +90,7 @@ function formatHelp(commands: readonly CommandInfo[]): string {
 /** Runs a command to completion. Returns the exit code if it failed. */
 export async function run(args: readonly string[], printError = console.error): Promise<number | undefined> {
   if (args.length === 1 && ['--help', '-h', 'help'].includes(args[0]!)) {
-    console.log(formatHelp(await describeCommands()));
+    console.log(formatHelp());
     return undefined;
   }
   const main = createParser(args).usage('$0 <command>').version(software).demandCommand(1);

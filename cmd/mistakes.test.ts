@@ -18,6 +18,8 @@ type Mistake = readonly [line: string, exitCode: number, cause: string, nextStep
 const MISTAKES: readonly Mistake[] = [
   // The command line
   ['serach x', 64, 'unknown command serach', 'qed search?'],
+  ['export --tenant acme', 64, 'unknown command export', 'qed search --save'],
+  ['add x --timeout soon', 64, 'not a duration', '3s'],
   ['start --port 9000', 64, 'unknown flag --port', '--http-addr?'],
   ['add hello world', 64, 'unexpected argument "world"', 'Put quotes'],
   ['client membership hello', 64, 'takes only flags', 'membership --help'],

@@ -5,10 +5,11 @@ import { monitorCommand } from './monitor.ts';
 import { publisherCommand } from './publisher.ts';
 import { status } from './status.ts';
 import { type CommandNode } from '../cli/command.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 export const agentCommand: CommandNode = {
   command: 'agent',
-  describe: 'Run a verification agent, or show its status',
+  describe: SUMMARIES.agent,
   commands: [monitorCommand, publisherCommand, auditorCommand, status],
   options: alertsOption,
 };

@@ -16,7 +16,7 @@ const options = {
   ...pubUrlsOption('Snapshot stores to verify against the log, comma-separated'),
   ...scopeOptions,
   ...memoryOption,
-  'probe-interval': { type: 'number', default: 1, describe: 'Seconds between random proof requests' },
+  'probe-interval': { type: 'string', default: '1s', describe: 'Seconds between random proof requests' },
   ...witnessOptions,
 } as const;
 

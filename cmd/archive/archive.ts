@@ -4,9 +4,10 @@ import { restoreCommand } from './restore.ts';
 import { copyCommand } from './copy.ts';
 import { serve } from './serve.ts';
 import { type CommandNode } from '../cli/command.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 export const archiveCommand: CommandNode = {
   command: 'archive',
-  describe: 'Copy, serve and restore archives',
+  describe: SUMMARIES.archive,
   commands: [copyCommand, serve, restoreCommand, repair],
 };

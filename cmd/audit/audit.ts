@@ -14,6 +14,7 @@ import { readSeconds, splitList, usage, listOption } from '../cli/flags.ts';
 import { temporaryDirectory } from '../cli/temporary-directory.ts';
 import { headOptions, readTrust, trustOption } from '../cli/trust-flag.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { software } from '../version/version.ts';
 import { printVerdict } from '../archive/print-verdict.ts';
 import { readScope, scopeOptions } from '../agent/audit-flags.ts';
@@ -52,8 +53,8 @@ const options = {
   },
   ...scopeOptions,
   wait: {
-    type: 'number',
-    default: 10,
+    type: 'string',
+    default: '10s',
     describe: 'Seconds to wait for the target to reach the stored head and the compared checkpoints',
   },
   json: { type: 'boolean', default: false, describe: 'Print JSON' },
@@ -62,7 +63,7 @@ const options = {
 
 export const auditCommand: Command<typeof options> = {
   command: 'audit <target>',
-  describe: 'Replay and verify a log from a node, mirror or archive',
+  describe: SUMMARIES.audit,
   options,
   epilogue: 'Exit codes: 0 verified, 1 failed, 2 incomplete, 64 usage error.',
   examples: [

@@ -11,7 +11,7 @@ import { type ProcessContext } from './process-context.ts';
 export const adminOptions = {
   'api-key': { alias: 'k', type: 'string', describe: 'API key of an administrator; prefer QED_API_KEY' },
   json: { type: 'boolean', default: false, describe: 'Print one JSON document' },
-  timeout: { type: 'number', default: 10, describe: 'Timeout in seconds' },
+  timeout: { type: 'string', default: '10s', describe: 'Timeout, such as 3s or 2m' },
   insecure: { type: 'boolean', default: false, describe: 'Skip TLS certificate verification' },
   'tls-ca': { type: 'string', describe: 'CA certificates for the server, PEM' },
 } as const;

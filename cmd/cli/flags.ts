@@ -2,6 +2,7 @@
 import { type Options } from 'yargs';
 import { readFileSync } from 'node:fs';
 import { trimTrailingSlashes } from '../../src/base/address.ts';
+import { parseDuration } from '../../src/base/duration.ts';
 import { parsePolicy, type Policy } from '../../src/crypto/policy.ts';
 import { reasonOf, usage } from '../../src/base/errors.ts';
 
@@ -82,10 +83,14 @@ export function readCount(count: number, flag: string): number {
   throw usage(`${flag}: expected a positive integer`);
 }
 
-/** Reads seconds, and returns milliseconds. */
-export function readSeconds(seconds: number, flag: string, min = 0, max = 86_400): number {
+/** Reads a duration such as 2m, or a number of seconds, and returns milliseconds. */
+export function readSeconds(given: string | number, flag: string, min = 0, max = 86_400): number {
+  const text = String(given);
+  // Unlike the other units, seconds can be zero or a fraction.
+  const [, digits] = /^([\d.]+)s?$/.exec(text) ?? [];
+  const seconds = digits === undefined ? (parseDuration(text) ?? NaN) / 1000 : Number(digits);
   if (seconds >= min && seconds <= max) return seconds * 1000;
-  throw usage(`${flag}: not a number of seconds from ${min} to ${max}`);
+  throw usage(`${flag}: not a duration from ${min} to ${max} seconds, such as 3s or 2m`);
 }
 
 export function readCa(path: string | undefined, flag = '--tls-ca'): string | undefined {

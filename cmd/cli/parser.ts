@@ -146,7 +146,7 @@ function explainUnknown(
     return { what, hint: suggestion === undefined ? '' : `Did you mean ${dashed(suggestion)}? ` };
   }
   if (commands.length > 0) {
-    const suggestion = nearest(typed, commands);
+    const suggestion = name === 'qed' && typed === 'export' ? 'search --save FILE' : nearest(typed, commands);
     const what = `unknown command ${typed}`;
     return { what, hint: suggestion === undefined ? '' : `Did you mean ${name} ${suggestion}? ` };
   }

@@ -66,8 +66,8 @@ it('serves TLS from a gateway, a store and an archive, and renews it on SIGHUP',
       );
       const nodeFlags = {
         path: directory,
-        'archive-every': 1,
-        'witness-every': 1,
+        'archive-every': '1s',
+        'witness-every': '1s',
         'mirror-url': [store.url],
         'tls-ca': `${directory}/ca`,
       };

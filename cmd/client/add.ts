@@ -8,6 +8,7 @@ import { digestFields, verboseOption, printResult } from './print.ts';
 import { eventOptions, readEvent } from './event-flags.ts';
 import { saveMembership, saveOptions, wantsProof, saveProof } from './save-proof.ts';
 import { listOption } from '../cli/flags.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 const options = {
   text: { type: 'string', describe: 'The event; otherwise --event, --file or standard input' },
@@ -31,7 +32,7 @@ const options = {
 
 export const add: Command<typeof options> = {
   command: 'add [text]',
-  describe: 'Add an event',
+  describe: SUMMARIES.add,
   options,
   examples: [
     ['$0 add "event 0" -k "$KEY"', 'add a text'],

@@ -61,7 +61,7 @@ export const connectionOptions = {
   forget: { group: CHECKS, ...headOptions.forget },
   'max-age': {
     group: CHECKS,
-    type: 'number',
+    type: 'string',
     describe: 'Reject a latest snapshot older than this many seconds',
   },
   discover: {
@@ -70,7 +70,7 @@ export const connectionOptions = {
     default: true,
     describe: 'Discover other cluster nodes; --no-discover uses only the given endpoints',
   },
-  timeout: { group: CONNECTION, type: 'number', default: 30, describe: 'Timeout in seconds' },
+  timeout: { group: CONNECTION, type: 'string', default: '30s', describe: 'Timeout, such as 3s or 2m' },
   insecure: {
     group: CONNECTION,
     type: 'boolean',

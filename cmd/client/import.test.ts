@@ -41,6 +41,24 @@ async function eventsOf(log: MemoryServer): Promise<unknown[]> {
   return exportedEntries(await exportOf(log)).filter((entry) => fieldOf(entry, 'kind') === 0);
 }
 
+it('refuses a binary file whose first line is text, unless the format is given', () =>
+  withMemoryServer(async (log) => {
+    const path = join(log.directory, 'library.a');
+    writeFileSync(path, '!<arch>\n\0\0\0\x01');
+    const { err, exitCode } = await client(log, `import ${path}`);
+    expect([exitCode, err]).toEqual([2, expect.stringContaining('binary')]);
+    expect((await client(log, `import ${path} --format text`)).out).toContain('versions 0 to 1');
+  }));
+
+it('says that it takes a CSV file as plain text', () =>
+  withMemoryServer(async (log) => {
+    const path = join(log.directory, 'audit.CSV');
+    writeFileSync(path, 'user,action\nalice,login\n');
+    const { out, err } = await client(log, `import ${path} --timeout 1m`);
+    expect(out).toContain('Added 2 events');
+    expect(err).toContain('CSV is imported as plain text');
+  }));
+
 it('after a lost response, advises --resume and not an idempotency key, which it does not take', () =>
   withMemoryServer(async ({ url, vkey, directory }) => {
     const input = join(directory, 'input');

@@ -24,6 +24,7 @@ import { importEvents, openProgress } from '../../src/import/import-events.ts';
 import { BATCH_EVENTS_MAX } from '../../src/protocol/limits.ts';
 import { formatSignedSnapshot } from '../../src/protocol/proofs/proof.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { openEventReader, untilStopped, type InputEvent } from '../../src/import/stream-input.ts';
 import { digestFields, exitWith, printFields, reportVerdict, verboseOption, verdictJson } from './print.ts';
 import { counted } from './print-events.ts';
@@ -32,7 +33,7 @@ import { dateRuleCommand } from '../rules/date-advice.ts';
 import { type Brief } from '../../src/base/verdict.ts';
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
-const { default: TIMEOUT_S, ...timeoutOption } = connectionOptions.timeout;
+const { default: TIMEOUT, ...timeoutOption } = connectionOptions.timeout;
 
 const options = {
   files: { type: 'string', array: true, describe: 'Files and directories; otherwise standard input' },
@@ -56,14 +57,14 @@ const options = {
   ...sendOptions,
   ...verboseOption,
   ...connectionOptions,
-  timeout: { ...timeoutOption, defaultDescription: `${TIMEOUT_S}; standard input waits out any outage` },
+  timeout: { ...timeoutOption, defaultDescription: `${TIMEOUT}; standard input waits out any outage` },
   ...tenantOptions,
 } as const;
-type Flags = InferredOptionTypes<typeof options> & { readonly timeout: number };
+type Flags = InferredOptionTypes<typeof options> & { readonly timeout: string };
 
 export const importFiles: Command<typeof options> = {
   command: 'import [files..]',
-  describe: 'Add the records of log files or exports',
+  describe: SUMMARIES.import,
   options,
   examples: [
     ['$0 import AWSLogs/ audit.log.gz', 'JSON, NDJSON or text, optionally gzipped'],
@@ -71,7 +72,7 @@ export const importFiles: Command<typeof options> = {
     ['journalctl -o json | $0 import', 'read from a pipe'],
   ],
   async run(given, context) {
-    const flags = { ...given, timeout: given.timeout ?? TIMEOUT_S };
+    const flags = { ...given, timeout: given.timeout ?? TIMEOUT };
     const { files: names = [], format, endpoint, tenant } = flags;
     const paths = names.join() === '-' ? [] : names.map((name) => resolve(name));
     const isPipe = paths.length === 0;
@@ -80,6 +81,7 @@ export const importFiles: Command<typeof options> = {
       flags['progress-file'] ??
       (isPipe ? undefined : defaultProgress(context.configHome, [paths, endpoint, tenant]));
     const files = listFiles(paths).filter(({ path }) => path !== resolve(progressPath ?? ''));
+    if (format === 'auto' && !flags.json) reportCsv(files, context);
     const skipped = { system: 0, erased: 0, expired: 0, missing: 0, labels: 0 };
     const onSkip = (reason: SkipReason): void => void (skipped[reason] += 1);
     const suggester = new RuleSuggester();
@@ -89,7 +91,7 @@ export const importFiles: Command<typeof options> = {
       progressPath,
       waitsOutOutages: isPipe && given.timeout === undefined,
       async *split(parts, name) {
-        for await (const event of readEvents(name, parts, { format, onSkip })) {
+        for await (const event of readEvents(name, parts, { format, onSkip, isFile: !isPipe })) {
           suggester.add(event.payload);
           // The rows of an export can belong to tenants with other rules.
           if (event.tenant === undefined) undated.add(event.payload);
@@ -190,6 +192,13 @@ async function* readInput(
   if (!files) yield* split(untilStopped(context.stdin, stop), 'standard input');
   for (const { path } of files ?? []) yield* split(withProgress(createReadStream(path)), path);
   return undefined;
+}
+
+function reportCsv(files: readonly InputFile[], context: ProcessContext): void {
+  if (files.some(({ path }) => /\.csv(?:\.gz)?$/i.test(path)))
+    context.err(
+      'Note: CSV is imported as plain text: each line is an event, including the header. To search by column, import JSON instead.',
+    );
 }
 
 function reportSkipped({ skipped }: BulkInput, context: ProcessContext): void {

@@ -29,6 +29,7 @@ import {
 import { compareWithHead } from './compare-head.ts';
 import { openReport } from './verify-report.ts';
 import { readQuery } from '../cli/query-flags.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { eventJson } from '../../src/verify/logged-event.ts';
 import { eventLine } from './print-events.ts';
 import { printFields, reportVerdict, verboseOption, type VerdictFlags } from './print.ts';
@@ -79,7 +80,7 @@ const PRIMITIVES = { hash: nativeHash, verify: nativeVerify };
 
 export const verify: Command<typeof options> = {
   command: 'verify <proof>',
-  describe: 'Verify a saved proof, an export or evidence offline',
+  describe: SUMMARIES.verify,
   options,
   examples: [
     [

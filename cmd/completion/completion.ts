@@ -2,12 +2,13 @@
 import { type CommandInfo } from '../cli/command-tree.ts';
 import { completionScript, SHELLS } from '../cli/completion-script.ts';
 import { type Command } from '../cli/command.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 const options = { shell: { choices: SHELLS, demandOption: true, describe: 'The shell' } } as const;
 
 export const completionCommand = (describeAll: () => Promise<CommandInfo[]>): Command<typeof options> => ({
   command: 'completion <shell>',
-  describe: 'Print a shell completion script',
+  describe: SUMMARIES.completion,
   options,
   examples: [
     ['source <($0 completion bash)', 'add this line to ~/.bashrc'],

@@ -59,3 +59,14 @@ it('is incomplete on a digest-only log unless it sends only digests', () =>
     },
     { storeEvents: false },
   ));
+
+it('describes the same node each time', () =>
+  withMemoryServer((first) =>
+    withMemoryServer(
+      async (second) => {
+        const { out } = await run(first, ['info', 'info', 'info'], '--endpoint', second.url);
+        expect(out.match(/(?<= origin: ).*/g)).toEqual(Array(3).fill('example.org/log'));
+      },
+      { origin: 'example.org/other' },
+    ),
+  ));

@@ -3,10 +3,11 @@
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { checkFromError, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
-import { type Client } from '../../src/client/client.ts';
+import { createClient, type Client } from '../../src/client/client.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { byIndex } from '../../src/verify/index-reliance.ts';
 import { connect, connectionOptions, readEndpoints, sendOptions, tenantOptions } from '../client/connect.ts';
 import { visible, counted, eventLine } from '../client/print-events.ts';
@@ -20,17 +21,23 @@ const HISTORY_LINES = 1_000;
 const EPILOGUE =
   'On a node of the cluster in ./cluster, the API key defaults to that of the cluster.\nPiped commands run in order. Exit codes: 0 success, 1 rejected, 2 incomplete.';
 
+interface ConsoleSession {
+  readonly client: Client;
+  /** Describes the first node in --endpoint that responds. */
+  readonly nodeInfo: Client['info'];
+}
+
 interface ConsoleCommand {
   readonly use: string;
   readonly what: string;
-  readonly run: (client: Client, words: readonly string[], context: ProcessContext) => Promise<void>;
+  readonly run: (session: ConsoleSession, words: readonly string[], context: ProcessContext) => Promise<void>;
 }
 
 const commands: Readonly<Record<string, ConsoleCommand>> = {
   add_log: {
     use: 'add_log KEY VALUE',
     what: 'add {"key":KEY,"value":VALUE}, labelled KEY',
-    async run(client, [key, ...rest], context) {
+    async run({ client }, [key, ...rest], context) {
       if (key === undefined || rest.length === 0) throw usageError('add_log');
       const { version, verified, verdict } = await client.add(
         { key, value: rest.join(' ') },
@@ -43,7 +50,7 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
   get_log: {
     use: 'get_log N',
     what: 'show the event at version N',
-    async run(client, words, context) {
+    async run({ client }, words, context) {
       const event = await client.event(versionOf('get_log', words));
       context.out(eventLine(event));
       reportIncomplete(client, event.verdict, context);
@@ -52,7 +59,7 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
   find: {
     use: 'find LABEL',
     what: 'show all events with a label, newest first',
-    async run(client, words, context) {
+    async run({ client }, words, context) {
       if (words.length === 0) throw usageError('find');
       const found = client.findByLabel(words.join(' '), { tenant: client.tenant ?? null });
       let count = 0;
@@ -68,7 +75,7 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
   verify: {
     use: 'verify N',
     what: 'prove that the event at version N is in the log',
-    async run(client, words, context) {
+    async run({ client }, words, context) {
       const { verdict } = await client.event(versionOf('verify', words));
       context.out(formatVerdict(verdict, { headline: '' }, context.columns));
       reportIncomplete(client, verdict, context);
@@ -76,16 +83,16 @@ const commands: Readonly<Record<string, ConsoleCommand>> = {
   },
   info: {
     use: 'info',
-    what: 'show node information',
-    async run(client, _words, context) {
-      const { all } = await client.info();
+    what: 'describe the node in --endpoint',
+    async run({ nodeInfo }, _words, context) {
+      const { all } = await nodeInfo();
       for (const [name, value] of Object.entries(all)) context.out(visible(` ${name}: ${String(value)}`));
     },
   },
   help: {
     use: 'help',
     what: 'show this list',
-    run(_client, _words, context) {
+    run(_session, _words, context) {
       for (const { use, what } of Object.values(commands)) context.out(`  ${use.padEnd(18)} ${what}`);
       context.out(`  ${'exit'.padEnd(18)} or Ctrl-D: leave`);
       return Promise.resolve();
@@ -98,7 +105,7 @@ const { json: _json, ...options } = { ...sendOptions, ...tenantOptions, ...conne
 
 export const consoleCommand: Command<typeof options> = {
   command: 'console',
-  describe: 'Add and query events interactively or from a pipe',
+  describe: SUMMARIES.console,
   options,
   epilogue: EPILOGUE,
   examples: [
@@ -108,15 +115,17 @@ export const consoleCommand: Command<typeof options> = {
   async run(flags, outer) {
     const context = keepingFailure(outer);
     const local = flags['api-key'] === undefined ? localClusterFlags(flags.endpoint) : {};
-    const { client } = await connect({ ...flags, ...local, json: false }, context, {
+    const { client, clientOptions } = await connect({ ...flags, ...local, json: false }, context, {
       sendEvents: flags['send-events'],
     });
+    // A client that has been used spreads its reads over all nodes that it has discovered.
+    const nodeInfo = () => createClient({ ...clientOptions, discover: false }).info();
     const lines = context.isStdinTerminal
       ? typedLines(context)
       : createInterface({ input: Readable.from(context.stdin, { objectMode: false }) });
     for await (const line of lines) {
       if (context.isStdinTerminal && /^(?:exit|quit)$/.test(line)) break;
-      await execute(line.trim(), client, context);
+      await execute(line.trim(), { client, nodeInfo }, context);
     }
   },
 };
@@ -141,13 +150,13 @@ function keepingFailure(context: ProcessContext): ProcessContext {
 }
 
 /** Executes one line. Errors do not end the session, but set the exit code for piped input. */
-async function execute(line: string, client: Client, context: ProcessContext): Promise<void> {
+async function execute(line: string, session: ConsoleSession, context: ProcessContext): Promise<void> {
   const [name = '', ...words] = line.split(/\s+/);
   if (name === '') return;
   try {
     const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
     if (!command) throw new QedError('option-malformed', `unknown command ${name}; try help`);
-    await command.run(client, words, context);
+    await command.run(session, words, context);
   } catch (error) {
     reportError(error, context);
   }

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Command } from '../cli/command.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 const options = {
   'http-addr': { type: 'string', describe: 'Listen address', defaultDescription: 'a free port on 127.0.0.1' },
@@ -12,7 +13,7 @@ const options = {
 
 export const demoCommand: Command<typeof options> = {
   command: 'demo',
-  describe: 'Explore a temporary log with generated events',
+  describe: SUMMARIES.demo,
   options,
   examples: [['$0 demo', 'then open the printed link; Ctrl-C deletes the log']],
   async run(flags, context) {

@@ -31,6 +31,7 @@ import { connect, givenTrust } from '../client/connect.ts';
 import { counted } from '../client/print-events.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
 import { wrap } from '../cli/text-width.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 const options = {
   version: { ...listOption, describe: 'Versions and ranges, repeated or comma-separated, such as 17,20-25' },
@@ -46,7 +47,7 @@ const options = {
     describe: 'Tenant of the events',
     defaultDescription: 'all tenants with --query, else the default tenant',
   },
-  wait: { type: 'number', default: 30, describe: 'Seconds to wait for the archive, if the log has one' },
+  wait: { type: 'string', default: '30s', describe: 'Seconds to wait for the archive, if the log has one' },
   reason: {
     type: 'string',
     demandOption: true,
@@ -63,7 +64,7 @@ type Flags = InferredOptionTypes<typeof options>;
 
 export const eraseCommand: Command<typeof options> = {
   command: 'erase',
-  describe: 'Erase stored payloads on all nodes; their digests and proofs remain',
+  describe: SUMMARIES.erase,
   options,
   epilogue: EXIT_CODES_HELP,
   examples: [
@@ -75,7 +76,7 @@ export const eraseCommand: Command<typeof options> = {
   ],
   async run(flags, context) {
     const { version, query } = flags;
-    readSeconds(flags.wait, '--wait', 0, 600);
+    readWaitSeconds(flags);
     if (query !== undefined && version === undefined) return eraseByQuery(flags, query.trim(), context);
     if (version === undefined || query !== undefined) throw usage('specify either --version or --query');
     if (flags['dry-run'] || flags.save !== undefined) throw usage('--dry-run and --save require --query');
@@ -95,7 +96,7 @@ async function eraseByVersion(flags: Flags, ranges: Ranges, context: ProcessCont
       hint: `No erasure was logged. To see the tenants of the events, run qed search --since ${ranges[0]![0]} --until ${ranges.at(-1)![1]}, then pass --tenant.`,
     });
   const guessable = tenantName(tenant) === undefined ? await countGuessable(reader, ranges) : 0;
-  const body = { ranges, reason: flags.reason, tenant: tenantName(tenant), wait: flags.wait };
+  const body = { ranges, reason: flags.reason, tenant: tenantName(tenant), wait: readWaitSeconds(flags) };
   const { json, text, exitCode } = await submitChange(connectionFlagsOf(flags), context, {
     type: erasureEvent,
     tenant,
@@ -214,7 +215,10 @@ async function eraseByQuery(flags: Flags, text: string, context: ProcessContext)
   }
   context.err(describePlan(preview));
   if (preview.erasable > 0 && !flags.yes) await confirm(preview, context);
-  const { save, ...result } = await preview.run({ reason: flags.reason, waitSeconds: flags.wait });
+  const { save, ...result } = await preview.run({
+    reason: flags.reason,
+    waitSeconds: readWaitSeconds(flags),
+  });
   const checks = [...result.verdict.checks];
   if (flags.save !== undefined) {
     // The erasure is permanent, so its result is printed even if the proof cannot be saved.
@@ -287,10 +291,10 @@ function printResult(
   context.exit(VERDICT_EXIT_CODES[verdict.status]);
 }
 
-function archiveLine(archived: boolean | undefined, { wait }: Flags, subject = 'the erasure'): string {
+function archiveLine(archived: boolean | undefined, flags: Flags, subject = 'the erasure'): string {
   if (archived === undefined) return 'No erasure was logged, so the archive was not checked.';
   if (archived) return `Not verified: the node reports that ${subject} is in the archive.`;
-  return `Incomplete: ${subject} did not reach the archive within ${wait} s, so a restore could undo it. Run qed status.`;
+  return `Incomplete: ${subject} did not reach the archive within ${readWaitSeconds(flags)} s, so a restore could undo it. Run qed status.`;
 }
 
 function formatRanges(ranges: Ranges): string {
@@ -305,4 +309,8 @@ function readRanges(given: readonly string[]): Ranges {
     throw usage(`--version: ${JSON.stringify(text)} is not a version or a range such as 20-25`);
   });
   return mergeRanges(ranges);
+}
+
+function readWaitSeconds({ wait }: Flags): number {
+  return readSeconds(wait, '--wait', 0, 600) / 1000;
 }

@@ -29,6 +29,7 @@ import { get, postJson } from '../../src/client/session.ts';
 import { type ApiRequest } from '../../src/client/transport/request-retry.ts';
 import { software } from '../version/version.ts';
 import { readTrustText, trustOption } from '../cli/trust-flag.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { sendOptions } from '../client/connect.ts';
 
 const MEGABYTE = 1024 * 1024;
@@ -125,7 +126,7 @@ const status: Command<typeof gatewayOptions> = {
 
 const drainOptions = {
   ...gatewayOptions,
-  timeout: { type: 'number', default: 600, describe: 'Timeout in seconds' },
+  timeout: { type: 'string', default: '600s', describe: 'Timeout, such as 3s or 2m' },
 } as const;
 
 const drain: Command<typeof drainOptions> = {
@@ -265,7 +266,7 @@ const serve: Command<typeof options> = {
 
 export const gatewayCommand: CommandNode = {
   command: 'gateway',
-  describe: 'Run a sidecar that spools events and delivers each exactly once',
+  describe: SUMMARIES.gateway,
   commands: [status, drain, ranges, serve],
 };
 

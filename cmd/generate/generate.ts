@@ -8,6 +8,7 @@ import { defaultOrigin } from '../../src/node/startup/identity.ts';
 import { usage } from '../cli/flags.ts';
 import { readPassphrase } from '../cli/passphrase.ts';
 import { type Command, type CommandNode } from '../cli/command.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 const keypairOptions = {
   out: { alias: 'o', type: 'string', default: './log_key.pem', describe: 'File for the private key' },
@@ -96,6 +97,6 @@ const certs: Command<typeof certsOptions> = {
 
 export const generateCommand: CommandNode = {
   command: 'generate',
-  describe: 'Generate keys and certificates',
+  describe: SUMMARIES.generate,
   commands: [keypair, certs],
 };

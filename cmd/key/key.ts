@@ -29,6 +29,7 @@ import { submitChange } from '../client/admin-change.ts';
 import { apiRequest } from '../client/admin-request.ts';
 import { checkGivenTrust, connect, connectionOptions, type ConnectionFlags } from '../client/connect.ts';
 import { parseResponse, printUnverified } from '../cli/admin.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 const nameOption = { type: 'string', describe: 'Name of the key' } as const;
 const expiresOption = { type: 'string', describe: 'Time until the key expires, such as 90d or 12h' } as const;
@@ -199,6 +200,6 @@ async function issue(
 
 export const keyCommand: CommandNode = {
   command: 'key',
-  describe: 'Create, list, rotate or revoke API keys',
+  describe: SUMMARIES.key,
   commands: [create, list, rotate, revoke, confirm],
 };

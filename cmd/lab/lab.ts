@@ -3,6 +3,7 @@ import { QedError } from '../../src/base/errors.ts';
 import { type Command } from '../cli/command.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { software } from '../version/version.ts';
 
 const options = {
@@ -12,7 +13,7 @@ const options = {
 
 export const labCommand: Command<typeof options> = {
   command: 'lab',
-  describe: 'Run an interactive teaching cluster in browser tabs',
+  describe: SUMMARIES.lab,
   options,
   examples: [
     ['$0 lab', 'then open http://localhost:8080/ and follow the page'],

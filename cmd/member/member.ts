@@ -8,6 +8,7 @@ import { UNVERIFIED, mgmtOptions, parseResponse, printUnverified, EXIT_CODES_HEL
 import { print, type Command, type CommandNode } from '../cli/command.ts';
 import { splitList, usage } from '../cli/flags.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { infoResponse, mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
 
 const policyOptions = {
@@ -93,7 +94,7 @@ const transfer: Command<ReturnType<typeof nodeOptions>> = {
 
 export const memberCommand: CommandNode = {
   command: 'member',
-  describe: 'Remove a member, transfer leadership, or print a policy',
+  describe: SUMMARIES.member,
   commands: [policy, remove, transfer],
   epilogue: 'To list the members, run qed status.',
 };

@@ -2,6 +2,7 @@
 import { runStore, serveOptions } from '../store/store.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { type Command } from '../cli/command.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 /** Beyond these, the oldest are evicted. */
 const SNAPSHOTS_MAX = 100_000;
@@ -14,7 +15,7 @@ const options = {
 
 export const notifierstoreCommand: Command<typeof options> = {
   command: 'notifierstore',
-  describe: 'Run a demo store for snapshots and alerts, in memory',
+  describe: SUMMARIES.notifierstore,
   options,
   examples: [['$0 notifierstore', 'for demos; data is lost on exit']],
   epilogue: 'For production use qed store, which is persistent and always verifies signatures.',

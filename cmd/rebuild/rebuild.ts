@@ -2,13 +2,14 @@
 // so that it has the user, flags and secrets that the supervisor provides.
 import { requestRebuild } from '../../src/node/startup/rebuild.ts';
 import { type Command } from '../cli/command.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { startOptions } from '../start/flags.ts';
 
 const options = { path: startOptions.path };
 
 export const rebuildCommand: Command<typeof options> = {
   command: 'rebuild',
-  describe: 'Make a node fetch its data from the cluster at its next start',
+  describe: SUMMARIES.rebuild,
   options,
   epilogue:
     'Use this for a node that is corrupt, diverged, rolled back or removed, and after qed recover on another node. ' +

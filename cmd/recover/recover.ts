@@ -10,6 +10,7 @@ import { headOptions, readTrust, readTrustText, trustOption } from '../cli/trust
 import { startOptions, readNodeOptions } from '../start/flags.ts';
 import { describeGaps, uncheckedIn } from '../../src/storage/sealed/gaps.ts';
 import { limitMemory, readMemory } from '../cli/memory-flag.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 /** Accepted but not listed, so that the node's configuration file can be used. */
 const hiddenStartOptions = Object.fromEntries(
@@ -46,7 +47,7 @@ const options = {
 
 export const recoverCommand: Command<typeof options> = {
   command: 'recover',
-  describe: 'Continue the log under a new key and origin',
+  describe: SUMMARIES.recover,
   options,
   epilogue:
     'Use it to change the key or engine, or after losing quorum, etcd or all disks, or after damage without a second copy. Stop all nodes, and run it on one. ' +

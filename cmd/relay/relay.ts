@@ -9,6 +9,7 @@ import { offerHealthCheck } from '../cli/container-health.ts';
 import { createLogger, logOption, readListenAddress, waitForShutdown } from '../cli/daemon.ts';
 import { readCa, usage } from '../cli/flags.ts';
 import { readTrust, readTrustText, TRUST_HINT, trustOption } from '../cli/trust-flag.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { connectionOptions, readEndpoints } from '../client/connect.ts';
 import { software } from '../version/version.ts';
 
@@ -39,7 +40,7 @@ const options = {
 
 export const relayCommand: Command<typeof options> = {
   command: 'relay',
-  describe: 'Deliver events that commit with PostgreSQL transactions',
+  describe: SUMMARIES.relay,
   options,
   examples: [
     ['$0 relay --print-schema | psql "$DATABASE_URL"', 'set up the database'],

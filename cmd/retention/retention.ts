@@ -12,6 +12,7 @@ import { formatTable } from '../cli/table.ts';
 import { changeOptions, connectionFlagsOf, submitChange } from '../client/admin-change.ts';
 import { connect, connectionOptions } from '../client/connect.ts';
 import { adminUrls, apiOptions, parseResponse, printUnverified, EXIT_CODES_HELP } from '../cli/admin.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { settingVerdictLines } from '../client/setting-history.ts';
 import { apiRequest } from '../client/admin-request.ts';
 
@@ -165,6 +166,6 @@ function formatPolicy({ lifetimeMs, minimumAgeMs, hold }: PolicySettings): strin
 
 export const retentionCommand: CommandNode = {
   command: 'retention',
-  describe: 'Set or show how long payloads are stored',
+  describe: SUMMARIES.retention,
   commands: [set, show, confirmClock],
 };

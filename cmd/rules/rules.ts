@@ -14,6 +14,7 @@ import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
 import { submitChange } from '../client/admin-change.ts';
 import { EXIT_CODES_HELP } from '../cli/admin.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { showOptions } from '../retention/retention.ts';
 import { warnOfUndated } from './undated-warning.ts';
 
@@ -153,6 +154,6 @@ function escapeControls(text: string): string {
 
 export const rulesCommand: CommandNode = {
   command: 'rules',
-  describe: 'Set, show or test the rules that derive labels',
+  describe: SUMMARIES.rules,
   commands: [set, show, test],
 };

@@ -3,6 +3,7 @@ import { type Client } from '../../src/client/client.ts';
 import { type ScanProgress } from '../../src/client/search/api.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { connect } from '../client/connect.ts';
 import { exitWith, notCheckedCaveats, verdictJson } from '../client/print.ts';
 import { checkReplaceable } from '../client/save-proof.ts';
@@ -16,7 +17,7 @@ import { quickAnswer } from './quick.ts';
 
 export const searchCommand: Command<typeof options> = {
   command: 'search [query..]',
-  describe: 'Search, count, export or follow events, with proofs',
+  describe: SUMMARIES.search,
   options,
   examples: [
     [`$0 search '"failed password" -root' --since 1h`, 'a phrase without a word, in the last hour'],

@@ -22,7 +22,7 @@ describe('etcd endpoints', () => {
   const read = (endpoints: string, more = {}) =>
     readNodeOptions({
       path: 'data',
-      'archive-every': 1,
+      'archive-every': '1s',
       'etcd-endpoints': [endpoints],
       ...more,
     } as unknown as StartFlags);

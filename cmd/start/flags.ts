@@ -183,8 +183,8 @@ export const startOptions = {
       describe: 'Archive directory or s3://bucket/prefix, also checked before signing; none stops archiving',
     },
     'archive-every': {
-      type: 'number',
-      default: 5,
+      type: 'string',
+      default: '5s',
       describe: 'Seconds between publications to the archive while events arrive',
     },
     'bootstrap-from': {
@@ -219,9 +219,9 @@ export const startOptions = {
         'C2SP tlog-policy with the URLs of outside witnesses: snapshots are published when its quorum has cosigned',
     },
     'witness-every': {
-      type: 'number',
+      type: 'string',
       // Half of the time for which the SDKs wait for the cosigned receipt of one event.
-      default: 5,
+      default: '5s',
       describe:
         'Seconds between requests to outside witnesses; new snapshots, the archive and clients that require witnesses wait for the next one',
     },

@@ -212,7 +212,7 @@ describe('a forward proxy', () => {
   function openWitnesses() {
     const path = join(directory, 'policy');
     writeFileSync(path, `witness w ${createCosigner('w', keyOfSeed(1)).vkey} ${SERVER}\nquorum w\n`);
-    const flags = { path: directory, 'witness-policy': path, 'witness-every': 1, 'archive-every': 1 };
+    const flags = { path: directory, 'witness-policy': path, 'witness-every': '1s', 'archive-every': '1s' };
     return readNodeOptions(flags as StartFlags);
   }
 

@@ -27,10 +27,11 @@ import { formatBanner } from './banner.ts';
 import { software } from '../version/version.ts';
 import { type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 export const startCommand: Command<typeof startOptions> = {
   command: 'start',
-  describe: 'Start a server',
+  describe: SUMMARIES.start,
   options: startOptions,
   examples: [
     ['$0 start', 'a log in ./qed-data, for this machine only'],

@@ -16,6 +16,7 @@ import { print, type Command } from '../cli/command.ts';
 import { EXIT_INCOMPLETE } from '../cli/exit-codes.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { formatTable } from '../cli/table.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { configuredEndpoint, mgmtTarget, sendAdminRequest } from '../client/admin-request.ts';
 import { dirFlag } from '../cluster/flags.ts';
 import { DEFAULT_DIRECTORY, openCluster } from '../cluster/local/layout.ts';
@@ -43,7 +44,7 @@ const options = {
 
 export const statusCommand: Command<typeof options> = {
   command: 'status',
-  describe: 'Show the state of each node and agent, and the next step for each problem',
+  describe: SUMMARIES.status,
   options,
   epilogue:
     'Without a leader, use a local key.\nExit codes: 0 healthy (even with warnings), 1 degraded or tampering, 2 unavailable or unknown, 64 usage error.',

@@ -16,6 +16,7 @@ import { tlsOptions, watchTls } from '../cli/tls-flags.ts';
 import { readTrust, trustOption } from '../cli/trust-flag.ts';
 import { software } from '../version/version.ts';
 import { type Command } from '../cli/command.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 export const serveOptions = {
   'http-addr': { type: 'string', describe: 'HTTP API listen address', defaultDescription: '127.0.0.1:8888' },
@@ -41,7 +42,7 @@ const options = {
 
 export const storeCommand: Command<typeof options> = {
   command: 'store',
-  describe: 'Run a store for snapshots and alerts, on disk',
+  describe: SUMMARIES.store,
   options,
   examples: [
     ['$0 store -p /var/lib/qed-store --trust log_key.pem.pub', 'accept only snapshots signed by this log'],

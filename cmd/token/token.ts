@@ -4,6 +4,7 @@ import { TOKEN_SECONDS_MAX } from '../../src/protocol/limits.ts';
 import { formatJson, type Command, type CommandNode } from '../cli/command.ts';
 import { parseDuration } from '../../src/base/duration.ts';
 import { readUrls, usage } from '../cli/flags.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 import { checkGivenTrust, connect, connectionOptions, tenantOptions } from '../client/connect.ts';
 
 const options = {
@@ -42,6 +43,6 @@ const create: Command<typeof options> = {
 
 export const tokenCommand: CommandNode = {
   command: 'token',
-  describe: 'Create viewer tokens and console links',
+  describe: SUMMARIES.token,
   commands: [create],
 };

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type CommandNode } from '../cli/command.ts';
+import { SUMMARIES } from '../cli/summaries.ts';
 
 /** Set by scripts/build-cli.js. It does not exist when the sources run directly. */
 declare const BUILD_ID: string | undefined;
@@ -26,6 +27,6 @@ function packageVersion(directory: string): string {
 
 export const versionCommand: CommandNode = {
   command: 'version',
-  describe: 'Print the version',
+  describe: SUMMARIES.version,
   run: () => console.log(software),
 };

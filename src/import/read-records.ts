@@ -5,7 +5,7 @@ import { QedError, reasonOf } from '../base/errors.ts';
 import { gunzip } from '../ingest/http/gunzip.ts';
 import { startsProof } from '../verify/saved/format.ts';
 import { runAtOnce } from '../ingest/steps.ts';
-import { checkNotBinary, startsJson, type RecordFormat } from '../ingest/split.ts';
+import { binaryInput, checkNotBinary, startsJson, type RecordFormat } from '../ingest/split.ts';
 import { INTERRUPTION, type InputEvent } from './stream-input.ts';
 import { readExport, resemblesExport, type SkipReason } from './read-export.ts';
 import { splitStream } from './split-stream.ts';
@@ -14,17 +14,24 @@ type Parts = AsyncIterable<Uint8Array>;
 
 /** Covers the first line of any valid input. */
 const HEAD_BYTES_MAX = 8 * 1024 * 1024;
+/** A file with a zero byte this early is binary. */
+const FILE_SAMPLE_BYTES = 8_192;
 const GZIP_MAGIC = Uint8Array.of(0x1f, 0x8b);
 
 export interface ReadOptions {
   readonly format?: RecordFormat | 'export';
   /** Whether `auto`, the default, also reads exports. Any author of a log line can imitate one. */
   readonly detectExports?: boolean;
+  /** Whether `auto` may read past the first line to detect binary input. A pipe could block. */
+  readonly isFile?: boolean;
   readonly onSkip?: (reason: SkipReason) => void;
 }
 
 export async function* readRecords(path: string): AsyncGenerator<Uint8Array, void> {
-  for await (const { payload } of readEvents(path, createReadStream(path), { detectExports: true }))
+  for await (const { payload } of readEvents(path, createReadStream(path), {
+    detectExports: true,
+    isFile: true,
+  }))
     yield payload;
 }
 
@@ -32,17 +39,21 @@ export async function* readRecords(path: string): AsyncGenerator<Uint8Array, voi
 export async function* readEvents(
   name: string,
   input: Parts,
-  { format = 'auto', detectExports = false, onSkip }: ReadOptions = {},
+  { format = 'auto', detectExports = false, isFile = false, onSkip }: ReadOptions = {},
 ): AsyncGenerator<InputEvent, void> {
   try {
     const raw = await peek(input, ({ length }) => length >= GZIP_MAGIC.length);
     const isGzip = raw.head.subarray(0, GZIP_MAGIC.length).equals(GZIP_MAGIC);
     const plain = isGzip ? decompress(raw.parts) : raw.parts;
+    const sampleBytes = isFile ? FILE_SAMPLE_BYTES : 0;
     const { head, parts } = await peek(
       plain,
-      (bytes) => bytes.includes('\n') && firstLine(bytes).endsWith('\n'),
+      (bytes) => bytes.length >= sampleBytes && bytes.includes('\n') && firstLine(bytes).endsWith('\n'),
     );
-    if (format === 'auto') checkNotBinary(head);
+    if (format === 'auto') {
+      checkNotBinary(head);
+      if (head.subarray(0, sampleBytes).includes(0)) throw binaryInput();
+    }
     const line = firstLine(head);
     if (format === 'export') {
       if (startsProof(line)) return yield* readExport(parts, onSkip);

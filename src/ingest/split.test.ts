@@ -38,6 +38,8 @@ it.each([
   'audit.log\0\0\0ustar{}\n',
   '\x28\xb5\x2f\xfd\n',
   'BZh91AY&SY\n',
+  '\x89PNG\r\n',
+  '%PDF-1.7\n',
   '\x1f\x8b\n',
 ])('does not mistake %j for text', (text) => {
   expect(() => split(text)).toThrow('binary');

@@ -27,9 +27,9 @@ export type RecordFormat = (typeof RECORD_FORMATS)[number];
 const [LF, CR] = [0x0a, 0x0d];
 const BOM = encodeUtf8('\ufeff');
 const EVENT_LIST = encodeUtf8('"EventList"');
-/** gzip, zstd, lz4 and bzip2. The headers of tar, zip and xz, and UTF-16 text, have zero bytes. */
+/** gzip, zstd, lz4, bzip2, PNG and PDF. Headers of tar, zip and xz, and UTF-16, have zero bytes. */
 // oxlint-disable-next-line no-control-regex
-const BINARY_START = /^(?:\x1f\x8b|\x28\xb5\x2f\xfd|\x04\x22\x4d\x18|BZh\d1AY&SY|[^\n]*\0)/;
+const BINARY_START = /^(?:\x1f\x8b|\x28\xb5\x2f\xfd|\x04\x22\x4d\x18|BZh\d1AY&SY|\x89PNG|%PDF-\d|[^\n]*\0)/;
 const BINARY_HEAD_BYTES = 512;
 const ENVELOPE_MEMBERS = ['Records', 'kind', 'apiVersion', 'metadata', 'items'].map((name) => ({
   name,
@@ -81,10 +81,13 @@ export function* splitInSteps(
 
 /** Otherwise it would be logged permanently, as fragments that cannot be joined again. */
 export function checkNotBinary(bytes: Uint8Array): void {
-  if (BINARY_START.test(String.fromCharCode(...bytes.subarray(0, BINARY_HEAD_BYTES))))
-    throw new QedError('media-unsupported', 'the input is an archive, compressed, binary or UTF-16', {
-      hint: 'Convert it to UTF-8 text or JSON, or specify the format text to log its lines as they are.',
-    });
+  if (BINARY_START.test(String.fromCharCode(...bytes.subarray(0, BINARY_HEAD_BYTES)))) throw binaryInput();
+}
+
+export function binaryInput(): QedError {
+  return new QedError('media-unsupported', 'the input is an archive, compressed, binary or UTF-16', {
+    hint: 'Convert it to UTF-8 text or JSON, or specify the format text to log its lines as they are.',
+  });
 }
 
 /** Text lines often start with a bracket, as in `[INFO]` or `[12.5] eth0 up`. */

@@ -23,6 +23,7 @@ const INTRODUCTION = `# Command-line reference
 from the command line, then from the environment (\`--api-key\` as \`QED_API_KEY\`), then from the JSON
 file given as \`--config\`. Turn a switch off with \`--no-\`, as in \`--no-verify\`.
 Its only values are \`true\` and \`false\`. An empty value is an error.
+A flag that takes seconds also takes a unit, as in \`90s\`, \`2m\` or \`1h\`.
 
 See also the [exit codes](errors.md#exit-codes).`;
 
