@@ -23,7 +23,10 @@ it("runs the README's cluster and agents", async () => {
   const readme = readFileSync(new URL('../../README.md', import.meta.url), 'utf8');
   const section = readme.split(/^## /m).find((text) => text.startsWith('Cluster and agents'))!;
   const [nodes, agents, queries] = section.match(/(?<=^```bash\n).*?(?=^```$)/gms)!;
-  const ready = 'for port in 8801 8802; do until curl -sf 127.0.0.1:$port/readyz; do sleep 1; done; done';
+  const ready = `for port in 8801 8802; do until curl -sfo /dev/null 127.0.0.1:$port/readyz; do sleep 1; done; done
+    for _ in {1..30}; do qed status 2>&1 | grep -qx 'Cluster: healthy' && break; sleep 1; done`;
   const script = [nodes, agents, ready, queries, 'echo running: $(jobs -rp | wc -l)'].join('\n');
-  expect(await runOnFreePorts(script)).toMatch(/Exists: true.*running: 7/s);
+  const output = await runOnFreePorts(script, 'exec 2>&1');
+  expect(output).toMatch(/Exists: true.*Cluster: healthy\n.*running: 7/s);
+  expect(output.slice(0, output.indexOf('Version:')).split('\n').length).toBeLessThan(12);
 });
