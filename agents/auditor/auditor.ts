@@ -34,8 +34,6 @@ export interface AuditorOptions extends AuditScope {
   readonly probeIntervalMs: number;
   /** The directory of the agent's state, in which the replica is stored. */
   readonly statePath?: string | undefined;
-  /** The time against which entries are checked for backdating. */
-  readonly wallClock?: () => number;
   /** Monotonic time in milliseconds. */
   readonly now?: () => number;
   readonly pollMs?: number;
@@ -142,7 +140,7 @@ interface AuditorContext {
 async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, context: AuditorContext) {
   const { verifier: log, trust } = known;
   const { primitives, conditions, readiness, transport, logger } = agent;
-  const { now = () => performance.now(), wallClock = Date.now, pollMs = POLL_MS } = options;
+  const { now = () => performance.now(), pollMs = POLL_MS } = options;
   const { metrics, defer, onFatal } = context;
   // First, so that a rewrite below the cut of a recovery is not reported as a mere loss.
   const replayer = await openReplayer({
@@ -205,7 +203,7 @@ async function start(agent: Agent, options: AuditorOptions, known: TrustedLog, c
   const timestamps = {
     ...shared,
     offer,
-    wallClock,
+    wallClock: Date.now,
     reads: client.linearizable,
     newest: () => tracker.knownSize() - 1,
   };

@@ -53,12 +53,7 @@ test('serves audited events of several tenants, and deletes them on exit', () =>
     await demo.kill('SIGTERM');
     expect(demo.exitCode()).toBe(0);
     expect(readdirSync(directory).filter((name) => name.startsWith('qed-demo-'))).toEqual([]);
-    // On a busy machine the auditor can lag, and the node retries the publication.
-    const lines = demo.output().split('\n');
-    const errors = lines.filter(
-      (line) => /"level":[56]0/.test(line) && !line.includes('cosignatures-missing'),
-    );
-    expect(errors).toEqual([]);
+    expect(demo.output()).not.toMatch(/"level":[56]0/);
   }));
 
 const browser = findBrowser();

@@ -15,8 +15,10 @@ import { DEMO_TENANTS, demoEvents, type DemoEvent } from './events.ts';
 
 const HOUR_MS = 3_600_000;
 const HISTORY_MS = 72 * HOUR_MS;
-const STEP_MS = 10 * 60_000;
-const READY_POLL_MS = 50;
+/** Each append waits for the disk and delays the link, so the history is logged in few batches. */
+const BATCH_MS = 12 * HOUR_MS;
+const EVENTS_PER_HOUR = { night: 3, peak: 24 };
+const READY_POLL_MS = 10;
 const LIVE_INTERVAL_MS = 2_000;
 /** This user's events in the first tenant are erased, and no further ones are generated. */
 const ERASED = { tenant: DEMO_TENANTS[0], name: 'Noah Berg' };
@@ -48,14 +50,10 @@ export async function appendHistory(node: Node, clock: SimulatedClock, signal: A
   await setRetention(node, { tenant: DEMO_TENANTS[2], lifetimeMs: 48 * HOUR_MS }, ADMIN);
   const generate = createGenerator(1);
   const erased: number[] = [];
-  for (
-    clock.time = historyStart();
-    clock.time < Date.now() && !signal.aborted;
-    clock.time += Math.round(STEP_MS * (0.5 + Math.random()))
-  ) {
-    // Activity peaks in the early afternoon.
-    const daylight = Math.sin((Math.PI * (new Date(clock.time).getHours() - 1)) / 24) ** 4;
-    const events = generate(clock.time, 1 + Math.round(30 * daylight * Math.random()));
+  const end = Date.now();
+  for (let from = historyStart(); from < end && !signal.aborted; from += BATCH_MS) {
+    clock.time = Math.min(from + BATCH_MS, end);
+    const events = eventTimes(from, clock.time).flatMap((time) => generate(time, 1));
     const first = await append(node, events);
     erased.push(...events.flatMap((event, i) => (isErased(event) ? [first + i] : [])));
   }
@@ -73,6 +71,19 @@ export async function appendLive(node: Node, signal: AbortSignal): Promise<void>
     if (events.length > 0) await append(node, events);
     await sleep(LIVE_INTERVAL_MS, signal);
   }
+}
+
+/** Activity peaks in the early afternoon. */
+function eventTimes(from: number, to: number): number[] {
+  const { night, peak } = EVENTS_PER_HOUR;
+  const times: number[] = [];
+  for (let time = from; time < to;) {
+    times.push(time);
+    const daylight = Math.sin((Math.PI * (new Date(time).getHours() - 1)) / 24) ** 4;
+    const meanGapMs = HOUR_MS / (night + (peak - night) * daylight);
+    time += Math.round(2 * Math.random() * meanGapMs);
+  }
+  return times;
 }
 
 /** Half of the events belong to the first tenant. */

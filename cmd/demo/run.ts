@@ -10,7 +10,6 @@ import { serveStore } from '../../agents/store/serve.ts';
 import { serveWitness } from '../../agents/witness/serve.ts';
 import { QedError } from '../../src/base/errors.ts';
 import { createClient } from '../../src/client/client.ts';
-import { fetchTransport } from '../../src/client/transport/transport.ts';
 import { nativeDigest } from '../../src/crypto/hash-node.ts';
 import { parsePolicy } from '../../src/crypto/policy.ts';
 import { createCosigner } from '../../src/crypto/signer.ts';
@@ -25,6 +24,7 @@ import { openMemoryStore } from '../../src/storage/memory.ts';
 import { DEMO_TENANTS } from './events.ts';
 import { appendHistory, appendLive, historyStart, type SimulatedClock } from './populate.ts';
 import { startProxy } from './proxy.ts';
+import { postToAuditor } from './witness.ts';
 import { offerHealthCheck } from '../cli/container-health.ts';
 import { readListenAddress } from '../cli/daemon.ts';
 import { openMirrors } from '../start/mirrors.ts';
@@ -40,6 +40,8 @@ export interface DemoOptions {
 
 const ANY_PORT = readListenAddress('--http-addr', undefined, 0);
 const AUDITOR = 'auditor';
+/** Long enough for the auditor to start and replay the history on a busy machine. */
+const AUDITOR_WAIT_MS = 300_000;
 const ALERTS_MAX = 1_000;
 
 export async function runDemo({ path, http, logger, print, signal }: DemoOptions): Promise<void> {
@@ -47,25 +49,24 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
   if (!pages) throw new QedError('not-found', 'the console was not built', { hint: 'Run npm run build.' });
   const [identityPath, trustPath] = [join(path, 'auditor_key.pem'), join(path, 'trust.txt')];
   const { verifier, privateKey } = openAgentIdentity(identityPath, AUDITOR);
-  const witnessLine = `witness ${AUDITOR} ${createCosigner(verifier.name, privateKey).vkey}`;
+  const cosigner = createCosigner(verifier.name, privateKey);
+  const witnessLine = `witness ${AUDITOR} ${cosigner.vkey}`;
 
   const opened: { readonly close: () => Promise<void> }[] = [];
   function keep<Part extends (typeof opened)[number]>(part: Part): Part {
     opened.unshift(part);
     return part;
   }
-  // The auditor needs the node's port, so its own is unknown when the node starts.
-  let setWitnessUrl: (url: string) => void;
-  const witnessUrl = new Promise<string>((resolve) => (setWitnessUrl = resolve));
-  const transport = fetchTransport();
+  let witnessUrl: string | undefined;
+  const closing = new AbortController();
   const witnesses: ServerOptions['witnesses'] = {
     policy: parsePolicy(`${witnessLine} http://127.0.0.1\nquorum ${AUDITOR}\n`),
     isOpen: false,
     everyMs: 1_000,
-    post: async (_url, body, abort) => transport('POST', await witnessUrl, {}, body, abort),
+    waitMs: AUDITOR_WAIT_MS,
+    post: postToAuditor(cosigner, () => witnessUrl, closing.signal),
   };
   const clock: SimulatedClock = { time: historyStart() };
-  // Shared with the auditor, which would otherwise report the generated history as backdated.
   const now = (): number => clock.time ?? Date.now();
   const auditorKey = randomUUID();
   const access: Access = {
@@ -95,6 +96,11 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
     const proxy = keep(await startProxy(url, http));
     const { vkey } = node.identity.signer;
     writeFileSync(trustPath, `log ${vkey}\n${witnessLine}\nquorum ${AUDITOR}\n`);
+    const apiKey = await appendHistory(node, clock, signal);
+    signal.throwIfAborted();
+    print(await formatBanner(proxy.url, vkey, apiKey, trustPath));
+    offerHealthCheck();
+    // Started earlier, the auditor would delay the link, and report the history as backdated.
     const statePath = join(path, AUDITOR);
     const agent = keep(
       await openAgent({
@@ -103,29 +109,18 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
         ...{ qedUrls: [url], apiKey: auditorKey, trust: parseTrust(vkey) },
       }),
     );
-    const role = keep(
-      startAuditor(agent, {
-        pubUrls: [],
-        probeIntervalMs: 5_000,
-        statePath,
-        wallClock: now,
-      }),
-    );
+    const role = keep(startAuditor(agent, { pubUrls: [], probeIntervalMs: 5_000, statePath }));
     const witness = await serveWitness({ agent, role, wanted: ANY_PORT });
     // Closed after the node, which keeps requesting cosignatures until then.
     opened.push(witness);
-    setWitnessUrl!(`http://${witness.address}/add-checkpoint`);
-    const apiKey = await appendHistory(node, clock, signal);
-    signal.throwIfAborted();
-    print(await formatBanner(proxy.url, vkey, apiKey, trustPath));
-    offerHealthCheck();
+    witnessUrl = `http://${witness.address}/add-checkpoint`;
     await appendLive(node, signal);
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {
     // The node and the auditor would report each other as unreachable while they stop.
     logger.level = 'silent';
-    setWitnessUrl!('');
+    closing.abort();
     for (const part of opened) await part.close();
   }
 }

@@ -41,6 +41,8 @@ export interface WitnessConfig {
   /** The minimum interval between requests for cosignatures, and so between new publications. */
   readonly everyMs: number;
   readonly post: Post;
+  /** The timeout of a request, and of the wait for a quorum. */
+  readonly waitMs?: number | undefined;
 }
 
 export interface WitnessClientOptions extends WitnessConfig {
@@ -58,7 +60,6 @@ export interface WitnessClientOptions extends WitnessConfig {
   readonly now: () => number;
   /** Returns a random number from 0 to 1. */
   readonly jitter: () => number;
-  readonly waitMs?: number | undefined;
 }
 
 /** `silent`: no usable response. `refused`: a rejection or an invalid cosignature. */
