@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MEMORY_MIN, MIB } from '../../src/base/memory/budget.ts';
 import { beside } from '../../testutils/bench/load.ts';
 import { peakBytesOf } from '../../testutils/bench/machine.ts';
-import { API_KEY, fillTo, startQed, type Qed } from '../../testutils/bench/servers.ts';
+import { API_KEY, fillTo, startQed } from '../../testutils/bench/servers.ts';
 import { withProcesses, type Processes } from '../../testutils/e2e/harness/processes.ts';
 
 const [CONNECTIONS, WAVES] = [64, 3];
@@ -15,7 +15,7 @@ const IMPORTED_EVENTS = 500_000;
 
 const itOnLinux = process.platform === 'linux' ? it : it.skip;
 
-function startSmallest(processes: Processes, directory: string): Promise<Qed> {
+function startSmallest(processes: Processes, directory: string) {
   const archive = ['--archive', join(directory, 'archive')];
   return startQed(processes, join(directory, 'log'), ['--memory', `${MEMORY_MIN / MIB}M`, ...archive]);
 }
