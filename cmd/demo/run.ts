@@ -68,6 +68,8 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
   };
   const clock: SimulatedClock = { time: historyStart() };
   const now = (): number => clock.time ?? Date.now();
+  // Clients warn if an origin that they know returns with another public key.
+  const origin = `demo.example/${randomUUID().slice(0, 8)}`;
   const auditorKey = randomUUID();
   const access: Access = {
     keys: [{ name: `${LOCAL_PREFIX}${AUDITOR}`, digest: nativeDigest(auditorKey), scopes: ['read'] }],
@@ -83,7 +85,7 @@ export async function runDemo({ path, http, logger, print, signal }: DemoOptions
     const alertsUrls = [`http://${store.httpAddr}`];
     const { node, addresses } = keep(
       await startServer({
-        ...{ path: join(path, 'log'), origin: 'demo.example/audit', logger, software },
+        ...{ path: join(path, 'log'), origin, logger, software },
         ...{ http: ANY_PORT, management: ANY_PORT, metrics: ANY_PORT, witnesses, console: pages },
         gossip: { ...ANY_PORT, join: [] },
         mirrors: await openMirrors(alertsUrls),
