@@ -103,6 +103,20 @@ it('builds at normal priority if the background builder is starved', () =>
     expect(await search(node)).toBe(601);
   }));
 
+it.each([
+  ['pause', 0],
+  ['slow down', 2],
+])('builds the newest events before any search once appends %s', (_, perSecond) =>
+  withNodes(1, async (node) => {
+    await append(node, 130);
+    for (let second = 0; second < 4; second++) {
+      if (perSecond > 0) await append(node, perSecond);
+      await sleep(1_000);
+    }
+    expect(node.running!.state.columns.files.bytes).toBeGreaterThan(0);
+  }),
+);
+
 it('allows less lag for a while after a search', () =>
   withNodes(1, async (node) => {
     starve(node);

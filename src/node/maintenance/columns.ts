@@ -11,6 +11,8 @@ const POLL_MS = 250;
 const RETRY_MS = 30_000;
 /** Without searches, the newest events are built this often, if a scan would be noticed. */
 const [UNSEARCHED_MS, UNSEARCHED_EVENTS] = [1_000, 2_048];
+/** Below this rate of appends, there is time to build fewer events, for a quick first search. */
+const [QUIET_EVENTS_PER_SECOND, QUIET_EVENTS] = [100, 128];
 /** If so many events arrive in one pause, the segment is soon sealed, and built as a whole. */
 const IMPORT_EVENTS = 3_000;
 /** A build costs about two scans, so it follows a scan at once, unless that was of fewer events. */
@@ -52,9 +54,13 @@ export function columnService({ state, logger, now }: ColumnContext, reserve: Di
     const sizeBefore = state.balloon.size;
     const wake = () => scanned.abort();
     signal.addEventListener('abort', wake);
-    await sleep(builder.pressure().isUrgent ? URGENT_MS : UNSEARCHED_MS, scanned.signal);
+    const pauseMs = builder.pressure().isUrgent ? URGENT_MS : UNSEARCHED_MS;
+    await sleep(pauseMs, scanned.signal);
     signal.removeEventListener('abort', wake);
-    const eventsMin = scanned.signal.aborted ? SEARCHED_EVENTS : UNSEARCHED_EVENTS;
+    const appended = state.balloon.size - sizeBefore;
+    const isQuiet = (1_000 * appended) / pauseMs < QUIET_EVENTS_PER_SECOND;
+    const unsearchedMin = isQuiet ? QUIET_EVENTS : UNSEARCHED_EVENTS;
+    const eventsMin = scanned.signal.aborted ? SEARCHED_EVENTS : unsearchedMin;
     scanned = new AbortController();
     if (signal.aborted) return;
     if (state.isImporting) {
@@ -64,8 +70,7 @@ export function columnService({ state, logger, now }: ColumnContext, reserve: Di
     const { isUrgent, isBehind } = builder.pressure();
     // During an import, which may be waiting for a sealed segment, small files are wasted work.
     const isImport =
-      state.balloon.size - sizeBefore >= IMPORT_EVENTS ||
-      (isBehind && state.sealed.all().some((one) => builder.isPending(one)));
+      appended >= IMPORT_EVENTS || (isBehind && state.sealed.all().some((one) => builder.isPending(one)));
     try {
       if (isUrgent) await builder.buildUrgent(isBehind ? 1 : eventsMin, { signal, hasRoom });
       else if (!isImport) await builder.buildOpen(eventsMin, { signal, hasRoom });
