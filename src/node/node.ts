@@ -108,7 +108,16 @@ export type ClientRequest = Omit<AppendRequest, 'seed' | 'writer' | 'kind'> & {
   /** The source of the salts. Pass one `randomSeed` to all requests that share a receipt. */
   readonly seed?: Uint8Array | undefined;
   readonly writer?: string | undefined;
+  /** Single events need none, because they never wait. */
+  readonly sender?: Sender | undefined;
 };
+
+/** The HTTP request behind an append. It is checked again if the append waits for columns. */
+export interface Sender {
+  readonly socket: { readonly destroyed: boolean };
+  /** Rejects if the credential may no longer append. */
+  readonly reauthorize: () => Promise<void>;
+}
 
 /** `add` and `addSystemEvent` log the tenant secret before the first event of a named tenant. */
 export interface Writer {

@@ -265,7 +265,13 @@ export async function appendAsGateway(
   if (offset === undefined) throw new QedError('bad-request', 'Qed-Gateway-Offset must be a decimal number');
   const owner = ownerOf(nativeHash, secret);
   const gateway = { range, owner, offset, saltKey: gatewaySaltKey(nativeHash, saltSecret, range) };
-  const added = await writer.add({ ...events, key: undefined, writer: request.credential.name, gateway });
+  const added = await writer.add({
+    ...events,
+    key: undefined,
+    writer: request.credential.name,
+    gateway,
+    sender: request,
+  });
   if (added.kind === 'conflict') throw offsetMismatch(ownedRow(reader, range, owner), offset);
   return loadReceipt(reader, added, () => receiptFor(request, reader, added));
 }

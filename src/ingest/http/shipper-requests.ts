@@ -30,7 +30,7 @@ const KEY_PREFIX = encodeUtf8('qed ingest v1\0');
 export type AddPart = (
   key: Uint8Array,
   read: (options: ReadOptions) => Events,
-  writer: string,
+  request: FastifyRequest,
 ) => Promise<unknown>;
 
 /** From `?tenant=` or Qed-Tenant. Ignoring either would log the events in the default tenant. */
@@ -147,7 +147,7 @@ async function addInParts({ add, turns, id, request, tenant }: Shipment, parts: 
     const eventAt = (at: number) => ({ event: part[at]!, tenant });
     const read = (options: ReadOptions) => bindEvents(credential, readAll(part.length, options, eventAt));
     try {
-      await turns.step(request, () => add(key.slice(0, REQUEST_KEY_BYTES), read, credential.name));
+      await turns.step(request, () => add(key.slice(0, REQUEST_KEY_BYTES), read, request));
       accepted += part.length;
     } catch (error) {
       if (part.length === 1 || !hasCode(error, 'batch-too-large')) throw error;

@@ -1,10 +1,13 @@
 // Delays bulk appends while the columns of any member are behind, so that its searches do not time
-// out. It delays a request before it is proposed, never a record, and never rejects one.
+// out. It delays a request before it is proposed, and never a record.
+import { badRequest } from '../../base/errors.ts';
 import { pollUntil } from '../../base/sleep.ts';
 import { call, route, type PeerRoute } from '../../consensus/peers/peer-call.ts';
 import { type Peer } from '../../consensus/peers/peer.ts';
-import { type NodeContext } from '../node.ts';
+import { entryCountOf, requestBytes, type AppendRequest } from '../../state/record.ts';
+import { type NodeContext, type Sender } from '../node.ts';
 import { PEER_API } from '../peer-api.ts';
+import { proposerLimits } from '../write/proposer.ts';
 import { isBulk } from '../write/request-queue.ts';
 
 /** However far behind the columns are, the waiting requests together proceed at about this rate. */
@@ -14,15 +17,18 @@ const WAIT_MS_MAX = 5_000;
 const POLL_MS = 50;
 
 export interface Backpressure {
-  /** Resolves when a request of so many events may be proposed. Undefined if it may be now. */
-  readonly wait: (events: number) => Promise<void> | undefined;
+  /**
+   * Resolves when the request may be proposed. Undefined if it may be now. Rejects only if the
+   * sender has meanwhile disconnected, or lost its permission.
+   */
+  readonly wait: (request: AppendRequest, sender: Sender | undefined) => Promise<void> | undefined;
   readonly routes: readonly PeerRoute[];
 }
 
 export function createBackpressure({ identity, state, engine, metrics }: NodeContext): Backpressure {
   /** The last response of each peer, by node id. `askAt` is infinite while a call is in flight. */
   const reports = new Map<string, { readonly isBehind: boolean; readonly askAt: number }>();
-  let waiting = 0;
+  const waiting = { requests: 0, events: 0, bytes: 0 };
 
   const isNodeBehind = () => identity.keepsEvents && state.columns.builder.pressure().isBehind;
 
@@ -44,18 +50,33 @@ export function createBackpressure({ identity, state, engine, metrics }: NodeCon
     return peers.map(isPeerBehind).includes(true) || isNodeBehind();
   }
 
-  async function delay(events: number): Promise<void> {
+  /** Further requests go straight to the append queue, which refuses what it cannot hold. */
+  const hasRoom = () => waiting.events < proposerLimits.eventsMax && waiting.bytes < proposerLimits.bytesMax;
+
+  function count(request: AppendRequest, sign: 1 | -1): void {
+    waiting.requests += sign;
+    waiting.events += sign * entryCountOf(request);
+    waiting.bytes += sign * requestBytes(request);
+  }
+
+  async function delay(request: AppendRequest, sender: Sender | undefined): Promise<void> {
     const start = performance.now();
-    waiting += 1;
+    const isAbandoned = () => sender?.socket.destroyed === true;
+    count(request, 1);
     // Each has an equal share of the rate, so a short request waits little beside an import.
-    const ms = Math.min(WAIT_MS_MAX, (1_000 * events * waiting) / EVENTS_PER_SECOND_MIN);
-    await pollUntil(() => !isAnyBehind(), ms, Math.min(ms, POLL_MS));
-    waiting -= 1;
+    const eventsPerSecond = EVENTS_PER_SECOND_MIN / waiting.requests;
+    const ms = Math.min(WAIT_MS_MAX, Math.round((1_000 * entryCountOf(request)) / eventsPerSecond));
+    await pollUntil(() => isAbandoned() || !isAnyBehind(), ms, Math.min(ms, POLL_MS));
+    count(request, -1);
     metrics.columnWaitSeconds.inc((performance.now() - start) / 1_000);
+    // A shipper that has timed out sends its records again, usually without an idempotency key.
+    if (isAbandoned()) throw badRequest('the client has disconnected');
+    await sender?.reauthorize();
   }
 
   return {
-    wait: (events) => (isBulk(events) && isAnyBehind() ? delay(events) : undefined),
+    wait: (request, sender) =>
+      isBulk(entryCountOf(request)) && hasRoom() && isAnyBehind() ? delay(request, sender) : undefined,
     routes: [route(PEER_API.columnsBehind, isNodeBehind)],
   };
 }

@@ -94,26 +94,18 @@ export function createWriter(context: NodeContext, backpressure: Pick<Backpressu
       events: sent,
       gateway,
       ifAbsent,
+      sender,
     }) {
       try {
         if (ifAbsent) checkConditionalAppends(state.clusterVersion);
         const isDropped = !identity.keepsEvents && sent?.some(Boolean);
         const events = isDropped ? sent?.map((payload) => payload && null) : sent;
         const count = eventDigests.length / DIGEST_BYTES;
-        const delay = backpressure.wait(count);
+        const request = { key, seed, writer, eventDigests, tenants, labels, events, gateway, ifAbsent };
+        const delay = backpressure.wait(request, sender);
         if (delay) await delay;
         tracing?.recorder.add(gateway ? 'gateway' : 'client', count);
-        const added = await (charge ? proposeLimited : propose)({
-          key,
-          seed,
-          writer,
-          eventDigests,
-          tenants,
-          labels,
-          events,
-          gateway,
-          ifAbsent,
-        });
+        const added = await (charge ? proposeLimited : propose)(request);
         if (added.kind === 'present') throw digestPresent();
         if (added.kind === 'rejected')
           throw new QedError('bad-request', `cannot append: ${reasonFor(added)}`);

@@ -57,6 +57,7 @@ export function appendRoutes(app: App, node: Node, access: () => Access): void {
       labels,
       tenants,
       ifAbsent,
+      sender: request,
     });
     if (added.kind === 'conflict')
       throw await app.turns.exclusive(request, () => explainConflict(request, reader, added, events));
@@ -139,8 +140,8 @@ export function appendRoutes(app: App, node: Node, access: () => Access): void {
 }
 
 export function addTo({ writer: log, reader }: Node): AddPart {
-  return async (key, read, writer) => {
-    const added = await log.add({ key, writer, ...read(reader) });
+  return async (key, read, sender) => {
+    const added = await log.add({ key, writer: sender.credential.name, sender, ...read(reader) });
     if (added.kind === 'conflict') throw keyReused();
     return added;
   };
