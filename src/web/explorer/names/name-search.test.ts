@@ -26,6 +26,7 @@ it.each([
   ['Ann cancelled', `(Ann OR ${ANN}) (cancelled OR action=invoice.void)`],
   ['"Get object"', '"Get object" OR eventName=GetObject'],
   ['zoe', 'zoe OR actor.id=u9 OR targets.id=u9'],
+  ['amount: 9 → 11', '(amount:9 OR metadata.changes.amount.from:9) ("→" OR metadata.changes:*) 11'],
   ['arch  note:rent', 'arch  note:rent'],
 ])('searches for %j in what the rows show', async (typed, text) => {
   expect(await searchNames(typed, LISTED, hostWith(KNOWN))).toEqual({ text });

@@ -14,6 +14,7 @@ import {
 import { formatQuery } from '../../../search/print.ts';
 import { readQuery } from '../query-text.ts';
 import { ACTION_FIELDS, ACTOR_FIELDS, inWords, TARGET_FIELD } from '../trail/activity.ts';
+import { CHANGES_FIELD } from '../trail/changes.ts';
 import { type Names } from './names.ts';
 
 /** The fields whose values a row shows by a name or title. */
@@ -72,7 +73,7 @@ export async function searchNames(
     ...ACTION_FIELDS.flatMap(valuesOf),
     ...[...titles.keys()].map((value) => ({ name: 'action', value })),
   ];
-  const extended = extendQuery(text, [
+  const extended = extendQuery(withChanges(text), [
     ...distinct(parties).map((one) => ({ ...one, caption: captions.get(one.value) ?? '' })),
     ...distinct(actions).map((one) => ({ ...one, caption: titles.get(one.value) ?? inWords(one.value) })),
   ]);
@@ -80,6 +81,20 @@ export async function searchNames(
   if (!listed || directory?.isComplete === false) return { ...extended, gap: GAPS.unavailable };
   const isCut = (names ? NAMED_FIELDS : ACTION_FIELDS).some((name) => valuesOf(name).length === VALUES_MAX);
   return isCut ? { ...extended, gap: GAPS.unlisted } : extended;
+}
+
+/** A row shows "status: draft → final", but its event has neither that field nor the arrow. */
+function withChanges(text: string): string {
+  const query = parseQuery(text);
+  const isArrow = (term: Term) => term.type === 'text' && term.literals.join('*') === '→';
+  if (!termsOf(query).some(isArrow)) return text;
+  function extend(term: Term): Query {
+    if (isArrow(term)) return { type: 'or', operands: [term, parseQuery(`${CHANGES_FIELD}:*`)] };
+    if (term.type !== 'contains') return term;
+    return { type: 'or', operands: [term, { ...term, field: `${CHANGES_FIELD}.${term.field}.from` }] };
+  }
+  const extended = formatQuery(mapTerms(query, extend));
+  return readQuery(extended).problem ? text : extended;
 }
 
 function distinct(fields: readonly Field[]): readonly Field[] {

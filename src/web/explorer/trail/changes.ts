@@ -9,7 +9,9 @@ export interface Change {
   readonly to: readonly string[];
 }
 
-export const pathOf = ({ field }: Change, side: 'from' | 'to'): string => `metadata.changes.${field}.${side}`;
+export const CHANGES_FIELD = 'metadata.changes';
+
+export const pathOf = ({ field }: Change, side: 'from' | 'to'): string => `${CHANGES_FIELD}.${field}.${side}`;
 
 /** Skips what has another shape, such as an object for a value, which stays an ordinary detail. */
 export function changesOf(text = ''): readonly Change[] {
