@@ -326,13 +326,18 @@ describeInBrowser((browserPath) => {
     await page.keyboard.press('Escape');
     await frame.getByRole('button', { name: 'March rent' }).click();
     await waitForVerdict(frame, 'verified', /^2 events for targets.id=/);
+    // The row without a change has no blank line, but the same height, which scrolling relies on.
+    expect(await frame.locator('td.extra:visible').allInnerTexts()).toEqual(['amount: 950 → 1,150']);
+    const heightOf = async (i: number) =>
+      (await frame.locator('tr[data-version]').nth(i).boundingBox())!.height;
+    expect(await heightOf(0)).toBe(await heightOf(1));
     expect(await findA11yViolations(page, ['light'], frame)).toEqual([]);
     await frame.getByRole('button', { name: 'Target: March rent' }).click();
     await waitForVerdict(frame, 'verified', /^3 events/);
     await frame.getByRole('button', { name: 'u2' }).click();
     await frame.getByRole('button', { name: 'Person: u2' }).waitFor();
 
-    const restricted = await search('Ann', `targets.id:${id}`);
+    const restricted = await search('Ann amount: 950 → 1,150', `targets.id:${id}`);
     await waitForVerdict(restricted, 'verified', /^1 event/);
     expect(await restricted.locator('.notes').count()).toBe(0);
   });
@@ -370,6 +375,10 @@ describeInBrowser((browserPath) => {
     await frame.getByRole('combobox').fill('Alice');
     await page.keyboard.press('Enter');
     await frame.locator('.verdict-line[data-neutral]').getByText('Names could not be searched').waitFor();
+    await frame.getByRole('button', { name: 'Export' }).click();
+    await frame.getByRole('button', { name: /^CSV/ }).click();
+    expect(await frame.getByText(/^Exported|^This export/).innerText()).toBe('This export is incomplete');
+    expect(await exportAs(frame, /^Save it/)).toContain('INCOMPLETE EXPORT. Names could not be searched');
   });
 
   it('ignores other frames on both sides, and its own frame at a foreign origin', async () => {

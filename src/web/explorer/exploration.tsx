@@ -136,7 +136,7 @@ export function useExploration(props: ExplorationProps, canFilter = true): Explo
     unfinished: run.scan.state === 'done' || error || problem ? undefined : run,
     notes: results && !error ? notesOfResults(query, results) : [],
     awaitsNames: lookup.isPending,
-    nameGap: results && lookup.gap,
+    nameGap: results && query.nameGap,
     basis: head.newest && props.renderBasis(head.newest),
     isLogEmpty: head.isEmpty || (!error && awaitsFirstEvent(query, results)),
     submit: (text) => (text === typed.text ? refresh() : state.search({ text })),

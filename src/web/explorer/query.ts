@@ -15,6 +15,10 @@ export interface ExplorerQuery {
   readonly tenant: Scope;
   /** Set in a viewer, whose users see this instead of the names of the tenant and label. */
   readonly viewerScope?: string | undefined;
+  /** What the reader typed, if the viewer has looked up names for `text`. */
+  readonly typedText?: string;
+  /** Why `text` may miss a name that a row would show. */
+  readonly nameGap?: string | undefined;
   /** Inclusive bounds, in Unix milliseconds. */
   readonly since: number | undefined;
   readonly until: number | undefined;

@@ -8,6 +8,7 @@ import { gapsOf, widenedPeriod, type ExportFile } from './exports.ts';
 import { trailCsv } from './trail-csv.ts';
 import { formatLocal } from '../trail/periods.ts';
 import { type Progress } from '../worker/jobs.ts';
+import { type ExplorerQuery } from '../query.ts';
 import { isGap } from '../results.ts';
 import { limitsOf } from '../summary.ts';
 import { Menu } from '../menus.tsx';
@@ -17,6 +18,9 @@ const FORMATS = [
   ['exportCsv', 'CSV', 'All matching events, for a spreadsheet'],
   ['exportVerifiable', 'Verifiable file', 'The same with proofs, for an auditor'],
 ] as const;
+
+const isIncomplete = ({ nameGap }: ExplorerQuery, { status }: ExportFile): boolean =>
+  isGap(status.verdict) || nameGap !== undefined;
 
 /** Unmounting cancels a running export. */
 export function ExportMenu() {
@@ -33,7 +37,7 @@ export function ExportMenu() {
       request.job === 'exportCsv' && query.viewerScope !== undefined
         ? await trailCsv(await runJob('readTrailRows', query, control), { names, utc }, signal)
         : await runJob(request.job, { query, columns }, control);
-    if (!isGap(result.status.verdict)) saveAs(result.name, result.parts);
+    if (!isIncomplete(query, result)) saveAs(result.name, result.parts);
     return result;
   }
   const isRunning = request && !file && !error;
@@ -91,10 +95,10 @@ function Result({ file, isVerifiable }: { readonly file: ExportFile; readonly is
   } = useExplorer();
   const { name, parts } = file;
   const { matches, summary, verdict, saved, hints, unknown } = file.status;
-  if (isGap(verdict)) {
+  if (isIncomplete(query, file)) {
     return (
       <Note tone="warn" title="This export is incomplete">
-        <p>{gapsOf(verdict)}</p>
+        <p>{gapsOf(query, verdict)}</p>
         <button type="button" onClick={() => saveAs(name, parts)}>
           Save it, marked as incomplete
         </button>

@@ -117,6 +117,15 @@ it("has the host's names for every row, never as formulas, or says that some are
   expect([named.lacksNames, unnamed.lacksNames]).toEqual([false, true]);
 });
 
+it('names a file after the typed words, and marks it if not all names were searched', async () => {
+  const [client] = jobOf('');
+  const query = { ...VIEWER, text: 'Ann OR actor.id=u1', typedText: 'Ann', nameGap: 'Too many names.' };
+  const csv = await trailCsv(await readTrailRows(client, query), { names: undefined, utc: true });
+  const { name } = await exportVerifiable(client, { query, columns: [] });
+  expect([csv.name, name]).toEqual(['INCOMPLETE-events-Ann.csv', 'INCOMPLETE-events-Ann.qed.ndjson']);
+  expect(csv.parts[2]).toContain('INCOMPLETE EXPORT. Too many names.');
+});
+
 const dayAt = (offset: string) => ({
   since: Date.parse(`2019-05-10T00:00${offset}`),
   until: Date.parse(`2019-05-10T23:59:59.999${offset}`),

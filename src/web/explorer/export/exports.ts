@@ -55,18 +55,22 @@ class Parts {
 }
 
 function nameOf(
-  { text, tenant, viewerScope }: ExplorerQuery,
+  { text, typedText = text, nameGap, tenant, viewerScope }: ExplorerQuery,
   { status }: ClientVerdict,
   extension: string,
 ): string {
-  const subject = ['events', viewerScope ? [] : (tenant ?? []), text || []].flat().join('-');
-  return `${hasPassed(status) ? '' : 'INCOMPLETE-'}${subject.replace(/\W+/g, '-').slice(0, 80)}.${extension}`;
+  const subject = ['events', viewerScope ? [] : (tenant ?? []), typedText || []].flat().join('-');
+  const mark = hasPassed(status) && nameGap === undefined ? '' : 'INCOMPLETE-';
+  return `${mark}${subject.replace(/\W+/g, '-').slice(0, 80)}.${extension}`;
 }
 
-/** Why a verdict is incomplete. */
-export function gapsOf({ checks }: ClientVerdict): string {
+/** Why an export is incomplete. */
+export function gapsOf({ nameGap }: ExplorerQuery, { checks }: ClientVerdict): string {
   const open = checks.filter(({ status }) => status !== 'verified');
-  return open.map(({ name, message }) => `${name}: ${message}`).join('; ');
+  return open
+    .map(({ name, message }) => `${name}: ${message}`)
+    .concat(nameGap ?? [])
+    .join('; ');
 }
 
 /** For spreadsheets. It has no proofs. */
@@ -103,9 +107,11 @@ export function csvFile(
   lines: readonly string[],
 ): ExportFile {
   const { verdict } = status;
-  const mark = verdict.status.toUpperCase();
-  const warning = header.map((_, i) => (i === 0 ? `${mark} EXPORT. ${gapsOf(verdict)}` : undefined));
-  const top = verdict.status === 'verified' ? [header] : [header, warning];
+  const mark = query.nameGap === undefined ? verdict.status : 'incomplete';
+  const warning = header.map((_, i) =>
+    i === 0 ? `${mark.toUpperCase()} EXPORT. ${gapsOf(query, verdict)}` : undefined,
+  );
+  const top = mark === 'verified' ? [header] : [header, warning];
   return {
     name: nameOf(query, verdict, 'csv'),
     // Without a byte order mark, Excel does not read the file as UTF-8.

@@ -22,6 +22,10 @@ export function useNameSearch(runJob: RunJob, typed: ExplorerQuery, names: Names
     return searchNames(typed.text, stats?.by, host);
   }
   const { value, error } = useQuery(load, [typed, host]);
-  const query = useMemo(() => (value ? { ...typed, text: value.text } : typed), [typed, value]);
-  return { query, isPending: isNeeded && !value, gap: value?.gap, error };
+  const query = useMemo(
+    (): ExplorerQuery =>
+      value ? { ...typed, text: value.text, typedText: typed.text, nameGap: value.gap } : typed,
+    [typed, value],
+  );
+  return { query, isPending: isNeeded && !value, error };
 }
