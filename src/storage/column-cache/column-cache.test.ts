@@ -6,7 +6,6 @@ import { rowOf } from '../../../testutils/fixtures/column-rows.ts';
 import { decodeColumns } from '../../../testutils/fixtures/decode-columns.ts';
 import { seededRandom } from '../../../testutils/fixtures/random.ts';
 import { payloadRequest, recordBytes, requestOf, withScope } from '../../../testutils/fixtures/records.ts';
-import { seedCount } from '../../../testutils/fixtures/seeds.ts';
 import { SEGMENTS } from '../../../testutils/fixtures/segments.ts';
 import {
   append,
@@ -211,7 +210,7 @@ it('gives the same answers after any damage, and rebuilds the file', async () =>
   await log.state.maintenance.removeErased();
   await log.state.sealed.seal();
   const [path] = await log.paths();
-  const places = Math.min(seedCount(8), 40);
+  const places = 40;
   const flips = versionsFrom(0, places).map((i) => (bytes: Uint8Array) => {
     const at = Math.floor((i * bytes.length) / places);
     return bytes.with(at, bytes[at]! ^ 1);

@@ -155,7 +155,7 @@ function merged(question: Question, answers: readonly Answer[]) {
   };
 }
 
-it.each(seedList(3))('columns and scans answer as the evaluator does, with seed %i', (seed) => {
+it.each(seedList(8))('columns and scans answer as the evaluator does, with seed %i', (seed) => {
   const random = seededRandom(seed);
   const histories = randomHistories(random);
   const log = randomLog(random, histories);
@@ -177,7 +177,7 @@ it.each(seedList(3))('columns and scans answer as the evaluator does, with seed 
   const bounds = timeBoundsOf(built, random.chance(0.7) ? histories : randomHistories(random));
   const readable = log.filter(({ version }) => !erased.includes(version));
 
-  for (let i = 0; i < 30; i++) {
+  for (let i = 0; i < 50; i++) {
     const question = randomQuestion(random, histories);
     const answer = random.chance(0.7)
       ? answerFromColumns(question, built, erased)
