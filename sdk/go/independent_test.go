@@ -8,11 +8,11 @@ import (
 )
 
 // Vectors of an independent implementation. Their entries have another layout, so only hyper tree
-// paths and consistency proofs apply.
+// paths and consistency proofs apply. QED_VECTORS names the file, and defaults to the repository's.
 func TestIndependentVectors(t *testing.T) {
 	path := os.Getenv("QED_VECTORS")
 	if path == "" {
-		t.Skip("QED_VECTORS is not set")
+		path = vectorDir + "trees.json"
 	}
 	data, err := os.ReadFile(path)
 	must(t, err)

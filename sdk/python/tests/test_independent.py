@@ -1,6 +1,7 @@
 """Vectors of an independent implementation.
 
 Their entries have another layout, so only hyper tree paths and consistency proofs apply.
+QED_VECTORS names the file, and defaults to the repository's.
 """
 
 import json
@@ -11,14 +12,14 @@ from pathlib import Path
 
 from qed_client.trees import EMPTY, Leaf, consistency_roots, is_absent, is_present
 
+OWN_VECTORS = Path(__file__).resolve().parents[3] / "testutils/vectors/trees.json"
 HYPER_CASE = re.compile("^holds|^hyper|^version|absent|leaf|exist")
 unhex = bytes.fromhex
 
 
-@unittest.skipUnless("QED_VECTORS" in os.environ, "QED_VECTORS is not set")
 class IndependentTest(unittest.TestCase):
     def setUp(self) -> None:
-        self.vectors = json.loads(Path(os.environ["QED_VECTORS"]).read_bytes())
+        self.vectors = json.loads(Path(os.environ.get("QED_VECTORS") or OWN_VECTORS).read_bytes())
 
     def test_hyper_tree(self) -> None:
         cases = [case for case in self.vectors["membership"] if HYPER_CASE.search(case["why"])]
