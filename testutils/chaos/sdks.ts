@@ -2,7 +2,7 @@
 // them by label and verify their membership. The leader is killed mid-run. Every checkpoint needs
 // two node cosignatures.
 //
-// --events defaults to 10,000. --only takes go or python.
+// --events defaults to 10,000. --only takes go or python; without it, both must be installed.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -33,11 +33,7 @@ async function policyOf(cluster: Cluster): Promise<string> {
   return formatNodesPolicy(parseVkey(cluster.vkey), await Promise.all(cluster.nodes.map(cosigner)), 0);
 }
 
-async function testSdk(cluster: Cluster, { name, missing, test }: Sdk): Promise<void> {
-  if (missing !== undefined) {
-    console.log(`${name}: skipped, ${missing}`);
-    return;
-  }
+async function testSdk(cluster: Cluster, { name, test }: Sdk): Promise<void> {
   const before = await versionOf(cluster);
   const began = performance.now();
   const done = test(
@@ -67,8 +63,12 @@ async function testSdk(cluster: Cluster, { name, missing, test }: Sdk): Promise<
   if (logged !== events) throw new Error(`${logged} versions for ${events} events`);
 }
 
+const selected = sdks.filter(({ name }) => values.only === undefined || values.only === name);
+if (selected.length === 0) throw new Error('--only takes go or python');
+for (const { name, missing } of selected)
+  if (missing !== undefined) throw new Error(`cannot test the ${name} SDK: ${missing}`);
+
 await withCluster(3, async (cluster) => {
   writeFileSync(join(cluster.directory, 'policy'), await policyOf(cluster));
-  for (const sdk of sdks)
-    if (values.only === undefined || values.only === sdk.name) await testSdk(cluster, sdk);
+  for (const sdk of selected) await testSdk(cluster, sdk);
 });
