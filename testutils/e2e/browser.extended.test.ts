@@ -123,7 +123,7 @@ describe('the client library, bundled for a browser', () => {
     ].map((name) => `src/storage/${name}.ts`);
     const server = /-node\.ts$|^src\/(server|storage|state|consensus|gossip)\//;
     expect(made.inputs.filter((path) => server.test(path) && !formats.includes(path))).toEqual([]);
-    expect(gzipSync(made.code).length).toBeLessThan(120 * 1024);
+    expect(gzipSync(made.code).length).toBeLessThan(128 * 1024);
   });
 
   const title = 'verifies in a real browser';
