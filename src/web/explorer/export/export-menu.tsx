@@ -16,7 +16,7 @@ import { useExplorer } from '../context.tsx';
 
 const FORMATS = [
   ['exportCsv', 'CSV', 'All matching events, for a spreadsheet'],
-  ['exportVerifiable', 'Verifiable file', 'The same with proofs, for an auditor'],
+  ['exportVerifiable', 'Verifiable file', 'Events with their proofs, for an auditor'],
 ] as const;
 
 const isIncomplete = ({ nameGap }: ExplorerQuery, { status }: ExportFile): boolean =>
