@@ -6,15 +6,15 @@ import { type SearchRun, type StepResult } from './run.ts';
 beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());
 
-/** A search whose scope is too large to be read again for a note. */
-function endlessRun(query: string): SearchRun {
+/** A search that never gets a turn to read its scope again for a note. */
+function endlessRun(query: string, versions = 1_000_000): SearchRun {
   const cancelled = new AbortController().signal;
   const schedule: SearchRun['schedule'] = async (read, { signal }) => {
     if (signal && signal !== cancelled) await once(signal, 'abort');
     signal?.throwIfAborted();
     return read();
   };
-  const question = { query: parseQuery(query), range: { bounds: {} } };
+  const question = { query: parseQuery(query), range: { bounds: {} }, scope: { first: 0, end: versions } };
   return { question, schedule, cancelled, deadline: cancelled } as SearchRun;
 }
 
@@ -31,4 +31,17 @@ it.each([
   const notes = fields.notes(hasMatches, true);
   await jest.runAllTimersAsync();
   expect([await notes, performance.now() - start]).toEqual([[], delayMs]);
+});
+
+it.each([
+  ['a missing field', 'user=ann'],
+  ['other spellings', 'status=200'],
+])('waits for a busy node to look for %s in a small scope', async (_name, query) => {
+  const fields = new FieldNotes(endlessRun(query, 3_000));
+  fields.observe({ answers: [{ foundFields: ['status'] }] } as unknown as StepResult);
+  const start = performance.now();
+  const notes = fields.notes(true, true);
+  await jest.runAllTimersAsync();
+  await notes;
+  expect(performance.now() - start).toBe(2_500);
 });

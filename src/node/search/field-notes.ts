@@ -19,6 +19,11 @@ import { runSteps, type SearchRun, type StepResult } from './run.ts';
 const SURVEY_MS = 250;
 /** A delay that nobody notices. */
 const UNNOTICED_MS = 25;
+/**
+ * Reading so few versions again is little work, so a short limit would only make their notes depend
+ * on how busy the node is. This one is for huge events and a stalled archive.
+ */
+const SMALL_SCOPE = { versions: 4_096, ms: 2_500 };
 
 /** Tracks which fields of a query the events of its scope have. */
 export class FieldNotes {
@@ -135,7 +140,9 @@ export class FieldNotes {
     ms: number,
     search: (deadline: AbortSignal) => Promise<boolean> | Promise<void>,
   ): Promise<boolean> {
-    return withTimeout(ms, this.#run.deadline, async (deadline) => {
+    const { first, end } = this.#run.question.scope;
+    const limitMs = end - first <= SMALL_SCOPE.versions ? SMALL_SCOPE.ms : ms;
+    return withTimeout(limitMs, this.#run.deadline, async (deadline) => {
       try {
         return (await search(deadline)) ?? true;
       } catch (error) {
