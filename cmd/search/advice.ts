@@ -1,11 +1,8 @@
 // What to run next: variants of the user's own search, as commands to paste.
-import {
-  type NodeNote,
-  type Note,
-  type ScanProgress,
-  type SearchStatus,
-} from '../../src/client/search/api.ts';
+import { type NodeNote, type Note, type SearchStatus } from '../../src/client/search/api.ts';
+import { namedKinds } from '../../src/client/search/request.ts';
 import { shellQuote } from '../../src/crypto/private-key.ts';
+import { parseQuery } from '../../src/search/parse.ts';
 import { advisedCommand } from '../cli/advised-command.ts';
 import { wrap } from '../cli/text-width.ts';
 import { COMPLETE_EXPORT } from '../client/print.ts';
@@ -40,14 +37,18 @@ function commandLine(flags: Flags): string {
   return advisedCommand(['search', ...words], options, { ...flags, query: undefined });
 }
 
+/** False if the same command with --quick would be refused. */
+function canBeQuick(flags: Flags): boolean {
+  if (flags.save !== undefined || flags['payloads-as-of'] !== undefined) return false;
+  return !flags.strict && !flags.system && namedKinds(parseQuery(queryOf(flags))).length === 0;
+}
+
 /** What to print before a long scan. */
-export function scanNotice({ notice, total }: Pick<ScanProgress, 'notice' | 'total'>, flags: Flags): string {
+export function scanNotice({ notice, total }: Pick<SearchStatus, 'notice' | 'total'>, flags: Flags): string {
   const [unit, seconds] = total / RATE_MAX < 60 ? ['seconds', 1] : ['minutes', 60];
   const [least, most] = [RATE_MAX, RATE_MIN].map((rate) => Math.round(total / rate / seconds));
   const lines = [wrap(`${notice!} That takes about ${least} to ${most} ${unit}.`)];
-  const canBeQuick = flags.save === undefined && !flags.system && !flags.strict;
-  if (flags.quick) lines.push('--quick cannot shorten it, because the node cannot answer this search.');
-  else if (canBeQuick)
+  if (canBeQuick(flags))
     lines.push(
       'Much faster, but without a proof that no match is missing:',
       commandLine({ ...flags, quick: true }),

@@ -232,7 +232,7 @@ describe('notes on meaning', () => {
     }));
 });
 
-it.each(['', ' --json', ' --quick', ' --quick --json', ' --quick --strict'])(
+it.each(['', ' --json', ' --quick', ' --quick --json', ' --strict'])(
   'notes a field to count by that no match has%s',
   (flags) =>
     withLog(async (log) => {

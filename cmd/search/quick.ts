@@ -23,8 +23,8 @@ export function quickAnswer(
 
   async function histogram(): Promise<TimeCounts> {
     const stats = await search.stats({ buckets: HISTOGRAM_BUCKETS });
-    // The node does not count undated events. A sample must not repeat a complete search.
-    if (flags.time !== 'log' && stats.count > 0 && search.status.strategy === 'node') {
+    // The node does not count undated events.
+    if (flags.time !== 'log' && stats.count > 0) {
       let undated = 0;
       for await (const match of sample(SAMPLE_EVENTS)) if (isUndated(match)) undated++;
       if (undated > 0)

@@ -192,12 +192,28 @@ describe('results', () => {
     }),
   );
 
+  it('refuses --quick where the node cannot answer, with a hint that works', () =>
+    withLog(async (log) => {
+      for (const word of ['--strict', '--system', '--payloads-as-of=2020-01-01', 'label:qed:erasure']) {
+        const { out, err, exitCode } = await search(log, ['alice', word, '--quick']);
+        expect(err).toMatch(/a quick search cannot .*omit --quick/s);
+        expect([out, exitCode === 0]).toEqual(['', false]);
+        expect((await search(log, ['alice', word])).exitCode).toBe(0);
+      }
+    }));
+
   it('estimates a long scan, and mentions --quick where it helps', () => {
     const status = { notice: 'Scanning up to 10000000 events.', total: 10_000_000 };
     const notice = (flags = {}) => scanNotice(status, { query: ['denied'], ...flags } as Flags);
     expect(notice()).toMatch(/^Scanning .* about 2 to 11 minutes\.\n.*\n {2}qed search denied --quick$/);
-    expect(notice({ system: true }) + notice({ save: 'file' })).not.toContain('--quick');
-    expect(notice({ quick: true })).toContain('--quick cannot shorten it');
+    for (const flags of [
+      { system: true },
+      { strict: true },
+      { save: 'file' },
+      { 'payloads-as-of': '2020-01-01' },
+      { query: ['denied OR label:qed:erasure'] },
+    ])
+      expect(notice(flags)).not.toContain('--quick');
   });
 });
 

@@ -1,6 +1,6 @@
 // qed search: lists, counts, saves or follows the events that match a query.
 import { type Client } from '../../src/client/client.ts';
-import { type ScanProgress } from '../../src/client/search/api.ts';
+import { type SearchStatus } from '../../src/client/search/api.ts';
 import { formatJson, type Command } from '../cli/command.ts';
 import { type ProcessContext } from '../cli/process-context.ts';
 import { SUMMARIES } from '../cli/summaries.ts';
@@ -66,9 +66,8 @@ async function searchOnce(
   await checkVersions(client, scope, context);
   const output = new Batches(printer(context));
   let isLong = false;
-  function onProgress(scan: ScanProgress | undefined): void {
+  function onProgress(scan: SearchStatus): void {
     output.flush();
-    if (!scan) return;
     if (scan.notice !== undefined && !isLong && !flags.json) context.err(scanNotice(scan, flags));
     isLong ||= scan.notice !== undefined;
     if (isLong) context.progress(scan.read, scan.total);
@@ -78,8 +77,8 @@ async function searchOnce(
   const settings = { ...scope, limit, sort: flags.sort, order, signal: output.failed };
   const answer = flags.quick
     ? quickAnswer(
-        client.quickSearch(query, { ...settings, onProgress: ({ scan }) => onProgress(scan) }),
-        (size) => client.quickSearch(query, { ...settings, limit: size, onProgress: undefined }),
+        client.quickSearch(query, { ...settings, onProgress: () => output.flush() }),
+        (size) => client.quickSearch(query, { ...settings, limit: size }),
         flags,
         context,
       )

@@ -171,7 +171,6 @@ func (c *Client) beginSearch(ctx context.Context, query string, scope SearchScop
 
 // ask sends the query in the body, so that no proxy logs it. Nil parameters are omitted.
 func (s nodeSearch) ask(ctx context.Context, path string, parameters map[string]any) (any, error) {
-	caller := s.client.caller
 	// The other half is for failing over.
 	wait := min(max(timeLeft(ctx)/2, searchTimeMin), searchTimeMax)
 	body := map[string]any{
@@ -189,14 +188,7 @@ func (s nodeSearch) ask(ctx context.Context, path string, parameters map[string]
 	maps.DeleteFunc(body, func(_ string, value any) bool { return value == nil })
 	request := post(path, body)
 	request.wait = wait
-	// During a rolling upgrade, only some nodes have the route.
-	for range caller.nodes {
-		if response, err := caller.call(ctx, request); CodeOf(err) != "not-found" {
-			return response, err
-		}
-		caller.nextNode()
-	}
-	return nil, &Error{Code: "search-unsupported", Message: "the node is too old to search", Hint: "Upgrade the node, or use qed search."}
+	return s.client.caller.call(ctx, request)
 }
 
 // searchRun collects the pages of a search.

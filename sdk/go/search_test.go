@@ -137,13 +137,6 @@ func TestSearchWithoutAFullAnswer(t *testing.T) {
 	wantCode(t, err, "payload-withheld")
 	equal(t, len(found.Events), 5)
 	equal(t, found.Verdict(), VerdictIncomplete)
-
-	config.HTTPClient = through(func(request *http.Request) (*http.Response, error) {
-		request.URL.Path = strings.Replace(request.URL.Path, "/search", "/unknown", 1)
-		return http.DefaultTransport.RoundTrip(request)
-	})
-	_, err = connect(t, config).Search(ctx, "", SearchOptions{})
-	wantCode(t, err, "search-unsupported")
 }
 
 func TestEmptyLabelResultNamesAMissingRule(t *testing.T) {

@@ -146,7 +146,7 @@ export const errorDescriptions: Readonly<Record<ErrorCode, string>> = {
   'search-timeout':
     'The node could not answer a search within `timeoutMs`. Narrow the time range, select a tenant, or raise the timeout.',
   'search-unsupported':
-    'The node cannot answer this search: it is too old, or the search needs system events or strict matching. Run a complete search, as `qed search` does by default.',
+    'A quick search cannot find system events, match strictly, or account for payloads at a past date. Run a complete search, as `qed search` does by default.',
   'option-malformed': 'A flag, environment variable or configuration file entry is invalid.',
   'node-mismatch': 'The data belongs to a log or node with a different origin, key or id.',
   'address-taken': 'The address is in use or is not local. Choose another one.',

@@ -239,7 +239,7 @@ const ANY_SEARCH: OptionNames<Omit<SearchOptions, 'budget' | 'notes'>> = {
   onProgress: true,
 };
 const SEARCH: OptionNames<SearchOptions> = { ...ANY_SEARCH, budget: true, notes: SWITCH };
-const QUICK_SEARCH: OptionNames<QuickSearchOptions> = { ...ANY_SEARCH, cursor: true, fallback: SWITCH };
+const QUICK_SEARCH: OptionNames<QuickSearchOptions> = { ...ANY_SEARCH, cursor: true };
 const LIST: OptionNames<ListOptions> = {
   ...EVENT,
   allTenants: SWITCH,

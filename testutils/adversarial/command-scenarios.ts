@@ -168,11 +168,7 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
     profiles: ['key'],
     async run(c) {
       const out = await qedClient(c, ['login OR theft', '--quick'], 'search');
-      const {
-        events: found,
-        verified,
-        strategy,
-      } = z.object({ events, verified: z.boolean(), strategy: z.string() }).parse(decodeJson(out));
+      const { events: found, verified } = z.object({ events, verified: z.boolean() }).parse(decodeJson(out));
       const truths = c.log.states.flatMap((state) =>
         eventsOf(state, ({ payload }) => payload === 'login' || payload === 'theft'),
       );
@@ -181,8 +177,7 @@ export const COMMAND_SCENARIOS: readonly Scenario[] = [
           found.findIndex(({ version }) => version === event.version) < i ||
           !truths.some((one) => isSame(one, event)),
       );
-      // After a forged 404 it runs the complete search, whose own scenarios cover that verdict.
-      return found.length > 0 ? { forged, verified: verified && strategy === 'node' } : undefined;
+      return found.length > 0 ? { forged, verified } : undefined;
     },
     truth: () => ({ forged: [], verified: false }),
   },

@@ -150,9 +150,7 @@ const quickSearch = (query: string, isMatch: (event: TrueEvent) => boolean, scop
     } catch (error) {
       if (forged.length === 0) throw error;
     }
-    // After a forged 404 it runs the complete search, whose own scenarios cover that verdict.
-    const { verified, strategy } = found.status;
-    return seen.size > 0 ? { forged, verified: verified && strategy === 'node' } : undefined;
+    return seen.size > 0 ? { forged, verified: found.status.verified } : undefined;
   },
   truth: () => ({ forged: [], verified: false }),
 });
@@ -164,7 +162,7 @@ export const SDK_SCENARIOS: readonly Scenario[] = [
     variant: 'statistics',
     profiles: ['key'],
     async run(c) {
-      const found = clientOf(c).quickSearch('login', { fallback: false });
+      const found = clientOf(c).quickSearch('login');
       const { by, status } = await found.stats({ by: ['message'], buckets: 2, fields: true });
       return { hasValues: 'message' in by, verified: status.verified };
     },

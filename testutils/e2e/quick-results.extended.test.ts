@@ -174,7 +174,7 @@ describeInBrowser((browserPath) => {
     await waitForVerdict(page, 'partial', /^At least 2 events for denied/);
   });
 
-  it('runs only the complete search against an older node', async () => {
+  it('runs only the complete search if the quick search is declined', async () => {
     await page.route(NODE_ROUTES, refuse('not-found'));
     await searchViewer();
     await waitForVerdict(page, 'verified', /^2 events for denied/);

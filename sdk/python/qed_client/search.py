@@ -120,7 +120,6 @@ class NodeSearch:
 
     def _ask(self, path: str, **parameters: object) -> object:
         """Sends the query in the body, so that no proxy logs it."""
-        pool = self.session.pool
         # The other half is for failing over.
         wait = min(max((self.deadline - time.monotonic()) / 2, _SECONDS_MIN), _SECONDS_MAX)
         parameters |= {"q": self.query, "time": self.time_kind, **self.interval.to_json()}
@@ -128,16 +127,7 @@ class NodeSearch:
         if self.owner is not None:
             parameters["tenant"] = self.owner.tenant.name if self.owner.tenant else ""
         body = {name: value for name, value in parameters.items() if value is not None}
-        # During a rolling upgrade, only some nodes have the route.
-        for _ in pool.nodes:
-            try:
-                return pool.call(replace(post(path, body), wait=wait), self.deadline)
-            except QedError as error:
-                if error.code != "not-found":
-                    raise
-            pool.next_node()
-        hint = "Upgrade the node, or use qed search."
-        raise QedError("search-unsupported", "the node is too old to search", hint)
+        return self.session.pool.call(replace(post(path, body), wait=wait), self.deadline)
 
     def _verify(self, page: dict[str, Any], limit: int) -> list[Match]:
         proof, signed = read_response(page["proof"], LIST)

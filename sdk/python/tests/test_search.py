@@ -17,14 +17,14 @@ from .test_live import Response, Send, connect, editing
 ENDPOINT, VKEY, ADMIN = os.environ.get("QED_SEARCH", "").split() or ("", "", "")
 
 
-def client_of(asked: dict[str, Any] | None = None, route: str = "/search", **options: Any) -> Client:
+def client_of(asked: dict[str, Any] | None = None, **options: Any) -> Client:
     """`asked` changes each search, so the response is genuine but for an administrator's request."""
 
     def change(send: Send) -> Send:
         def respond(method: str, path: str, body: bytes, headers: Any, seconds: float) -> Response:
             if path == "/search" and asked is not None:
                 body = json.dumps(json.loads(body) | asked).encode()
-                path, headers = route, {**headers, "api-key": ADMIN}
+                headers = {**headers, "api-key": ADMIN}
             return send(method, path, body, headers, seconds)
 
         return respond
@@ -98,7 +98,6 @@ class SearchTest(unittest.TestCase):
         client = editing(client_of(), "/search", lambda page: page["unsearched"].update(withheld=1))
         for call in client.search, client.search_stats:
             self.assertRaisesRegex(IncompleteError, "payload-withheld", call)
-        self.assertRaisesRegex(QedError, "search-unsupported", client_of({}, "/unknown").search)
 
     def test_empty_label_result_names_a_missing_rule(self) -> None:
         [note] = client_of().find_by_label([["action:logout", "outcome:failure", "plain"]]).notes

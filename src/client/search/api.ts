@@ -159,23 +159,14 @@ export interface QuickSearchOptions extends Omit<SearchOptions, 'sort' | 'budget
   readonly sort?: 'version' | 'time' | undefined;
   /** Continues in the same snapshot, from the `status.cursor` of a search with the same options. */
   readonly cursor?: string | undefined;
-  /**
-   * Runs a complete search if the node cannot answer: an older node, system events, `strict` or
-   * `payloadsAsOf`. With false, these throw `search-unsupported`. Default: true.
-   */
-  readonly fallback?: boolean | undefined;
   /** Called after the matches of each page are consumed. */
   readonly onProgress?: ((status: QuickStatus) => void) | undefined;
 }
 
-/** How far a complete search has come. */
-export type ScanProgress = Pick<SearchStatus, 'notice' | 'read' | 'total'>;
-
-/** If the node has answered, the verdict is at best `partial`, and `verified` is false. */
+/** The verdict is at best `partial`, so `verified` is false. */
 export interface QuickStatus
   extends Checked, Required<Brief>, Pick<SearchStatus, 'summary' | 'rules' | 'hints'> {
-  /** How the search was answered: `node`, unless a complete search has run instead. */
-  readonly strategy: Strategy;
+  readonly strategy: 'node';
   /** The matches returned so far or, after `stats`, the node's count. */
   readonly matches: number;
   /** Where to continue once `limit` has ended the iteration. Undefined after the last page. */
@@ -196,8 +187,6 @@ export interface QuickStatus
   readonly unsearched: Unsearched;
   /** Likely mistakes in the query, such as a field that no event has. */
   readonly notes: readonly NodeNote[];
-  /** The progress of the complete search, if one runs instead. */
-  readonly scan?: ScanProgress;
 }
 
 export type Statistics = Pick<SearchStats, 'count' | 'by' | 'histogram' | 'fields'>;
@@ -209,7 +198,8 @@ export interface QuickStats extends Statistics {
 
 /**
  * Lazy, like `Search`. Each match is in the log and the scope, satisfies the query and is returned
- * once. There may be others, so it can neither be saved nor followed.
+ * once. There may be others, so it can neither be saved nor followed. System events, `strict` and
+ * `payloadsAsOf` need a complete search, and fail with `search-unsupported`.
  */
 export interface QuickSearch extends AsyncIterable<Match> {
   /** Describes the latest run. Plain data. */

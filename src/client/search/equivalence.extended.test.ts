@@ -236,13 +236,14 @@ it.each([true, false])(`a search equals brute force (tidy: %s, QED_SEED=${seed})
       }
       expect(found).toEqual({ text, options, versions, unknown });
       const { notes: _notes, onProgress: _onProgress, ...quick } = options;
-      const fast = client.quickSearch(text, quick);
       const readable = new Set(results.flatMap(({ event }) => (event.payload ? event.version : [])));
-      expect([text, quick, await versionsOf(fast)]).toEqual([
-        text,
-        quick,
-        versions.filter((version) => fast.status.strategy !== 'node' || readable.has(version)),
-      ]);
+      // Only a complete search matches strictly.
+      if (!quick.strict)
+        expect([text, quick, await versionsOf(client.quickSearch(text, quick))]).toEqual([
+          text,
+          quick,
+          versions.filter((version) => readable.has(version)),
+        ]);
 
       const earliest = results
         .filter(({ result }) => result === true)

@@ -108,7 +108,7 @@ function rethrow(progress: Progress, error: unknown): void {
   throw error;
 }
 
-export async function fold(
+async function fold(
   progress: Progress,
   work: (source: Source, progress: Progress) => Promise<void>,
 ): Promise<Progress> {
@@ -120,7 +120,7 @@ export async function fold(
   return progress;
 }
 
-export async function* streamMatches(progress: Progress): AsyncGenerator<Match, void> {
+async function* streamMatches(progress: Progress): AsyncGenerator<Match, void> {
   try {
     yield* matchesOf(await open(progress, true), progress);
   } catch (error) {
@@ -129,14 +129,10 @@ export async function* streamMatches(progress: Progress): AsyncGenerator<Match, 
 }
 
 /** Yields nothing once aborted, because the first of some matches would pass for those of all. */
-export async function* sortMatches(
-  progress: Progress,
-  limit: number,
-  isWanted = (_match: Match) => true,
-): AsyncGenerator<Match, void> {
+async function* sortMatches(progress: Progress, limit: number): AsyncGenerator<Match, void> {
   const { order, signal } = progress.request;
   const top = new TopByTime<Match>(order, limit);
-  for await (const match of streamMatches(progress)) if (isWanted(match)) top.add(match);
+  for await (const match of streamMatches(progress)) top.add(match);
   if (!signal?.aborted) yield* top.result();
 }
 

@@ -34,8 +34,6 @@ export interface ApiRequest {
   readonly stale?: boolean;
   /** Disables retries and returns the response regardless of its status. */
   readonly once?: boolean;
-  /** True if older nodes lack the route. After a 404, the other nodes are then tried. */
-  readonly isNewRoute?: boolean;
   /** Additional timeout for long polling, or for a search. */
   readonly waitMs?: number;
   readonly signal?: AbortSignal | undefined;
@@ -119,7 +117,6 @@ export function createCaller(options: CallerOptions): Caller {
       const isCutShort = result.isTimeout === true && remainingMs < timeoutMs;
       if (!error || !(isCutShort || hidesOutage(result, error, request))) error = result.error;
       queue = others;
-      if (request.isNewRoute && result.rejectedWith === 404 && queue.length > 0) continue;
       if (result.isRateLimit === true) [queue, failures] = [[], []];
       if (result.kind === 'invalid' && mayLag(result.error, request)) {
         request = { ...request, stale: false };

@@ -56,7 +56,6 @@ export async function readQuick(
   const search = client.quickSearch(query.text, {
     ...searchOptionsOf(query),
     ...bounds,
-    fallback: false,
     signal: stop.signal,
     // At its deadline, the node returns a short page. Its rows are shown at once.
     onProgress: ({ matches }) => (matches > 0 && !query.sort ? stop.abort() : undefined),
@@ -71,9 +70,7 @@ export function readStats(
   { query, to, ...wanted }: StatsRequest,
   { signal }: Control = {},
 ): Promise<QuickStats> {
-  return client
-    .quickSearch(query.text, { ...searchOptionsOf(query), to, fallback: false, signal })
-    .stats(wanted);
+  return client.quickSearch(query.text, { ...searchOptionsOf(query), to, signal }).stats(wanted);
 }
 
 /**

@@ -356,7 +356,7 @@ export class SearchRun {
   }
 }
 
-/** An older node and a query for system events need no remark: they have only a complete search. */
+/** A query for system events needs no remark: it has only a complete search. */
 function remarkOf({ code, message }: QedError): Remark | undefined {
   if (code === 'search-unsupported') return undefined;
   const text =

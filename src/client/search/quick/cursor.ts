@@ -11,23 +11,23 @@ export interface Cursor {
   readonly now: number;
   /** The last match that was returned. */
   readonly last: Timed;
-  /** The node's cursor. Undefined if a complete search has returned that match. */
-  readonly next: string | undefined;
+  /** The node's cursor. */
+  readonly next: string;
 }
 
-export function formatCursor({ at, now, last, next = '' }: Cursor): string {
+export function formatCursor({ at, now, last, next }: Cursor): string {
   return [at, now, last.version, last.searchTime, next].join('_');
 }
 
 export function parseCursor(text: string): Cursor {
-  const parts = /^(\d{1,15})_(\d{1,15})_(\d{1,15})_(-?\d{1,15})_(.*)$/s.exec(text);
+  const parts = /^(\d{1,15})_(\d{1,15})_(\d{1,15})_(-?\d{1,15})_(.+)$/s.exec(text);
   if (!parts)
     throw new QedError('bad-request', 'quickSearch: the cursor is malformed', {
       hint: 'Pass status.cursor of the previous page.',
     });
   const [, at, now, version, searchTime, next] = parts;
   const last = { version: Number(version), searchTime: Number(searchTime) };
-  return { at: Number(at), now: Number(now), last, next: next === '' ? undefined : next };
+  return { at: Number(at), now: Number(now), last, next: next! };
 }
 
 /** True if `match` comes after `last` in the order of the search. */

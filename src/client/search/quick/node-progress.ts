@@ -16,7 +16,7 @@ import { acceptEmptyLog, EMPTY_LOG, EMPTY_LOG_CHECKS } from '../empty-log.ts';
 import { type ProvenScope } from '../source.ts';
 import { strategyChecks } from '../strategy.ts';
 import { formatCursor, remainingVersions } from './cursor.ts';
-import { type QuickRequest } from './run.ts';
+import { type QuickRequest } from './request.ts';
 import { CAUSES, describeUnsearched } from '../unsearched.ts';
 
 const OTHER_LANGUAGE_HINT =

@@ -1,10 +1,11 @@
 // Asks the node's search routes, and verifies what can be verified: that each returned event is in
 // the log and the scope, satisfies the query, and comes in order.
-import { hasCode, QedError } from '../../../base/errors.ts';
+import { QedError } from '../../../base/errors.ts';
 import { type SignedList } from '../../../protocol/proofs/list-proof.ts';
 import { checkListedEntries } from '../../../protocol/proofs/listed-entry.ts';
 import { accountPayloads } from '../../../protocol/proofs/payloads.ts';
 import { matcher } from '../../../search/evaluate.ts';
+import { Histogram } from '../../../search/folds.ts';
 import {
   PAGE_EVENTS_MAX,
   parseProvenPage,
@@ -32,12 +33,24 @@ import { matchOf } from '../search.ts';
 import { follows } from './cursor.ts';
 import { NodeProgress } from './node-progress.ts';
 import { openNodeScope, type NodeScope } from './node-scope.ts';
-import { type QuickRequest, type Run } from './run.ts';
-import { StatsCounter } from './stats-counter.ts';
+import { requireNodeCanAnswer, type QuickRequest } from './request.ts';
 
 const mismatch = (finding: string) => new QedError('query-mismatch', `the node ${finding}`);
 
-export class NodeRun implements Run {
+/** The statistics of a scope without events. */
+function emptyStats({ by = [], buckets }: StatsOptions): Statistics {
+  return {
+    count: 0,
+    by: Object.fromEntries(
+      by.map((field) => [field, { values: [], other: 0, missing: 0, isApproximate: false }]),
+    ),
+    histogram: buckets === undefined ? null : new Histogram(buckets).result(),
+    fields: null,
+  };
+}
+
+/** One answer: call either method, once. An error is thrown, and also shows in the verdict. */
+export class NodeRun {
   readonly #session: Session;
   readonly #request: QuickRequest;
   readonly #progress: NodeProgress;
@@ -54,6 +67,7 @@ export class NodeRun implements Run {
     return this.#progress.status;
   }
 
+  /** Ends without an error once the signal is aborted. */
   async *matches(): AsyncGenerator<Match, void> {
     try {
       yield* this.#readPages();
@@ -65,10 +79,11 @@ export class NodeRun implements Run {
     }
   }
 
+  /** Never resolves with the figures of only some matches. */
   async stats(options: StatsOptions): Promise<Statistics> {
     try {
       const scope = await this.#open();
-      const stats = scope ? await this.#readStats(scope, options) : new StatsCounter(options).result();
+      const stats = scope ? await this.#readStats(scope, options) : emptyStats(options);
       this.#request.signal?.throwIfAborted();
       this.#progress.finishCount(stats.count);
       return stats;
@@ -83,6 +98,7 @@ export class NodeRun implements Run {
    * and the node's honest answer would then look forged.
    */
   async #open(): Promise<NodeScope | undefined> {
+    requireNodeCanAnswer(this.#session, this.#request);
     let scope: NodeScope;
     try {
       scope = await openNodeScope(this.#session, this.#request);
@@ -146,7 +162,7 @@ export class NodeRun implements Run {
   }
 
   /** The query travels in the body, so that no proxy logs it. */
-  async #ask(path: string, { owner }: NodeScope, own: PageParameters & StatsParameters): Promise<unknown> {
+  #ask(path: string, { owner }: NodeScope, own: PageParameters & StatsParameters): Promise<unknown> {
     const { caller, deadlineMs } = this.#session;
     const { text: q, bounds, time, signal } = this.#request;
     // The other half is for failing over.
@@ -154,17 +170,7 @@ export class NodeRun implements Run {
     const timeoutMs = Math.max(waitMs, TIMEOUT_MS_DEFAULT);
     const tenant = owner && (owner.tenant?.name ?? '');
     const body = { q, tenant, ...bounds, time, at: this.#progress.at, timeoutMs, ...own };
-    try {
-      return await caller.callJson(
-        { ...postJson(path, body), isNewRoute: true, waitMs, signal },
-        deadline(this.#session),
-      );
-    } catch (error) {
-      if (!hasCode(error, 'not-found')) throw error;
-      throw new QedError('search-unsupported', 'the node is too old for a quick search', {
-        hint: 'Upgrade the node, or run a complete search.',
-      });
-    }
+    return caller.callJson({ ...postJson(path, body), waitMs, signal }, deadline(this.#session));
   }
 
   /** Checks the whole page before any of it is returned. */

@@ -15,15 +15,13 @@ interface Proxy extends Partial<ClientOptions> {
   readonly answered?: Body;
   /** Runs before each search request. */
   readonly before?: () => Promise<unknown>;
-  /** The nodes without the search routes. */
-  readonly old?: RegExp;
 }
 
 let api: TestApi;
 let client: Client;
 let requests: number;
 
-function connect({ asked, answered, before, old, ...options }: Proxy = {}): Client {
+function connect({ asked, answered, before, ...options }: Proxy = {}): Client {
   const inject = injectTransport(api.app);
   const merge = (bytes: Uint8Array, members?: Body) =>
     Buffer.from(JSON.stringify({ ...(JSON.parse(Buffer.from(bytes).toString()) as Body), ...members }));
@@ -32,7 +30,6 @@ function connect({ asked, answered, before, old, ...options }: Proxy = {}): Clie
     allowIncomplete: false,
     async transport(method, url, headers, body, signal) {
       if (!url.includes(SEARCH_PATH)) return inject(method, url, headers, body, signal);
-      if (old?.test(url)) return inject(method, `${url}-unknown`, headers, body, signal);
       requests++;
       await before?.();
       const { bytes, ...response } = await inject(method, url, headers, merge(body!, asked), signal);
@@ -79,58 +76,57 @@ it('verifies each match, but is never verified as a whole', async () => {
   expect(untrusted.status.summary).not.toContain('authentic');
 });
 
-describe.each([
-  ['a current node', {}, 'partial'],
-  ['an older node', { old: /./ }, 'verified'],
-  ['a cluster during an upgrade', { old: /old/, endpoints: ['http://new', 'http://old'] }, 'partial'],
-])('with %s', (_, proxy: Proxy, verdict) => {
-  it('returns statistics', async () => {
-    await addDated();
-    const search = connect(proxy).quickSearch('NOT i=1', { limit: 1 });
-    expect(await search.stats({ by: ['user', 'absent'], top: 1, buckets: 9 })).toMatchObject({
-      count: 4,
-      by: { user: { values: [{ value: 'ann', count: 3 }], other: 1, missing: 0 }, absent: { missing: 4 } },
-      histogram: await client.search('NOT i=1').histogram(9),
-      status: { matches: 4, verdict: { status: verdict } },
-    });
-  });
-
-  it.each<[QuickSearchOptions, number[]]>([
-    [{}, [4, 3, 2, 1, 0]],
-    [{ order: 'asc', since: '9999d' }, [0, 1, 2, 3, 4]],
-    [{ sort: 'time' }, [4, 0, 3, 2, 1]],
-    [{ sort: 'time', order: 'asc' }, [1, 2, 3, 0, 4]],
-  ])('continues from a cursor while the log grows: %j', async (options, expected) => {
-    await addDated();
-    const [reader, found] = [connect(proxy), [] as number[]];
-    let cursor: string | undefined;
-    do {
-      const page = reader.quickSearch('user', { ...options, limit: 2, cursor });
-      found.push(...(await versionsOf(page)));
-      expect(page.status.verdict.status).toBe(verdict);
-      ({ cursor } = page.status);
-      await client.add({ user: 'later' });
-    } while (cursor !== undefined);
-    expect(found).toEqual(expected);
-  });
-
-  it('returns no figures once aborted', async () => {
-    await addDated();
-    const search = connect(proxy).quickSearch('', { signal: AbortSignal.abort() });
-    expect(await versionsOf(search)).toEqual([]);
-    await expect(search.stats()).rejects.toBeDefined();
+it('returns statistics', async () => {
+  await addDated();
+  const search = client.quickSearch('NOT i=1', { limit: 1 });
+  expect(await search.stats({ by: ['user', 'absent'], top: 1, buckets: 9 })).toMatchObject({
+    count: 4,
+    by: { user: { values: [{ value: 'ann', count: 3 }], other: 1, missing: 0 }, absent: { missing: 4 } },
+    histogram: await client.search('NOT i=1').histogram(9),
+    status: { matches: 4, verdict: { status: 'partial' } },
   });
 });
 
+it.each<[QuickSearchOptions, number[]]>([
+  [{}, [4, 3, 2, 1, 0]],
+  [{ order: 'asc', since: '9999d' }, [0, 1, 2, 3, 4]],
+  [{ sort: 'time' }, [4, 0, 3, 2, 1]],
+  [{ sort: 'time', order: 'asc' }, [1, 2, 3, 0, 4]],
+])('continues from a cursor while the log grows: %j', async (options, expected) => {
+  await addDated();
+  const found: number[] = [];
+  let cursor: string | undefined;
+  do {
+    const page = client.quickSearch('user', { ...options, limit: 2, cursor });
+    found.push(...(await versionsOf(page)));
+    expect(page.status.verdict.status).toBe('partial');
+    ({ cursor } = page.status);
+    await client.add({ user: 'later' });
+  } while (cursor !== undefined);
+  expect(found).toEqual(expected);
+});
+
+it('returns no figures once aborted', async () => {
+  await addDated();
+  const search = client.quickSearch('', { signal: AbortSignal.abort() });
+  expect(await versionsOf(search)).toEqual([]);
+  await expect(search.stats()).rejects.toBeDefined();
+});
+
 it.each([
-  ['label:qed:erasure', {}, [2]],
-  ['ann', { strict: true }, [1]],
-])('runs a complete search for %s %j, unless told not to', async (query, options, expected) => {
+  ['label:qed:erasure', {}, {}, [2]],
+  ['ann', { system: true }, {}, [1]],
+  ['ann', { strict: true }, {}, [1]],
+  ['ann', {}, { payloadsAsOf: new Date(0) }, [1]],
+])('refuses %s %j %j, which a complete search answers', async (query, options, settings, expected) => {
   await client.addBulk(['one', 'ann']);
   await erase(0);
-  expect([await versionsOf(client.quickSearch(query, options)), requests]).toEqual([expected, 0]);
-  const refused = client.quickSearch(query, { ...options, fallback: false });
+  const reader = connect(settings);
+  const refused = reader.quickSearch(query, options);
+  await expect(versionsOf(refused)).rejects.toMatchObject({ code: 'search-unsupported' });
   await expect(refused.stats()).rejects.toMatchObject({ code: 'search-unsupported' });
+  expect([refused.status.verdict.status, requests]).toEqual(['incomplete', 0]);
+  expect(await versionsOf(reader.search(query, options))).toEqual(expected);
 });
 
 it.each(['version', 'time'] as const)(
@@ -198,6 +194,11 @@ describe('with tenants', () => {
     const empty = client.quickSearch('login', { tenant });
     expect(await versionsOf(empty)).toEqual([]);
     expect(empty.status.verdict.notChecked).toContain('tenant key');
+    expect(await empty.stats({ by: ['user'], buckets: 9 })).toMatchObject({
+      count: 0,
+      by: { user: { values: [], other: 0, missing: 0 } },
+      histogram: await client.search('login', { tenant }).histogram(9),
+    });
   });
 
   it.each<[string, Proxy, string?]>([

@@ -1,0 +1,33 @@
+// The request of a quick search, and which requests a node cannot answer.
+import { QedError } from '../../../base/errors.ts';
+import { type Session } from '../../session.ts';
+import { type QuickStatus } from '../api.ts';
+import { namedKinds } from '../request.ts';
+import { type SearchRequest } from '../source.ts';
+import { type Cursor } from './cursor.ts';
+
+/** Validated options. */
+export interface QuickRequest extends SearchRequest {
+  /** The time that ages in the options refer to. */
+  readonly now: number;
+  /** Where the previous page has ended. */
+  readonly cursor: Cursor | undefined;
+  /** Receives the status after each page. */
+  readonly report: ((status: QuickStatus) => void) | undefined;
+}
+
+/** The node would not learn of these options, and so would answer another question. */
+export function requireNodeCanAnswer(
+  { payloadsAsOf }: Session,
+  { query, system, strict }: QuickRequest,
+): void {
+  if (system || namedKinds(query).length > 0) throw unsupported('find system events');
+  if (strict) throw unsupported('match strictly');
+  if (payloadsAsOf) throw unsupported('account for payloads at a past date');
+}
+
+function unsupported(task: string): QedError {
+  return new QedError('search-unsupported', `a quick search cannot ${task}`, {
+    hint: 'Run a complete search: omit --quick, or call search instead of quickSearch.',
+  });
+}
