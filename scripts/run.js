@@ -26,6 +26,7 @@ const TOOLS = {
     tenants: 'bench/tenants.ts',
   },
   chaos: {
+    checks: 'chaos/checks/run.ts',
     containers: 'chaos/containers/run.ts',
     'crash-balloon': 'chaos/crash/balloon.ts',
     'crash-gateways': 'chaos/crash/gateways.ts',
@@ -56,6 +57,7 @@ const TOOLS = {
  * each kind of fault happens on both engines.
  */
 const STAGES = {
+  checks: ['checks'],
   simulations: [
     'model --runs 1 --rounds 3 --etcd',
     'model --runs 1 --rounds 3',
@@ -85,6 +87,7 @@ const coresPerTool = (stage) => (stage === 'load' ? 2 : 1);
 /** These do not use dist/. */
 const NO_BUILD = [
   'chart',
+  'checks',
   'fixture',
   'crash-balloon',
   'fuzz',

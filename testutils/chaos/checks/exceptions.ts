@@ -1,0 +1,33 @@
+// The checks that no test of `npm test` can show to be needed. They may be 5 % of all.
+//
+// Before you add one, try to forge an input for which the check is the only defence. If no input
+// can reach it, make it an assertion.
+
+export type Exception = {
+  readonly file: string;
+  /** As `npm run chaos checks` prints it. */
+  readonly condition: string;
+} & (
+  | {
+      /** A file of a later tier that fails without the check. */
+      readonly test: string;
+    }
+  | {
+      /** Why no test can fail without it. */
+      readonly reason: string;
+    }
+);
+
+/** Cryptography, trees and the protocol. */
+const PROTOCOL: readonly Exception[] = [];
+
+/** The verifiers of queries, saved files and evidence, and access control. */
+const VERIFIERS: readonly Exception[] = [];
+
+/** The TypeScript client. */
+const CLIENT: readonly Exception[] = [];
+
+/** The agents, replay and state snapshots. */
+const AUDIT: readonly Exception[] = [];
+
+export const EXCEPTIONS: readonly Exception[] = [...PROTOCOL, ...VERIFIERS, ...CLIENT, ...AUDIT];
