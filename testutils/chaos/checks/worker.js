@@ -36,4 +36,4 @@ async function run(job) {
   process.send({ kind: 'end', failure: failureMessage ?? undefined, isReusable });
 }
 
-process.on('message', run).on('disconnect', () => process.exit());
+process.on('message', (job) => void run(job)).on('disconnect', () => process.exit());
