@@ -147,7 +147,7 @@ it('loses nothing to a damaged footer that the node has kept', () =>
     expect(await admin(await restart(), 'archive', 'repair')).toMatchObject({ exitCode: 0 });
   }));
 
-it('asks again before it lists a placeholder of an earlier release', () =>
+it('asks again before it lists a placeholder that the manifest omits', () =>
   withTestCluster(async (cluster) => {
     const { at, manifest, signer, entries, restart } = await openLog(cluster);
     flipBit(entries('archive'));

@@ -11,11 +11,14 @@ export const STORAGE_VERSION = 2;
  * (node/cluster-version.ts).
  */
 export const PEER_VERSION = 4;
-/** The oldest supported peer version, and the cluster version of a new log. */
-export const PEER_VERSION_MIN = 2;
+/**
+ * The oldest supported peer version. Every member supports it, so it is also the cluster version
+ * until the log records a higher one.
+ */
+export const PEER_VERSION_MIN = 3;
 
 /** The cluster version from which each later addition may be used. */
-export const SINCE_VERSION = { keyExpiry: 3, conditionalRevocation: 3, conditionalAppend: 4 } as const;
+export const SINCE_VERSION = { conditionalAppend: 4 } as const;
 
 export const peerProtocol = (version: number): string => `qed peer v${version}`;
 

@@ -180,7 +180,7 @@ describe('a disk rollback', () => {
 // A node names a peer that it has lost, or that has come back with another protocol.
 describe('a lost or incompatible peer', () => {
   it.each([
-    ['no version in common', [peerProtocol(1)]],
+    ['no version in common', [peerProtocol(2)]],
     ['another transport', [...PEER_PROTOCOLS]],
   ])('names a peer with %s, until it is rolled back', (_name, ALPNProtocols) =>
     withTestCluster(async (cluster) => {

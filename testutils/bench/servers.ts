@@ -81,11 +81,8 @@ export async function startQed(
   }
 
   let server = await start();
-  // An older build may lack the compact encoding.
-  const isCompact = build === ROOT || JSON.stringify(await get('/openapi.json')).includes('"compact"');
-  const encoding = isCompact ? 'compact' : undefined;
   const labelPage = (label: string, limit: number) =>
-    qedPost('/proofs/label', JSON.stringify({ label, limit, encoding }));
+    qedPost('/proofs/label', JSON.stringify({ label, limit, encoding: 'compact' }));
   const store: Store = {
     ...httpTarget(port),
     single: (event) => qedPost('/events', appendJsonOf(event)),

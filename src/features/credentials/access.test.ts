@@ -291,27 +291,6 @@ describe('expiry', () => {
       expect(await metric()).toContain('seconds +Inf');
     }));
 
-  it('proposes neither an expiry nor a conditional revocation at cluster version 2', () =>
-    withKey(async (api) => {
-      const { cluster, writer } = api.node;
-      const { addSystemEvent } = writer;
-      const conditions: unknown[] = [];
-      Object.assign(cluster, { version: () => 2 });
-      Object.assign(writer, {
-        addSystemEvent(...call: Parameters<typeof addSystemEvent>) {
-          conditions.push(call[4]);
-          return addSystemEvent(...call);
-        },
-      });
-      const refused = await Promise.all([
-        postAs(api, 'root', '/keys', { name: 'b', scopes: ['read'], expiresAt }),
-        postAs(api, 'root', '/keys/app/rotate', { expiresAt }),
-      ]);
-      for (const { body } of refused) expect(body).toContain('needs cluster version 3');
-      expect((await postAs(api, 'root', '/keys/app/revoke', {})).statusCode).toBe(200);
-      expect(conditions).toEqual([undefined]);
-    }));
-
   describe('the logged event', () => {
     const payload = (field: string, action = 'rotate', keyHash = `"${'0'.repeat(64)}"`) =>
       `{"action":"${action}",${field}"keyHash":${keyHash},"name":"a","salt":"${'0'.repeat(32)}","scopes":[],"tenant":null}`;

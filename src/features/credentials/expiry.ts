@@ -2,8 +2,6 @@
 import { type Registry } from 'prom-client';
 import { QedError } from '../../base/errors.ts';
 import { gauge } from '../../base/metrics.ts';
-import { pollUntil } from '../../base/sleep.ts';
-import { SINCE_VERSION } from '../../base/versions.ts';
 import { type Node } from '../../node/node.ts';
 import { type LoggedCredential } from '../../protocol/system-events/log-view.ts';
 
@@ -17,8 +15,6 @@ export interface KeyExpiry {
 
 const WARNING_MS = 14 * 86_400_000;
 const WARNINGS_MAX = 10;
-/** The leader of a new or just upgraded cluster takes about a second to raise its version. */
-const UPGRADE_WAIT_MS = 1_500;
 
 export function hasExpired(
   { expiresAt }: Pick<LoggedCredential, 'expiresAt'>,
@@ -27,18 +23,11 @@ export function hasExpired(
   return expiresAt !== undefined && expiresAt <= clock.now();
 }
 
-/** Throws unless this expiry may be logged. An older member would reject the event and diverge. */
-export async function checkExpiry({ cluster, clock }: Node, expiresAt: number): Promise<void> {
+export function checkExpiry(expiresAt: number, clock: Node['clock']): void {
   if (hasExpired({ expiresAt }, clock))
     throw new QedError('bad-request', `the expiry ${new Date(expiresAt).toISOString()} is in the past`, {
       hint: 'Choose a later time, and check the clocks. Over HTTP, expiresAt is in milliseconds.',
     });
-  if (await pollUntil(() => cluster.version() >= SINCE_VERSION.keyExpiry, UPGRADE_WAIT_MS)) return;
-  throw new QedError(
-    'system-event-rejected',
-    `cannot set an expiry: it needs cluster version ${SINCE_VERSION.keyExpiry}, but the cluster has ${cluster.version()}`,
-    { hint: 'Upgrade all agents and nodes, and start every node. qed status shows the progress.' },
-  );
 }
 
 /** The unrevoked keys that have yet to expire, the next first. */

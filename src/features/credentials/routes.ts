@@ -4,7 +4,6 @@ import { type FastifyRequest, type FastifySchema } from 'fastify';
 import { z } from 'zod';
 import { hasCode, QedError } from '../../base/errors.ts';
 import { Mutex } from '../../base/mutex.ts';
-import { SINCE_VERSION } from '../../base/versions.ts';
 import { hasKeys, type Access } from '../../http/auth.ts';
 import { type App } from '../../http/create-server.ts';
 import { jsonBody } from '../../http/request-body.ts';
@@ -193,13 +192,12 @@ function listKeys(node: Node, { deniedKeys }: Access) {
  * revoked since the check. Each retry follows such a revocation, so the loop ends.
  */
 async function revoke(node: Node, access: Access, name: string, request: FastifyRequest) {
-  const { reader, cluster } = node;
+  const { reader } = node;
   const change = { action: 'revoke', name, salt: saltFor(request) } as const;
   for (;;) {
     checkRevocable(node, access, name);
     const { adminRevokedAt } = reader.view;
-    const readAtSize =
-      cluster.version() >= SINCE_VERSION.conditionalRevocation ? adminRevokedAt + 1 : undefined;
+    const readAtSize = adminRevokedAt + 1;
     try {
       return await logChange(node, change, request.credential.name, readAtSize);
     } catch (error) {

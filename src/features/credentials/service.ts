@@ -20,7 +20,7 @@ export async function logChange(node: Node, change: Change, writer: string, read
   const value = { keyHash: null, scopes: [], tenant: null, salt: randomSeed(), ...change };
   // Validates first, because the tenant secret permanently makes events private.
   credentialEvent.encode(value);
-  if (value.expiresAt !== undefined) await checkExpiry(node, value.expiresAt);
+  if (value.expiresAt !== undefined) checkExpiry(value.expiresAt, node.clock);
   if (value.tenant !== null) await node.writer.ensureTenantSecret(writer);
   const { versionFirst } = await node.writer.addSystemEvent(
     credentialEvent,

@@ -304,24 +304,21 @@ it('finishes a purge only when the old columns are gone', async () => {
   expect([await log.revealed(300), await log.search()]).toEqual([[], [598, 'scan']]);
 });
 
-it.each(['erasure', 'expiry'])(
-  'revises columns that have missed an %s, as under an older build',
-  async (cause) => {
-    const log = await built(HOUR);
-    const old = (await log.paths()).map(
-      (path) => [path.slice(SEGMENTS.length + 1), log.disk.contents(path)] as const,
-    );
-    if (cause === 'erasure') await append(log.state, erasureRequest(300));
-    else await log.state.maintenance.expire(START + HOUR);
-    await log.state.maintenance.removeErased();
-    for (const path of await log.paths()) await log.disk.remove(path);
-    for (const [name, bytes] of old) await log.plain.write(name, 0, bytes);
-    expect(await log.revealed(300)).toHaveLength(2);
-    const copy = await open(...log.killed());
-    await copy.build();
-    expect(await copy.revealed(300)).toEqual([]);
-  },
-);
+it.each(['erasure', 'expiry'])('revises columns that have missed an %s', async (cause) => {
+  const log = await built(HOUR);
+  const old = (await log.paths()).map(
+    (path) => [path.slice(SEGMENTS.length + 1), log.disk.contents(path)] as const,
+  );
+  if (cause === 'erasure') await append(log.state, erasureRequest(300));
+  else await log.state.maintenance.expire(START + HOUR);
+  await log.state.maintenance.removeErased();
+  for (const path of await log.paths()) await log.disk.remove(path);
+  for (const [name, bytes] of old) await log.plain.write(name, 0, bytes);
+  expect(await log.revealed(300)).toHaveLength(2);
+  const copy = await open(...log.killed());
+  await copy.build();
+  expect(await copy.revealed(300)).toEqual([]);
+});
 
 it('expires the rows of every kind of segment, unless they are held', async () => {
   const log = await built(HOUR);

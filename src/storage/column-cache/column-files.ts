@@ -44,7 +44,10 @@ export interface EvictedExpiry {
 /** Where to look for expired rows: among the local payloads, by their deadlines, or nowhere. */
 type Expiry = 'local' | EvictedExpiry | undefined;
 
-/** Earlier versions kept signatures for searching. */
+/**
+ * A data directory of this format may also hold `.signatures` files, as the compatibility fixture
+ * does. Nothing reads them, but they derive from payloads and must not outlive an erasure.
+ */
 export const isSearchCache = (name: string): boolean => /^\d+-\d+\.(columns|signatures)$/.test(name);
 
 export class ColumnFiles {

@@ -101,7 +101,7 @@ export function gapsOf(codec: Codec, { descriptor, bytes }: EncodedObject): Gaps
   );
 }
 
-/** Throws `DamageError` for a placeholder that is not listed, such as one of an earlier release. */
+/** Throws `DamageError` for a placeholder that is not listed. */
 export function checkGaps(codec: Codec, name: string, object: EncodedObject, listed: Gaps): void {
   const [unlisted] = gapsOf(codec, object).flatMap((gap) => aroundGaps(listed, gap));
   if (unlisted) throw new DamageError({ name, kind: 'entries', ...unlisted }, 'it has only a placeholder');

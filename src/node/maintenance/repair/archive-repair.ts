@@ -88,7 +88,7 @@ export async function checkObjects(
     const bytes = (await context.store.get(descriptor.name))?.bytes;
     if (!bytes || !matchesRef(bytes, descriptor)) return descriptor;
     const gaps = gapsOf(context.state.sealed.codec, { descriptor, bytes });
-    // Earlier releases did not list their placeholders.
+    // A placeholder that the manifest does not list is a loss that nobody has accepted.
     if (gaps.some((gap) => aroundGaps(lost, gap).length > 0)) return descriptor;
   }
   return undefined;
