@@ -20,7 +20,6 @@ import { peerProtocol } from '../base/versions.ts';
 import { optionalBody } from '../http/request-body.ts';
 import { createAccess } from '../features/credentials/access.ts';
 import { logMembership } from '../features/usage/membership-log.ts';
-import { adminRoutes } from '../features/admin-routes.ts';
 import { pollUntil } from '../base/sleep.ts';
 import { refuseUnknownParameters } from '../http/validation.ts';
 
@@ -62,7 +61,6 @@ export async function buildManagement(node: Node, given: ManagementOptions): Pro
   statusRoutes(app, node, options);
   memberRoutes(app, node);
   if (options.repair) repairRoutes(app, options.repair);
-  adminRoutes(app, node, options);
   if (options.hasDrills === true) drillRoutes(app, node);
   return app;
 }

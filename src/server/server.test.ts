@@ -106,6 +106,11 @@ it('serves the API, management and metrics on separate ports', () =>
     }
     expect((await fetch(`${urlOf(mgmtAddr)}/events/0`)).status).toBe(404);
     expect((await fetch(`${urlOf(httpAddr)}/metrics`)).status).toBe(404);
+    const request = { method: 'POST', headers: { 'api-key': 'k' } };
+    for (const path of ['/keys', '/erasures', '/rules', '/retention']) {
+      expect((await fetch(urlOf(httpAddr) + path, request)).status).not.toBe(404);
+      expect(await (await fetch(urlOf(mgmtAddr) + path, request)).text()).toContain('Check the port');
+    }
   }));
 
 it('exports metrics', () =>

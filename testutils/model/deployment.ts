@@ -72,8 +72,8 @@ export class Deployment {
     return this.#servers.get(name) ?? assert.fail(`node ${name} is not running`);
   }
 
-  url(name: NodeName, listener: 'httpAddr' | 'mgmtAddr' = 'httpAddr'): string {
-    return `http://${this.server(name).addresses[listener]}`;
+  url(name: NodeName): string {
+    return `http://${this.server(name).addresses.httpAddr}`;
   }
 
   /** A client that uses only this node. */
