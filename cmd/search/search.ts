@@ -78,7 +78,7 @@ async function searchOnce(
   const answer = flags.quick
     ? quickAnswer(
         client.quickSearch(query, { ...settings, onProgress: () => output.flush() }),
-        (size) => client.quickSearch(query, { ...settings, limit: size }),
+        (size) => client.quickSearch(query, { ...settings, limit: size, onProgress: undefined }),
         flags,
         context,
       )
