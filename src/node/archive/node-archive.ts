@@ -1,7 +1,10 @@
-// A node's archive. Before the node signs, the archive is checked for a checkpoint ahead of the
-// local log. After that the leader publishes to it.
-import { openManifest, type Contents } from '../../archive/manifest.ts';
-import { MANIFEST } from '../../archive/object-names.ts';
+// Connects a node to its archive. A server takes these steps, in this order:
+//
+// 1. It compares `mirror` with its log, and does not sign if the archive is ahead.
+// 2. It calls `checkLocation`, and does not start if the archive belongs to something else.
+// 3. It calls `startPublishing`. While it leads, it archives up to the last cosigned checkpoint.
+// 4. It closes that task. A last round archives the rest of the log, cosigned or not.
+import { type Contents } from '../../archive/manifest.ts';
 import { ArchiveWriter } from '../../archive/publish/archive-writer.ts';
 import { createSchedule } from '../../archive/publish/schedule.ts';
 import { type Locks, type ObjectStore } from '../../archive/store/object-store.ts';
@@ -9,6 +12,7 @@ import { waitAtMost } from '../../base/clock.ts';
 import { type BackgroundTask, type Node, type NodeContext } from '../node.ts';
 import { acceptedParts } from '../maintenance/repair/archive-repair.ts';
 import { startPublishLoop, type PublishLoop } from '../maintenance/publish-loop.ts';
+import { ManifestCache, type Progress } from './manifest-cache.ts';
 import { publishedLog } from './published-log.ts';
 import { archivedCheckpoint, checkLocation, STARTUP_CHECK_MS } from './startup-checks.ts';
 import { hasMissing, erasedSegments, findLocked } from '../maintenance/unreferenced-objects.ts';
@@ -34,19 +38,20 @@ export interface NodeArchiveOptions extends ArchiveConfig {
 export interface NodeArchive {
   readonly store: ObjectStore;
   readonly writer: ArchiveWriter;
+  /** The archive as a source of checkpoints, which the node compares before it signs. */
+  readonly mirror: Mirror;
   /**
    * Rejects if the location belongs to something else. A refusal is only logged: credentials expire
    * on all nodes at once, and a rolling restart would then stop the log.
    */
   readonly checkLocation: () => Promise<void>;
-  /** The archive as a source of checkpoints, which the node compares before it signs. */
-  readonly mirror: Mirror;
-  /** Starts the loop that extends the archive. `published` returns the last cosigned checkpoint. */
-  readonly startPublishing: (published: () => string | undefined) => BackgroundTask;
-  /** A lower bound on the number of archived entries. Never waits for the archive. */
-  readonly size: () => number;
-  /** Likewise, the version below which all erasures are applied to the archive. */
-  readonly purged: () => number;
+  /** Starts the loop that extends the archive. */
+  readonly startPublishing: (lastCosigned: CheckpointSource) => BackgroundTask;
+  /**
+   * Returns the known progress at once, which is a lower bound. Unless this node is the writer, it
+   * may also start a read of the manifest, whose result a later call returns.
+   */
+  readonly pollProgress: () => Progress;
   /** What Object Lock retains in the segments that the erasures within the range name. */
   readonly locks: (erasures: VersionRange) => Promise<Locks | undefined>;
   /** A failure, or missing payloads. Undefined on followers, which do not write the archive. */
@@ -55,55 +60,71 @@ export interface NodeArchive {
   readonly acceptedLoss: () => AcceptedLoss;
 }
 
-type Progress = Pick<Contents, 'size' | 'purged'>;
+type CheckpointSource = () => string | undefined;
 
-const NO_PROGRESS: Progress = { size: 0, purged: 0 };
+/** Decides up to which checkpoint the writer may publish. */
+type Phase =
+  | { readonly name: 'starting' }
+  | { readonly name: 'publishing'; readonly lastCosigned: CheckpointSource }
+  | { readonly name: 'closing' };
 
 export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   const { store, everyMs, node, context } = options;
+  const { state, logger, metrics, monotonic = () => performance.now() } = context;
   const key = node.identity.signer.verifier;
-  let newest = (): string | undefined => undefined;
-  // The first checkpoint may be waiting for witnesses, which is not a failure of the archive.
-  const log = publishedLog(node, context.state, store, () => unless('busy', newest));
-  const writer = new ArchiveWriter(store, log);
-  const polled = pollManifest(options);
-  const progress = (): Progress => writer.contents ?? polled();
+  let phase: Phase = { name: 'starting' };
   let loop: PublishLoop | undefined;
+
+  // The first checkpoint may be waiting for witnesses, which is not a failure of the archive.
+  const log = publishedLog(node, state, store, () => unless('busy', () => checkpointToPublish(phase, node)));
+  const writer = new ArchiveWriter(store, log);
+  const manifest = new ManifestCache({ store, key, logger, maxAgeMs: everyMs });
+
+  async function checkLocationAtStart(): Promise<void> {
+    try {
+      await waitAtMost(STARTUP_CHECK_MS, checkLocation(store, key, !node.isReadOnly));
+    } catch (error) {
+      if (!hasCode(error, 'store-failed')) throw error;
+      logger.error({ err: error }, `cannot use the archive ${store.name}; starting anyway`);
+    }
+  }
+
+  function startPublishing(lastCosigned: CheckpointSource): BackgroundTask {
+    phase = { name: 'publishing', lastCosigned };
+    const round = createSchedule({ writer, log, everyMs, monotonic });
+    loop = startPublishLoop({ ...options, writer }, round);
+    return { close: stopPublishing };
+  }
+
+  async function stopPublishing(): Promise<void> {
+    // The phase changes first, because closing the loop runs its last round.
+    phase = { name: 'closing' };
+    await loop?.close();
+  }
+
+  function pollProgress(): Progress {
+    if (writer.contents) return writer.contents;
+    manifest.refreshIfStale();
+    return manifest.progress;
+  }
+
   // The stale size of a former leader would hide a rollback.
   gauge(
-    context.metrics.registry,
+    metrics.registry,
     'qed_archived_events',
     'Events in the archive as last seen by the leader. 0 on followers.',
-    () => (node.cluster.status().isLeader ? progress().size : 0),
+    () => (node.cluster.status().isLeader ? pollProgress().size : 0),
   );
 
   return {
     store,
     writer,
-    checkLocation: () =>
-      waitAtMost(STARTUP_CHECK_MS, checkLocation(store, key, !node.isReadOnly)).catch((error: unknown) => {
-        if (!hasCode(error, 'store-failed')) throw error;
-        context.logger.error({ err: error }, `cannot use the archive ${store.name}; starting anyway`);
-      }),
     mirror: { name: `the archive ${store.name}`, checkpoint: () => archivedCheckpoint(store, key) },
-    startPublishing(published) {
-      newest = published;
-      const { monotonic = () => performance.now() } = context;
-      const round = createSchedule({ writer, log, everyMs, monotonic });
-      loop = startPublishLoop({ ...options, writer }, round);
-      return {
-        close() {
-          // The last acknowledged events may not be cosigned yet.
-          newest = () =>
-            node.reader.version === undefined ? undefined : node.reader.latest().signedSnapshot.checkpoint;
-          return loop?.close();
-        },
-      };
-    },
-    size: () => progress().size,
-    purged: () => progress().purged,
-    locks: async (erasures) => findLocked(store, key, await erasedSegments(context.state, erasures)),
-    warning: () => loop?.failure() ?? missingWarning(writer.contents, options),
+    checkLocation: checkLocationAtStart,
+    startPublishing,
+    pollProgress,
+    locks: async (erasures) => findLocked(store, key, await erasedSegments(state, erasures)),
+    warning: () => loop?.failure() ?? missingWarning(writer.contents, store),
     acceptedLoss: () => ({
       entries: writer.contents?.lost ?? [],
       payloads: acceptedParts(writer.contents),
@@ -111,33 +132,17 @@ export function createNodeArchive(options: NodeArchiveOptions): NodeArchive {
   };
 }
 
-function missingWarning(contents: Contents | undefined, { store }: NodeArchiveOptions) {
+function checkpointToPublish(phase: Phase, { reader }: Node): string | undefined {
+  if (phase.name === 'starting') return undefined;
+  if (phase.name === 'publishing') return phase.lastCosigned();
+  // The last acknowledged events may not be cosigned yet, and no later round would archive them.
+  return reader.version === undefined ? undefined : reader.latest().signedSnapshot.checkpoint;
+}
+
+function missingWarning(contents: Contents | undefined, store: ObjectStore): Warning | undefined {
   const parts = contents?.segments.filter((part) => hasMissing(part) && !part.isLossAccepted) ?? [];
   if (parts.length === 0) return undefined;
   const message = `${store.name} lacks payloads between versions ${parts[0]!.first} and ${parts.at(-1)!.end - 1}`;
   const hint = 'Run qed archive repair, with --from if you have a backup.';
   return { code: 'archive-incomplete', message, hint };
-}
-
-/** A node that is not the writer reads the manifest, but only while something asks for it. */
-function pollManifest({ store, everyMs, node, context: { logger } }: NodeArchiveOptions): () => Progress {
-  let progress = NO_PROGRESS;
-  let nextPollAt = 0;
-
-  async function poll(): Promise<void> {
-    nextPollAt = Infinity;
-    try {
-      const stored = await store.get(MANIFEST);
-      progress = stored ? openManifest(stored.bytes, [node.identity.signer.verifier]) : NO_PROGRESS;
-    } catch (error) {
-      progress = NO_PROGRESS;
-      logger.debug({ err: error }, `cannot read the manifest of ${store.name}`);
-    }
-    nextPollAt = performance.now() + everyMs;
-  }
-
-  return () => {
-    if (performance.now() >= nextPollAt) void poll();
-    return progress;
-  };
 }
