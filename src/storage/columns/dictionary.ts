@@ -4,6 +4,10 @@
 //   page       = integers(descriptor of each value) ‖ text ‖ u32 offset of the text
 //   descriptor = 2 × length in UTF-16 code units + flag(irregular)
 //   text       = the values in the order of their codes, joined by `SEPARATOR`, in UTF-8
+//
+// A value's code is its position in the whole dictionary. A value is irregular if a search can find
+// text in it that it does not contain as written: `a%20b` also has the reading `a b`. The regular
+// expression cannot rule out such a value, so it is always tested.
 import { isPlain, readingsOf } from '../../search/pattern.ts';
 import { bytesOf, decodeIntegers, encodeIntegers, IntegerList, type Integers } from './numbers.ts';
 
@@ -13,10 +17,13 @@ export const PAGE_CHARS = 64 * 1024;
 const SEPARATOR = '\n';
 const OFFSET_BYTES = 4;
 
-/** The word filter has this word for each page with an escape. */
+/**
+ * The word filter has this word for each page with an escape. A search for a part of a value, such
+ * as a field in a log line, must read those pages, because escapes can hide the words of that part.
+ */
 export const ESCAPE_MARKER = 'qedescapemarker';
 
-/** True if escapes or normalization may let it match text that it does not contain as written. */
+/** True if undoing escapes, or Unicode normalization, may change the text. */
 function isIrregular(text: string): boolean {
   return text.includes('\\') || !isPlain(text);
 }
@@ -40,11 +47,18 @@ export function* splitIntoPages(values: Iterable<string>, pageChars: number): Ge
   if (page.length > 0) yield page;
 }
 
-/** `readings` has every form of the values in which a search can find a word. */
-export function encodePage(values: readonly string[]): { bytes: Uint8Array; readings: string } {
+interface EncodedPage {
+  readonly bytes: Uint8Array;
+  /** For the word filter: every form of the values in which a search can find a word. */
+  readonly readings: string;
+}
+
+export function encodePage(values: readonly string[]): EncodedPage {
   const text = values.join(SEPARATOR);
+  // For most pages, this one test saves a test of each value.
   const hasIrregular = isIrregular(text);
-  const readings = hasIrregular && /[\\%]/.test(text) ? [text, ESCAPE_MARKER] : [text];
+  const hasEscape = hasIrregular && /[\\%]/.test(text);
+  const readings = hasEscape ? [text, ESCAPE_MARKER] : [text];
   const descriptors = new IntegerList();
   for (const value of values) {
     const irregular = hasIrregular && isIrregular(value);
@@ -100,8 +114,10 @@ export class Page {
 class Occurrences {
   readonly #needle: RegExp;
   readonly #text: string;
-  /** The needle starts nowhere between the last range and here. Undefined before the first. */
-  #clearUntil: number | undefined;
+  /** The start of the occurrence that was found last. Undefined before the first search. */
+  #found: number | undefined;
+  /** True once a search has reached the end of the text. */
+  #isExhausted = false;
 
   constructor(needle: RegExp, text: string) {
     this.#needle = needle;
@@ -109,11 +125,16 @@ class Occurrences {
   }
 
   startsIn(start: number, end: number): boolean {
-    if (this.#clearUntil === undefined || this.#clearUntil < start) {
+    if (this.#isExhausted) return false;
+    if (this.#found === undefined || this.#found < start) {
       this.#needle.lastIndex = start;
-      const next = this.#needle.exec(this.#text);
-      this.#clearUntil = next ? next.index : this.#text.length;
+      const match = this.#needle.exec(this.#text);
+      if (!match) {
+        this.#isExhausted = true;
+        return false;
+      }
+      this.#found = match.index;
     }
-    return this.#clearUntil < end;
+    return this.#found < end;
   }
 }
