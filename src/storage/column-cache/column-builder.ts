@@ -1,8 +1,13 @@
-// Decides which column files to build, and builds them.
+// Decides which column files to build, and builds them. There are two kinds:
 //
-// A sealed segment gets as few files as its size allows. The open segment gets small ones as it
-// grows, so that a search scans only its last events, also after a restart. Sealed segments are
-// built only by an idle core, so they get small files first if their columns are urgent.
+// - Final files cover a sealed segment, with as few files as its size allows. Only an idle core
+//   builds them. The sealed segments that lack some are the backlog.
+// - Small files cover the open segment as it grows, so that a search scans only its last events,
+//   also after a restart. A sealed segment gets them too if its columns are urgent. Final files
+//   replace them.
+//
+// A gap is a run of events with neither kind. The gaps among the new events are the lag, which
+// column-lag.ts limits.
 import { MIB } from '../../base/memory/budget.ts';
 import { type VersionRange } from '../sealed/object.ts';
 import { split } from '../segments/layout.ts';
@@ -27,8 +32,8 @@ const RUN_EVENTS = 2048;
 const PACKED_BYTES_MAX = 8 * MIB;
 /** Evicted segments get new columns only up to this share of the limit, so that they last. */
 const REBUILD_SHARE = 0.75;
-/** A node counts as searched for so long after a search has scanned local events. */
-const SEARCHED_MS = 10_000;
+
+type FileKind = 'final' | 'small';
 
 export class ColumnBuilder {
   readonly #log: StoredLog;
@@ -40,13 +45,15 @@ export class ColumnBuilder {
   #failed = new WeakSet<SealedSegment>();
   /** Counts the expiries of local payloads, so that a build notices one that overtook it. */
   #expiries = 0;
-  /** The lag consists of the events without columns from this version on. */
+
+  // The inputs of `pressure`.
+  /** The lag consists of the gaps from this version on, and always has the open segment's. */
   #lagFirst = Infinity;
   /** That of the last build, as an estimate for the lag. */
   #scanCost = 1;
   #scannedAt = -Infinity;
-  /** True if the last build of a small file failed or had no room. Waiting would then not help. */
-  #isFailing = false;
+  #isBuildFailing = false;
+
   /** Called when a search has to scan local events. */
   onScan: (() => void) | undefined;
 
@@ -60,24 +67,24 @@ export class ColumnBuilder {
   backlog(): SealedSegment[] {
     return this.#log.sealed
       .all()
-      .filter((segment) => this.#nextRange(segment))
+      .filter((segment) => this.#nextFinalRange(segment))
       .reverse();
   }
 
   /** True if the segment awaits columns, and its last build has not failed. */
   isPending(segment: SealedSegment): boolean {
-    return !this.#failed.has(segment) && this.#nextRange(segment) !== undefined;
+    return !this.#failed.has(segment) && this.#nextFinalRange(segment) !== undefined;
   }
 
-  /** Needs no I/O. */
+  /** Whether bulk appends should wait, and whether to call `buildUrgent`. Needs no I/O. */
   pressure(): ColumnPressure {
-    const { isBehind, isUrgent } = pressureOf({
-      events: this.#lag().reduce((sum, { first, end }) => sum + end - first, 0),
+    return pressureOf({
+      events: this.#updateLag().reduce((sum, { first, end }) => sum + end - first, 0),
       scanCost: this.#scanCost,
       scanRate: this.#jobs?.scanRate ?? Infinity,
-      isSearched: performance.now() - this.#scannedAt < SEARCHED_MS,
+      sinceScanMs: performance.now() - this.#scannedAt,
+      isBuildFailing: this.#isBuildFailing,
     });
-    return { isBehind: isBehind && !this.#isFailing, isUrgent };
   }
 
   /**
@@ -88,8 +95,8 @@ export class ColumnBuilder {
     this.#lagFirst = this.#openSegment().first;
   }
 
-  /** Notes a scan. An evicted segment is built only on request, because that downloads it. */
-  request(version: number): void {
+  /** An evicted segment is built only after a scan, because a build downloads it. */
+  noteScan(version: number): void {
     const { sealed } = this.#log;
     if (sealed.isEvicted(version)) {
       this.#requested.add(sealed.firstOf(version));
@@ -105,23 +112,23 @@ export class ColumnBuilder {
 
   retryFailed(): void {
     this.#failed = new WeakSet();
-    this.#isFailing = false;
+    this.#isBuildFailing = false;
   }
 
   /** Works off the backlog, and only then throws its first error. Do not call it concurrently. */
   async buildSealed(options: BuildOptions = {}): Promise<void> {
     const { sealed, changes } = this.#log;
-    const [taken, errors] = [new Set<number>(), [] as unknown[]];
-    const isNext = (segment: SealedSegment) =>
+    /** The first versions of the segments that a worker is building. */
+    const taken = new Set<number>();
+    const errors: unknown[] = [];
+    const isAvailable = (segment: SealedSegment) =>
       !taken.has(segment.first) && this.isPending(segment) && changes.isSettled(segment.first);
     const work = async (): Promise<void> => {
-      for (let segment; !options.signal?.aborted && (segment = sealed.all().findLast(isNext));) {
+      while (!options.signal?.aborted) {
+        const segment = sealed.all().findLast(isAvailable);
+        if (!segment) return;
         taken.add(segment.first);
-        const end = await this.#build(this.#nextRange(segment)!, true, options).catch(
-          (error: unknown) => void errors.push(error),
-        );
-        if (end === undefined) this.#failed.add(segment);
-        if (!this.isPending(segment)) this.#requested.delete(segment.first);
+        await this.#buildFinal(segment, options).catch((error: unknown) => errors.push(error));
         taken.delete(segment.first);
       }
     };
@@ -129,14 +136,14 @@ export class ColumnBuilder {
     if (errors.length > 0) throw errors[0];
   }
 
-  /** Covers each run of `eventsMin` or more in the open segment. Do not call it concurrently. */
+  /** Covers each gap of `eventsMin` or more in the open segment. Do not call it concurrently. */
   async buildOpen(eventsMin: number, options: BuildOptions = {}): Promise<void> {
     await this.#cover(this.#gapsIn(this.#openSegment()), eventsMin, options);
   }
 
   /** Instead of `buildOpen`: covers the whole lag, and then a little of the backlog before it. */
   async buildUrgent(eventsMin: number, options: BuildOptions = {}): Promise<void> {
-    await this.#cover(this.#lag(), eventsMin, options);
+    await this.#cover(this.#updateLag(), eventsMin, options);
     const older = this.#gapsIn({ first: this.#log.sealed.evictedEnd, end: this.#lagFirst }).at(-1);
     if (older) await this.#buildSmall(older, options);
   }
@@ -146,15 +153,15 @@ export class ColumnBuilder {
     return { first: sealed.firstOf(entries.size), end: entries.size };
   }
 
-  /** Also moves its start past the finished segments, so that a call is cheap in any log. */
-  #lag(): VersionRange[] {
+  /** Returns the lag, and moves its start past finished segments, so that calls stay cheap. */
+  #updateLag(): VersionRange[] {
     const open = this.#openSegment();
     const gaps = this.#gapsIn({ first: Math.min(this.#lagFirst, open.first), end: open.end });
     this.#lagFirst = this.#log.sealed.firstOf((gaps[0] ?? open).first);
     return gaps;
   }
 
-  /** The runs without columns that can be built locally, ascending. Each lies in one segment. */
+  /** The gaps that can be built locally, ascending. Each lies in one segment. */
   #gapsIn(range: VersionRange): VersionRange[] {
     const { sealed } = this.#log;
     return [...split(range.first, range.end, sealed.segmentLength)].flatMap(([first, end]) => {
@@ -164,35 +171,49 @@ export class ColumnBuilder {
     });
   }
 
+  /** Builds small files for the gaps of `eventsMin` or more within the ranges. */
   async #cover(ranges: readonly VersionRange[], eventsMin: number, options: BuildOptions): Promise<void> {
     const isWorthBuilding = ({ first, end }: VersionRange) => end - first >= eventsMin;
     for (const range of ranges) {
       // Between two files, the segment may be built as a whole, or evicted.
       let gap = this.#gapsIn(range).find(isWorthBuilding);
       while (gap) {
-        const first = await this.#buildSmall(gap, options);
-        if (first === undefined) break;
-        gap = this.#gapsIn({ first, end: range.end }).find(isWorthBuilding);
+        const builtEnd = await this.#buildSmall(gap, options);
+        if (builtEnd === undefined) break;
+        gap = this.#gapsIn({ first: builtEnd, end: range.end }).find(isWorthBuilding);
       }
     }
   }
 
-  /** Like `#build`, for a file that the build of the whole segment will replace. */
+  /** Builds the next final file of a pending segment. */
+  async #buildFinal(segment: SealedSegment, options: BuildOptions): Promise<void> {
+    try {
+      const end = await this.#build(this.#nextFinalRange(segment)!, 'final', options);
+      if (end === undefined) this.#failed.add(segment);
+    } catch (error) {
+      this.#failed.add(segment);
+      throw error;
+    } finally {
+      if (!this.isPending(segment)) this.#requested.delete(segment.first);
+    }
+  }
+
+  /** Builds a small file for the start of the gap, and returns its end. Undefined if it cannot. */
   async #buildSmall(gap: VersionRange, options: BuildOptions): Promise<number | undefined> {
     const { sealed } = this.#log;
-    const before = this.#files.within({ first: sealed.firstOf(gap.first), end: gap.end });
-    const range = merged(
-      gap,
-      before.filter(({ origin }) => !origin.isSealed),
-    );
+    const smallFiles = this.#files
+      .within({ first: sealed.firstOf(gap.first), end: gap.end })
+      .filter(({ origin }) => !origin.isSealed);
+    const range = merged(gap, smallFiles);
     try {
-      const end = await this.#build(range, false, options);
-      this.#isFailing = end === undefined && this.#gapsIn(gap)[0]?.first === gap.first;
+      const end = await this.#build(range, 'small', options);
+      // It is no failure if a final file or an eviction has meanwhile removed the gap.
+      this.#isBuildFailing = end === undefined && this.#gapsIn(gap)[0]?.first === gap.first;
       return end;
     } catch (error) {
       const segment = sealed.at(gap.first);
       if (!segment || options.signal?.aborted) {
-        this.#isFailing = true;
+        this.#isBuildFailing = true;
         throw error;
       }
       // One damaged segment must not keep the others from being built.
@@ -201,46 +222,71 @@ export class ColumnBuilder {
     }
   }
 
-  #nextRange(segment: SealedSegment): VersionRange | undefined {
+  /** The first range that lacks a final file. Undefined if the segment should get no more. */
+  #nextFinalRange(segment: SealedSegment): VersionRange | undefined {
     const files = this.#files;
     const isWanted = segment.isLocal
       ? segment.lost.length === 0
       : this.#requested.has(segment.first) && files.bytes < REBUILD_SHARE * files.bytesMax;
     if (!isWanted || !this.#jobs) return undefined;
-    return uncovered(
-      segment,
-      files.within(segment).filter(({ origin, bounds }) => origin.isSealed && !bounds),
-    )[0];
+    // A file with `bounds` has had its columns evicted.
+    const finalFiles = files.within(segment).filter(({ origin, bounds }) => origin.isSealed && !bounds);
+    return uncovered(segment, finalFiles)[0];
   }
 
-  /** Builds a file for the start of the range, and returns its end. Undefined if it cannot. */
-  async #build(range: VersionRange, isSealed: boolean, options: BuildOptions): Promise<number | undefined> {
+  /**
+   * Builds a file for the start of the range, and returns its end. Undefined if the disk has no
+   * room, if the events cannot be read locally, or if the file is no longer of use.
+   */
+  async #build(range: VersionRange, kind: FileKind, options: BuildOptions): Promise<number | undefined> {
     const { signal, hasRoom = () => true } = options;
-    const expiries = this.#expiries;
-    const built = hasRoom(0) ? await this.#compute(range, isSealed, signal) : undefined;
-    if (!built || !hasRoom(built.columns.length + 2 * built.table.deadlines.byteLength)) return undefined;
-    this.#scanCost = scanCostOf(built);
-    return (await this.#files.add(built, () => this.#expiries > expiries)) ? built.origin.end : undefined;
+    const expiriesBefore = this.#expiries;
+    if (!hasRoom(0)) return undefined;
+    const content = await this.#compute(range, kind, signal);
+    if (!content) return undefined;
+    const estimatedBytes = content.columns.length + 2 * content.table.deadlines.byteLength;
+    if (!hasRoom(estimatedBytes)) return undefined;
+    this.#scanCost = scanCostOf(content);
+    const isAdded = await this.#files.add(content, () => this.#expiries > expiriesBefore);
+    return isAdded ? content.origin.end : undefined;
   }
 
-  async #compute(range: VersionRange, isSealed: boolean, signal?: AbortSignal): Promise<Content | undefined> {
+  /** The job reads a segment's files itself where it can. Otherwise it is sent the events. */
+  async #compute(range: VersionRange, kind: FileKind, signal?: AbortSignal): Promise<Content | undefined> {
+    const isSealed = kind === 'final';
+    const planUpTo = (end: number) => {
+      const extent = { first: range.first, end, isSealed };
+      const seed = this.#files.seedOf(extent);
+      return seed === undefined ? undefined : { ...extent, seed };
+    };
     const source = isSealed ? sealedSourceOf(this.#log, range) : undefined;
-    const pieces: PackedEvents[] = [];
-    let [end, bytes] = [range.end, 0];
-    for await (const piece of source ? [] : packEvents(this.#log, versionsIn(range))) {
-      signal?.throwIfAborted();
-      pieces.push(piece);
-      end = piece.end;
-      bytes += piece.payloads.length + piece.headers.length;
-      if (bytes >= PACKED_BYTES_MAX) break;
+    if (source) {
+      const plan = planUpTo(range.end);
+      return plan && this.#jobs?.run('buildSealed', { plan, source }, signal);
     }
-    const seed = this.#files.seedOf({ first: range.first, end, isSealed });
-    if (seed === undefined) return undefined;
-    const plan = { first: range.first, end, isSealed, seed };
-    return source
-      ? this.#jobs?.run('buildSealed', { plan, source }, signal)
-      : this.#jobs?.run('buildPacked', { plan, pieces }, signal);
+    const { pieces, end } = await packStartOf(this.#log, range, signal);
+    const plan = planUpTo(end);
+    return plan && this.#jobs?.run('buildPacked', { plan, pieces }, signal);
   }
+}
+
+/** Reads the events of the range until they reach `PACKED_BYTES_MAX`. */
+async function packStartOf(
+  log: StoredLog,
+  range: VersionRange,
+  signal?: AbortSignal,
+): Promise<{ pieces: PackedEvents[]; end: number }> {
+  const pieces: PackedEvents[] = [];
+  let { end } = range;
+  let bytes = 0;
+  for await (const piece of packEvents(log, versionsIn(range))) {
+    signal?.throwIfAborted();
+    pieces.push(piece);
+    bytes += piece.payloads.length + piece.headers.length;
+    end = piece.end;
+    if (bytes >= PACKED_BYTES_MAX) break;
+  }
+  return { pieces, end };
 }
 
 /**
@@ -250,10 +296,13 @@ export class ColumnBuilder {
 function merged(range: VersionRange, files: readonly ColumnFile[]): VersionRange {
   const { end } = range;
   if (end - range.first >= RUN_EVENTS) return range;
-  let [first, bytes] = [range.first, 0];
+  let { first } = range;
+  let bytes = 0;
   for (const file of files.filter((one) => one.end <= range.first).reverse()) {
     bytes += file.origin.sourceBytes;
-    if (file.end < first || file.end - file.first >= 2 * (end - first) || bytes > PACKED_BYTES_MAX / 2) break;
+    const isAdjacent = file.end >= first;
+    const isShort = file.end - file.first < 2 * (end - first);
+    if (!isAdjacent || !isShort || bytes > PACKED_BYTES_MAX / 2) break;
     first = file.first;
   }
   return { first, end };

@@ -49,7 +49,7 @@ export class ColumnSearch implements Searcher {
   readonly concurrency: number;
   readonly #log: StoredLog;
   readonly #files: ColumnFiles;
-  readonly #builder: Pick<ColumnBuilder, 'request'>;
+  readonly #builder: Pick<ColumnBuilder, 'noteScan'>;
   readonly #givenJobs: ColumnJobs | undefined;
   readonly #exceptions = new WeakMap<ColumnFile, Exceptions>();
   /** By `countsKey`. Counting them again would take a pass over the rows in every search. */
@@ -86,7 +86,7 @@ export class ColumnSearch implements Searcher {
     for (const { file, ...part } of this.#partsOf(range)) {
       const narrowed = { ...question, scope: { ...scope, ...part } };
       if (!file || (file.bounds && !this.#times.excludes(file, narrowed))) {
-        this.#builder.request(part.first);
+        this.#builder.noteScan(part.first);
         answers.push(...(await this.#scan(narrowed, versionsIn(part), signal)));
       } else {
         const found = await this.#answerFile(narrowed, file, signal);
