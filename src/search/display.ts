@@ -3,7 +3,8 @@ import { decodePayload, parseDocument, scalarsOf, type Field } from './document.
 import { testOf } from './evaluate.ts';
 import { aliasOf, isPathOnly } from './event.ts';
 import { fieldsOfPayload } from './fields.ts';
-import { findInLine, LINE_MEMBERS, type Line } from './line.ts';
+import { LINE_MEMBERS, type Line } from './line/line.ts';
+import { findInLine } from './line/lookup.ts';
 import { type FieldTerm, type Query, type Term } from './parse.ts';
 import { type TextRange } from './pattern.ts';
 

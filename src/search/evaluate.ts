@@ -1,7 +1,9 @@
 // The meaning of a query, in three-valued logic. Only true matches.
 import { compareDecimals, isDecimal } from './decimal.ts';
 import { aliasOf, isPathOnly, type SearchedEvent, type Truth } from './event.ts';
-import { findInLine, type Line, type Pair } from './line.ts';
+import { type Line } from './line/line.ts';
+import { findInLine } from './line/lookup.ts';
+import { type Pair } from './line/pairs.ts';
 import { locateAddresses, parseNetwork } from './network.ts';
 import { termsOf, type Comparison, type FieldTerm, type Query, type Term } from './parse.ts';
 import {

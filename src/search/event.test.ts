@@ -13,7 +13,7 @@ import { EVENT_BYTES_MAX } from '../protocol/limits.ts';
 import { decodePayload } from './document.ts';
 import { evaluate } from './evaluate.ts';
 import { SearchedEvent } from './event.ts';
-import { LINE_MEMBERS } from './line.ts';
+import { LINE_MEMBERS } from './line/line.ts';
 import { parseQuery } from './parse.ts';
 import { isDoubtful } from './sieve.ts';
 

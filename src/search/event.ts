@@ -13,7 +13,8 @@ import {
   valuesAtPath,
   type JsonDocument,
 } from './document.ts';
-import { linesOf, mayHaveInLines, valuesInLine, type Line } from './line.ts';
+import { linesOf, type Line } from './line/line.ts';
+import { mayHaveInLines, valuesInLine } from './line/lookup.ts';
 import { fits, isPlain, mayHold, readingsOf, type Needle } from './pattern.ts';
 import { readTimestamp, timeOfMembers, timeOfText } from './timestamp.ts';
 

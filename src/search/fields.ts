@@ -1,6 +1,7 @@
 // Lists the fields of a payload, under the names by which a query finds them.
 import { scalarsOf, type Field, type JsonDocument } from './document.ts';
-import { fieldsOfLine, linesOf } from './line.ts';
+import { linesOf } from './line/line.ts';
+import { fieldsOfLine } from './line/lookup.ts';
 
 /** The scalars by their paths, then those fields of the lines that no member hides. */
 export function* fieldsOfPayload(source: string, nodes: JsonDocument): Generator<Field, void> {

@@ -1,6 +1,7 @@
 // Finds the fields of an event that a user may have meant by a name that no event has.
 import { type SearchedEvent } from '../event.ts';
-import { fieldsOfLine, linesOf } from '../line.ts';
+import { linesOf } from '../line/line.ts';
+import { fieldsOfLine } from '../line/lookup.ts';
 
 const PATH_CHARS_MAX = 200;
 /** Shorter names differ from too many others by one edit. */

@@ -2,7 +2,8 @@
 import { reservedPrefix } from '../../protocol/labels.ts';
 import { scalarsOf } from '../../search/document.ts';
 import { type SearchedEvent } from '../../search/event.ts';
-import { fieldsOfLine, linesOf, type Line } from '../../search/line.ts';
+import { linesOf, type Line } from '../../search/line/line.ts';
+import { fieldsOfLine } from '../../search/line/lookup.ts';
 import { FIELD_CHARS_MAX } from '../../search/parse.ts';
 import { type Counter } from './counts.ts';
 import { type Group } from './group.ts';

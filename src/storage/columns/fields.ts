@@ -3,7 +3,9 @@
 import { unindexedLabel, UNPARSED_LABEL } from '../../protocol/label-rules/derive.ts';
 import { pointerTokens, type LabelRule } from '../../protocol/label-rules/rule.ts';
 import { aliasOf, isPathOnly, rulesCover, valuesOfRule } from '../../search/event.ts';
-import { LINE_MEMBERS, relateKeys, valuesInLine } from '../../search/line.ts';
+import { relateKeys } from '../../search/line/index-keys.ts';
+import { LINE_MEMBERS } from '../../search/line/line.ts';
+import { valuesInLine } from '../../search/line/lookup.ts';
 import { ANY_VALUE, clueOf, type Clue } from './column.ts';
 import { type Group } from './group.ts';
 import { type RuleHistories } from './question.ts';

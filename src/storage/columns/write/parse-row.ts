@@ -1,7 +1,8 @@
 // Decides what the columns take from an event. That depends on the event alone, and is at most a
 // small multiple of its size.
 import { type JsonDocument } from '../../../search/document.ts';
-import { indexLine, linesOf, type Line } from '../../../search/line.ts';
+import { indexLine } from '../../../search/line/index-keys.ts';
+import { linesOf, type Line } from '../../../search/line/line.ts';
 import { lineFieldsOf } from '../field-names.ts';
 import { type Row } from '../question.ts';
 import { eventOfRow, tenantOfRow } from '../row.ts';

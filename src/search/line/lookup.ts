@@ -1,0 +1,101 @@
+// Looks up a field in a log line, and lists the fields that a line has. A field is the name of a
+// pair, ignoring case, or a path in the line's JSON. Only the outermost level that has it counts.
+import { Lru } from '../../base/lru.ts';
+import { scalarsOf, valuesAtPath, type Field } from '../document.ts';
+import { compilePattern, fits, mayHold, needleOf, type Needle, type Pattern } from '../pattern.ts';
+import { levelsOf, TEXT_MEMBER, type Line } from './line.ts';
+import { type Pair } from './pairs.ts';
+
+const NAMES_CACHED_MAX = 1_024;
+const WORD_CHARACTER = /[\p{L}\p{Nd}_]/u;
+/** Not a digit, so that no field is offered for the colons of a time or an address. */
+const START_OF_OFFERED_NAME = /^[\p{L}_@]/u;
+
+/** A value of a field in a line. */
+export interface LineValue {
+  readonly value: string;
+  /** Set if it comes from a pair. */
+  readonly pair?: Pair;
+}
+
+/** The line is itself a value of its member, and `user` can also be written `message.user`. */
+export function findInLine(line: Line, field: string): readonly LineValue[] {
+  const found = findByName(line, field);
+  if (field === line.member) return [{ value: line.text }, ...found];
+  if (found.length > 0) return found;
+  const prefix = `${line.member}.`;
+  return field.startsWith(prefix) ? findByName(line, field.slice(prefix.length)) : [];
+}
+
+export function valuesInLine(line: Line, field: string): string[] {
+  return findInLine(line, field).map(({ value }) => value);
+}
+
+/** False if no line of this payload has the field. Parses nothing. */
+export function mayHaveInLines(source: string, field: string): boolean {
+  return field === TEXT_MEMBER || mayHold(source, compileName(field).needle);
+}
+
+/**
+ * The fields to offer for a line. Each value is among the `valuesInLine` of its name, unless an
+ * outer level matches a name of several parts that it does not list: `a.b` of `a.b.c`, or `a b`.
+ */
+export function fieldsOfLine(line: Line): readonly Field[] {
+  const fields: Field[] = [];
+  /** In lower case. An outer `user.id` shadows an inner `user` too. */
+  const shadowed = new Set<string>();
+  function offer(name: string, value: string): void {
+    if (START_OF_OFFERED_NAME.test(name) && !shadowed.has(name.toLowerCase())) fields.push([name, value]);
+  }
+  for (const { pairs, documents } of levelsOf(line)) {
+    for (const [outerName] of fields) {
+      shadowed.add(outerName.toLowerCase());
+      shadowed.add(outerName.split('.', 1)[0]!.toLowerCase());
+    }
+    for (const { name, value } of pairs) offer(name, value);
+    for (const nodes of documents) for (const [path, value] of scalarsOf(nodes)) offer(path, value);
+  }
+  return fields;
+}
+
+function findByName(line: Line, name: string): readonly LineValue[] {
+  const compiled = compileName(name);
+  if (name === '' || !mayHold(line.text, compiled.needle)) return [];
+  for (const { pairs, documents } of levelsOf(line)) {
+    const found: LineValue[] = [];
+    for (const pair of pairs) if (hasName(pair, compiled)) found.push({ value: pair.value, pair });
+    for (const nodes of documents) for (const value of valuesAtPath(nodes, name)) found.push({ value });
+    if (found.length > 0) return found;
+  }
+  return [];
+}
+
+/**
+ * Compares the name with the text before the separator. It must cover the pair's own word, and can
+ * reach back to the start of an earlier one, as "Account Name" does.
+ */
+function hasName(pair: Pair, { length, pattern }: CompiledName): boolean {
+  const start = pair.separator - length;
+  if (length < pair.name.length || start < 0) return false;
+  if (!fits(pattern, pair.text.slice(start, pair.separator))) return false;
+  return length === pair.name.length || !WORD_CHARACTER.test(pair.text.charAt(start - 1));
+}
+
+interface CompiledName {
+  readonly length: number;
+  /** Matches the whole name, ignoring case. */
+  readonly pattern: Pattern;
+  /** The part after the last dot. A line with the field has that much, even in nested JSON. */
+  readonly needle: Needle;
+}
+
+/** Holds names from queries, and no content of events. */
+const compiledNames = new Lru<string, CompiledName>(NAMES_CACHED_MAX);
+
+function compileName(name: string): CompiledName {
+  return compiledNames.peekOrLoad(name, () => ({
+    length: name.length,
+    pattern: compilePattern([name], 'value'),
+    needle: needleOf(name.split('.').slice(-1)),
+  }));
+}
