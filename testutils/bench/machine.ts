@@ -49,8 +49,8 @@ export function cpuSecondsOf(pid: number): number | undefined {
 }
 
 /** Waits for a second in which the process uses little CPU, such as after sealing. Needs /proc. */
-export async function untilIdle(pid: number): Promise<void> {
-  for (let used = Infinity; used > 0.05;) {
+export async function untilIdle(pid: number, cpuSecondsMax = 0.05): Promise<void> {
+  for (let used = Infinity; used > cpuSecondsMax;) {
     const before = cpuSecondsOf(pid) ?? 0;
     await sleep(1_000);
     used = (cpuSecondsOf(pid) ?? 0) - before;

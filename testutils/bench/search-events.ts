@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { closeSync, openSync, readSync } from 'node:fs';
 import { StringDecoder } from 'node:string_decoder';
 import { seededRandom } from '../fixtures/random.ts';
+import { END, generateCloudTrail, HOUR_MS, START } from './cloudtrail.ts';
 import { settings } from './search-settings.ts';
 import { BULK_EVENTS, qedPost } from './servers.ts';
 
@@ -12,20 +13,10 @@ export type Lines = Generator<string, never>;
 /** The parameters of `GET /search` if there is a `limit`, and otherwise of `GET /search/stats`. */
 export type Question = Readonly<Record<string, string>>;
 
-const [START, END] = [Date.UTC(2025, 5, 1), Date.UTC(2025, 6, 1)];
-const HOUR_MS = 3_600_000;
-const CALLS = [
-  ['kms', 'Decrypt'],
-  ['s3', 'GetObject'],
-  ['s3', 'PutObject'],
-  ['iam', 'GetUser'],
-  ['iam', 'CreateRole'],
-  ['ec2', 'RunInstances'],
-] as const;
-
 const timeOf = (index: number) => new Date(START + ((END - START) * index) / settings.events).toISOString();
 
-export const trailLines = (): Lines => (settings.file ? linesOf(settings.file) : generatedTrail());
+export const trailLines = (): Lines =>
+  settings.file ? linesOf(settings.file) : generateCloudTrail(settings.events);
 
 function* linesOf(path: string): Lines {
   const [buffer, decoder] = [Buffer.alloc(2 ** 20), new StringDecoder()];
@@ -38,32 +29,6 @@ function* linesOf(path: string): Lines {
     rest = lines.pop()!;
     at = length > 0 ? at + length : 0;
     yield* lines.filter(Boolean);
-  }
-}
-
-function* generatedTrail(): Lines {
-  const random = seededRandom(1);
-  const id = () => Array.from({ length: 4 }, () => random.below(2 ** 30).toString(16)).join('-');
-  for (let index = 0; ; index++) {
-    const user = random.below(1 + random.below(5_000));
-    const [service, eventName] = CALLS[random.below(CALLS.length)]!;
-    const account = String(100_000_000_000 + (user % 200));
-    const problem = random.chance(0.02) ? 'is quarantined' : `is not authorized to call ${eventName}`;
-    yield JSON.stringify({
-      userIdentity: { userName: `person${user}`, arn: `arn:aws:iam::${account}:user/person${user}` },
-      eventTime: timeOf(index),
-      eventSource: `${service}.amazonaws.com`,
-      eventName,
-      awsRegion: user % 3 === 0 ? 'eu-west-1' : 'us-east-1',
-      sourceIPAddress: `10.${user % 251}.${user % 241}.${random.below(4)}`,
-      ...(random.chance(0.03) && { errorMessage: `person${user} ${problem}` }),
-      ...(service === 's3' && { additionalEventData: { bytesTransferredOut: random.below(2_000) } }),
-      requestID: id(),
-      eventID: id(),
-      readOnly: /^(?:Get|Decrypt)/.test(eventName),
-      resources: [{ ARN: `arn:aws:${service}::${account}:item/${random.below(1_000)}` }],
-      recipientAccountId: account,
-    });
   }
 }
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { median } from '../../cmd/cluster/print-status.ts';
+import { type PageJson, type SearchStats } from '../../src/search/wire.ts';
 import { type Processes } from '../e2e/harness/processes.ts';
 import { until } from '../fixtures/wait-until.ts';
 import { sendAll } from './load.ts';
@@ -106,25 +107,31 @@ async function stopNode(qed: Qed): Promise<void> {
   await qed.stop('SIGTERM');
 }
 
-/** Returns the number of matches, or of the rows in the page. */
-export async function ask({ url }: Qed, question: Question, apiKey = API_KEY): Promise<number> {
+export async function responseTo({ url }: Qed, question: Question, apiKey = API_KEY) {
   const route = 'limit' in question ? '/search' : '/search/stats';
   const response = await fetch(`${url}${route}?${new URLSearchParams(question).toString()}`, {
     headers: { 'api-key': apiKey },
   });
   const text = await response.text();
   assert(response.ok, text);
-  const answer = JSON.parse(text) as { events: unknown[] } | { count: number };
-  return 'events' in answer ? answer.events.length : answer.count;
+  return JSON.parse(text) as PageJson | SearchStats;
 }
 
-/** The answer of a first run, and the median milliseconds of the warm runs after it. */
-export async function timeWarm(run: () => Promise<number>) {
+/** Returns the number of matches, or of the rows in the page. */
+export async function ask(qed: Qed, question: Question, apiKey = API_KEY): Promise<number> {
+  const response = await responseTo(qed, question, apiKey);
+  return 'events' in response ? response.events.length : response.count;
+}
+
+/** The answer and milliseconds of a first run, and the median of the warm runs after it. */
+export async function timeWarm<Answer>(run: () => Promise<Answer>) {
+  const begin = performance.now();
   const answer = await run();
+  const firstMs = performance.now() - begin;
   const runs: number[] = [];
   for (const start = performance.now(); runs.length < RUNS_MAX && performance.now() - start < REPEAT_MS;)
     runs.push(await elapsed(run));
-  return { answer, ms: median(runs) };
+  return { answer, firstMs, ms: median(runs) };
 }
 
 export async function timeEach(qed: Qed, questions: readonly Question[]) {

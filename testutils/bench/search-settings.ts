@@ -28,7 +28,7 @@ const schema = z.object({
     .pipe(z.array(z.enum(PART_NAMES))),
   /** The size of each log. */
   events: z.coerce.number().int().min(2_000).default(200_000),
-  /** Keeps the logs for later runs, except those of the parts from `cpu` to `victoria`. */
+  /** Keeps the logs for later runs. The parts from `cpu` to `victoria` always load new ones. */
   dir: z.string().optional(),
   /** CloudTrail records as NDJSON, instead of generated ones. A short file is repeated. */
   file: z.string().optional(),

@@ -20,7 +20,7 @@ import {
 import { BULK_CONNECTIONS, startQed, type Qed } from './servers.ts';
 import { untilBuilt } from './search-nodes.ts';
 import { settings } from './search-settings.ts';
-import { startVictoriaLogs } from './victoria-logs.ts';
+import { loadedVictoriaLogs } from './victoria-logs.ts';
 
 const { events } = settings;
 const JQ_EVENTS = Math.min(events, 1_000_000);
@@ -141,7 +141,7 @@ export async function compareTools(processes: Processes, directory: string): Pro
     console.log(`appended ${events} events in ${seconds.toFixed(1)} s`);
   }
   await untilBuilt(qed);
-  const victoria = await startVictoriaLogs(processes, join(root, 'victoria'), all, 'time');
+  const victoria = await loadedVictoriaLogs(processes, join(root, 'victoria'), all, 'time');
   const client = await clientOf(qed);
   for (let run = 0; run < 3; run++) await client.quickSearch(DENIED.query).stats();
 

@@ -20,8 +20,6 @@ interface Side {
   readonly qed: Qed;
   /** The events that it has not got yet. */
   readonly lines: Lines;
-  /** How many it has got. Its log also has system events. */
-  readonly appended: () => number;
   /** Its CPU seconds before the first event. */
   readonly startCpu: number;
   /** Events per second while it was loaded, without searches. */
@@ -32,7 +30,7 @@ interface Side {
 type Pair = readonly Side[];
 
 /** A node is suspended between its turns, so that its background work slows only itself. */
-export async function inTurn<Result>(qed: Qed, work: () => Promise<Result>): Promise<Result> {
+async function inTurn<Result>(qed: Qed, work: () => Promise<Result>): Promise<Result> {
   process.kill(qed.pid(), 'SIGCONT');
   const result = await work();
   process.kill(qed.pid(), 'SIGSTOP');
@@ -57,18 +55,6 @@ async function meansOfTurns<Node extends Pick<Side, 'qed'>>(
   return totals.map(({ sum }) => sum / TURNS);
 }
 
-function countedTrail(): Pick<Side, 'lines' | 'appended'> {
-  const trail = trailLines();
-  let count = 0;
-  function* lines(): Lines {
-    for (;;) {
-      count++;
-      yield trail.next().value;
-    }
-  }
-  return { lines: lines(), appended: () => count };
-}
-
 /** Returns a function that loads a pair when a part first needs it. */
 function sharedPair(name: string, events: number) {
   async function load(processes: Processes, directory: string): Promise<Pair> {
@@ -76,7 +62,7 @@ function sharedPair(name: string, events: number) {
     const nodes = [];
     for (const [i, options] of builds.entries()) {
       const qed = await startNode(processes, join(directory, `${name}-${i}`), options);
-      nodes.push({ qed, ...countedTrail(), startCpu: cpuSecondsOf(qed.pid()) ?? NaN });
+      nodes.push({ qed, lines: trailLines(), startCpu: cpuSecondsOf(qed.pid()) ?? NaN });
     }
     const perTurn = Math.ceil(events / TURNS);
     const seconds = await meansOfTurns(nodes, ({ qed, lines }) => appendLines(qed, lines, perTurn));
@@ -89,7 +75,7 @@ function sharedPair(name: string, events: number) {
 
 /** Just over four segments, so that nearly every event gets columns. */
 const smallPair = sharedPair('small', Math.min(settings.events, 4 * SEGMENT_EVENTS + BULK_EVENTS));
-export const largePair = sharedPair('large', settings.events);
+const largePair = sharedPair('large', settings.events);
 
 function reportRatio(
   name: string,
