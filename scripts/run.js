@@ -68,6 +68,7 @@ const STAGES = {
   ],
   faults: [
     'faults --faults each --etcd --s3',
+    'faults --faults each --s3',
     'faults --faults each',
     // The outage outlasts every timeout of a gateway's requests.
     'crash-gateways --events 20000 --away 35',
