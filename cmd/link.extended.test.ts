@@ -1,7 +1,7 @@
 // `npx qed` in a clone must run what was built, at once. If npx installed the project into its
 // cache instead, it would build it again, and after an interruption every later call would fail.
 import { execFile } from 'node:child_process';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { withTempDir } from '../testutils/fixtures/temp.ts';
@@ -26,18 +26,11 @@ itUnless(!built && 'there is no dist; run npm run build')(
   },
 );
 
-itUnless(!built && 'there is no dist; run npm run build')(
-  'becomes Node, with the settings of malloc that the user has not chosen',
-  async () => {
-    await withTempDir(async (directory) => {
-      const preload = join(directory, 'preload.cjs');
-      writeFileSync(
-        preload,
-        'console.error([process.pid, process.env.MALLOC_ARENA_MAX, process.env.MALLOC_MMAP_THRESHOLD_].join())',
-      );
-      const env = { PATH: process.env['PATH'], NODE_OPTIONS: `--require ${preload}`, MALLOC_ARENA_MAX: '7' };
-      const running = promisify(execFile)(join(ROOT, 'node_modules/.bin/qed'), ['version'], { env });
-      expect((await running).stderr).toBe(`${running.child.pid},7,1048576\n`);
-    });
-  },
-);
+itUnless(!built && 'there is no dist; run npm run build')('needs no program but Node', async () => {
+  await withTempDir(async (directory) => {
+    symlinkSync(process.execPath, join(directory, 'node'));
+    const env = { PATH: directory };
+    const { stdout } = await promisify(execFile)(join(ROOT, 'node_modules/.bin/qed'), ['version'], { env });
+    expect(stdout).toContain(software);
+  });
+});

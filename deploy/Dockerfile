@@ -24,6 +24,8 @@ LABEL org.opencontainers.image.title="qed" \
   org.opencontainers.image.licenses="Apache-2.0"
 # Huge pages speed up hyper tree inserts by about 10%.
 ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+# Return freed buffers to the system. By default, glibc keeps up to 200 MB of them for reuse.
+ENV MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=1048576 MALLOC_TRIM_THRESHOLD_=8388608
 # Through this socket, a server tells the probe where it serves /healthcheck.
 ENV QED_HEALTH_SOCKET=qed-health
 # A node may replay its log for minutes. The first success ends the start period.

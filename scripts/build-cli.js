@@ -12,16 +12,8 @@ const ROOT = join(import.meta.dirname, '..');
 const PROGRAMS = join(ROOT, 'dist', 'bin');
 const LINKS = join(ROOT, 'node_modules', '.bin');
 
-/**
- * By default, glibc's malloc keeps the peak of every thread for reuse: up to 200 MB of freed
- * buffers, which count towards --memory. It reads its settings before any JavaScript runs.
- */
-const MALLOC = { MALLOC_ARENA_MAX: 2, MALLOC_MMAP_THRESHOLD_: 2 ** 20, MALLOC_TRIM_THRESHOLD_: 2 ** 23 };
-const defaults = Object.entries(MALLOC).map(([name, value]) => `${name}="\${${name}:-${value}}"`);
-
-/** The shell runs the second line, and becomes Node. To Node, it is a string and a comment. */
-const LAUNCHER = `#!/usr/bin/env sh
-':' //; export ${defaults.join(' ')}; exec node "$0" "$@"
+/** On Windows, npm reads the first line to write a shim, so it must name Node and no shell. */
+const COMMAND = `#!/usr/bin/env node
 import './qed.js';
 `;
 
@@ -43,13 +35,16 @@ const sources = [
 ];
 const { metafile } = await bundlePrograms(PROGRAMS, sources, { BUILD_ID: JSON.stringify(buildId(ROOT)) });
 writeFileSync(join(PROGRAMS, 'LICENSES'), bundledLicenses(metafile.inputs).join('\n\n'));
-writeFileSync(join(PROGRAMS, 'qed'), LAUNCHER, { mode: 0o755 });
+writeFileSync(join(PROGRAMS, 'qed'), COMMAND, { mode: 0o755 });
 writeFileSync(join(PROGRAMS, 'library.cjs'), COMMONJS_ENTRY);
 
 mkdirSync(LINKS, { recursive: true });
+rmSync(join(LINKS, 'qed'), { force: true });
 if (process.platform === 'win32') {
-  writeFileSync(join(LINKS, 'qed.cmd'), '@node "%~dp0\\..\\..\\dist\\bin\\qed.js" %*\r\n');
+  // A symbolic link would need a privilege.
+  writeFileSync(join(LINKS, 'qed.cmd'), '@node "%~dp0\\..\\..\\dist\\bin\\qed" %*\r\n');
+  // For Git Bash. Without a file of this name, npx would also look for `qed` in the registry.
+  writeFileSync(join(LINKS, 'qed'), '#!/bin/sh\nexec node "$(dirname "$0")/../../dist/bin/qed" "$@"\n');
 } else {
-  rmSync(join(LINKS, 'qed'), { force: true });
   symlinkSync('../../dist/bin/qed', join(LINKS, 'qed'));
 }

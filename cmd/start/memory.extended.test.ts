@@ -1,5 +1,6 @@
 // The peak resident memory of a real node with the smallest --memory. It depends on the version of
-// Node, so the workflow runs this on each that is supported.
+// Node, so the workflow runs this on each that is supported. The node runs as npm installs it,
+// without the allocator settings of the image and the systemd unit, which lower the peak.
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -11,6 +11,8 @@ import { releaseNotes } from './notes.js';
 import { sbomOf } from './sbom.js';
 
 const OUT = join(ROOT, 'dist/release');
+/** On Windows, `npm` is a batch file, which only a shell can start. `npm run` names its script. */
+const NPM = process.platform === 'win32' ? [process.execPath, process.env['npm_execpath']] : ['npm'];
 const names = readNames();
 const { version, url } = names;
 
@@ -54,7 +56,7 @@ function packForNpm(directory, name, folder, out) {
         .replace(/(?<=from '|require\('|node_modules\/)qed(?=['/])/g, names.server),
     );
   linkToRepository(join(directory, 'README.md'), folder);
-  run('npm', 'pack', directory, '--loglevel=warn', '--pack-destination', out);
+  run(...NPM, 'pack', directory, '--loglevel=warn', '--pack-destination', out);
   const [tarball] = readdirSync(out);
   writeFileSync(join(out, tarball.replace(/tgz$/, 'cdx.json')), json(sbomOf(directory)));
 }

@@ -11,6 +11,7 @@ import { nodeTransport, type NodeTransport } from '../../src/client/transport/tr
 import { formatTilePath } from '../../src/trees/history/tlog-tiles.ts';
 import { describeMachine, megabytes, ownBytesOf, slope } from '../bench/machine.ts';
 import { withProcesses } from '../e2e/harness/processes.ts';
+import { ALLOCATOR_ENV } from '../fixtures/allocator.ts';
 import { seededRandom, type Random } from '../fixtures/random.ts';
 
 const SAMPLES = 120;
@@ -55,10 +56,10 @@ console.log(describeMachine());
 await withProcesses(async ({ start }, directory) => {
   const ports = ['http', 'mgmt', 'metrics', 'raft'].flatMap((name) => [`--${name}-addr`, '127.0.0.1:0']);
   const server = start(['start', '-p', directory, ...ports, '--gossip-addr', 'off', '-l', 'error'], {
-    // As users start it: the launcher sets how much freed memory the process keeps.
     executable: join(import.meta.dirname, '../../dist/bin/qed'),
     // Smaller caches are full sooner, and then no longer look like a leak.
-    env: { QED_MEMORY: '1G' },
+    // Nor must freed memory, so the allocator is set up as in a deployment.
+    env: { ...ALLOCATOR_ENV, QED_MEMORY: '1G' },
   });
   const [endpoint, metrics] = await server.waitForOutput(/^ +api +(\S+)/m, /^ +metrics +(\S+)/m);
   process.exitCode = evaluate(await run(endpoint!, metrics!, server.pid)) ? 0 : 1;

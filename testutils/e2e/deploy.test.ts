@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readCompose } from './harness/deployment.ts';
 import { readRules } from './harness/monitoring.ts';
+import { ALLOCATOR_ENV } from '../fixtures/allocator.ts';
 import { ROOT } from '../project/sources.ts';
 import { optionsOf, read, testDeployment } from './deploy.suite.ts';
 
@@ -18,6 +19,15 @@ it('qed.json has options of qed start only', async () => {
 it('the systemd sandbox allows listing interfaces and writing the archive', () => {
   expect(read('qed.service')).toMatch(/^RestrictAddressFamilies=.*\bAF_NETLINK\b/m);
   expect(read('qed.service')).toMatch(/^ReadWritePaths=-\/mnt\/archive$/m);
+});
+
+it('the image, the systemd unit and the scale guide give the allocator the same settings', () => {
+  const settings = Object.entries(ALLOCATOR_ENV)
+    .map((pair) => pair.join('='))
+    .join(' ');
+  expect(read('Dockerfile')).toContain(`\nENV ${settings}\n`);
+  expect(read('qed.service')).toContain(`\nEnvironment=${settings}\n`);
+  expect(read('../docs/guides/scale.md')).toContain(settings);
 });
 
 it('each alert has a runbook section', () => {
