@@ -60,3 +60,31 @@ jobs:
         run: |
           git config --global --add safe.directory "$PWD"
           .ci/run "$TIER"
+
+  # Only the client commands support Windows. This job has not run yet: once it has passed, remove
+  # the notices in README.md and docs/guides/install.md.
+  windows:
+    runs-on: windows-latest
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        node: ['20', '24']
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
+        with:
+          node-version: ${{ matrix.node }}
+      # One command per step, because PowerShell reports only the exit code of the last.
+      - run: npm ci --no-audit --no-fund
+      - run: npx --no qed version
+      - run: npx jest --runTestsByPath cmd/windows.test.ts
+      - run: npm run package server
+      - run: npm install --global (Get-Item dist/release/*qed-[0-9]*.tgz).FullName
+      # The installed command reads what a node wrote on Linux.
+      - run: tar -xzf testutils/compatibility/1.0.0.tar.gz archive proofs trust.txt
+      - run: qed verify proofs/membership --event opened --trust trust.txt
+      - run: qed audit archive --trust trust.txt --state-dir audited --report audit.html
+      - run: qed search login --count --from archive --trust trust.txt

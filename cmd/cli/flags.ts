@@ -53,8 +53,11 @@ export function readBytes(path: string, flag: string, hint?: string): Uint8Array
   }
 }
 
+/** Also accepts what editors and PowerShell write on Windows: CRLF, a byte order mark, UTF-16. */
 export function readText(path: string, flag: string, hint?: string): string {
-  return Buffer.from(readBytes(path, flag, hint)).toString();
+  const bytes = readBytes(path, flag, hint);
+  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
+  return new TextDecoder(isUtf16 ? 'utf-16le' : 'utf-8').decode(bytes).replaceAll('\r\n', '\n');
 }
 
 export function readPolicy(path: string | undefined, flag: string): Policy | undefined {

@@ -1,7 +1,8 @@
 // qed verify: verifies a saved proof, an export or evidence against the caller's request.
-import { createReadStream, existsSync, statSync } from 'node:fs';
+import { createReadStream, statSync } from 'node:fs';
 import { type InferredOptionTypes } from 'yargs';
 import { hasCode, reasonOf } from '../../src/base/errors.ts';
+import { isDirectory } from '../../src/base/make-directory.ts';
 import { hasPassed, VERDICT_EXIT_CODES } from '../../src/base/verdict.ts';
 import { readCredential } from '../../src/client/tenants.ts';
 import { verifyFile, type FileRequest } from '../../src/client/verify-file.ts';
@@ -96,7 +97,7 @@ export const verify: Command<typeof options> = {
     ['$0 verify proof.json --trust trust.txt --refresh', 'after the key of the proof was revoked'],
   ],
   async run(flags, context) {
-    if (/^\w+:\/\//.test(flags.proof) || existsSync(`${flags.proof}/.`))
+    if (/^\w+:\/\//.test(flags.proof) || (await isDirectory(flags.proof)))
       throw usage(`${flags.proof} is not a saved proof`, {
         hint: 'To verify an archive or a node, run qed audit.',
       });

@@ -15,16 +15,19 @@ import {
 } from 'node:fs';
 import { open, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 type Content = string | Uint8Array;
 
 /** Windows cannot fsync a directory. */
-const CAN_SYNC_DIRECTORY = process.platform !== 'win32';
+const canSyncDirectory = (): boolean => process.platform !== 'win32';
 /** Matches the names that `temporaryPath` returns. */
 const TEMPORARY = /^(.+)\.[0-9a-f]{8}\.new$/;
 const LOCK_RETRY_MS = 20;
 /** A lock covers one write, so its owner was killed or is suspended. */
 const LOCK_STALE_MS = 10_000;
+const RENAME_ATTEMPTS = 40;
+const RENAME_RETRY_MS = 50;
 
 export async function writeFileAtomic(path: string, content: Content): Promise<void> {
   const temporary = temporaryPath(path);
@@ -39,7 +42,7 @@ export async function writeFileAtomic(path: string, content: Content): Promise<v
 
 /** The last step of an atomic write, for callers that write and fsync the file themselves. */
 export async function renameDurably(from: string, to: string): Promise<void> {
-  await rename(from, to);
+  await renameWithRetries(from, to);
   await syncDirectory(dirname(to));
 }
 
@@ -51,7 +54,7 @@ function replaceSync(path: string, write: (temporary: string) => void): void {
   const temporary = temporaryPath(path);
   try {
     write(temporary);
-    renameSync(temporary, path);
+    renameWithRetriesSync(temporary, path);
   } catch (error) {
     rmSync(temporary, { force: true });
     throw error;
@@ -67,8 +70,7 @@ export function editFileAtomicSync(given: string, edit: () => Content): void {
   // Renaming over a symbolic link would detach this process from the others.
   const path = existsSync(given) ? realpathSync(given) : given;
   replaceSync(path, (temporary) => {
-    while (!tryLock(path, temporary))
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, randomInt(1, LOCK_RETRY_MS));
+    while (!tryLock(path, temporary)) sleepSync(randomInt(1, LOCK_RETRY_MS));
     writeFileSync(temporary, edit(), { flag: 'r+', flush: true });
   });
 }
@@ -93,8 +95,42 @@ function hasOtherWriter(path: string, own: string): boolean {
   });
 }
 
+/** Windows cannot replace a file while another command or a virus scanner has it open. */
+function isInUse(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException;
+  return process.platform === 'win32' && (code === 'EPERM' || code === 'EBUSY');
+}
+
+async function renameWithRetries(from: string, to: string): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await rename(from, to);
+      return;
+    } catch (error) {
+      if (!isInUse(error) || attempt === RENAME_ATTEMPTS) throw error;
+    }
+    await sleep(RENAME_RETRY_MS);
+  }
+}
+
+function renameWithRetriesSync(from: string, to: string): void {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      renameSync(from, to);
+      return;
+    } catch (error) {
+      if (!isInUse(error) || attempt === RENAME_ATTEMPTS) throw error;
+    }
+    sleepSync(RENAME_RETRY_MS);
+  }
+}
+
+function sleepSync(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
 function syncDirectorySync(path: string): void {
-  if (!CAN_SYNC_DIRECTORY) return;
+  if (!canSyncDirectory()) return;
   const directory = openSync(path, 'r');
   try {
     fsyncSync(directory);
@@ -105,7 +141,7 @@ function syncDirectorySync(path: string): void {
 
 /** Makes the creation, renaming and removal of the directory's files durable. */
 export async function syncDirectory(path: string): Promise<void> {
-  if (!CAN_SYNC_DIRECTORY) return;
+  if (!canSyncDirectory()) return;
   const directory = await open(path, 'r');
   await directory.sync().finally(() => directory.close());
 }

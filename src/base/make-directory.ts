@@ -45,7 +45,8 @@ async function tryMkdir(path: string, mode: number, allowMissingParent: boolean)
   }
 }
 
-async function isDirectory(path: string): Promise<boolean> {
+/** Also false if the path is missing or inaccessible. */
+export async function isDirectory(path: string): Promise<boolean> {
   return await stat(path).then(
     (found) => found.isDirectory(),
     () => false,

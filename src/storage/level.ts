@@ -374,7 +374,8 @@ async function writeFloor(path: string, last: number): Promise<void> {
 async function syncLogs(path: string): Promise<void> {
   for (const name of await readdir(path)) {
     if (!name.endsWith('.log')) continue;
-    const file = await open(join(path, name), 'r').catch(ignoreMissing);
+    // Windows syncs only a file that is open for writing.
+    const file = await open(join(path, name), 'r+').catch(ignoreMissing);
     try {
       await file?.datasync();
     } finally {

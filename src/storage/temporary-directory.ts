@@ -2,7 +2,7 @@
 // may outlive its process: it is removed even on a signal, and after a kill by the next process.
 import { existsSync, lstatSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { QedError, reasonOf } from '../base/errors.ts';
 import { nodeDisk } from './disk.ts';
@@ -36,7 +36,7 @@ export async function createTemporaryDirectory(): Promise<TemporaryDirectory> {
   } catch (cause) {
     await remove();
     throw new QedError('store-failed', `cannot create a temporary directory: ${reasonOf(cause)}`, {
-      hint: 'Set TMPDIR to a writable directory.',
+      hint: `Set ${process.platform === 'win32' ? 'TEMP' : 'TMPDIR'} to a writable directory.`,
       cause,
     });
   }
@@ -81,12 +81,21 @@ function disown(root: string): void {
 }
 
 function disownAll(): void {
-  for (const root of owned) disown(root);
+  for (const root of owned) {
+    try {
+      disown(root);
+    } catch (error) {
+      // Windows cannot delete an open database, so that is left to the next process.
+      if (process.platform !== 'win32') throw error;
+    }
+  }
 }
 
 function onSignal(signal: NodeJS.Signals): void {
   // Another listener shuts down in order, which removes the directories.
   if (process.listenerCount(signal) > 1) return;
   disownAll();
-  process.kill(process.pid, signal);
+  // On Windows, a killed process exits with 1, which would mean that verification failed.
+  if (process.platform === 'win32') process.exit(128 + constants.signals[signal]);
+  else process.kill(process.pid, signal);
 }

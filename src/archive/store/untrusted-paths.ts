@@ -9,6 +9,8 @@ import { fieldOf } from '../../base/json.ts';
 import { nodeDisk } from '../../storage/disk.ts';
 
 const { O_CREAT, O_NOFOLLOW, O_RDONLY, O_RDWR } = fs.constants;
+/** Opens a file on Windows without sharing it. Node.js passes on this flag of libuv unnamed. */
+const UV_FS_O_EXLOCK = 0x1000_0000;
 const DESCRIPTORS = '/proc/self/fd';
 /** Without it, a link that appears after the check is followed. */
 const hasDescriptorPaths = existsSync(DESCRIPTORS);
@@ -42,6 +44,7 @@ export function withSafePath<Result>(
 
 /** Resolves with the function that releases the lock, or undefined if the lock is held. */
 export async function tryLock(path: string): Promise<(() => Promise<void>) | undefined> {
+  if (process.platform === 'win32') return tryLockOnWindows(path);
   const key = join(await fs.realpath(dirname(path)), basename(path));
   if (held.has(key)) return undefined;
   held.add(key);
@@ -54,6 +57,17 @@ export async function tryLock(path: string): Promise<(() => Promise<void>) | und
   } catch (error) {
     await release();
     if (hasCode(error, 'store-locked')) return undefined;
+    throw error;
+  }
+}
+
+/** `lockFile` cannot work there: links need a privilege, and an open database cannot be deleted. */
+async function tryLockOnWindows(path: string): Promise<(() => Promise<void>) | undefined> {
+  try {
+    const file = await fs.open(path, O_RDWR | O_CREAT | UV_FS_O_EXLOCK);
+    return () => file.close();
+  } catch (error) {
+    if (fieldOf(error, 'code') === 'EBUSY') return undefined;
     throw error;
   }
 }
