@@ -25,10 +25,11 @@ func searchConfig(t *testing.T) Config {
 // asking changes what the node is asked, so its response is genuine but for another request.
 func asking(t *testing.T, changes map[string]any, apiKey string) *http.Client {
 	return through(func(request *http.Request) (*http.Response, error) {
-		if request.URL.Path == "/search" {
+		if strings.HasPrefix(request.URL.Path, "/search") {
 			var body map[string]any
 			must(t, json.NewDecoder(request.Body).Decode(&body))
 			maps.Copy(body, changes)
+			maps.DeleteFunc(body, func(_ string, value any) bool { return value == nil })
 			data := post("", body).body
 			request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(data)), int64(len(data))
 			request.Header.Set("Api-Key", apiKey)
@@ -125,6 +126,21 @@ func TestSearchRejectsEventsOutsideItsScope(t *testing.T) {
 	equal(t, searchAll(t, viewer, SearchOptions{}), []int64{2})
 	viewer.HTTPClient = asking(t, nil, config.APIKey)
 	_, err = connect(t, viewer).Search(ctx, "", SearchOptions{})
+	wantCode(t, err, "query-mismatch")
+}
+
+func TestSearchRejectsAnswersToOtherRequests(t *testing.T) {
+	config, ctx := searchConfig(t), context.Background()
+	config.HTTPClient = asking(t, map[string]any{"limit": 3}, config.APIKey)
+	_, err := connect(t, config).Search(ctx, "", SearchOptions{Limit: 2})
+	wantCode(t, err, "query-mismatch")
+
+	config.HTTPClient = asking(t, map[string]any{"proofs": false, "encoding": nil}, config.APIKey)
+	_, err = connect(t, config).Search(ctx, "", SearchOptions{})
+	wantCode(t, err, "proof-malformed")
+
+	config.HTTPClient = asking(t, map[string]any{"at": 7}, config.APIKey)
+	_, err = connect(t, config).SearchStats(ctx, "", StatsOptions{})
 	wantCode(t, err, "query-mismatch")
 }
 

@@ -22,7 +22,7 @@ def client_of(asked: dict[str, Any] | None = None, **options: Any) -> Client:
 
     def change(send: Send) -> Send:
         def respond(method: str, path: str, body: bytes, headers: Any, seconds: float) -> Response:
-            if path == "/search" and asked is not None:
+            if path.startswith("/search") and asked is not None:
                 body = json.dumps(json.loads(body) | asked).encode()
                 headers = {**headers, "api-key": ADMIN}
             return send(method, path, body, headers, seconds)
@@ -93,6 +93,13 @@ class SearchTest(unittest.TestCase):
         token = client_of().create_viewer_token(label="mine").token
         self.assertEqual(search_all(client_of(api_key=token)), [2])
         self.assertRaisesRegex(VerificationError, "scope", client_of({}, api_key=token).search)
+
+    def test_rejects_answers_to_other_requests(self) -> None:
+        unproven = editing(client_of(), "/search", lambda page: page.update(proof=None))
+        for client in client_of({"limit": 3}), unproven:
+            self.assertRaisesRegex(VerificationError, "proof-malformed", client.search, limit=2)
+        with self.assertRaisesRegex(VerificationError, "answered for version 7"):
+            client_of({"at": 7}).search_stats()
 
     def test_without_a_full_answer(self) -> None:
         client = editing(client_of(), "/search", lambda page: page["unsearched"].update(withheld=1))
