@@ -124,6 +124,18 @@ it('is incomplete if the node refuses the policies', async () => {
   await expect(search.count()).rejects.toMatchObject({ code: 'result-incomplete', kind: 'unavailable' });
 });
 
+it('fails, and is not merely incomplete, if the node proves the policies of another tenant', async () => {
+  await setHold(true, ACME);
+  await expire();
+  const swapped: Transport = (method, url, headers, body, signal) => {
+    const asked = Buffer.from(Buffer.from(body!).toString().replace('"acme"', '"globex"'));
+    return injectTransport(api.app)(method, url, headers, asked, signal);
+  };
+  await expect(connect({}, swapped).search('kickback', ACME).count()).rejects.toMatchObject({
+    kind: 'verification',
+  });
+});
+
 it('says that a label token and a saved file cannot check holds', async () => {
   await expire();
   const [byLabel, byTenant] = [(await withToken({ label: 'a' })).search(''), connect().search('', ACME)];

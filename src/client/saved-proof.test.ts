@@ -1,8 +1,11 @@
 // Tests that saved proofs (JSON and C2SP tlog-proof) verify, and that modified ones do not.
+import { text as readText } from 'node:stream/consumers';
+import { splitView } from '../verify/evidence/evidence.ts';
 import { thresholdPolicy } from '../crypto/policy.ts';
 import { codeOf } from '../../testutils/fixtures/error-code.ts';
 import { logTransport, digestOf } from '../../testutils/fakes/log-transport.ts';
 import { seededRandom } from '../../testutils/fixtures/random.ts';
+import { refusalOf } from '../../testutils/fixtures/refusal.ts';
 import { NATIVE, witness } from '../../testutils/fixtures/signed-log.ts';
 import { createClient } from './client.ts';
 import { formatTlogProof, parseTlogProof } from '../verify/saved/tlog-proof.ts';
@@ -26,6 +29,18 @@ describe('a saved proof', () => {
     const there = await (await client.membership({ event: 'event 3' })).save();
     const expected: object = { event: 'never logged' };
     await expect(verifyFile(there, expected, trust)).rejects.toThrow('unknown option "event"');
+  });
+
+  it.each([
+    { since: '2026-03-01' },
+    { until: '2026-03-01' },
+    { since: '2026-03-02', until: '2026-03-01' },
+    { since: '2026-03-01T12:00:00Z', until: '2026-03-02' },
+  ])('is not verified against the period %j', async (period) => {
+    const file = await (await client.snapshot()).save();
+    expect(await refusalOf(() => verifyFile(file, period, trust))).toContain(
+      'option-malformed: since and until must be the first and last UTC day',
+    );
   });
 
   it('verifies offline', async () => {
@@ -78,6 +93,35 @@ describe('a saved proof', () => {
     expect(
       codeOf(() => verifySaved(linesOf(one).with(1, linesOf(two)[1]!).join(''), {}, trust, NATIVE)),
     ).toBe('query-mismatch');
+  });
+});
+
+describe('a refresh', () => {
+  /** A client without a head, of another log with the same key. */
+  function clientOfLog(size: number, prefix = 'event') {
+    const other = logTransport();
+    for (let i = 0; i < size; i++) other.log(`${prefix} ${i}`);
+    // It keeps the true history, and so can prove that a truncated log is a prefix of it.
+    const transport: typeof log.transport = (...request) =>
+      (request[1].endsWith('/proofs/incremental') ? log : other).transport(...request);
+    return createClient({ endpoints: ['http://log.example'], trust, primitives: NATIVE, transport });
+  }
+
+  it('fails if the log has become shorter than the file', async () => {
+    const file = await (await client.membership({ event: 'event 8' })).save();
+    expect(await readText(clientOfLog(9).refresh(file))).toContain('"anchor"');
+    expect(await refusalOf(() => readText(clientOfLog(8).refresh(file)))).toMatch(
+      /^consistency-mismatch: .*version 7.*version 8/,
+    );
+  });
+
+  it('is refused for evidence', async () => {
+    const [one, other] = [await client.snapshot(), await clientOfLog(9, 'forked').snapshot()];
+    const file = JSON.stringify(splitView(trust.log, one.checkpoint, other.checkpoint));
+    expect((await verifyFile(file, {}, trust, NATIVE)).content.kind).toBe('evidence');
+    expect(await refusalOf(() => readText(client.refresh(file)))).toBe(
+      'bad-request: evidence cannot be refreshed',
+    );
   });
 });
 

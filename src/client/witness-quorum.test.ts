@@ -53,6 +53,7 @@ function open() {
     now: () => at.slept + at.requested * at.requestMs,
     sleep(milliseconds) {
       at.slept += milliseconds;
+      expect(at.slept).toBeLessThan(10 * queries.waitMs);
       at.onSleep();
       return Promise.resolve();
     },

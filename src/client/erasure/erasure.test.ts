@@ -1,6 +1,7 @@
 import { injectTransport } from '../../../testutils/fakes/inject-transport.ts';
 import { administrators, clientOf, postAs, withApi } from '../../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../../testutils/fixtures/bound-key.ts';
+import { refusalOf } from '../../../testutils/fixtures/refusal.ts';
 import { type TestApi } from '../../../testutils/fixtures/test-node.ts';
 import { verifyFile, type Client, type ErasureProgress } from '../index.ts';
 
@@ -81,4 +82,15 @@ it('does not repeat a request whose response is lost', () =>
     const preview = await clientOf(api, { apiKey: 'admin', tenant: 'acme', transport }).previewErasure('*');
     await expect(preview.run({ reason })).rejects.toThrow('the erasure may or may not be logged');
     expect(api.node.reader.version).toBe(before! + 1);
+  }));
+
+it('erases nothing without a reason, or with an invalid wait', () =>
+  withLog(async (admin) => {
+    const { run } = await admin.previewErasure('ann', { tenant: 'acme' });
+    expect(await refusalOf(() => run({} as never))).toContain('an erasure requires a reason');
+    for (const waitSeconds of [-1, 601, NaN])
+      expect(await refusalOf(() => run({ reason, waitSeconds }))).toBe(
+        'bad-request: run: waitSeconds must be from 0 to 600',
+      );
+    expect((await run({ reason, waitSeconds: 600 })).erased).toBe(2);
   }));

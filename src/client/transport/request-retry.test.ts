@@ -9,7 +9,7 @@ it('reports the missing leader instead of a node that is down', async () => {
     attemptMs: 1,
     now: () => 0,
     jitter: () => 0,
-    sleep: () => Promise.resolve(),
+    sleep: () => Promise.reject(new Error('retries after the deadline')),
     after: () => () => undefined,
     transport: (_method, url) =>
       url.startsWith('http://up')

@@ -136,13 +136,9 @@ describe.each<[string, Transport]>([
   });
 
   it('limits the response size', async () => {
-    const flood: RequestListener = (_request, response) => {
-      const part = Buffer.alloc(1024 * 1024);
-      const more = (): void => {
-        while (response.write(part));
-      };
-      response.on('drain', more);
-      more();
+    // The body never completes, so a transport that first reads all of it gets another error.
+    const flood: RequestListener = (request, response) => {
+      response.write(Buffer.alloc(4 * RESPONSE_BYTES_MAX), () => request.socket.destroy());
     };
     await withServer(flood, async (url) => {
       await expect(send(url)).rejects.toMatchObject({

@@ -1,7 +1,9 @@
 // Quick searches on an in-memory node: their verdict, their scope, and what a node cannot forge.
 import { injectTransport } from '../../../../testutils/fakes/inject-transport.ts';
+import { jsonResponse } from '../../../../testutils/fakes/log-transport.ts';
 import { administrators, clientOf, postAs } from '../../../../testutils/fixtures/api-client.ts';
 import { createBoundKey } from '../../../../testutils/fixtures/bound-key.ts';
+import { refusalOf } from '../../../../testutils/fixtures/refusal.ts';
 import { openTestApi, type TestApi } from '../../../../testutils/fixtures/test-node.ts';
 import { LANGUAGE_VERSION, NOTHING_UNSEARCHED, SEARCH_PATH } from '../../../search/wire.ts';
 import { type Client, type ClientOptions, type Match, type QuickSearchOptions } from '../../index.ts';
@@ -17,6 +19,9 @@ interface Proxy extends Partial<ClientOptions> {
   readonly before?: () => Promise<unknown>;
 }
 
+/** Fails a test whose client would request pages forever. */
+const REQUESTS_MAX = 30;
+
 let api: TestApi;
 let client: Client;
 let requests: number;
@@ -30,7 +35,8 @@ function connect({ asked, answered, before, ...options }: Proxy = {}): Client {
     allowIncomplete: false,
     async transport(method, url, headers, body, signal) {
       if (!url.includes(SEARCH_PATH)) return inject(method, url, headers, body, signal);
-      requests++;
+      if (++requests > REQUESTS_MAX)
+        return jsonResponse(403, { code: 'forbidden', message: 'endless search' });
       await before?.();
       const { bytes, ...response } = await inject(method, url, headers, merge(body!, asked), signal);
       return { ...response, bytes: merge(bytes, answered) };
@@ -167,6 +173,49 @@ it('is incomplete if the node withholds a payload', async () => {
   await expect(versionsOf(search)).rejects.toMatchObject({ code: 'payload-withheld' });
   await expect(search.stats()).rejects.toMatchObject({ code: 'payload-withheld' });
   expect(search.status.verdict.status).toBe('incomplete');
+});
+
+it.each<[string, Proxy]>([
+  ['a page without a proof', { answered: { proof: null } }],
+  ['over 2 events', { asked: { limit: 3 } }],
+])('rejects a node that returns %s', async (finding, proxy) => {
+  await addDated();
+  expect(await versionsOf(client.quickSearch('user', { limit: 2 }))).toEqual([4, 3]);
+  expect(await refusalOf(() => versionsOf(connect(proxy).quickSearch('user', { limit: 2 })))).toBe(
+    `query-mismatch: the node returned ${finding}`,
+  );
+});
+
+it('continues from a cursor only in its snapshot', async () => {
+  await client.addBulk(['a', 'a']);
+  await client.add('a');
+  const first = client.quickSearch('a', { order: 'asc', limit: 1 });
+  await versionsOf(first);
+  await client.add('a');
+  const rest = (reader: Client, cursor = first.status.cursor) =>
+    versionsOf(reader.quickSearch('a', { order: 'asc', cursor }));
+  expect(await rest(client)).toEqual([1, 2]);
+  const stale = connect({ asked: { at: 1, from: 1, cursor: undefined }, answered: { at: 2 } });
+  expect(await refusalOf(() => rest(stale))).toBe(
+    'query-mismatch: the node returned a page from version 1, not 2',
+  );
+  expect(await refusalOf(() => rest(client, first.status.cursor!.replace(/^2_/, '4_')))).toBe(
+    'version-unknown: the cursor is for version 4, but the node has only 3',
+  );
+});
+
+it('rejects the statistics of another snapshot, or without a requested part', async () => {
+  await addDated();
+  await client.add('later');
+  const stats = (asked: Body) =>
+    connect({ asked })
+      .quickSearch('')
+      .stats({ by: ['user'], buckets: 9, fields: true });
+  expect((await stats({})).count).toBe(6);
+  for (const asked of [{ at: 4 }, { by: ['i'] }, { buckets: undefined }, { fields: false }])
+    expect(await refusalOf(() => stats(asked))).toBe(
+      'query-mismatch: the node returned the statistics of another request',
+    );
 });
 
 describe('with tenants', () => {

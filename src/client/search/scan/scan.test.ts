@@ -45,7 +45,11 @@ beforeAll(async () => {
 afterAll(() => api.close());
 
 /** A node may shorten any page, which leaves the rest of a small log to the sieve. */
-function connect(edit: Edit = (range) => range, primitives: ClientOptions['primitives'] = NATIVE) {
+function connect(
+  edit: Edit = (range) => range,
+  primitives: ClientOptions['primitives'] = NATIVE,
+  blockHeaders = {},
+) {
   const inject = injectTransport(api.app);
   paths = [];
   return clientOf(api, {
@@ -58,7 +62,11 @@ function connect(edit: Edit = (range) => range, primitives: ClientOptions['primi
       if (!url.includes('/proofs/blocks')) return response;
       const { from } = decodeJson(body!) as { from: number };
       const range = readStoredRange(parserOf(response.bytes), from, Infinity);
-      return { ...response, bytes: encodeStoredRange(edit(range)) };
+      return {
+        ...response,
+        headers: { ...response.headers, ...blockHeaders },
+        bytes: encodeStoredRange(edit(range)),
+      };
     },
   });
 }
@@ -154,6 +162,14 @@ it.each<[string, Edit, string]>([
   ['declares huge blocks', eachBlock((block) => ({ ...block, plainBytes: 4_000_000 })), 'proof-malformed'],
 ])('fails if the node %s', async (_, edit, code) => {
   await expect(run(connect(edit))).rejects.toMatchObject({ code });
+});
+
+it("does not take a proxy's page for forged blocks", async () => {
+  const client = connect((range) => ({ ...range, runs: [] }), NATIVE, { 'content-type': 'text/html' });
+  await expect(run(client)).rejects.toMatchObject({
+    code: 'server-failed',
+    message: 'the response for the blocks from version 10 is not binary',
+  });
 });
 
 it('counts only the events of the tenant in scope, and stops at its budget', async () => {
