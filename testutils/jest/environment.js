@@ -14,6 +14,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInContext } from 'node:vm';
 import fc from 'fast-check';
 import { TestEnvironment } from 'jest-environment-node';
+import { shareCompiledModules } from './compile-once.js';
 import { measureCpuTime } from './cpu-time.js';
 import { watchHandles } from './leaks.js';
 
@@ -107,6 +108,8 @@ export default class Environment extends TestEnvironment {
 
   constructor(config, context) {
     super(config, context);
+    // Coverage is reported in offsets of the source, which the shared scripts shift.
+    if (!config.globalConfig.collectCoverage) shareCompiledModules();
     this.#recordCpuTime = measureCpuTime(context.testPath);
     // Jest's copy of `process` gets no events, and child processes do not inherit its variables.
     Object.assign(this.global, { process, packages });
