@@ -121,6 +121,13 @@ export function decodeHeader(bytes: Uint8Array): Header | undefined {
   return hasAt(bytes, 0, HEADER_TAG) ? tryDecode(bytes, readHeader) : undefined;
 }
 
+/** Whether the links end where the bytes do. Much cheaper than decoding. */
+export function hasHeaderLength(bytes: Uint8Array): boolean {
+  let at = HEADER_WRITER_AT + 1 + (bytes[HEADER_WRITER_AT] ?? 0) + LINK_BYTES;
+  for (let list = 0; list < 2; list++) at += 1 + (bytes[at] ?? 0) * LABEL_LINK_BYTES;
+  return at === bytes.length;
+}
+
 function readHeader(reader: ByteReader): Header {
   reader.skip(HEADER_TAG.length);
   const header = {

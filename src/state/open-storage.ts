@@ -6,6 +6,7 @@
 import { QedError } from '../base/errors.ts';
 import { equalBytes } from '../crypto/encoding.ts';
 import { KIND } from '../protocol/entry-kinds.ts';
+import { hasHeaderLength } from '../protocol/header.ts';
 import { type LogView } from '../protocol/system-events/index.ts';
 import { joinHeaders } from '../storage/segments/entry-block.ts';
 import { openSegments, type Segments } from '../storage/segments/open.ts';
@@ -86,10 +87,14 @@ async function openContent(
   const tables = await openTables(options.tables, { get: writeBuffer.get, range }, hash);
   const hyperStore = await openHyper(history, {
     persist: () => flush({ durable: true }),
-    readHeaders: (from, to) => ({
-      ...joinHeaders(entries.headers(from, to)),
-      kinds: versionsFrom(from, to - from).map((version) => entries.kind(version)),
-    }),
+    readHeaders(from, to) {
+      const headers = entries.headers(from, to);
+      // A state snapshot is opened before it is verified.
+      const malformed = headers.findIndex((header) => !hasHeaderLength(header));
+      if (malformed >= 0) throw corrupt(`header ${from + malformed} is malformed`);
+      const kinds = versionsFrom(from, to - from).map((version) => entries.kind(version));
+      return { ...joinHeaders(headers), kinds };
+    },
     entries,
     onEvent,
   });

@@ -7,7 +7,7 @@
 //
 // The result is an unfinished import, which a replay continues. The payloads after the last full
 // segment are missing. The replay also proves that the entries are a prefix of the signed log.
-import { ByteWriter } from '../../base/bytes.ts';
+import { ByteWriter, U64_BYTES } from '../../base/bytes.ts';
 import { hasCode, QedError, reasonOf } from '../../base/errors.ts';
 import { STORAGE_VERSION } from '../../base/versions.ts';
 import { decodeUtf8, encodeHex, equalBytes } from '../../crypto/encoding.ts';
@@ -22,8 +22,10 @@ import {
   type ObjectSource,
 } from '../../storage/sealed/object.ts';
 import { openSegments, SEGMENT_NAME, type Segments } from '../../storage/segments/open.ts';
+import { isSegmentLength } from '../../storage/segments/sealed-files.ts';
 import { type SealedSegment, type SegmentFiles } from '../../storage/segments/types.ts';
 import { type Store, type Write, del, put } from '../../storage/store.ts';
+import { ENTRY_BYTES } from '../../trees/history/entry.ts';
 import { readState, STATE_KEY } from '../balloon-rows.ts';
 import { headerRunOf } from '../chains/label-index.ts';
 import { appendTreeFile, isTreeFile, removeTreeFiles } from '../hyper-disk/tree-files.ts';
@@ -32,7 +34,7 @@ import { FLUSH_BYTES } from '../open-storage.ts';
 import { versionsFrom } from '../payloads.ts';
 import { type StateMachineOptions } from '../state-machine.ts';
 import { FRAME, invalidSnapshot, InvalidSnapshot, snapshotReader, type Frame } from './format.ts';
-import { derivedKindOf } from './rows.ts';
+import { checkRowVersions, derivedKindOf } from './rows.ts';
 import { verifySnapshot } from './verify.ts';
 import { IMPORTING_KEY, INSTALLING_KEY, VERSION_KEY } from '../state-rows.ts';
 import { type SealedMaintenance } from '../../storage/segments/sealer.ts';
@@ -124,15 +126,20 @@ async function unpackFrame(
         throw invalidSnapshot(
           `it contains a row of an unknown kind, with key ${encodeHex(key.subarray(0, 64))}`,
         );
+      checkRowVersions(key, value);
       writeBuffer.add([put(key, value)]);
       break;
     case FRAME.segments: {
-      const descriptors = reader.repeat(() => readDescriptor(reader));
-      await sealed.adopt(descriptors.filter((descriptor) => descriptor.kind === 'entries'));
+      const descriptors = reader.repeat(() => readDescriptor(reader)).filter((one) => one.kind === 'entries');
+      if (entries.size > sealed.end || !areNextSegments(sealed, descriptors))
+        throw invalidSnapshot('its segments are out of order or have an invalid length');
+      await sealed.adopt(descriptors);
       break;
     }
     case FRAME.entries: {
       const headers = reader.repeat(() => reader.sized());
+      if (key.length !== headers.length * ENTRY_BYTES)
+        throw invalidSnapshot('its entries and headers differ in number');
       entries.append(key, headerRunOf(headers, key));
       break;
     }
@@ -143,11 +150,22 @@ async function unpackFrame(
       break;
     }
     case FRAME.end:
+      if (value.length !== U64_BYTES || reader.u64() > entries.size)
+        throw invalidSnapshot('its last frame is malformed');
       writeBuffer.add([put(INSTALLING_KEY, value)]);
       break;
     default:
       throw invalidSnapshot(`it contains a frame of type ${type}`);
   }
+}
+
+/** The first segment of a log sets the length of all. */
+function areNextSegments(sealed: SealedMaintenance, descriptors: readonly EntriesDescriptor[]): boolean {
+  const length = (sealed.at(0) ?? descriptors[0])?.end ?? 0;
+  return (
+    isSegmentLength(length) &&
+    descriptors.every(({ first, end }, at) => first === sealed.end + at * length && end === first + length)
+  );
 }
 
 /**

@@ -24,6 +24,16 @@ export function derivedKindOf(key: Uint8Array): DerivedKind | undefined {
   return KINDS.find((kind) => start.startsWith(PREFIXES[kind]));
 }
 
+const isNumber = (bytes: Uint8Array): boolean => bytes.length === U64_BYTES && readU64(bytes) !== undefined;
+
+/** Checks the versions in a row, because storage reads them before the snapshot is verified. */
+export function checkRowVersions(key: Uint8Array, value: Uint8Array): void {
+  const kind = derivedKindOf(key);
+  if (kind !== 'system event' && kind !== 'configuration change' && kind !== 'erased version') return;
+  if (!isNumber(key.subarray(PREFIXES[kind].length)) || (kind === 'erased version' && !isNumber(value)))
+    throw invalidSnapshot(`${describe(key.subarray(0, 64))} is malformed`);
+}
+
 /** As the snapshot claims them. Reads no further than the rows, which precede the trees. */
 export async function* systemEventsIn(parts: AsyncIterable<Uint8Array>): AsyncGenerator<SystemRow> {
   for await (const part of parts) {

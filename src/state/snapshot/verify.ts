@@ -16,7 +16,7 @@ import { getU64, U64_BYTES, viewOf } from '../../base/bytes.ts';
 import { concatAll, equalBytes } from '../../crypto/encoding.ts';
 import { DIGEST_BYTES } from '../../crypto/hash.ts';
 import { KIND } from '../../protocol/entry-kinds.ts';
-import { HEADER_WRITER_AT } from '../../protocol/header.ts';
+import { hasHeaderLength, HEADER_WRITER_AT } from '../../protocol/header.ts';
 import { EMPTY_VIEW } from '../../protocol/system-events/index.ts';
 import { openMemoryStore } from '../../storage/memory.ts';
 import { DamageError } from '../../storage/sealed/damage.ts';
@@ -191,6 +191,8 @@ class ChainCheck {
 
   add({ first, entries, headers }: Events): void {
     const { rows, state, allowsGaps, lost } = this.#scan;
+    const malformed = headers.findIndex((header) => !hasHeaderLength(header));
+    if (malformed >= 0) throw invalidSnapshot(`header ${first + malformed} is malformed`);
     const run = headerRunOf(headers, entries);
     const { keys, links, versions } = this.#grouper.group(run, first);
     const view = viewOf(run.bytes);

@@ -1,3 +1,4 @@
+// Installs forged state snapshots. Each must be called invalid, and leave the target empty.
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import {
@@ -6,7 +7,8 @@ import {
   type Forgery,
   type Row,
 } from '../../../testutils/adversarial/forgeries/forged-snapshot.ts';
-import { payloadRequest } from '../../../testutils/fixtures/records.ts';
+import { withTime } from '../../../testutils/adversarial/forgeries/forged-log.ts';
+import { applyRecord, payloadRequest } from '../../../testutils/fixtures/records.ts';
 import { withTempDir } from '../../../testutils/fixtures/temp.ts';
 import {
   append,
@@ -14,12 +16,13 @@ import {
   retentionRequest,
   saltedRequest,
   secretRequest,
+  START,
 } from '../../../testutils/fixtures/test-state.ts';
 import { ByteWriter } from '../../base/bytes.ts';
-import { concat, decodeUtf8, encodeU64, encodeUtf8 } from '../../crypto/encoding.ts';
+import { concat, concatAll, decodeUtf8, encodeU64, encodeUtf8, equalBytes } from '../../crypto/encoding.ts';
 import { nativeHash as hash } from '../../crypto/hash-node.ts';
 import { TABLES } from '../../features/tables.ts';
-import { decodeHeader } from '../../protocol/header.ts';
+import { decodeHeader, encodeHeader } from '../../protocol/header.ts';
 import { indexKey } from '../../protocol/labels.ts';
 import { memoryDisk, openMemoryStore } from '../../storage/memory.ts';
 import {
@@ -29,29 +32,40 @@ import {
   readObject,
   writeDescriptor,
   type ObjectSource,
+  type VersionRange,
 } from '../../storage/sealed/object.ts';
 import { keyOf, ROW } from '../../storage/segments/layout.ts';
 import { filesOf } from '../../storage/segments/sealed-files.ts';
 import { storeFiles } from '../../storage/segments/store-files.ts';
-import { encodeState, readState, seekKey } from '../balloon-rows.ts';
+import { appendEntries, emptyHistory } from '../../trees/history/append.ts';
+import { ENTRY_HEADER_AT } from '../../trees/history/entry.ts';
+import { encodeState, readState, seekKey, STATE_KEY } from '../balloon-rows.ts';
 import { onDisk } from '../hyper-disk/open-index.suite.ts';
 import { openStateMachine } from '../open-state-machine.ts';
 import { versionsFrom } from '../payloads.ts';
 import { type StateMachine } from '../state-machine.ts';
 import { exportSnapshot } from './export.ts';
-import { FRAME, snapshotReader } from './format.ts';
+import { FRAME, snapshotReader, type Frame } from './format.ts';
 import { completeSnapshot, prepareTarget, unpackSnapshot, type SnapshotTarget } from './install.ts';
 import { encodeBundle, encodeEntriesObject, lostBundle } from '../../storage/sealed/entries-object.ts';
 import { type Gaps } from '../../storage/sealed/gaps.ts';
 
+const SEGMENT = 512;
+
 function targetAt(treesPath: string): SnapshotTarget {
   const store = openMemoryStore(memoryDisk());
   const files = { treesPath, openHyper: onDisk(treesPath), openFiles: () => storeFiles(store) };
-  return { ...files, store, hash, tables: TABLES, segmentLength: 512 };
+  return { ...files, store, hash, tables: TABLES, segmentLength: SEGMENT };
 }
 
 const OWNER = new Uint8Array(16).fill(1);
 const BATCHES = 10;
+const claimRequest = saltedRequest('gateway-claim', {
+  follows: null,
+  offset: 0,
+  owner: '01'.repeat(16),
+  range: 7,
+});
 
 async function fill(state: StateMachine): Promise<void> {
   function events(count: number, offset?: number) {
@@ -70,10 +84,7 @@ async function fill(state: StateMachine): Promise<void> {
     );
   }
   await append(state, secretRequest);
-  await append(
-    state,
-    saltedRequest('gateway-claim', { follows: null, offset: 0, owner: '01'.repeat(16), range: 7 }),
-  );
+  await append(state, claimRequest);
   await events(500);
   // This batch continues after the sealed segment.
   await events(20, 0);
@@ -85,7 +96,13 @@ async function fill(state: StateMachine): Promise<void> {
   await events(1);
 }
 
+interface StoredEvent {
+  entry: Uint8Array;
+  header: Uint8Array;
+}
+
 let source: {
+  events: readonly StoredEvent[];
   part: Uint8Array;
   objects: ObjectSource[];
   withGap: ObjectSource[];
@@ -110,6 +127,10 @@ beforeAll(() =>
     const intact = encodeBundle(state.sealed.codec, await readBlock(objects[0]!, index.bundle(256)));
     const entries = encodeEntriesObject(state.sealed.codec, [lostBundle(index.summary(0), index), intact]);
     source = {
+      events: versionsFrom(0, state.balloon.size).map((version) => ({
+        entry: state.entries.entries(version, version + 1).slice(),
+        header: state.entries.header(version).slice(),
+      })),
       part,
       objects,
       withGap: [memorySource('entries', entries)],
@@ -156,6 +177,7 @@ const flipped = (bytes: Uint8Array, at = bytes.length - 1) =>
 const addRow =
   (...row: Row): Forgery =>
   (frames) => [[FRAME.row, ...row], ...frames];
+const keyAt = (prefix: string, version: number) => prefix + String.fromCharCode(...encodeU64(version));
 const INVALID = 'the state snapshot is invalid';
 
 it.each([0, Infinity])('accepts an honest snapshot, with local segments from version %d', (from) =>
@@ -181,6 +203,11 @@ describe.each([
   it.each<[string, (row: Row) => Row[]]>([
     ['removed', () => []],
     ['changed', ([key, value]) => [[key, value.length > 0 ? flipped(value) : Uint8Array.of(1)]]],
+    [
+      'given a value of another length',
+      ([key, value]) => [[key, value.length > 0 ? value.subarray(0, 1) : key]],
+    ],
+    ['moved to a shorter key', ([key, value]) => [[key.subarray(0, -1), value]]],
     ['repeated under another key', (row) => [row, [concat(row[0], Uint8Array.of(0)), row[1]]]],
   ])('is rejected if it is %s', (_, replace) =>
     expect(install(replaceRow(prefix, replace))).rejects.toThrow(INVALID),
@@ -226,7 +253,6 @@ it('rejects a false descriptor of an evicted segment', () => {
 
 describe('with a gap', () => {
   const GAP = [{ first: 0, end: 256 }];
-  const keyAt = (prefix: string, version: number) => prefix + String.fromCharCode(...encodeU64(version));
 
   it.each([0, Infinity])('accepts an honest snapshot, with local segments from version %d', (from) =>
     install((frames) => frames, from, undefined, GAP),
@@ -298,3 +324,160 @@ it.each([
   );
   return expect(install(forge)).rejects.toThrow('a tree is corrupt');
 });
+
+const editFrames =
+  (type: number, edit: (frame: Frame) => readonly Frame[]): Forgery =>
+  (frames) =>
+    frames.flatMap((frame) => (frame[0] === type ? edit(frame) : [frame]));
+
+const segmentOf = (range: VersionRange): Forgery =>
+  editFrames(FRAME.segments, ([type, key, value]) => {
+    const descriptor = { ...readDescriptor(snapshotReader(value)), ...range };
+    return [[type, key, writeDescriptor(new ByteWriter(), descriptor).finish()]];
+  });
+
+// After another error, a joining node could retry the snapshot for ever, and an audit would crash.
+it.each<[string, Forgery, string]>([
+  [
+    'entries without headers',
+    editFrames(FRAME.entries, ([type, key]) => [[type, key, new Uint8Array(0)]]),
+    'its entries and headers differ in number',
+  ],
+  ['a repeated segment', editFrames(FRAME.segments, (frame) => [frame, frame]), 'its segments'],
+  [
+    'a segment after the unsealed entries',
+    (frames) => frames.toSorted(([a], [b]) => Number(b === FRAME.entries) - Number(a === FRAME.entries)),
+    'its segments',
+  ],
+  ['no segment at version 0', segmentOf({ first: 256, end: 512 }), 'its segments'],
+  ['a segment of an impossible length', segmentOf({ first: 0, end: 300 }), 'its segments'],
+  [
+    'trees that are ahead of its entries',
+    editFrames(FRAME.end, ([type, key]) => [[type, key, encodeU64(797)]]),
+    'its last frame is malformed',
+  ],
+  [
+    'a truncated last frame',
+    editFrames(FRAME.end, ([type, key, value]) => [[type, key, value.subarray(1)]]),
+    'its last frame is malformed',
+  ],
+  [
+    'a frame of an unknown type',
+    editFrames(FRAME.end, ([, key, value]) => [[9, key, value]]),
+    'it contains a frame of type 9',
+  ],
+  [
+    'a file outside its directory',
+    editFrames(FRAME.treeFile, ([type, , value]) => [[type, encodeUtf8('../image'), value]]),
+    'it contains an unknown file',
+  ],
+  [
+    'an erased version beyond its end',
+    addRow(keyOf(ROW.erased, 2 ** 40), encodeU64(532)),
+    'it has a surplus erased version',
+  ],
+])('rejects a snapshot with %s', (_, forge, reason) =>
+  expect(install(forge)).rejects.toThrow(`${INVALID}: ${reason}`),
+);
+
+describe('with a rewritten event, and the tiles and history digest that follow from it', () => {
+  type Edit = (event: StoredEvent) => Partial<StoredEvent>;
+
+  /** The version must be unsealed. */
+  const rewrite =
+    (version: number, edit: Edit): Forgery =>
+    (frames) => {
+      const event = { ...source.events[version]!, ...edit(source.events[version]!) };
+      event.entry = event.entry.slice();
+      event.entry.set(hash.digest(event.header), ENTRY_HEADER_AT);
+      const events = source.events.with(version, event);
+      const entries = events.map(({ entry }) => entry);
+      const { history, writes } = appendEntries(hash, emptyHistory(hash), concatAll(entries));
+      const headers = events.slice(SEGMENT).reduce((out, { header }) => out.sized(header), new ByteWriter());
+      const unsealed: Frame = [FRAME.entries, concatAll(entries.slice(SEGMENT)), headers.finish()];
+      return frames.flatMap(([type, key, value]): Frame[] => {
+        if (type === FRAME.entries) return [];
+        if (equalBytes(key, STATE_KEY))
+          return [unsealed, [type, key, encodeState({ ...history, appliedIndex: BATCHES })]];
+        const tile = writes.findLast((write) => equalBytes(write.key, key));
+        return [[type, key, tile?.type === 'put' ? tile.value : value]];
+      });
+    };
+  const truncateHeader: Edit = ({ header }) => ({ header: header.subarray(0, -1) });
+
+  it('accepts one that breaks no rule, which only a checkpoint can expose', () =>
+    install(rewrite(534, ({ entry }) => ({ entry: withTime(entry, 2 ** 41) }))));
+
+  it.each<[string, number, Edit, string]>([
+    [
+      'an invalid time',
+      534,
+      ({ entry }) => ({ entry: withTime(entry, new Uint8Array(8).fill(255)) }),
+      'entry 534 is malformed',
+    ],
+    [
+      'the digest of another system event',
+      533,
+      ({ entry }) => ({ entry: flipped(entry, 0) }),
+      'the system event at version 533 is missing or modified',
+    ],
+    ['a truncated header', 600, truncateHeader, 'header 600 is malformed'],
+    [
+      'no link to the chain whose head it is',
+      795,
+      ({ header }) => ({ header: encodeHeader({ ...decodeHeader(header)!, given: [] }) }),
+      'the label index has a chain head that the log does not contain',
+    ],
+  ])('rejects one with %s', (_, version, edit, reason) =>
+    expect(install(rewrite(version, edit))).rejects.toThrow(`${INVALID}: ${reason}`),
+  );
+
+  it('rejects one whose link contradicts the length of its chain', () => {
+    const restart: Edit = ({ header }) => ({
+      header: encodeHeader({ ...decodeHeader(header)!, link: { position: 2, previous: 793 } }),
+    });
+    return expect(install(rewrite(795, restart))).rejects.toThrow(
+      `${INVALID}: the label index does not match the links of version 795`,
+    );
+  });
+
+  it('rejects a system event that matches its entry, but breaks a rule', () => {
+    const payload = encodeUtf8('{}');
+    const { length } = erasureRequest(6, 7).events![0]!;
+    const inRow = replaceRow(keyAt('y', 533), ([key, value]) => [
+      [key, concat(value.subarray(0, -length), payload)],
+    ]);
+    const inEntry = rewrite(533, ({ entry }) => ({
+      entry: concat(hash.digest(payload), entry.subarray(32)),
+    }));
+    return expect(install((frames) => inRow(inEntry(frames)))).rejects.toThrow(
+      /snapshot is invalid: .*version 533.* malformed/,
+    );
+  });
+
+  it('rejects a truncated header from which the label index must be rebuilt', async () => {
+    const withoutTrees = editFrames(FRAME.treeFile, () => []);
+    await install(withoutTrees);
+    await expect(install((frames) => withoutTrees(rewrite(600, truncateHeader)(frames)))).rejects.toThrow(
+      /snapshot is invalid.*header 600 is malformed/,
+    );
+  });
+});
+
+it('accepts a batch in which the events of a gateway follow those of another writer', () =>
+  withTempDir(async (path) => {
+    const state = await openStateMachine(targetAt(join(path, 'source')));
+    const target = targetAt(join(path, 'target'));
+    try {
+      await append(state, claimRequest);
+      const gateway = { range: 7, owner: OWNER, offset: 0, saltKey: new Uint8Array(32) };
+      const requests = [payloadRequest(['direct']), payloadRequest(['queued'], { gateway })];
+      await applyRecord(state, 2, { time: START, requests });
+      expect(state.balloon.size).toBe(3);
+      for await (const { bytes } of exportSnapshot(state, 2 ** 20))
+        await unpackSnapshot(target, ReadableStream.from([bytes]));
+    } finally {
+      await state.close();
+    }
+    expect(await completeSnapshot(target, { sources: [], from: 0 })).toEqual([]);
+  }));
