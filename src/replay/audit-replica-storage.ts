@@ -108,6 +108,6 @@ export function openView(hash: Hash, { store, reader }: ReplicaStorage): History
 
 export function corruptReplica(reason: string): QedError {
   return new QedError('store-corrupt', `the auditor's replica is corrupt: ${reason}`, {
-    hint: 'Remove the "replica" directory in --state to replay the log from the beginning.',
+    hint: 'Remove "replica" from the state directory, to replay the log from the beginning.',
   });
 }
