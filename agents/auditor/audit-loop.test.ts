@@ -531,7 +531,6 @@ describe('an outdated snapshot (threat 3)', () => {
     expect(kinds(at)).toEqual([]); // No heartbeat was ever received.
     audit.recordHeartbeat();
     at.skewMs += 60_000;
-    expect((await raised(at, 'stale')).code).toBe('head-stale');
     await looksOn(at);
     expect(kinds(at)).toEqual(['stale head head-stale']);
   });
@@ -858,6 +857,22 @@ it('is not ready while a slow log keeps the auditor behind', async () => {
   release();
   expect([audit.status().behind.seconds, unmet().includes('replay')]).toEqual([300, true]);
   await until('it has caught up', () => !unmet().includes('replay'));
+});
+
+it('reports a replay that falls behind for a minute after it has caught up', async () => {
+  const at = world({ size: ends[3]! + 1 });
+  const { audit } = await start(at);
+  await until('the pass', () => audit.head() !== undefined);
+  at.rejection = (query) => (query === 'tile' ? 'busy' : undefined);
+  at.size = last + 1;
+  await until('the head', () => audit.status().behind.events > 0);
+  const lags = () => at.alerts.filter(({ kind }) => kind === 'lag').map(({ message }) => message);
+  at.skewMs += 59_999;
+  await looksOn(at);
+  expect(lags()).toEqual([]);
+  at.skewMs += 1;
+  await looksOn(at);
+  expect(lags()).toEqual([`the auditor is ${last - ends[3]!} events behind example.org/log`]);
 });
 
 it('proves a fork from a bare checkpoint', async () => {

@@ -15,18 +15,19 @@ function watch({ app, node }: TestApi, wallClock: () => number, forged: Partial<
     transport: injectTransport(app),
     now: Date.now,
   });
+  const reads = { ...createLogClient(source, Date.now).linearizable, ...forged };
   const codes: unknown[] = [];
   const offered: number[] = [];
   const check = createBackdatingCheck({
     log: node.identity.signer.verifier,
     primitives: NATIVE,
-    reads: { ...createLogClient(source, Date.now).linearizable, ...forged },
+    reads,
     newest: () => Math.max(-1, ...offered),
     offer: ({ snapshot }) => void offered.push(snapshot.version),
     raise: ({ code }) => void codes.push(code),
     wallClock,
   });
-  return { check, codes, offered };
+  return { check, codes, offered, reads };
 }
 
 it.each([
@@ -77,3 +78,17 @@ it('checks new entries even if linearizable reads never show them', async () => 
     expect(codes).toEqual(['entry-backdated']);
   });
 });
+
+it('does not pass while the log answers from a tree that lacks the new entry', () =>
+  withApi({ now: () => START }, async (api) => {
+    await clientOf(api).add('old');
+    const beforeAppend = await watch(api, () => START).reads.entry(1);
+    const { check } = watch(api, () => START, { entry: () => Promise.resolve(beforeAppend) });
+    expect(await check()).toBe(true);
+    await clientOf(api).add('hidden');
+    for (let attempt = 0; attempt < 2; attempt++)
+      await expect(check()).rejects.toMatchObject({
+        code: 'version-unknown',
+        message: 'the node has not reached version 1',
+      });
+  }));

@@ -117,3 +117,24 @@ it('names the checkpoint and the version of a violation that has no evidence', a
     expect(problem!.message).toContain('version 1');
   }
 });
+
+it('reports a checkpoint that contradicts the replica, though the log lets no pass finish', async () => {
+  const withholding = build({ batches, payload: [2, null] });
+  const { agent, advance, alerts, close } = await openAgent(withholding);
+  await expect(advance()).rejects.toMatchObject({ code: 'payload-withheld' });
+  agent.observe(headOf(withholding.snapshotAt(1)));
+  expect(alerts).toEqual([]);
+  agent.observe(headOf(hiding.snapshotAt(1)));
+  await close();
+  expect(alerts).toMatchObject([{ kind: 'inconsistent', code: 'consistency-mismatch' }]);
+  expect(alerts[0]!.message).toContain('signed a history at version 1 that differs from the replica');
+});
+
+it.each([new QedError('busy', 'not now'), new TypeError('a bug')])(
+  'names no checkpoint in an error that does not contradict one: $message',
+  async (error) => {
+    const files = { ...splitting.files, get: () => Promise.reject(error) };
+    const { advance, close } = await openAgent({ ...splitting, files });
+    await expect(advance().finally(close)).rejects.toBe(error);
+  },
+);

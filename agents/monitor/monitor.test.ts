@@ -754,7 +754,7 @@ describe('a store', () => {
   it('proves a fork by serving two snapshots of one version', async () => {
     const at = await watch({ snapshots: [...range(0, 6), snapshot(5, forked), ...range(6, 10)] });
     await isReported(at, TAMPERING);
-    await isReported(at, 'inconsistent store http://store duplicate snapshot-conflict');
+    expect(alertsOf(at)).toContain('inconsistent store http://store duplicate snapshot-conflict');
   });
 
   it('raises inconsistent, not tampering, for an unsigned snapshot', async () => {

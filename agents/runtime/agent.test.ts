@@ -22,6 +22,7 @@ import { openAgent, type Agent, type AgentOptions } from './agent.ts';
 import { type AlertInput } from './alerts/alerts.ts';
 import { openEvidence } from './alerts/evidence-files.ts';
 import { serveStore } from '../store/serve.ts';
+import { serveWitness } from '../witness/serve.ts';
 import { agentCommand } from '../../cmd/agent/agent.ts';
 import { runCommand } from '../../testutils/fixtures/run-client.ts';
 import { trustKey } from '../../src/verify/trust.ts';
@@ -356,4 +357,27 @@ it('advises a new witness key if the state is corrupt', async () => {
       hint: expect.stringContaining('new key') as unknown,
     });
   });
+});
+
+it('raises tampering when its witness is sent a fork', async () => {
+  const agent = await agentOf({ trust });
+  await agent.trustResolver.known;
+  const alerts: AlertInput[] = [];
+  const witness = await serveWitness({
+    agent: { ...agent, alert: (alert) => void alerts.push(alert) },
+    role: { head: () => undefined, observe: undefined },
+    wanted: anywhere,
+  });
+  opened.push(() => witness.close());
+  async function submit(of: SignedLog): Promise<number> {
+    const body = `old 0\n\n${of.signedSnapshot(0).checkpoint}`;
+    const response = await fetch(`http://${witness.address}/add-checkpoint`, { method: 'POST', body });
+    await response.text();
+    return response.status;
+  }
+  expect([await submit(logOf(1)), alerts]).toEqual([200, []]);
+  expect(await submit(signedLog([[new Uint8Array(32).fill(7)]]))).toBe(409);
+  expect(alerts).toMatchObject([
+    { kind: 'tampering', code: 'consistency-mismatch', evidence: { kind: 'split-view' } },
+  ]);
 });

@@ -441,13 +441,14 @@ it('does not cosign a fork of the verified head that extends its last cosignatur
 });
 
 it.each([
-  ['its own branch', 200, log, log],
-  ['the other branch', 422, forked, forked],
-  ['a branch that the log does not prove', 503, forked, log],
-])('answers %s with %i once it knows of a fork', async (_name, status, branch, served) => {
+  ['its own branch', 200, log, log, true],
+  ['the other branch', 422, forked, forked, true],
+  ['a branch that the log does not prove', 503, forked, log, true],
+  ['any branch before it has verified a head', 503, log, log, false],
+])('answers %s with %i once it knows of a fork', async (_name, status, branch, served, hasHead) => {
   const options = {
     log: () => log.trust.log,
-    head: () => parseSignedSnapshot(log.signedSnapshot(6)),
+    head: () => (hasHead ? parseSignedSnapshot(log.signedSnapshot(6)) : undefined),
     primitives: NATIVE,
     onConflict: () => undefined,
     client: {

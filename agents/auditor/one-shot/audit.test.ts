@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ForgedHyperTree, forgeries } from '../../../testutils/adversarial/forgeries/forged-hyper-tree.ts';
 import { withTime, forgedLog } from '../../../testutils/adversarial/forgeries/forged-log.ts';
@@ -25,6 +25,7 @@ import { openCheckpoint } from '../../../src/crypto/checkpoint.ts';
 import { parsePolicy } from '../../../src/crypto/policy.ts';
 import { addSignatures, formatNote } from '../../../src/crypto/note.ts';
 import { QedError } from '../../../src/base/errors.ts';
+import { unknown, type HeadComparison } from '../../../src/replay/stored-head.ts';
 import { trustKey } from '../../../src/verify/trust.ts';
 import { audit, type Audit, type AuditOptions } from './audit.ts';
 import { formatReport } from './html-report.ts';
@@ -366,4 +367,43 @@ it('fails on a checkpoint of another key, unless it is only compared', async () 
   expect(complaints(await auditFiles(other!))[0]).toContain('note-unsigned');
   const others = [{ files: other!, isCompared: true, publishes: false }];
   expect((await auditFiles(own!, { others })).status).toBe('incomplete');
+});
+
+describe('an audit that cannot make a comparison', () => {
+  const small = signedLog(content.slice(0, 1));
+
+  it('does not take an unreadable state for a first audit', () =>
+    withTempDir(async (statePath) => {
+      mkdirSync(join(statePath, 'audited.json'));
+      const audited = await auditLog(small, { statePath });
+      expect(audited.status).toBe('incomplete');
+      expect(complaints(audited)[0]).toMatch(/^cannot read .*audited.json.* store-failed$/);
+    }));
+
+  it('names a source that has no checkpoint', async () => {
+    const others = [{ files: memoryObjectStore(), isCompared: true, publishes: false }];
+    const audited = await auditLog(small, { others });
+    expect([audited.status, complaints(audited)]).toEqual([
+      'incomplete',
+      ['checkpoint of memory: not found unreachable'],
+    ]);
+  });
+
+  const auditAfter = (size: number, comparison: HeadComparison, isArchive: boolean) => {
+    const heads = { size, compare: () => Promise.resolve(comparison), advance: () => Promise.resolve() };
+    return auditLog(small, { heads, isArchive });
+  };
+
+  it('is incomplete if the stored head ends among lost versions', async () => {
+    const audited = await auditAfter(3, unknown('gap', 0), true);
+    expect(audited.status).toBe('incomplete');
+    expect(complaints(audited)[0]).toMatch(/ends among lost versions.* block-damaged$/);
+  });
+
+  it('is incomplete if a server is behind the stored head, which an archive may be', async () => {
+    expect((await auditAfter(4, unknown('lag', 2), true)).status).toBe('verified');
+    const audited = await auditAfter(4, unknown('lag', 2), false);
+    expect(audited.status).toBe('incomplete');
+    expect(complaints(audited)[0]).toMatch(/has 4 entries, but this server has 3.* head-rollback$/);
+  });
 });

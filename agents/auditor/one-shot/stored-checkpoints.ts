@@ -40,6 +40,7 @@ const VERSIONS_MAX = 1_000_000;
 export async function readStoredCheckpoints(
   store: ObjectStore,
   trust: TrustRoot,
+  versionsMax = VERSIONS_MAX,
 ): Promise<StoredCheckpoints> {
   const problems: Check[] = [];
   const checkpoints: StoredCheckpoint[] = [];
@@ -58,7 +59,7 @@ export async function readStoredCheckpoints(
 
   const limiter = createConcurrencyLimiter(CONCURRENCY);
   // Continues after an error, so that one object cannot hide a fork in another.
-  for (const one of await listVersions(store, problems))
+  for (const one of await listVersions(store, versionsMax, problems))
     await limiter.run(() =>
       read(one).catch((error: unknown) => {
         const check = incomplete(error, describe(one));
@@ -124,11 +125,11 @@ function describeLocks(checkpoints: readonly StoredCheckpoint[], time: number): 
 }
 
 /** Falls back to the current objects, which can still prove a fork. */
-async function listVersions(store: ObjectStore, problems: Check[]): Promise<ObjectVersion[]> {
+async function listVersions(store: ObjectStore, max: number, problems: Check[]): Promise<ObjectVersion[]> {
   const listed: ObjectVersion[] = [];
   function add(one: ObjectVersion): void {
-    if (listed.push(one) > VERSIONS_MAX)
-      throw new QedError('store-failed', `there are more than ${count(VERSIONS_MAX, 'object')}`);
+    if (listed.push(one) > max)
+      throw new QedError('store-failed', `there are more than ${count(max, 'object')}`);
   }
   try {
     if (store.listVersions) {

@@ -1,0 +1,58 @@
+// A checkpoint that cannot be compared may be the one that exposes a rewrite.
+import { memoryObjectStore } from '../../../testutils/fakes/memory-object-store.ts';
+import { signedTreeOf } from '../../../testutils/fixtures/log-source.ts';
+import { payloadRequest } from '../../../testutils/fixtures/records.ts';
+import { signedLog } from '../../../testutils/fixtures/signed-log.ts';
+import { checkpointName } from '../../../src/archive/object-names.ts';
+import { type ObjectStore } from '../../../src/archive/store/object-store.ts';
+import { encodeUtf8 } from '../../../src/crypto/encoding.ts';
+import { nativeHash as hash } from '../../../src/crypto/hash-node.ts';
+import { type Tree } from '../../../src/replay/tile-reader.ts';
+import { GapError } from '../../../src/storage/sealed/gaps.ts';
+import { trustKey } from '../../../src/verify/trust.ts';
+import { compareStoredCheckpoints, readStoredCheckpoints } from './stored-checkpoints.ts';
+
+const log = signedLog([payloadRequest(['a']), payloadRequest(['b'])]);
+const trust = trustKey(log.trust.log);
+const name = checkpointName(1, trust.log);
+const honest = memoryObjectStore(new Map([[name, encodeUtf8(log.signedSnapshot(0).checkpoint)]]));
+
+async function compare(store: ObjectStore, forged: Partial<Tree> = {}) {
+  const { target, tree } = await signedTreeOf(log);
+  const stored = await readStoredCheckpoints(store, trust);
+  return compareStoredCheckpoints(stored, { target, tree: { ...tree, ...forged }, hash }, 0);
+}
+
+it('verifies a checkpoint of the audited history', async () => {
+  expect(await compare(honest)).toMatchObject([{ status: 'verified' }]);
+});
+
+it('is incomplete if a listed checkpoint is withheld', async () => {
+  expect(await compare({ ...honest, get: () => Promise.resolve(undefined) })).toMatchObject([
+    { status: 'incomplete', code: 'not-found', message: `${name}: it is listed by memory, but missing` },
+  ]);
+});
+
+it('is incomplete if a checkpoint ends among versions that are declared lost', async () => {
+  const rootAt = () => Promise.reject(new GapError({ first: 0, end: 256 }));
+  expect(await compare(honest, { rootAt })).toMatchObject([
+    {
+      status: 'incomplete',
+      code: 'block-damaged',
+      message: '1 checkpoint in memory cannot be compared with lost versions.',
+    },
+  ]);
+});
+
+it('stops listing a store with too many versions, and says so', async () => {
+  const flooded = memoryObjectStore(honest.content);
+  flooded.oldVersions.set(
+    name,
+    Array.from({ length: 9 }, () => honest.content.get(name)!),
+  );
+  expect((await readStoredCheckpoints(flooded, trust, 10)).problems).toEqual([]);
+  const { problems, checkpoints } = await readStoredCheckpoints(flooded, trust, 3);
+  expect(problems[0]).toMatchObject({ status: 'incomplete', code: 'store-failed' });
+  expect(problems[0]!.message).toContain('there are more than 3 objects');
+  expect(checkpoints.length).toBeLessThan(10);
+});

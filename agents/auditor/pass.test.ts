@@ -1,0 +1,64 @@
+// A pass makes its own checks of continuity, whatever its caller has verified or lost.
+import { signedTreeOf } from '../../testutils/fixtures/log-source.ts';
+import { payloadRequest } from '../../testutils/fixtures/records.ts';
+import { readersOf } from '../../testutils/fixtures/replay-inputs.ts';
+import { signedLog, type SignedLog } from '../../testutils/fixtures/signed-log.ts';
+import { withTempDir } from '../../testutils/fixtures/temp.ts';
+import { nativeHash as hash } from '../../src/crypto/hash-node.ts';
+import { trustKey, type TrustRoot } from '../../src/verify/trust.ts';
+import { openReplayer } from './pass.ts';
+
+const NEXT_KEY = { origin: 'example.org/next', seed: 2 };
+const logOf = (events: readonly string[], key = {}) =>
+  signedLog(
+    events.map((event) => payloadRequest([event])),
+    key,
+  );
+const audited = logOf(['a', 'b']);
+
+/** Returns the size of the replica afterwards. */
+async function runPass(log: SignedLog, statePath?: string, trust = trustKey(log.trust.log)): Promise<number> {
+  const { target: head, tree } = await signedTreeOf(log);
+  const { run, replica, close } = await openReplayer({ trust, hash, statePath, now: Date.now });
+  const newestTree = () => Promise.resolve(tree);
+  expect(await run({ head, tree, readers: readersOf(() => log), newestTree }).finally(close)).toBeUndefined();
+  return replica.size;
+}
+
+it('rejects a log that is shorter than the replica, or has another history', () =>
+  withTempDir(async (path) => {
+    await runPass(audited, path);
+    for (const events of [['a'], ['a', 'x'], ['a', 'x', 'c']])
+      await expect(runPass(logOf(events), path)).rejects.toMatchObject({
+        code: 'consistency-mismatch',
+        message: 'the log no longer begins with the 2 entries audited earlier',
+      });
+    expect(await runPass(logOf(['a', 'b', 'c']), path)).toBe(3);
+  }));
+
+describe('after a change of the signing key', () => {
+  const next = logOf(['a', 'b', 'c'], NEXT_KEY);
+  const past = { verifier: audited.trust.log, size: 2, root: audited.snapshots[1]!.historyDigest };
+  const trust: TrustRoot = { ...trustKey(next.trust.log), past: [{ ...past, isRevoked: false }] };
+
+  it('continues a replica only if the trust file lists its origin', () =>
+    withTempDir(async (path) => {
+      await runPass(audited, path);
+      await expect(runPass(next, path)).rejects.toMatchObject({
+        code: 'trust-outdated',
+        message: 'the origin example.org/log is not trusted: expected example.org/next',
+      });
+      expect(await runPass(next, path, trust)).toBe(3);
+    }));
+
+  it.each([
+    [['a'], 'version-unknown', 'the checkpoint has 1 entries, but example.org/log left 2'],
+    [
+      ['a', 'x'],
+      'consistency-mismatch',
+      'the audited history contradicts the past line of example.org/log at size 2',
+    ],
+  ])('rejects the history %j, which lacks that of the earlier key', (events, code, message) =>
+    expect(runPass(logOf(events, NEXT_KEY), undefined, trust)).rejects.toMatchObject({ code, message }),
+  );
+});
