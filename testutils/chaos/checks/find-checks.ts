@@ -28,8 +28,9 @@ export interface Check {
 const words = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/));
 
 /** The functions and classes that make or report a finding. Add new ones here. */
-const FINDING_MAKERS = words(`QedError alert continuedBatch ended fail falseCheckpoint falseTime forbidden
-  forked incomplete inconclusive onConflict raise refusal rejected splitView unknown violation violationCheck`);
+const FINDING_MAKERS = words(`QedError alert continuedBatch ended errorCheck fail falseCheckpoint
+  falseDerivedLabels falseTime forbidden forked incomplete inconclusive onConflict raise raiseAbout refusal
+  rejected splitView unknown violation violationCheck`);
 /** The constants and variables that hold one. */
 const FINDING_NAMES = words(`INVALID INVALID_TOKEN SECRET_MISSING SUSPENDED conflict damage failure fork
   invalid problem rejection`);
@@ -53,7 +54,9 @@ function nameOf(node: Node): string {
 function isFinding(node: Node | null): boolean {
   if (!node) return false;
   if (node.type === 'StringLiteral') return FINDING_TAGS.has(node.value);
-  if (node.type === 'AwaitExpression') return isFinding(node.argument);
+  if (node.type === 'AwaitExpression' || node.type === 'YieldExpression' || node.type === 'SpreadElement')
+    return isFinding(node.argument ?? null);
+  if (node.type === 'AssignmentExpression') return isFinding(node.right);
   if (node.type === 'ArrayExpression') return node.elements.some(isFinding);
   if (node.type === 'ObjectExpression') return node.properties.some(isFinding);
   if (node.type === 'ObjectProperty')
@@ -76,7 +79,8 @@ function isRefusal(node: Node | null | undefined, convention: Convention): boole
       ? isRefusal(node.body.at(-1), convention)
       : node.body.some((statement) => isRefusal(statement, convention));
   // `throw error` passes on what another check has found.
-  if (node.type === 'ThrowStatement') return nameOf(node.argument) !== 'error';
+  if (node.type === 'ThrowStatement')
+    return node.argument.type !== 'Identifier' || node.argument.name !== 'error';
   if (node.type === 'ExpressionStatement') return isFinding(node.expression);
   if (node.type === 'ReturnStatement') return isRefusal(node.argument, convention);
   if (node.type === 'BooleanLiteral') return !node.value;
@@ -89,10 +93,12 @@ function leavesBlock(statement: Statement | undefined): boolean {
   return statement?.type === 'ReturnStatement' || statement?.type === 'ContinueStatement';
 }
 
-/** The statement that runs if `node`, a child of `parent`, does not leave the block. */
-function statementAfter(node: Statement, parent: Node): Statement | undefined {
-  if (parent.type !== 'BlockStatement') return undefined;
-  return parent.body.slice(parent.body.indexOf(node) + 1).find(({ type }) => type !== 'VariableDeclaration');
+/** What runs after `node`, a child of `parent`, up to the next branch or exit. */
+function statementsAfter(node: Statement, parent: Node): Statement[] {
+  if (parent.type !== 'BlockStatement') return [];
+  const rest = parent.body.slice(parent.body.indexOf(node) + 1);
+  const last = rest.findIndex(({ type }) => type !== 'VariableDeclaration' && type !== 'ExpressionStatement');
+  return last < 0 ? rest : rest.slice(0, last + 1);
 }
 
 /** Matches `conditions.set(…)`, with which an agent raises an alert, or clears it. */
@@ -110,8 +116,10 @@ function decisionAt(node: Node, parent: Node, convention: Convention): Decision 
   if (node.type === 'IfStatement') {
     const { test, consequent, alternate } = node;
     if (isRefusal(consequent, convention)) return { test, refusesIf: true };
-    const otherwise = alternate ?? (leavesBlock(consequent) ? statementAfter(node, parent) : undefined);
-    return isRefusal(otherwise, convention) ? { test, refusesIf: false } : undefined;
+    const otherwise = alternate ? [alternate] : leavesBlock(consequent) ? statementsAfter(node, parent) : [];
+    return otherwise.some((statement) => isRefusal(statement, convention))
+      ? { test, refusesIf: false }
+      : undefined;
   }
   if (node.type !== 'ConditionalExpression') return undefined;
   if (isAlertCondition(parent)) {

@@ -8,6 +8,9 @@ export const ROOT = join(import.meta.dirname, '..', '..', '..');
 export const SECURITY_CODE = [
   'agents/auditor',
   'agents/monitor',
+  'agents/runtime/log',
+  'agents/runtime/snapshots',
+  'agents/store',
   'agents/witness',
   'src/client',
   'src/crypto',
@@ -18,7 +21,7 @@ export const SECURITY_CODE = [
   'src/http/tenant-access.ts',
   'src/protocol',
   'src/replay',
-  'src/state/snapshot/verify.ts',
+  'src/state/snapshot',
   'src/trees/history/verify.ts',
   'src/trees/hyper/multiproof.ts',
   'src/trees/hyper/verify.ts',
