@@ -102,8 +102,7 @@ class PolicyParser {
     if (vkey === undefined || more.length > 0) throw usage('expected a vkey and an optional URL');
     const verifier = parseVkey(vkey);
     if (verifier.type !== type) throw usage(`the key of ${quoted(verifier.name)} has the wrong key type`);
-    if (keys.some((one) => equalBytes(one.verifier.publicKey, verifier.publicKey)))
-      throw usage(`duplicate key for ${quoted(verifier.name)}`);
+    checkNewKey(keys, verifier);
     if (keys.length >= KEYS_MAX) throw usage(`there are more than ${KEYS_MAX} keys`);
     keys.push({ verifier, url });
     return verifier;
@@ -148,13 +147,21 @@ class PolicyParser {
 
 const NONE = 'none';
 
+/** A signature does not cover its key's name, so one key under two names would count twice. */
+function checkNewKey(earlier: readonly PolicyKey[], { name, publicKey }: Verifier): void {
+  if (earlier.some(({ verifier }) => equalBytes(verifier.publicKey, publicKey)))
+    throw new QedError('key-malformed', `duplicate key for ${quoted(name)}`, {
+      hint: 'List each public key once.',
+    });
+}
+
 function thresholdOf(count: string | undefined, members: number): number {
   const given = count === 'all' ? members : count === 'any' ? 1 : decodeDecimal(count ?? '');
   if (given !== undefined && given >= 1 && given <= members) return given;
   throw usage(`invalid threshold ${quoted(count ?? '')} for a group of ${members}`);
 }
 
-/** A policy that requires any `threshold` of the cosigners. */
+/** A policy that requires any `threshold` of the cosigners, whose public keys must differ. */
 export function thresholdPolicy(cosigners: readonly Verifier[], threshold: number): Policy {
   const members = cosigners.map((verifier) => ({ kind: 'witness', verifier }) as const);
   const isGroup = Number.isInteger(threshold) && threshold >= 1 && threshold <= members.length;
@@ -164,9 +171,11 @@ export function thresholdPolicy(cosigners: readonly Verifier[], threshold: numbe
       `invalid threshold ${String(threshold)} for ${members.length} cosigners`,
     );
   }
+  const witnesses = cosigners.map((verifier) => ({ verifier, url: undefined }));
+  cosigners.forEach((verifier, i) => checkNewKey(witnesses.slice(0, i), verifier));
   return {
     logs: [],
-    witnesses: cosigners.map((verifier) => ({ verifier, url: undefined })),
+    witnesses,
     quorum: isGroup ? { kind: 'group', threshold, members } : { kind: 'none' },
   };
 }

@@ -3,7 +3,7 @@
 import { codeOf } from '../../../testutils/fixtures/error-code.ts';
 import { digestOf } from '../../../testutils/reference/balloon.ts';
 import { keyOfSeed, NATIVE, signedLog, witness } from '../../../testutils/fixtures/signed-log.ts';
-import { thresholdPolicy } from '../../crypto/policy.ts';
+import { parsePolicy, thresholdPolicy } from '../../crypto/policy.ts';
 import { sign } from '../../crypto/ed25519-node.ts';
 import { decodeHex, encodeHex, encodeUtf8 } from '../../crypto/encoding.ts';
 import { formatCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
@@ -326,6 +326,12 @@ describe('a signed snapshot', () => {
   });
 });
 
+it.each<unknown>([log.signer.vkey, undefined, null, {}])('rejects %p in place of a parsed log key', (key) => {
+  const verify = () => verifySignedSnapshot(latest, { log: key as Verifier }, NATIVE);
+  expect(codeOf(verify)).toBe('bad-request');
+  expect(verify).toThrow('trust.log must be the result of parseVkey');
+});
+
 describe('cosignatures', () => {
   const checkpoint: Checkpoint = { origin, size: 7, root: hex(latest.snapshot.historyDigest) };
   const [one, two, three] = [witness(3), witness(4), witness(5)] as const;
@@ -395,13 +401,32 @@ describe('cosignatures', () => {
     expect(snapshotCode({ ...latest, checkpoint: alone }, trust(2))).toBe('note-unsigned');
   });
 
+  it('count once per key, though anyone can repeat them under another name', () => {
+    const alias = witness(3, 'example.net/alias').verifier;
+    const line = one.cosign(checkpoint, 100);
+    const { signature } = parseNote(latest.checkpoint + line).signatures.at(-1)!;
+    const json = cosigned(line, formatSignature({ ...alias, signature }));
+    const verify = () =>
+      verifySignedSnapshot(json, { ...log.trust, policy: thresholdPolicy([one.verifier, alias], 2) }, NATIVE);
+    expect(codeOf(verify)).toBe('key-malformed');
+    expect(verify).toThrow('duplicate key for "example.net/alias"');
+  });
+
+  it('do not satisfy the policy of another log', () => {
+    const json = cosigned(one.cosign(checkpoint, 100));
+    const policyOf = ({ signer }: typeof log) =>
+      parsePolicy(`log ${signer.vkey}\nwitness w ${one.vkey}\nquorum w\n`);
+    expect(snapshotCode(json, { ...log.trust, policy: policyOf(log) })).toBe('accepted');
+    expect(snapshotCode(json, { ...log.trust, policy: policyOf(other) })).toBe('vkey-unknown');
+  });
+
   it('require a valid policy', () => {
     for (const count of [-1, 0.5, NaN, Infinity, 3]) expect(codeOf(() => trust(count))).toBe('bad-request');
     expect(codeOf(() => thresholdPolicy([], 1))).toBe('bad-request');
     expect(snapshotCode(latest, { log: one.verifier })).toBe('key-malformed');
-    for (const keys of [[log.trust.log], [one.verifier, one.verifier]]) {
-      expect(snapshotCode(latest, { ...log.trust, policy: thresholdPolicy(keys, 1) })).toBe('key-malformed');
-    }
+    const policy = thresholdPolicy([log.trust.log], 1);
+    expect(snapshotCode(latest, { ...log.trust, policy })).toBe('key-malformed');
+    expect(codeOf(() => thresholdPolicy([one.verifier, one.verifier], 1))).toBe('key-malformed');
   });
 });
 

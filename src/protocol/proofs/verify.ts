@@ -4,6 +4,7 @@
 // checkpoint, the hyper digest from an entry under that root, and all positions from the query.
 // Each function returns what is proven or throws a QedError: of kind `verification`, or
 // `cosignatures-missing` when the input cannot be checked. No input causes any other exception.
+import { fieldOf } from '../../base/json.ts';
 import { rejectUnknownOptions, type OptionNames } from '../../base/options.ts';
 import { openCheckpoint, type Checkpoint } from '../../crypto/checkpoint.ts';
 import { portableVerify, type Verify } from '../../crypto/ed25519.ts';
@@ -44,7 +45,8 @@ const QUERY_OPTIONS: OptionNames<MembershipQuery> = { eventDigest: true, version
 
 export function checkTrust(trust: Trust): Trust {
   const { log, policy } = rejectUnknownOptions('trust', trust, TRUST_OPTIONS);
-  if (typeof log !== 'object') throw new QedError('bad-request', 'trust.log must be the result of parseVkey');
+  if (fieldOf(log, 'publicKey') === undefined)
+    throw new QedError('bad-request', 'trust.log must be the result of parseVkey');
   if (policy !== undefined) checkParsed(policy);
   return trust;
 }
@@ -146,7 +148,8 @@ export function checkSignedSnapshot(
   trust: Trust,
   { hash, verify }: Primitives = PORTABLE,
 ): VerifiedSnapshot {
-  checkSnapshot(signed, openCheckpoint(signed.checkpoint, trust.log, verify), hash);
+  const { log } = checkTrust(trust);
+  checkSnapshot(signed, openCheckpoint(signed.checkpoint, log, verify), hash);
   return { snapshot: signed.snapshot, ...checkCosignatures(signed.checkpoint, trust, verify) };
 }
 
