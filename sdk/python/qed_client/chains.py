@@ -16,6 +16,7 @@ from .proofs import (
     Entry,
     ListedEvent,
     Snapshot,
+    malformed,
     read_digest,
     read_event,
     read_list,
@@ -150,7 +151,7 @@ class Cursor:
         self, page: dict[str, Any], limit: int, state: Snapshot, context: Context
     ) -> list[LoggedEvent]:
         """Returns the matching events. Unless pinned, the caller must have verified `state`."""
-        heads = read_list(page["heads"], SELECTORS_MAX, lambda one: read_nullable(one, read_event))
+        heads = read_list(page["heads"], SELECTORS_MAX, _read_head_or_bound)
         bounds = read_nullable(page["bounds"], _read_bounds) or []
         events = read_page_events(page["events"])
         history = read_list(page["history"], 64 * (PAGE_MAX + SELECTORS_MAX + 4), read_digest)
@@ -181,11 +182,11 @@ class Cursor:
 
         accounting = Accounting(page["erasures"], state, context)
         match = [[self.query.chain_id(label) for label in clause] for clause in self.query.match]
-        # Heads, bounds and other events are also accounted, which verifies their `erasedBy`.
-        logged = [accounting.account(one, self.query.payloads) for one in opened]
+        # Events that do not match are also accounted, which verifies their `erasedBy`.
+        logged = [accounting.account(one, self.query.payloads) for one in opened[start:]]
         return [
             event
-            for event, one in zip(logged[start:], opened[start:])
+            for event, one in zip(logged, opened[start:])
             if all(any(map(one.link, clause)) for clause in match)
         ]
 
@@ -223,9 +224,16 @@ def _selector(selector: Selector) -> dict[str, object]:
     return {} if selector is None else {"label": selector}
 
 
+def _read_head_or_bound(value: object) -> ListedEvent | None:
+    event = read_nullable(value, read_event)
+    if event and (event.payload is not None or event.erased_by is not None):
+        raise malformed("a head or bound has a payload or erasedBy")
+    return event
+
+
 def _read_bounds(value: object) -> list[ListedEvent | None]:
     bounds = read_object(value, *_BOUNDS)
-    return [read_nullable(bounds[name], read_event) for name in _BOUNDS]
+    return [_read_head_or_bound(bounds[name]) for name in _BOUNDS]
 
 
 def _expect(valid: bool, cause: str) -> None:

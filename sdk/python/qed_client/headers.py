@@ -51,6 +51,11 @@ def is_name(text: str, bytes_max: int) -> bool:
     return is_text(text) and not _CONTROL.search(text) and 1 <= len(text.encode()) <= bytes_max
 
 
+def is_valid_writer(text: str) -> bool:
+    parts = _WRITER.fullmatch(text)
+    return parts is not None and int(parts[2] or 0) <= 65_535
+
+
 def _check_tenant_name(name: str) -> str:
     if not is_name(name, 128):
         raise QedError("bad-request", "a tenant name is 1 to 128 bytes without control characters")
@@ -193,8 +198,7 @@ def parse_header(data: bytes, code: str = "log-invalid") -> Header:
     tenant, stored, expires_at = reader.take(16), reader.byte(), reader.u64()
     reader.expect(stored == 1 or stored == expires_at == 0, "invalid stored flag or expiry")
     writer = reader.take(reader.byte()).decode("latin-1")
-    parts = _WRITER.fullmatch(writer)
-    reader.expect(parts is not None and int(parts[2] or 0) <= 65_535, "invalid writer")
+    reader.expect(is_valid_writer(writer), "invalid writer")
     links = {ZERO: _read_link(reader)}
     for count_max in GIVEN_MAX, DERIVED_MAX:
         count = reader.byte()

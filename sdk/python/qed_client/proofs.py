@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from .errors import QedError, VerificationError
-from .headers import DERIVED_MAX, GIVEN_MAX, Reader, Tenant, is_text
+from .headers import DERIVED_MAX, GIVEN_MAX, Reader, Tenant, is_text, is_valid_writer
 from .notes import NUMBER_LIMIT, decode_base64, decode_decimal
 from .trees import EMPTY, Leaf, Tree, TreeItem, digest_of, u64
 
@@ -173,6 +173,12 @@ def read_text(value: object) -> str:
     if isinstance(value, str) and is_text(value):
         return value
     raise malformed("expected a string of valid Unicode")
+
+
+def read_writer(value: object) -> str:
+    if isinstance(value, str) and is_valid_writer(value):
+        return value
+    raise malformed("invalid writer")
 
 
 def read_digest(value: object, length: int = 32) -> bytes:

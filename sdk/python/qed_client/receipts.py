@@ -36,7 +36,7 @@ from .proofs import (
     read_number,
     read_object,
     read_response,
-    read_text,
+    read_writer,
 )
 from .times import SKEW_MS, to_datetime, to_ms
 from .trees import Tree, are_included, digest_of, root_before, u64
@@ -187,11 +187,10 @@ def open_receipt(value: object, request: AppendRequest, state: Snapshot) -> Rece
     first, time = read_number(item["version"]), read_number(item["time"])
     hyper, index = read_digest(item["hyperDigest"]), read_digest(item["indexDigest"])
     history = read_list(item["history"], 128, read_digest)
-    writer = read_text(item["writer"]).encode()
+    writer = read_writer(item["writer"]).encode()
     reader = Reader(read_base64(item["headers"]), MISMATCH)
     require(item["seed"] is not None, MISMATCH, "missing or unexpected seed")
     salt_key = digest_of(b"qed salt key v2\0", read_digest(item["seed"], 16), request.key or ZERO)
-    reader.expect(len(writer) < 256, "invalid writer")
     entries, headers = [], []
     for i, event in enumerate(request.events):
         salt = digest_of(_SALT_TAG, u64(i), salt_key)
