@@ -60,9 +60,7 @@ export class ReferenceHyper {
   #root(keys: string[], depth: number): string {
     if (keys.length === 0) return EMPTY;
     const [only] = keys;
-    if (keys.length === 1) {
-      return sha256(TAG + this.versions.get(only!)!.toString(16).padStart(16, '0') + only!);
-    }
+    if (keys.length === 1) return leafHash(only!, this.versions.get(only!)!);
     const name = `${depth} ${only!}`;
     const known = this.#known.get(name);
     if (known?.count === keys.length) return known.root;
@@ -72,6 +70,22 @@ export class ReferenceHyper {
     this.#known.set(name, { count: keys.length, root });
     return root;
   }
+}
+
+/** The root of a pruned tree by hashing alone, however invalid the tree is. */
+export function rootOfPruned(tree: readonly string[]): string {
+  const items = [...tree];
+  function next(): string {
+    const [item = '', version] = items.shift()!.split(':');
+    if (version !== undefined) return leafHash(item, Number(version));
+    if (item === 'node') return sha256(next() + next());
+    return item === 'empty' ? EMPTY : item;
+  }
+  return next();
+}
+
+function leafHash(key: string, version: number): string {
+  return sha256(TAG + version.toString(16).padStart(16, '0') + key);
 }
 
 function bit(key: string, i: number): number {

@@ -47,6 +47,8 @@ export interface ReferenceEvent {
   readonly lifetime?: number;
   /** Replaces the link of every label. */
   readonly falseLink?: { readonly position: number; readonly previous: number };
+  /** Leaves the labels out of the index, though the header has their links. */
+  readonly isUnindexed?: boolean;
 }
 
 export interface ReferenceRequest {
@@ -277,9 +279,10 @@ export class ReferenceLog {
       uint(names.length, 1) + names.map((name) => labelDigest(name, tenant) + link(name)).join('');
     const flag = stored ? '01' : '00';
     const start = hex('qed header v2\0') + salt + tenantId(tenant) + flag + uint(lifetime && time + lifetime);
+    const indexed = event.isUnindexed ? [] : [...labels, ...derived];
     const row = {
       ...event,
-      keys: [undefined, ...labels, ...derived].map((label) => indexKey({ label, kind }, tenant)),
+      keys: [undefined, ...indexed].map((label) => indexKey({ label, kind }, tenant)),
       header:
         start + uint(writer.length, 1) + hex(writer) + full() + list(labels, full) + list(derived, full),
       compact: flag + varint(lifetime) + short() + labels.map(short).join('') + list(derived, short),

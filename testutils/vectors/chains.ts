@@ -23,10 +23,41 @@ function make(
   };
 }
 
-function signed(why: string, event: Partial<ReferenceEvent>, time = NOW) {
+/** The sample log with one more event, at version 12. */
+function logWith(event: Partial<ReferenceEvent>, time = NOW): ReferenceLog {
   const log = sampleLog();
   log.append([{ payload: 'x', labels: ['a'], ...event }], { time });
-  return make(why, BROKEN, A, [log.chain(A)]);
+  return log;
+}
+
+function signed(why: string, event: Partial<ReferenceEvent>, time = NOW) {
+  return make(why, BROKEN, A, [logWith(event, time).chain(A)]);
+}
+
+/** These pages omit the head's predecessor, so only the link itself shows that it is false. */
+function impossibleLinks() {
+  const linked = (why: string, request: ChainRequest, position: number, previous: number) =>
+    make(why, BROKEN, request, [logWith({ falseLink: { position, previous } }).chain(request)]);
+  return [
+    linked('a count inflated by a link to a later version', { ...A, limit: 0 }, 1000, 2000),
+    linked('a link to itself', { ...A, limit: 0 }, 5, 12),
+    linked('more predecessors than versions', { ...A, from: 13 }, 10, 8),
+  ];
+}
+
+/** Version 12 is linked correctly, but the signed index hides it. */
+function staleHeads() {
+  const labels = ['a', 'new'];
+  const [honest, stale] = [logWith({ labels }), logWith({ labels, isUnindexed: true })];
+  const [known, absent] = [
+    { ...A, from: 8, to: 11 },
+    { label: 'new', to: 11 },
+  ];
+  return [
+    make('the head as a neighbour', null, known, [honest.chain(known)], { versions: [8], count: 1 }),
+    make('an event that follows the head', BROKEN, known, [stale.chain(known, { after: 12 })]),
+    make('an event of a chain without a head', BROKEN, absent, [stale.chain(absent, { after: 12 })]),
+  ];
 }
 
 export function makeChainVectors() {
@@ -52,6 +83,9 @@ export function makeChainVectors() {
   const ascending = { ...middle, limit: 2, order: 'asc' as const };
   const page = (position: number, request: ChainRequest = paged) =>
     log.chain({ at: 11, head: 8, position, ...request });
+  const further = (why: string, change: Partial<ChainJson>) =>
+    make(why, 'query-mismatch', paged, [log.chain(paged), { ...page(2), ...change }, page(0)]);
+  const [newer, older] = [log.event(4, 'headers'), log.event(3, 'headers')];
   const nothing = { first: null, last: null, events: [] };
   const chains = [
     honest('a label', A, [8, 6, 4, 3, 1]),
@@ -119,6 +153,20 @@ export function makeChainVectors() {
     signed('a link to another predecessor', { falseLink: { position: 5, previous: 7 } }),
     signed('a link that skips a position', { falseLink: { position: 6, previous: 8 } }),
     signed('a time before the predecessor', {}, START),
+    ...impossibleLinks(),
+    ...staleHeads(),
+    edited('a head with its payload', 'proof-malformed', { heads: [log.event(8)] }),
+    edited('a bound that claims an erasure', 'proof-malformed', {
+      bounds: { ...whole.bounds!, first: { ...log.event(1, 'headers'), erasedBy: 10 } },
+    }),
+    edited('an index leaf without a version', 'proof-malformed', {
+      index: whole.index!.map((item) => item.replace(':8', ':')),
+    }),
+    further('a further page with an index', { index: whole.index }),
+    further('a further page with a head', { heads: [newer] }),
+    further('a further page with bounds', {
+      bounds: { before: null, first: older, last: newer, after: null },
+    }),
   ];
   return {
     about: 'the consecutive pages of chain queries; `result` has the matching versions and the count',

@@ -1,8 +1,41 @@
 // Vectors for bulk membership proofs.
 import { encodeHex } from '../../src/crypto/encoding.ts';
-import { signedLog } from '../fixtures/signed-log.ts';
+import { signedLog, type SignedLog } from '../fixtures/signed-log.ts';
 import { digestOf } from '../reference/balloon.ts';
+import { rootOfPruned } from '../reference/hyper.ts';
 import { type MembershipsJson } from '../fixtures/responses.ts';
+
+/** The log has signed the root of each tree, so no hash can reveal the forgery. */
+function signedTrees(log: SignedLog, first: Uint8Array) {
+  const key = (prefix: string) => prefix.padEnd(64, '0');
+  const [ghost, sibling] = [key('0001'), key('ab')];
+  const make = (
+    why: string,
+    holds: boolean,
+    tree: string[],
+    shown = digestOf('absent'),
+    requested = ghost,
+  ) => {
+    const { signedSnapshot, ...proof } = log.memberships([shown]);
+    const snapshot = { ...signedSnapshot.snapshot, hyperDigest: rootOfPruned(tree) };
+    return { why, holds, eventDigests: [requested], snapshot, proof: { ...proof, tree } };
+  };
+  const leftmost = (depth: number, item: string) => [
+    ...new Array<string>(depth).fill('node'),
+    item,
+    ...new Array<string>(depth).fill(sibling),
+  ];
+  return [
+    make('a leaf with the version of its event', true, [`${encodeHex(first)}:0`], first, encodeHex(first)),
+    make('a leaf with the version of another event', false, [`${ghost}:0`], first),
+    make('another leaf at the position of the key', true, leftmost(9, `${key('007f')}:0`)),
+    make('a leaf misplaced by a whole byte', false, leftmost(9, `${key('017f')}:0`)),
+    make('a leaf misplaced by its last bit', false, leftmost(9, `${key('00ff')}:0`)),
+    make('a leaf outside the query', false, ['node', `${key('01')}:0`, `${key('80')}:1`]),
+    make('zeros in place of an empty left subtree', false, ['node', key(''), sibling]),
+    make('zeros in place of an empty right subtree', false, ['node', ...leftmost(1, 'empty'), key('')]),
+  ];
+}
 
 export function makeMembershipVectors() {
   const events = Array.from({ length: 30 }, (_, i) => digestOf(`event ${i}`));
@@ -33,5 +66,6 @@ export function makeMembershipVectors() {
       make('a leaf shown as a node', { tree: proof.tree.toSpliced(at, 1, 'node', left, key) }),
     ];
   });
+  memberships.push(...signedTrees(log, events[0]!));
   return { about: 'bulk membership proofs, verified against the given snapshot', memberships };
 }

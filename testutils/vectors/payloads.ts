@@ -60,6 +60,22 @@ function encodings(log: ReferenceLog) {
   ];
 }
 
+function readableForgeries(log: ReferenceLog) {
+  const edited = (why: string, from: number, change: object) => {
+    const response = { ...log.list(from, 1), entries: [{ ...log.event(from), ...change }] };
+    return { ...make(`readable: ${why}`, 'proof-malformed', { from }, response), response };
+  };
+  return [
+    edited('a false payload beside the true one', 1, { event: 'other', eventBase64: base64(hex('event 1')) }),
+    edited('an erased event with a payload', 6, { event: 'event 6', labels: ['a'] }),
+    edited('an empty tenant name', 5, { tenant: { name: '', key: tenantKey('acme') } }),
+    edited('a short tenant key', 5, { tenant: { name: 'acme', key: tenantKey('acme').slice(2) } }),
+    edited('a kind whose lowest byte is true', 1, { kind: 256 }),
+    edited('a payload that is not a string', 1, { event: ['event 1'] }),
+    edited('a header that is not base64', 1, { header: '!' }),
+  ];
+}
+
 /** A verifier that hashes each name once per page must still check it for every event. */
 function repeatedNames() {
   const log = sampleLog();
@@ -162,6 +178,13 @@ export function makePayloadVectors() {
     }),
     ...encodings(log),
     ...repeatedNames(),
+    ...readableForgeries(log),
+    make(
+      'an unrequested false payload without its header',
+      'header-missing',
+      { from: 1, detail: 'entries' },
+      { ...log.list(1, 1), entries: [{ ...log.event(1, 'entries'), event: 'other' }] },
+    ),
   ];
   return {
     about: 'list responses; `statuses` has null for a payload that is not requested',

@@ -108,6 +108,13 @@ export function makeReceiptVectors() {
       asGateway,
     ),
     make('no gateway label', MISMATCH, logged({ gateway, writer: 'app@gateway:7' }), asGateway),
+    make('a malformed writer', 'proof-malformed', logged({ writer: 'app\n' })),
+    make(
+      'a gateway receipt with a seed',
+      MISMATCH,
+      logged({ key: '00'.repeat(16), writer: 'app@gateway:7' }, viaGateway),
+      { ...asGateway, gateway: { ...gateway, offset: 0 } },
+    ),
   ];
   return { about: 'append responses, verified against the request in `query`', vkey: VKEY, receipts };
 }

@@ -21,6 +21,7 @@ const UNPARSED = ['qed:unparsed'];
 const UNINDEXED = ['qed:unindexed:r'];
 
 const nested = (depth: number) => '['.repeat(depth) + ']'.repeat(depth);
+const nestedObjects = (depth: number) => `${'{"a":'.repeat(depth)}1${'}'.repeat(depth)}`;
 const numbers = (length: number) => Array.from({ length }, (_, i) => i);
 const array = (length: number) => JSON.stringify(numbers(length));
 const labels = (length: number) => numbers(length).map((i) => `r:${i}`);
@@ -45,6 +46,14 @@ const PARSING: Case[] = [
     Buffer.from(`22${bytes}22`, 'hex'),
     UNPARSED,
   ]),
+  ['64 objects', ROOT, nestedObjects(64), []],
+  ['65 objects', ROOT, nestedObjects(65), UNPARSED],
+  ['an invalid escape in a name', [rule('/a')], '{"\\x":1}', UNPARSED],
+  ['an escape that is not hex', ROOT, '"\\u00g0"', UNPARSED],
+  ['a comma in place of a colon', [rule('/a')], '{"a",1}', UNPARSED],
+  ['an object closed as an array', [rule('/a')], '{"a":1]', UNPARSED],
+  ['an array closed as an object', ROOT, '[1}', UNPARSED],
+  ['a letter in place of a UTF-8 continuation byte', ROOT, Buffer.from('22c36122', 'hex'), UNPARSED],
 ];
 
 const VALUES: Case[] = [

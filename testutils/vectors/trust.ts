@@ -75,6 +75,13 @@ function parseCases() {
     invalid('a hex root', file(`past ${FIRST.vkey} 3 ${rootAt(3)}`)),
     invalid('a misspelled flag', file(`${past(FIRST, 3)} revoke`)),
     invalid('a word after revoked', file(`${past(FIRST, 3)} revoked today`)),
+    invalid('two names in the quorum line', lines(log, witness, 'quorum none w')),
+    invalid('a quorum line without a name', lines(log, 'quorum')),
+    invalid('a witness line without a name', file('witness')),
+    invalid(
+      'one witness key under two names',
+      file(witness, `witness v ${createCosigner('alias', keyOf(7)).vkey}`),
+    ),
   ];
 }
 
